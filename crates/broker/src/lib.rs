@@ -24,6 +24,7 @@ mod dice;
 #[cfg(test)]
 mod histories;
 mod hosted_topics;
+mod in_flight_budget;
 mod known_channels;
 mod known_nodes;
 mod late_finishes;
@@ -34,6 +35,7 @@ mod nearness;
 mod outages;
 mod peers;
 mod publish;
+mod read_cache;
 mod repeated_actions;
 mod stats;
 mod subscription;

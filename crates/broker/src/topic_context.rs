@@ -12,8 +12,10 @@ use nsquorum_topic::{MedianTime, SessionId};
 use tokio::sync::Semaphore;
 
 use crate::allowances::Allowances;
+use crate::in_flight_budget::InFlightBudget;
 use crate::known_nodes::KnownNodes;
 use crate::latency::LatencySettings;
+use crate::read_cache::ReadCache;
 use crate::topic_input::PublishPlace;
 
 /// Of all topics that a node leads, so many write old messages into their logs again at the same time: each holds about
@@ -143,6 +145,8 @@ pub(crate) struct TopicContext {
     pub(crate) node_new_channels: Arc<Allowances>,
     /// Places of the topics that write old messages into their logs again, of all that this node leads.
     pub(crate) node_runs: Arc<Semaphore>,
+    pub(crate) read_cache: ReadCache,
+    pub(crate) in_flight: InFlightBudget,
 }
 
 impl TopicContext {
@@ -170,6 +174,8 @@ impl TopicContext {
             new_channels: Allowances::default(),
             node_new_channels: Arc::default(),
             node_runs: Arc::new(Semaphore::new(RUNS_MAX)),
+            read_cache: ReadCache::new(usize::MAX),
+            in_flight: InFlightBudget::new(u64::MAX),
         }
     }
 

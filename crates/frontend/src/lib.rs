@@ -8,6 +8,7 @@
 //! broker.
 
 mod auth;
+mod busy_queue;
 mod client_memory;
 mod config;
 mod connection;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use nsquorum_broker::{Broker, ClientDescription};
 use nsquorum_http::{Place, Port, Socket, StopSignal};
 
+use crate::busy_queue::BusyQueue;
 use crate::config::FrontendConfig;
 use crate::connection::{self, ConnectionParts};
 use crate::metrics::FrontendMetrics;
@@ -24,6 +25,7 @@ pub struct TcpServer {
     registry: ConnectionRegistry,
     metrics: FrontendMetrics,
     seats: Seats,
+    busy: BusyQueue,
     unix_clients: AtomicU64,
 }
 
@@ -33,6 +35,7 @@ impl TcpServer {
         Self {
             broker,
             seats: Seats::new(config.max_channel_consumers),
+            busy: BusyQueue::new(),
             config,
             registry,
             metrics: FrontendMetrics::new(),
@@ -69,7 +72,7 @@ impl TcpServer {
         // As in nsqd, who comes through the file system has no address, which then stands for a name either.
         let remote_ip = address.map(|address| address.ip().to_string()).unwrap_or_default();
         let (broker, config, metrics) = (self.broker.clone(), Arc::clone(&self.config), self.metrics.clone());
-        let seats = self.seats.clone();
+        let (seats, busy) = (self.seats.clone(), self.busy.clone());
         let registration = self.registry.register(ClientDescription {
             client_id: remote_ip.clone(),
             hostname: remote_ip.clone(),
@@ -90,6 +93,7 @@ impl TcpServer {
                 metrics: metrics.clone(),
                 record,
                 seats,
+                busy,
                 place,
                 remote_ip,
                 stop,

@@ -204,3 +204,13 @@ fn no_bytes_make_it_panic_or_hang() {
         drop(decompress(&mut Decompressor::new(compression), &bytes, step, 64));
     }
 }
+
+/// A few megabytes of them once kept a node's threads busy for minutes.
+#[test]
+fn a_flood_of_empty_deflate_blocks_is_refused_early() {
+    let flood = b"\x02\x08\x20\x80\x00".repeat(10_000);
+    let mut input = BytesMut::from(&flood[..]);
+    let mut decompressor = Decompressor::new(Compression::Deflate { level: 1 });
+    assert!(decompressor.decompress(&mut input, &mut [0; 100]).is_err());
+    assert!(flood.len() - input.len() < 8 * 1024);
+}

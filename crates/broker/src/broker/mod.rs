@@ -29,11 +29,13 @@ pub use routes::CreateError;
 
 use crate::admission::{Admission, Admitted};
 use crate::allowances::Allowances;
+use crate::in_flight_budget::InFlightBudget;
 use crate::known_channels::ChannelSource;
 use crate::latency::LatencySettings;
 use crate::outages::Outages;
 use crate::peers::Peers;
 use crate::publish::PublishTicket;
+use crate::read_cache::ReadCache;
 use crate::repeated_actions::TopicDeletions;
 use crate::subscription::{DeliveryReceiver, SubscribeError, SubscriptionId, SubscriptionOptions};
 use crate::subscription_handle::{Subscription, SubscriptionHandle};
@@ -44,6 +46,10 @@ use routes::Routes;
 
 /// How long an administrative call waits for its effect.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Reads of logs for channels, at the same time. Each holds a mebibyte, or one entry.
+const DISK_READS_MAX: usize = 16;
+/// What channels may read ahead, as a multiple of [`BrokerConfig::window_bytes_max`].
+const READ_CACHE_WINDOWS: usize = 4;
 
 /// An ephemeral topic or channel may end while a consumer subscribes. This is how long the consumer waits before it
 /// creates a new one, as in nsqd.
@@ -75,6 +81,7 @@ pub struct BrokerConfig {
     pub new_topics_per_client: u32,
     /// Messages of all topics that are deferred, or came back and are remembered with their attempts: beyond it no more
     /// are deferred. Each takes about 300 bytes of memory.
+    /// As many may be in flight, over all topics that the node leads.
     pub set_aside_max: u64,
     /// How many bytes a topic's log must have before its few unfinished messages are written into it again, so that the
     /// rest can be deleted.
@@ -89,6 +96,9 @@ struct Inner {
     new_topics: Allowances,
     new_channels: Arc<Allowances>,
     runs: Arc<Semaphore>,
+    disk_reads: Arc<Semaphore>,
+    read_cache: ReadCache,
+    in_flight: InFlightBudget,
     windows: WindowBudget,
     peers: OnceLock<Arc<Peers>>,
     routes: RwLock<Routes>,
@@ -111,6 +121,9 @@ impl Broker {
             new_topics: Allowances::default(),
             new_channels: Arc::default(),
             runs: Arc::new(Semaphore::new(RUNS_MAX)),
+            disk_reads: Arc::new(Semaphore::new(DISK_READS_MAX)),
+            read_cache: ReadCache::new(config.window_bytes_max.saturating_mul(READ_CACHE_WINDOWS)),
+            in_flight: InFlightBudget::new(config.set_aside_max),
             windows: WindowBudget::new(config.window_bytes_max),
             config,
             cluster: OnceLock::new(),

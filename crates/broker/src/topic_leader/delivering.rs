@@ -47,7 +47,7 @@ impl TopicLeader {
             return;
         }
         let Some(found) = topic.state.channel(channel).filter(|found| !found.is_paused()) else {
-            return;
+            return self.report_paused(channel);
         };
         // Beyond this bound no new messages are delivered. Those that came back are, because finishing them makes the
         // state smaller.
@@ -65,8 +65,10 @@ impl TopicLeader {
         let Some(served) = channels.get_mut(channel) else {
             return;
         };
-        let mut burst = 0;
-        while let Some(consumer) = served.consumers.next() {
+        let (mut burst, allowed) = (0, served.report_in_flight(&self.context.in_flight));
+        while (served.in_flight.len() as u64) < allowed
+            && let Some(consumer) = served.consumers.next()
+        {
             if burst == self.context.settings.limits.burst_max {
                 self.unfinished_bursts.insert(channel);
                 break;
@@ -130,15 +132,17 @@ impl TopicLeader {
                     self.outputs.extend(frame.map(|frame| LeaderOutput::Send { to, frame }));
                 }
             }
-            let held = InFlight {
-                consumer: consumer.id,
-                attempts: token.attempts,
-                term,
-                delivery: token.delivery,
-                published_at: Some(published_at),
-            };
+            let held = InFlight::delivered(consumer.id, &token, published_at);
             served.in_flight.insert(token.seq, held);
             consumer.delivered(weight_bytes);
+        }
+        served.report_in_flight(&self.context.in_flight);
+    }
+
+    /// Deliveries end in a paused channel, too.
+    fn report_paused(&mut self, channel: ChannelIncarnation) {
+        if let Some(served) = self.topic.channels.get_mut(channel) {
+            served.report_in_flight(&self.context.in_flight);
         }
     }
 

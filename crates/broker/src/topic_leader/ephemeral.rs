@@ -5,6 +5,10 @@ use nsquorum_topic::{Event, Seq};
 use super::leader::TopicLeader;
 use super::served_topic::ServedTopic;
 
+/// Nothing more is dropped while so many finished numbers wait for a batch: each takes memory, in each channel. Half a
+/// batch, so that consumers' FINs have room too.
+const DROPPED_WAITING_MAX: usize = 32_768;
+
 impl TopicLeader {
     /// Ends an ephemeral topic whose last channel was deleted, as nsqd does. One that never had a channel stays.
     /// Requests that come after the end are refused.
@@ -44,9 +48,16 @@ impl TopicLeader {
             let Some(served) = channels.get_mut(channel) else {
                 continue;
             };
-            let dropped = served.queue.overflow(depth_max, state, deferrals);
-            let enough = served.queue.needed_from().get().saturating_add(depth_max);
-            channels.overflows_at(channel, Seq::new(enough.max(end.get()).saturating_add(1)));
+            // The rest follows when a batch with these is applied.
+            let room = DROPPED_WAITING_MAX.saturating_sub(self.pipeline.finishes_waiting());
+            if room == 0 {
+                return;
+            }
+            let dropped = served.queue.overflow(depth_max, room, state, deferrals);
+            if dropped.len() < room {
+                let enough = served.queue.needed_from().get().saturating_add(depth_max);
+                channels.overflows_at(channel, Seq::new(enough.max(end.get()).saturating_add(1)));
+            }
             metrics::counter!("nsquorum_ephemeral_messages_dropped_total").increment(dropped.len() as u64);
             for seq in dropped {
                 self.pipeline.finish(channel, seq, self.stepped_at);

@@ -295,8 +295,8 @@ impl TopicLeader {
         };
         let queue = &mut served.queue;
         match found {
-            Found::Ahead { read, resume } => queue.read_done(read, resume),
-            Found::Messages(messages) => queue.fetch_done(messages),
+            Found::Ahead { read, resume } => queue.read_done(read, resume, &self.context.read_cache),
+            Found::Messages(messages) => queue.fetch_done(messages, &self.context.read_cache),
             Found::Failed { kind, wanted, .. } if !queue.wants(wanted, &topic.state) => queue.read_failed(kind),
             // It was written into the log again meanwhile, and is read there.
             Found::Failed {

@@ -153,6 +153,11 @@ impl Pipeline {
         self.finishes_since.get_or_insert(now);
     }
 
+    /// Finished numbers that are in no batch yet.
+    pub(super) const fn finishes_waiting(&self) -> usize {
+        self.finish_count
+    }
+
     pub(super) fn requeue(&mut self, event: Event) {
         self.requeues.push_back(event);
     }

@@ -20,6 +20,13 @@ impl ReadAhead {
         }
     }
 
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            Self::Batch(batch) => batch.encoded_len(),
+            Self::Again { messages, .. } => bytes_of(messages),
+        }
+    }
+
     pub(super) fn message(&self, seq: Seq) -> Option<MessageView> {
         match self {
             Self::Batch(batch) => {
@@ -32,4 +39,12 @@ impl ReadAhead {
             }
         }
     }
+}
+
+/// What single messages take in memory.
+pub(super) fn bytes_of<'a>(messages: impl IntoIterator<Item = &'a MessageView>) -> usize {
+    messages
+        .into_iter()
+        .map(|message| size_of::<MessageView>() + message.body.len())
+        .sum()
 }

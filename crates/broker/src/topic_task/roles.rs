@@ -14,9 +14,11 @@ use nsquorum_topic::{MedianTime, Seq, SessionId, TopicState};
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::allowances::Allowances;
+use crate::in_flight_budget::InFlightBudget;
 use crate::known_nodes::PeerLink;
 use crate::leader_proxy::{LeaderProxy, ProxyOutput};
 use crate::publish::PublishError;
+use crate::read_cache::ReadCache;
 use crate::topic_context::{Replicas, TopicContext, TopicSettings};
 use crate::topic_input::{BodyRoom, ClientRequest, ClientState, TopicInput};
 use crate::topic_leader::{LeaderOutput, LeadershipEnd, ReaderDone, TopicLeader};
@@ -254,6 +256,13 @@ impl TopicRoles {
     pub(crate) fn set_node_new_channels(&mut self, allowances: Arc<Allowances>) {
         if let Some(context) = self.context_mut() {
             context.node_new_channels = allowances;
+        }
+    }
+
+    /// The bounds that all topics of the node share for their deliveries.
+    pub(crate) fn set_delivery_bounds(&mut self, read_cache: ReadCache, in_flight: InFlightBudget) {
+        if let Some(context) = self.context_mut() {
+            (context.read_cache, context.in_flight) = (read_cache, in_flight);
         }
     }
 

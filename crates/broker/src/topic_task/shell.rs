@@ -17,11 +17,13 @@ use tokio::sync::{Semaphore, watch};
 use super::inbox::TopicInbox;
 use super::roles::{RoleOutput, TopicRoles};
 use crate::allowances::Allowances;
+use crate::in_flight_budget::InFlightBudget;
 use crate::known_channels::ChannelSource;
 use crate::latency::LatencySettings;
 use crate::leader_proxy::ProxyOutput;
 use crate::peers::Peers;
 use crate::publish::{MANY_MESSAGES, PublishError};
+use crate::read_cache::ReadCache;
 use crate::topic_context::{LeaderLimits, Replicas, TopicSettings};
 use crate::topic_input::TopicInput;
 use crate::topic_leader::{LeaderOutput, ReaderDone, ReaderJob};
@@ -83,6 +85,10 @@ pub(crate) struct TopicTask {
     pub(crate) new_channels: Arc<Allowances>,
     /// Places of the topics that write old messages into their logs again.
     pub(crate) runs: Arc<Semaphore>,
+    /// Places of the reads from the disk, for all topics.
+    pub(crate) disk_reads: Arc<Semaphore>,
+    pub(crate) read_cache: ReadCache,
+    pub(crate) in_flight: InFlightBudget,
     pub(crate) environment: Environment,
     pub(crate) cluster: Arc<dyn Cluster>,
     pub(crate) windows: WindowBudget,
@@ -96,9 +102,7 @@ pub(crate) struct TopicTask {
 impl TopicTask {
     /// Runs until the topic has ended and nothing refers to it any more.
     pub(crate) async fn run(self, topic: TopicGroup, mut inbox: TopicInbox) {
-        let mut roles = TopicRoles::new(self.settings(), self.now());
-        roles.set_node_new_channels(Arc::clone(&self.new_channels));
-        roles.set_node_runs(Arc::clone(&self.runs));
+        let mut roles = self.roles();
         let TopicGroup {
             mut log, mut events, ..
         } = topic;
@@ -188,6 +192,14 @@ impl TopicTask {
             window_bytes = bytes;
         }
         self.windows.report(window_bytes, 0);
+    }
+
+    fn roles(&self) -> TopicRoles {
+        let mut roles = TopicRoles::new(self.settings(), self.now());
+        roles.set_node_new_channels(Arc::clone(&self.new_channels));
+        roles.set_node_runs(Arc::clone(&self.runs));
+        roles.set_delivery_bounds(self.read_cache.clone(), self.in_flight.clone());
+        roles
     }
 
     /// Tells the role what has changed around the topic.
@@ -304,9 +316,14 @@ impl TopicTask {
             return;
         }
         let (log, reads) = (Arc::clone(log), reads.clone());
-        self.environment
-            .spawn
-            .spawn_blocking(Box::new(move || drop(reads.send(job.run_from_disk(&*log)))));
+        let (spawn, places) = (Arc::clone(&self.environment.spawn), Arc::clone(&self.disk_reads));
+        self.environment.spawn.spawn(Box::pin(async move {
+            let place = places.acquire_owned().await;
+            spawn.spawn_blocking(Box::new(move || {
+                drop(reads.send(job.run_from_disk(&*log)));
+                drop(place);
+            }));
+        }));
     }
 
     fn ask_for_channels(&self, term: Term, known: QueueSender<(Term, Vec<ChannelName>)>) {

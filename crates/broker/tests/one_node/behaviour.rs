@@ -451,3 +451,13 @@ async fn a_message_deferred_before_there_was_a_channel_comes_without_another_eve
     let mut consumer = node.subscribe("c", 10).await;
     assert_eq!(consumer.take(1).await, [(1, 1, "later".to_owned())]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ephemeral_channels_drop_more_than_one_batch_takes_without_further_publishes() {
+    let node = Node::start(&store(), 1).await;
+    let _first = node.subscribe("first#ephemeral", 0).await;
+    let _second = node.subscribe("second#ephemeral", 0).await;
+    node.publish(&vec!["x"; 100_000]).await;
+    node.wait_for_stats(|stats| stats.channels.iter().map(|channel| channel.depth).eq([10_000; 2]))
+        .await;
+}

@@ -32,6 +32,7 @@ use super::machine::{Machine, MachineParts, Now};
 use super::output::SLICES_MAX;
 use super::request::{AwaitedResult, End, PublishRequest, Request};
 use crate::auth::{self, AuthError, Credentials, Grants};
+use crate::busy_queue::BusyQueue;
 use crate::config::{Corruption, FrontendConfig};
 use crate::metrics::FrontendMetrics;
 use crate::registry::ConnectionRecord;
@@ -40,6 +41,8 @@ use crate::transport::Transport;
 
 /// Rounds in one wake-up before other tasks get their turn.
 const ROUNDS_MAX: usize = 8;
+/// The same in time. A round that has begun is finished.
+const TURN_MAX: Duration = Duration::from_millis(1);
 /// After so long without traffic the buffers are given back.
 const IDLE_AFTER: Duration = Duration::from_secs(1);
 /// How long, and for how many bytes, a connection that the server ends is read on, so that the client sees the last
@@ -62,6 +65,7 @@ pub(crate) struct ConnectionParts {
     pub(crate) metrics: FrontendMetrics,
     pub(crate) record: Arc<ConnectionRecord>,
     pub(crate) seats: Seats,
+    pub(crate) busy: BusyQueue,
     pub(crate) place: Arc<Place>,
     /// Empty for one that comes through the file system.
     pub(crate) remote_ip: String,
@@ -72,6 +76,8 @@ pub(crate) struct ConnectionParts {
 enum Pause {
     End(End),
     Upgrade(Upgrade),
+    /// It has had its turn, and has more to do.
+    Busy,
 }
 
 /// Serves one connection until it ends.
@@ -90,6 +96,7 @@ pub(crate) async fn run(socket: Socket, parts: ConnectionParts) {
                 Some(encrypted) => transport = encrypted,
                 None => return,
             },
+            Ok(Pause::Busy) => shell.busy.wait().await,
             Ok(Pause::End(end)) => break Ok(end),
             Err(error) => break Err(error),
         }
@@ -142,6 +149,7 @@ struct Shell {
     waiting_for_room: Option<Waiting<Arriving>>,
     place: Arc<Place>,
     subscribing: Option<Waiting<Result<Subscription, SubscribeError>>>,
+    busy: BusyQueue,
     seats: Seats,
     /// This consumer's.
     seat: Option<Seat>,
@@ -168,6 +176,7 @@ impl Shell {
             metrics,
             record,
             seats,
+            busy,
             place,
             remote_ip,
             mut stop,
@@ -207,6 +216,7 @@ impl Shell {
             place,
             subscribing: None,
             seats,
+            busy,
             seat: None,
             authenticating: None,
             remote_ip,
@@ -268,8 +278,12 @@ impl Shell {
 
     fn poll(&mut self, transport: &mut Transport, cx: &mut Context<'_>) -> Poll<io::Result<Pause>> {
         self.poll_stop(cx);
+        let mut began = None;
         for _ in 0..ROUNDS_MAX {
             let now = self.now();
+            if now.monotonic.since(*began.get_or_insert(now.monotonic)) > TURN_MAX {
+                break;
+            }
             self.machine.on_time(now.monotonic);
             let mut progress = self.poll_subscription(cx, now);
             progress |= self.poll_commands(cx, now);
@@ -296,8 +310,7 @@ impl Shell {
                 return Poll::Pending;
             }
         }
-        cx.waker().wake_by_ref();
-        Poll::Pending
+        Poll::Ready(Ok(Pause::Busy))
     }
 
     fn poll_stop(&mut self, cx: &mut Context<'_>) {

@@ -7,6 +7,10 @@ use flate2::{Compress, Compression, Decompress, FlushCompress, FlushDecompress, 
 use super::{Corrupt, Decoded};
 
 const PIECE_BYTES: usize = 8 * 1024;
+/// Input of one step. A block may have ten bits, and costs microseconds for its tables.
+const STEP_BYTES_MAX: usize = 2 * 1024;
+/// Input in a row that gives no output. The head of a block has some hundred bytes at most.
+const WITHOUT_OUTPUT_BYTES_MAX: usize = 2 * STEP_BYTES_MAX;
 
 /// Compresses.
 #[derive(Debug)]
@@ -62,6 +66,7 @@ impl Deflater {
 pub struct Inflater {
     stream: Decompress,
     ended: bool,
+    without_output_bytes: usize,
 }
 
 impl Inflater {
@@ -69,6 +74,7 @@ impl Inflater {
         Self {
             stream: Decompress::new(false),
             ended: false,
+            without_output_bytes: 0,
         }
     }
 
@@ -80,14 +86,19 @@ impl Inflater {
             let (in_before, out_before) = (self.stream.total_in(), self.stream.total_out());
             let status = self
                 .stream
-                .decompress(input, out, FlushDecompress::None)
+                .decompress(&input[..input.len().min(STEP_BYTES_MAX)], out, FlushDecompress::None)
                 .map_err(|_| Corrupt("it is not deflate"))?;
             let taken = (self.stream.total_in() - in_before) as usize;
             let written = (self.stream.total_out() - out_before) as usize;
             input.advance(taken);
             self.ended = status == Status::StreamEnd;
             if written > 0 {
+                self.without_output_bytes = 0;
                 return Ok(Decoded::Bytes(written));
+            }
+            self.without_output_bytes += taken;
+            if self.without_output_bytes > WITHOUT_OUTPUT_BYTES_MAX {
+                return Err(Corrupt("it has too many empty blocks"));
             }
             if taken == 0 && !self.ended {
                 return Ok(Decoded::Missing);

@@ -24,6 +24,18 @@ pub(in crate::topic_leader) struct InFlight {
 }
 
 impl InFlight {
+    /// A delivery that this leader makes.
+    pub(in crate::topic_leader) const fn delivered(
+        consumer: ConsumerId,
+        token: &DeliveryToken,
+        published_at: LogTime,
+    ) -> Self {
+        Self {
+            published_at: Some(published_at),
+            ..Self::claimed(consumer, token)
+        }
+    }
+
     /// A delivery that an earlier leader made.
     pub(in crate::topic_leader) const fn claimed(consumer: ConsumerId, token: &DeliveryToken) -> Self {
         Self {

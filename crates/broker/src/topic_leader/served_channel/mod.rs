@@ -25,6 +25,7 @@ pub(super) use channel_consumers::{ChannelConsumers, Consumer, ConsumerId, Recip
 pub(super) use in_flight::InFlight;
 pub(super) use queue::Next;
 
+use crate::in_flight_budget::{InFlightBudget, InFlightShare};
 use crate::latency::LatencyWindow;
 use crate::leases::{DeliveryToken, LeaseOutcome, OrphanedLeases};
 use in_flight::MessagesInFlight;
@@ -35,6 +36,7 @@ pub(super) struct ServedChannel {
     pub(super) name: ChannelName,
     pub(super) queue: ChannelQueue,
     pub(super) in_flight: MessagesInFlight,
+    in_flight_share: InFlightShare,
     pub(super) consumers: ChannelConsumers,
     /// What was measured so far; `None` as long as there is nothing.
     pub(super) latency: Option<LatencyWindow>,
@@ -47,9 +49,15 @@ impl ServedChannel {
             name: channel.name().clone(),
             queue: ChannelQueue::new(channel, state),
             in_flight: MessagesInFlight::default(),
+            in_flight_share: InFlightShare::default(),
             consumers: ChannelConsumers::default(),
             latency: None,
         }
+    }
+
+    /// Tells the node's budget how many messages are in flight. Returns how many may be.
+    pub(super) fn report_in_flight(&mut self, budget: &InFlightBudget) -> u64 {
+        budget.report(&mut self.in_flight_share, self.in_flight.len() as u64)
     }
 
     /// An ephemeral channel lives as long as a consumer is attached.
@@ -61,6 +69,7 @@ impl ServedChannel {
     pub(super) fn empty(&mut self, up_to: Seq) {
         self.queue.empty(up_to);
         self.in_flight.clear();
+        self.in_flight_share = InFlightShare::default();
         self.consumers.emptied();
     }
 

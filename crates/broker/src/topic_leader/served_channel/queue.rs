@@ -9,6 +9,7 @@ use nsquorum_topic::{Attempts, Channel, ChannelIncarnation, LogTime, MessageView
 
 use super::set_aside::SetAside;
 use super::unread::{Read, Unread};
+use crate::read_cache::ReadCache;
 use crate::topic_leader::published_deferrals::PublishedDeferrals;
 use crate::topic_leader::read_ahead::ReadAhead;
 use crate::topic_leader::reader::{LogPart, Place, ReadPosition, ReaderKind};
@@ -122,17 +123,18 @@ impl ChannelQueue {
     }
 
     /// Passes over the oldest messages that are neither delivered nor set aside, until no more than `depth_max` are
-    /// left. Returns them; the caller finishes them in the log.
+    /// left. Returns them, at most `count_max`; the caller finishes them in the log.
     pub(in crate::topic_leader) fn overflow(
         &mut self,
         depth_max: u64,
+        count_max: usize,
         state: &TopicState,
         deferrals: &PublishedDeferrals,
     ) -> Vec<Seq> {
         let Some(channel) = state.channel(self.channel) else {
             return Vec::new();
         };
-        self.unread.overflow(depth_max, state, channel, deferrals)
+        self.unread.overflow(depth_max, count_max, state, channel, deferrals)
     }
 
     /// Numbers that the channel has not read are about to be finished. Reading stops before them until that is in the
@@ -235,13 +237,18 @@ impl ChannelQueue {
     // === what readers found ===
 
     /// Entries from the log have arrived.
-    pub(in crate::topic_leader) fn read_done(&mut self, read: Vec<ReadAhead>, resume: Option<ReadPosition>) {
-        self.unread.read_done(read, resume);
+    pub(in crate::topic_leader) fn read_done(
+        &mut self,
+        read: Vec<ReadAhead>,
+        resume: Option<ReadPosition>,
+        cache: &ReadCache,
+    ) {
+        self.unread.read_done(read, resume, cache);
     }
 
     /// Messages from the log have arrived.
-    pub(in crate::topic_leader) fn fetch_done(&mut self, messages: Vec<MessageView>) {
-        self.set_aside.fetch_done(messages);
+    pub(in crate::topic_leader) fn fetch_done(&mut self, messages: Vec<MessageView>, cache: &ReadCache) {
+        self.set_aside.fetch_done(messages, cache);
     }
 
     /// Whether a message still has to come from the log. It has not if the channel was emptied meanwhile.

@@ -6,6 +6,8 @@ use nsquorum_topic::{Attempts, Channel, LogTime, MessageView, Seq, SeqSet};
 
 use super::deferred::Deferred;
 use super::waiting_sets::WaitingSets;
+use crate::read_cache::{Cached, ReadCache};
+use crate::topic_leader::read_ahead::bytes_of;
 use crate::topic_leader::window::Window;
 
 /// Messages that are asked for at once. The reader returns those of about a mebibyte.
@@ -34,7 +36,7 @@ pub(super) struct SetAside {
     /// Given to a consumer that never saw them. They keep their place, before everything else.
     returned: BTreeMap<Seq, Attempts>,
     /// Bodies of some of these messages that are not in the window.
-    fetched: BTreeMap<Seq, MessageView>,
+    fetched: Cached<BTreeMap<Seq, MessageView>>,
     is_fetching: bool,
 }
 
@@ -85,7 +87,7 @@ impl SetAside {
 
     /// Removes a message. False if it was not there.
     pub(super) fn remove(&mut self, seq: Seq) -> bool {
-        self.fetched.remove(&seq);
+        self.take_fetched(seq);
         if let Some(place) = self.places.remove(&seq) {
             self.at_tail.remove(&place);
             return true;
@@ -99,17 +101,21 @@ impl SetAside {
         self.at_tail.clear();
         self.places.clear();
         self.returned.clear();
-        self.fetched.clear();
+        self.fetched = Cached::default();
     }
 
     // === their bodies ===
 
     pub(super) fn message(&mut self, seq: Seq, window: &Window) -> Option<MessageView> {
-        self.fetched.remove(&seq).or_else(|| window.message(seq))
+        self.take_fetched(seq).or_else(|| window.message(seq))
+    }
+
+    fn take_fetched(&self, seq: Seq) -> Option<MessageView> {
+        self.fetched.with(|fetched| fetched.remove(&seq))?
     }
 
     pub(super) fn forget_message(&mut self, seq: Seq) {
-        self.fetched.remove(&seq);
+        self.take_fetched(seq);
     }
 
     /// The messages that are needed next and are not in memory, in the order in which they are needed. `None` while
@@ -124,9 +130,8 @@ impl SetAside {
             return None;
         }
         self.is_fetching = true;
-        let fetched_bytes: usize = self.fetched.values().map(|message| message.body.len()).sum();
-        if fetched_bytes > FETCHED_BYTES_MAX {
-            self.fetched.clear();
+        if self.fetched.with(|fetched| bytes_of(fetched.values())) > Some(FETCHED_BYTES_MAX) {
+            self.fetched = Cached::default();
         }
         let at_tail = self
             .at_tail
@@ -140,18 +145,21 @@ impl SetAside {
             .copied()
             .filter(|seq| !channel.is_finished(*seq))
             .take(FETCH_MAX)
-            .filter(|seq| window.message(*seq).is_none() && !self.fetched.contains_key(seq));
+            .filter(|seq| window.message(*seq).is_none())
+            .filter(|seq| self.fetched.with(|fetched| fetched.contains_key(seq)) != Some(true));
         Some(missing.collect())
     }
 
-    pub(super) fn fetch_done(&mut self, messages: Vec<MessageView>) {
+    pub(super) fn fetch_done(&mut self, messages: Vec<MessageView>, cache: &ReadCache) {
         self.is_fetching = false;
-        for message in messages {
-            // Anything else was finished or emptied meanwhile.
-            if self.is_ready(message.seq) {
-                self.fetched.insert(message.seq, message);
-            }
-        }
+        let mut fetched = std::mem::take(&mut self.fetched)
+            .with(std::mem::take)
+            .unwrap_or_default();
+        // Anything else was finished or emptied meanwhile.
+        let ready = messages.into_iter().filter(|message| self.is_ready(message.seq));
+        fetched.extend(ready.map(|message| (message.seq, message)));
+        let bytes = bytes_of(fetched.values());
+        self.fetched = cache.insert(fetched, bytes);
     }
 
     pub(super) fn fetch_failed(&mut self) {

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use nsquorum_topic::{Channel, MessageView, Seq, SeqRange, SeqSet, TopicState};
 
+use crate::read_cache::{Cached, ReadCache};
 use crate::topic_leader::published_deferrals::PublishedDeferrals;
 use crate::topic_leader::read_ahead::ReadAhead;
 use crate::topic_leader::reader::{Place, ReadPosition};
@@ -23,11 +24,25 @@ pub(super) struct Unread {
     due_seen: Option<u64>,
     /// Ascending ranges that will be finished as soon as that is in the log.
     passed_over: VecDeque<SeqRange>,
-    /// Read ahead of the window.
-    backlog: VecDeque<ReadAhead>,
-    /// Where the last read stopped.
-    resume: Option<ReadPosition>,
+    backlog: Cached<Backlog>,
     is_reading: bool,
+}
+
+/// What the last read of the log has brought.
+#[derive(Debug, Default)]
+struct Backlog {
+    read: VecDeque<ReadAhead>,
+    /// Where it stopped.
+    resume: Option<ReadPosition>,
+}
+
+impl Backlog {
+    fn message(&mut self, seq: Seq) -> Option<MessageView> {
+        while self.read.front().is_some_and(|read| read.end() <= seq) {
+            self.read.pop_front();
+        }
+        self.read.front()?.message(seq)
+    }
 }
 
 impl Unread {
@@ -40,8 +55,7 @@ impl Unread {
             deferred: SeqSet::default(),
             due_seen: None,
             passed_over: VecDeque::new(),
-            backlog: VecDeque::new(),
-            resume: None,
+            backlog: Cached::default(),
             is_reading: false,
         }
     }
@@ -167,11 +181,12 @@ impl Unread {
 
     // === what is passed over ===
 
-    /// Passes over the oldest messages until no more than `depth_max` are left. Returns them; the caller finishes them
-    /// in the log.
+    /// Passes over the oldest messages until no more than `depth_max` are left. Returns them, at most `count_max`; the
+    /// caller finishes them in the log.
     pub(super) fn overflow(
         &mut self,
         depth_max: u64,
+        count_max: usize,
         state: &TopicState,
         channel: &Channel,
         deferrals: &PublishedDeferrals,
@@ -190,7 +205,7 @@ impl Unread {
         others.append(&self.elsewhere);
         let unread = unfinished(from, end).saturating_sub(channel.unfinished_among(&others) + passed_over);
         let mut dropped = Vec::new();
-        while (dropped.len() as u64) < unread.saturating_sub(depth_max) && self.next < end {
+        while (dropped.len() as u64) < unread.saturating_sub(depth_max).min(count_max as u64) && self.next < end {
             let seq = self.next;
             // Their finishing is on its way into the log already.
             let is_over = self.skips(seq, channel, deferrals) | self.is_before_passed_over();
@@ -253,7 +268,8 @@ impl Unread {
             return Read::FromLog(place);
         };
         // What lies before the point may be purged, and reading may have skipped far beyond where it stopped.
-        let resume = self.resume.filter(|resume| resume.index > point.index);
+        let resume = self.backlog.with(|backlog| backlog.resume).flatten();
+        let resume = resume.filter(|resume| resume.index > point.index);
         Read::FromLog(Place::Original(resume.unwrap_or(point)))
     }
 
@@ -263,21 +279,19 @@ impl Unread {
             self.drop_backlog();
             return window.message(seq);
         }
-        while self.backlog.front().is_some_and(|read| read.end() <= seq) {
-            self.backlog.pop_front();
-        }
-        self.backlog.front()?.message(seq)
+        self.backlog.with(|backlog| backlog.message(seq))?
     }
 
-    pub(super) fn read_done(&mut self, read: Vec<ReadAhead>, resume: Option<ReadPosition>) {
+    pub(super) fn read_done(&mut self, read: Vec<ReadAhead>, resume: Option<ReadPosition>, cache: &ReadCache) {
         self.is_reading = false;
-        self.resume = resume;
-        self.backlog.extend(read);
+        self.drop_backlog();
+        let (bytes, read) = (read.iter().map(ReadAhead::bytes).sum(), read.into());
+        self.backlog = cache.insert(Backlog { read, resume }, bytes);
     }
 
     pub(super) fn read_failed(&mut self) {
         self.is_reading = false;
-        self.resume = None;
+        self.drop_backlog();
     }
 
     /// Goes on at the next place behind `seq` where reading can begin.
@@ -290,10 +304,7 @@ impl Unread {
     }
 
     fn drop_backlog(&mut self) {
-        if !self.backlog.is_empty() {
-            self.backlog.clear();
-        }
-        self.resume = None;
+        self.backlog = Cached::default();
     }
 }
 
