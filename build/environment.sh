@@ -105,11 +105,12 @@ prepare() {
     prepare_rocksdb
 }
 
-# cargo-deny, built once into the cache.
+# cargo-deny, built once into the cache. Without optimisation: it runs for seconds.
 prepare_deny() {
     command -v cargo-deny >/dev/null && return 0
     say "building cargo-deny once"
-    CARGO_TARGET_DIR="$cache/tools/target" cargo install --quiet --locked --root "$cache/tools" cargo-deny
+    CARGO_TARGET_DIR="$cache/tools/target" CARGO_PROFILE_DEV_DEBUG=0 \
+        cargo install --debug --quiet --locked --root "$cache/tools" cargo-deny
     rm -rf "$cache/tools/target"
 }
 

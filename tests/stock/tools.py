@@ -28,6 +28,10 @@ import threading
 import time
 import urllib.parse
 
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "interop"))
+
+import steady
+
 PATIENCE_S = 60
 CERTIFICATE = pathlib.Path(__file__).parent.parent / "interop" / "certificate"
 # nsqadmin's time for a node that does not answer.
@@ -122,12 +126,14 @@ class Cluster:
     def leader(self, topic):
         """The position of the node that leads the topic."""
 
+        leads = []
+
         def led():
-            leads = [bool(self.stats(address, topic)["message_count"]) for address in self.every("http")]
+            leads[:] = [bool(self.stats(address, topic)["message_count"]) for address in self.every("http")]
             return True if sum(leads) == 1 else leads
 
         until(led, f"one node leads {topic}")
-        return next(at for at, address in enumerate(self.every("http")) if self.stats(address, topic)["message_count"])
+        return leads.index(True)
 
     def stats(self, address, topic):
         topics = get_json(address, f"/stats?format=json&topic={topic}")["topics"]
@@ -136,8 +142,10 @@ class Cluster:
     def channel(self, topic, channel):
         """The channel's figures, added up over the nodes."""
         total = collections.Counter()
-        for address in self.every("http"):
-            for found in self.stats(address, topic)["channels"]:
+        path = f"/stats?format=json&topic={topic}"
+        answers = steady.answers(lambda: [get_json(address, path) for address in self.every("http")])
+        for shown in (shown for answer in answers for shown in steady.topics_of(answer)):
+            for found in shown["channels"]:
                 if found["channel_name"] == channel:
                     total.update({name: value for name, value in found.items() if type(value) is int})
         return total

@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::error::{ConsensusError, Refusal};
 use crate::group::RunningGroup;
-use crate::metadata::{MetadataBatch, MetadataCommand, MetadataMachine, MetadataState, PendingCommand};
+use crate::metadata::{MetadataBatch, MetadataCommand, MetadataState, PendingCommand};
 
 /// Metadata commands in one entry.
 const COMMANDS_PER_ENTRY_MAX: usize = 256;
@@ -17,7 +17,7 @@ const PROPOSAL_MAX: Duration = Duration::from_millis(900);
 
 /// Gathers what waits into one entry, waits until it is applied, answers, and goes on.
 pub(crate) async fn propose_commands(
-    group: Arc<RunningGroup<MetadataMachine>>,
+    group: Arc<RunningGroup>,
     metadata: watch::Receiver<Arc<MetadataState>>,
     mut waiting: mpsc::Receiver<PendingCommand>,
 ) {
@@ -55,10 +55,7 @@ fn refuse_unknown(gathered: &mut Vec<PendingCommand>, cluster: FeatureLevel) {
     }
 }
 
-async fn propose_batch(
-    group: &RunningGroup<MetadataMachine>,
-    commands: Vec<MetadataCommand>,
-) -> Result<LogIndex, ConsensusError> {
+async fn propose_batch(group: &RunningGroup, commands: Vec<MetadataCommand>) -> Result<LogIndex, ConsensusError> {
     let term = group.leading_term().ok_or(ConsensusError::NoLeader)?;
     let (sender, outcome) = oneshot::channel();
     let proposal = MetadataBatch::new(commands).into_proposal();

@@ -17,7 +17,8 @@ use crate::group_name::GroupName;
 /// What is wrong with a replica, until it is replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ReplicaFault {
-    /// Part of its log cannot be read. It stores entries and votes, and never leads.
+    /// Part of its log cannot be read, or its state differs from the majority's. It stores entries and votes, and never
+    /// leads.
     ///
     /// That is safe. A vote depends on the log's end and on earlier votes, and both are in memory since the start. What
     /// it stores from now on can be read, and is protected by its vote, because no candidate with a shorter log gets
@@ -32,7 +33,7 @@ pub enum ReplicaFault {
 #[derive(Clone, Default)]
 pub(crate) struct Faults {
     found: Arc<Mutex<BTreeMap<GroupId, ReplicaFault>>>,
-    /// Groups of which something did not match its checksum when all of it was read.
+    /// Groups whose replica should be replaced, as the scrub has found.
     damaged: Arc<Mutex<BTreeSet<GroupId>>>,
     attention: Attention,
 }

@@ -45,7 +45,7 @@ pub use channels::ChannelNames;
 pub use cluster::{Cluster, NodeChange, PlacementChange};
 pub use error::{ConsensusError, Refusal};
 pub use faults::ReplicaFault;
-pub use formation::{FoundCluster, Founded, JoinedCluster, find_cluster, join_cluster};
+pub use formation::{FormerNode, FoundCluster, Founded, JoinedCluster, Newcomer, find_cluster, join_cluster};
 pub use futures_util::future::BoxFuture;
 pub use group::{TopicEvent, TopicGroup, TopicHost, TopicLog};
 pub use identity::NodeIdentity;

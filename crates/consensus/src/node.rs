@@ -32,7 +32,7 @@ use crate::peers::{CommandOutcome, NodeCalls, NodeFrame, NodeReceiver, RaftRecei
 use crate::raft::{Calls, CheckpointBudget, Peers};
 use crate::registry::GroupRegistry;
 use crate::reports::{Led, NodeReport};
-use crate::scrub::Scrub;
+use crate::scrub::{Comparing, Scrub};
 use crate::status::{ClusterStatus, StatusSources};
 use crate::topic_groups::TopicGroups;
 use crate::wall_clocks::WallClocks;
@@ -89,6 +89,7 @@ pub struct ClusterNode {
     metadata: watch::Receiver<Arc<MetadataState>>,
     status: StatusSources,
     commands: Commands,
+    calls: Option<Arc<Calls>>,
     stop: watch::Sender<bool>,
     stopped: watch::Receiver<bool>,
 }
@@ -153,8 +154,7 @@ impl ClusterNode {
         let clocks = WallClocks::new(Arc::clone(&clock), me);
         let quorum = QuorumClock::new(clock, me, founders.iter().copied());
         let spaces = DiskSpaces::with_store(me, Arc::clone(&options.store));
-        let locations = LeaderLocations::default();
-        let channels = ChannelNames::default();
+        let (locations, channels) = (LeaderLocations::default(), ChannelNames::default());
         let registry = GroupRegistry::default();
         let (published, metadata) = watch::channel(Arc::new(MetadataState::default()));
         let (applied_sender, applied) = watch::channel(LogIndex::default());
@@ -236,6 +236,7 @@ impl ClusterNode {
             metadata,
             status,
             commands,
+            calls,
             stop,
             stopped,
         })
@@ -331,11 +332,13 @@ impl ClusterNode {
         let links = &reporters.expect("a node that meets others has links").links;
         let clock = Arc::clone(&self.environment.clock);
         let addresses = Addresses::new(Arc::clone(links), clock, address.clone(), &known);
+        let status = self.status.clone();
         let door = ClusterDoor {
             commands: self.commands.clone(),
             metadata: self.metadata.clone(),
             addresses: Arc::clone(&addresses),
             quorum: Arc::clone(&self.status.quorum),
+            status: Arc::new(move || Box::pin(status.clone().gather())),
             own: Member {
                 node: self.identity.node.get(),
                 address,
@@ -346,13 +349,19 @@ impl ClusterNode {
         spawn.spawn(Box::pin(addresses.follow(self.metadata.clone())));
     }
 
-    /// Reads everything that this node has, to find damage while other nodes have it intact; again so long after the
-    /// last time. To be called once.
+    /// Starts the scrub, which finds damage while other replicas are intact. Each pass reads all logs and compares the
+    /// topics' states with other nodes. `every` is the pause between passes. To be called once.
     pub fn scrub(&self, every: Duration) {
         let scrub = Scrub {
             store: Arc::clone(&self.store),
             registry: self.status.registry.clone(),
             environment: self.environment.clone(),
+            comparing: self.calls.clone().map(|calls| Comparing {
+                me: self.identity.node,
+                calls,
+                registry: self.status.registry.clone(),
+                metadata: self.metadata.clone(),
+            }),
         };
         let scrubbing = scrub.run(every, self.stop.subscribe());
         self.environment.spawn.spawn(Box::pin(scrubbing));
@@ -415,6 +424,8 @@ impl ClusterNode {
     /// group's membership tells.
     pub async fn change_membership(&self, group: GroupId, change: MembershipChange) -> Result<(), MembershipError> {
         let handle = self.status.registry.get(group).ok_or(MembershipError::NotLeader)?;
+        // Renews the lease, without which the leader of an idle group writes nothing.
+        handle.replica.is_confirmed().await;
         handle.replica.change_membership(change).await
     }
 

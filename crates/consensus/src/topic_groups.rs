@@ -12,11 +12,9 @@ use tokio::task::JoinSet;
 use crate::command_submission::Commands;
 use crate::error::ConsensusError;
 use crate::faults::{Condition, ReplicaFault};
-use crate::group::{
-    GroupContext, RunningGroup, TopicGroup, TopicHost, TopicMachine, lost_topic, open_topic, topic_elsewhere,
-};
+use crate::group::{GroupContext, RunningGroup, TopicGroup, TopicHost, lost_topic, open_topic, topic_elsewhere};
 use crate::hand_over::hand_over_all;
-use crate::metadata::{MetadataCommand, MetadataMachine, MetadataState, TopicRecord};
+use crate::metadata::{MetadataCommand, MetadataState, TopicRecord};
 use crate::replica_id::ReplicaId;
 
 /// Groups that are opened at the same time; each reads its checkpoint and tail.
@@ -38,15 +36,12 @@ enum Stage {
     Elsewhere,
     Waiting,
     Opening,
-    Runs(RunningGroup<TopicMachine>),
+    Runs(RunningGroup),
     /// It could not be opened.
     Lost,
 }
 
-type Opened = (
-    GroupId,
-    Result<(RunningGroup<TopicMachine>, TopicGroup), ConsensusError>,
-);
+type Opened = (GroupId, Result<(RunningGroup, TopicGroup), ConsensusError>);
 
 /// Resolves when the node is to stop, also if it was asked before.
 async fn signalled(stop: &mut watch::Receiver<bool>) {
@@ -58,7 +53,7 @@ pub(crate) struct TopicGroups {
     context: GroupContext,
     host: Arc<dyn TopicHost>,
     metadata: watch::Receiver<Arc<MetadataState>>,
-    metadata_group: Arc<RunningGroup<MetadataMachine>>,
+    metadata_group: Arc<RunningGroup>,
     commands: Commands,
     elections_stop: watch::Sender<bool>,
     topics: BTreeMap<GroupId, Topic>,
@@ -80,7 +75,7 @@ impl TopicGroups {
         context: GroupContext,
         host: Arc<dyn TopicHost>,
         metadata: watch::Receiver<Arc<MetadataState>>,
-        metadata_group: Arc<RunningGroup<MetadataMachine>>,
+        metadata_group: Arc<RunningGroup>,
         commands: Commands,
         elections_stop: watch::Sender<bool>,
     ) -> Self {
@@ -284,7 +279,7 @@ impl TopicGroups {
         }
     }
 
-    fn opened(&mut self, group: GroupId, opened: Result<(RunningGroup<TopicMachine>, TopicGroup), ConsensusError>) {
+    fn opened(&mut self, group: GroupId, opened: Result<(RunningGroup, TopicGroup), ConsensusError>) {
         let Some(topic) = self.topics.get_mut(&group) else {
             return;
         };

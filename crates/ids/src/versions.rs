@@ -6,6 +6,7 @@
 //! | 1 | the first |
 //! | 2 | heartbeats may name only the leaderships that have changed |
 //! | 3 | nodes ask to join a cluster, and members tell each other their addresses |
+//! | 4 | replicas ask each other for digests of their states; members check whether a damaged node may join anew |
 //!
 //! | feature level | what changed |
 //! |---|---|
@@ -13,21 +14,23 @@
 //! | 2 | the metadata command `announce_topic_limit` |
 //! | 3 | the event `Retain`: unfinished messages are written into a topic's log again |
 //! | 4 | metadata commands about nodes that join and leave, and about where topics are |
+//! | 5 | `delete_topic` bounds the names of deleted topics that the metadata keep |
 
 use std::ops::RangeInclusive;
 
 use crate::FeatureLevel;
 
-/// The versions of the protocol between nodes (`proto/`) that this release speaks: the present one and the one before,
-/// so that a cluster can be upgraded node by node.
+/// The versions of the protocol between nodes (`proto/`) that this release speaks: the present one and at least the
+/// one before, so that a cluster can be upgraded node by node.
 ///
 /// A new field needs no new version: a node that does not know it skips it. A new kind of message does, and so does
 /// another meaning of an old one. They are only said over links whose version has them.
-pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 2..=3;
+pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 2..=4;
 
 /// The highest feature level that this release can apply: what a node announces. Leaders write at the cluster's level,
 /// which all nodes know.
 ///
 /// A new kind of entry, event or metadata command needs a new level, and so do a new field of a metadata command and
-/// another meaning of anything old.
-pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::new(4);
+/// another meaning of anything old. So does another encoding of a topic's state: releases with the same level compare
+/// digests of it.
+pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::new(5);

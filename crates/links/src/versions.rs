@@ -89,8 +89,8 @@ mod tests {
     }
 
     #[test]
-    fn a_release_speaks_its_own_version_and_the_one_before() {
+    fn a_release_speaks_its_own_version_and_at_least_the_one_before() {
         let own @ ProtocolVersions { lowest, highest } = ProtocolVersions::OWN;
-        assert!(lowest == highest.saturating_sub(1).max(1), "{own}");
+        assert!(lowest < highest, "{own}");
     }
 }

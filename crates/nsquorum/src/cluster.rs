@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use nsquorum_consensus::{FoundCluster, Founded, PeerPlace, find_cluster, join_cluster};
+use nsquorum_consensus::{FoundCluster, Founded, Newcomer, PeerPlace, find_cluster, join_cluster};
 use nsquorum_environment::Environment;
 use nsquorum_ids::{ClusterId, FEATURE_LEVEL, NodeId, NodeIncarnation};
 use nsquorum_links::{
@@ -47,13 +47,13 @@ enum Beginning {
 /// What a node was told on its command line about others.
 pub(crate) struct PeerSetup {
     /// This node's own, as peers reach it.
-    address: String,
+    pub(crate) address: String,
     beginning: Beginning,
     secret: Option<ClusterSecret>,
     /// Connections to the peer port that have proved nothing yet.
     strangers_max: usize,
     listener: std::net::TcpListener,
-    environment: Environment,
+    pub(crate) environment: Environment,
 }
 
 fn usage(complaint: String) -> Stopped {
@@ -137,18 +137,39 @@ impl PeerSetup {
         GrpcLinks::new(identity, options, self.environment.clone())
     }
 
+    /// Links of a node that looks for its cluster, to whoever is at these addresses.
+    pub(crate) fn links_to<'a>(
+        &self,
+        identity: &Identity,
+        addresses: impl IntoIterator<Item = &'a String>,
+    ) -> Arc<GrpcLinks> {
+        let links = self.links(identity_of(identity), KnownIncarnations::default());
+        let others: BTreeSet<&String> = addresses.into_iter().filter(|other| **other != self.address).collect();
+        links.set_peers(others.into_iter().map(PeerAddress::seed).collect());
+        links
+    }
+
     /// The same socket again: whoever dials meanwhile waits in its queue.
-    fn listener(&self) -> anyhow::Result<TcpListener> {
+    pub(crate) fn listener(&self) -> anyhow::Result<TcpListener> {
         let listener = self.listener.try_clone().context("cannot share the peer listener")?;
         TcpListener::from_std(listener).context("cannot use the peer listener")
     }
 
+    /// The peer addresses on the command line.
+    pub(crate) fn named_addresses(&self) -> &BTreeSet<String> {
+        static NONE: BTreeSet<String> = BTreeSet::new();
+        match &self.beginning {
+            Beginning::Alone => &NONE,
+            Beginning::Seeds(addresses) | Beginning::Member(addresses) => addresses,
+        }
+    }
+
     /// Returns when the directory has a cluster, or will have one of its own when it is opened with these options.
     pub(crate) async fn find_cluster(&self, options: &mut StoreOptions) -> Result<(), Stopped> {
-        let addresses = match &self.beginning {
-            Beginning::Alone => return Ok(()),
-            Beginning::Seeds(addresses) | Beginning::Member(addresses) => addresses,
-        };
+        let addresses = self.named_addresses();
+        if addresses.is_empty() {
+            return Ok(());
+        }
         options.founding = Founding::Together;
         let options = options.clone();
         // Opening is a start of the node, with a write and a sync: not for a directory that has a cluster and is about
@@ -162,9 +183,7 @@ impl PeerSetup {
             return Ok(());
         };
         let identity = directory.identity().clone();
-        let links = self.links(identity_of(&identity), KnownIncarnations::default());
-        let others = addresses.iter().filter(|address| **address != self.address);
-        links.set_peers(others.map(PeerAddress::seed).collect());
+        let links = self.links_to(&identity, addresses);
         let (cluster, members) = self.ask_for_cluster(&links).await?;
         tracing::info!(%cluster, node = identity.node.get(), "found the cluster");
         let written = tokio::task::spawn_blocking(move || directory.found(cluster, members)).await;
@@ -185,7 +204,7 @@ impl PeerSetup {
                 FoundCluster::Joined(joined) => return Ok((joined.cluster, joined.others)),
             }
         }
-        let joined = join_cluster(shared, start, address, FEATURE_LEVEL).await;
+        let joined = join_cluster(shared, start, Newcomer::new(address, FEATURE_LEVEL)).await;
         Ok((joined.cluster, joined.others))
     }
 
@@ -319,8 +338,8 @@ async fn retire_when_sought(links: Arc<GrpcLinks>, directory: PathBuf) {
     retire_now(&directory, why);
 }
 
-/// Ends the process, and keeps the directory from ever being started again: it lacks what this node had promised to
-/// keep.
+/// Ends the process, and keeps the directory from being started as this node again: it lacks what this node had
+/// promised to keep.
 pub(crate) fn retire_now(directory: &Path, why: String) -> ! {
     let error = StorageError::Lost {
         path: directory.to_owned(),

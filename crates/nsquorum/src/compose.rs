@@ -15,6 +15,7 @@ use nsquorum_storage::{Neighbours, NodeStore as _, RocksStore, StorageError, Sto
 use crate::cli::ServeArgs;
 use crate::cluster::{PeerSetup, Peering, refuse_member, retire_now};
 use crate::exit::Exit;
+use crate::rejoining::{DamageNotes, delete_former_nodes, rejoin_as_new_node};
 use crate::stopped::Stopped;
 
 /// What a node is made from.
@@ -32,6 +33,7 @@ pub(crate) struct NodeSettings {
     replication_factor: u8,
     scrub_interval: Duration,
     replace_after: Duration,
+    damage_notes: DamageNotes,
     new_topics_per_client: u32,
     known_channels: Arc<dyn ChannelSource>,
 }
@@ -54,6 +56,7 @@ impl NodeSettings {
             replication_factor: args.replication_factor,
             scrub_interval: args.scrub_interval,
             replace_after: args.replace_after,
+            damage_notes: DamageNotes::of(args),
             new_topics_per_client: args.max_new_topics_per_client,
             known_channels,
         }
@@ -70,8 +73,10 @@ impl NodeSettings {
         if let Some(bytes) = self.refuse_all_below {
             options.refuse_all_below_bytes = bytes;
         }
-        options.on_fatal = Arc::new(|error: &StorageError| {
+        let damage_notes = self.damage_notes.clone();
+        options.on_fatal = Arc::new(move |error: &StorageError| {
             tracing::error!(%error, "a write failed: the node stops, because nothing may be acknowledged any more");
+            damage_notes.note(error);
             Exit::of_storage(error).now()
         });
         options
@@ -130,6 +135,7 @@ impl Node {
     ) -> Result<Self, Stopped> {
         let mut options = settings.store_options(environment.clone());
         if let Some(peers) = &peers {
+            rejoin_as_new_node(peers, options.directory.clone(), settings.replace_after).await?;
             peers.find_cluster(&mut options).await?;
         }
         let opened = tokio::task::spawn_blocking(move || RocksStore::open(options)).await;
@@ -194,6 +200,7 @@ impl Node {
         }
         cluster.announce_level(FEATURE_LEVEL).await?;
         cluster.scrub(settings.scrub_interval);
+        delete_former_nodes(store.path().to_owned(), cluster.metadata(), environment.spawn.as_ref()).await;
         let (announcing, topics_max) = (Arc::clone(&cluster), settings.topics_max);
         let replication_factor = settings.replication_factor;
         let address = peering.as_ref().map(|peering| peering.place().address);

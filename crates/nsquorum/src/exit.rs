@@ -25,13 +25,14 @@ pub(crate) enum Exit {
     /// No space was left for a write. What was answered OK is on disk; restarting with space loses nothing.
     NoSpace,
     /// Stored data are damaged or hold what no correct node writes, or an invariant of the program does not hold.
-    /// Restarting does not help; see `nsquorum verify`.
+    /// Restarting helps only a member of a cluster whose data are damaged; see `nsquorum verify`.
     ImpossibleData,
     /// Another process uses the data directory.
     DirectoryInUse,
     /// The directory holds something else.
     ForeignDirectory,
-    /// The directory has lost its database, or is an older copy of the node's data. Restarting does not help.
+    /// The directory has lost its database, or is an older copy of the node's data. Restarting helps only a member of a
+    /// cluster that has an older copy.
     DataLost,
 }
 

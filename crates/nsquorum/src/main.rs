@@ -16,6 +16,7 @@ mod log_output;
 mod nodes;
 mod peer_port;
 mod privacy;
+mod rejoining;
 mod serve;
 mod status;
 mod stopped;

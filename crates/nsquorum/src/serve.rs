@@ -32,6 +32,7 @@ use crate::descriptors::DescriptorShares;
 use crate::exit::Exit;
 use crate::peer_port;
 use crate::privacy::{warn_of_open_key, write_for_owner_only};
+use crate::rejoining::DamageNotes;
 use crate::stopped::Stopped;
 use addresses::{Address, Addresses, write_ports_file};
 pub(crate) use addresses::{host_name, listen_for_peers, resolve};
@@ -61,7 +62,8 @@ pub(crate) fn run(args: &ServeArgs, log_filter: LogFilter) -> Result<(), Stopped
         runtime.worker_threads(threads.get());
     }
     let runtime = runtime.enable_all().build().context("cannot start")?;
-    runtime.block_on(serve(args, shares, log_filter))
+    let ending = runtime.block_on(serve(args, shares, log_filter));
+    ending.inspect_err(|stopped| DamageNotes::of(args).note_cause(stopped))
 }
 
 /// A panic is an invariant that does not hold. It would end one task only, and others would wait for that task for

@@ -13,12 +13,14 @@
 //! off. The other directories are only read.
 
 mod adopting;
+mod alone;
 mod beginning;
 mod error;
 mod replaying;
 mod survey;
 mod survey_text;
 
+pub use alone::{GroupsLeft, go_on_alone};
 pub use beginning::{NewCluster, Occasion, RESTORE, begin_anew};
 pub use error::RecoveryError;
 pub use survey::{Remains, Survey, TopicRemains};

@@ -2,14 +2,14 @@
 
 use nsquorum_consensus::{Impossible, Machine};
 use nsquorum_ids::LogIndex;
-use nsquorum_storage::{CheckpointSlot, GroupLog, RocksLog};
+use nsquorum_storage::{CheckpointSlot, GroupLog};
 
 use crate::error::RecoveryError;
 
 const READ_BYTES_MAX: usize = 4 << 20;
 
 /// Brings a machine, which has the state of an empty log, to the end of the log.
-pub(crate) fn replay(log: &RocksLog, machine: &mut dyn Machine) -> Result<(), RecoveryError> {
+pub(crate) fn replay(log: &dyn GroupLog, machine: &mut dyn Machine) -> Result<(), RecoveryError> {
     let mut next = LogIndex::new(0);
     if let Some(newest) = log.checkpoint(CheckpointSlot::Newest)? {
         let at = newest.log_id.map(|log_id| log_id.index);

@@ -135,10 +135,15 @@ fn remove(folder: &Path, graveyard: &Path) {
     if !folder.exists() {
         return;
     }
-    let removed = bury(folder, graveyard).and_then(|()| fs::remove_dir_all(folder));
-    if let Err(error) = removed {
+    if let Err(error) = delete_folder(folder, graveyard) {
         tracing::warn!(%error, folder = %folder.display(), "what a backup was made from stays until the next start");
     }
+}
+
+/// Deletes a folder with files of the database.
+pub(crate) fn delete_folder(folder: &Path, graveyard: &Path) -> std::io::Result<()> {
+    bury(folder, graveyard)?;
+    fs::remove_dir_all(folder)
 }
 
 /// Gives the janitor the large files whose last names are here, because the database has deleted them meanwhile.

@@ -24,8 +24,8 @@ pub mod rocks;
 
 pub use directory::{
     ClusterId, DirectoryLock, Founding, IDENTITY_FILE, Identity, Member, Neighbours, NodeDirectory, PeerIncarnations,
-    begin_anew, create_folder, mark_unfinished, new_cluster, note_start, read_peer_incarnations, retire,
-    write_peer_incarnations,
+    UnusableDirectory, begin_anew, create_folder, delete_former_node, former_nodes, mark_unfinished, new_cluster,
+    note_damage, note_start, read_peer_incarnations, retire, write_peer_incarnations,
 };
 pub use entry::{ENTRY_HEADER_BYTES, Entry, EntryError, EntryHeader, EntryKind};
 pub use error::{ErrorClass, StorageError};

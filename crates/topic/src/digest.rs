@@ -10,8 +10,14 @@ use sha2::{Digest as _, Sha256};
 pub struct Digest([u8; 32]);
 
 impl Digest {
-    pub(crate) fn of(bytes: &[u8]) -> Self {
-        Self(Sha256::digest(bytes).into())
+    /// The digest of an encoded state.
+    pub fn of(state: &[u8]) -> Self {
+        Self(Sha256::digest(state).into())
+    }
+
+    /// The reverse of [`Digest::as_bytes`].
+    pub const fn from_bytes(bytes: [u8; 32]) -> Self {
+        Self(bytes)
     }
 
     /// The 32 bytes.

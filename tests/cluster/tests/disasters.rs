@@ -29,8 +29,16 @@ use serde_json::Value;
 const DEADLINE: Duration = Duration::from_secs(90);
 /// The first carries the load; the others show that a topic does not depend on it.
 const TOPICS: [&str; 3] = ["orders", "bills", "alarms"];
-/// Small tables, so that logs and tables turn over under load, and three nodes share the machine.
-const FLAGS: [&str; 4] = ["--memory-budget", "32MiB", "--worker-threads", "1"];
+/// Small tables, so that logs and tables turn over under load, and three nodes share the machine. No node is replaced:
+/// each disaster is undone.
+const FLAGS: [&str; 6] = [
+    "--memory-budget",
+    "32MiB",
+    "--worker-threads",
+    "1",
+    "--replace-after",
+    "0s",
+];
 /// At any time all clocks but one are right, and one decides nothing.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
 /// Longer than that, so that a clock which decides shows.

@@ -10,7 +10,7 @@
 
 use std::time::{Duration, Instant};
 
-use nsquorum_cluster_tests::{CHANNELS, Clients, Fleet, Place, Plan, TOPIC, figure};
+use nsquorum_cluster_tests::{CHANNELS, Clients, Fleet, Place, Plan, TOPIC, figure, metric};
 use nsquorum_faults::damage::{Damage, files_below};
 use nsquorum_node_tests::{Disk, ExitReason, count, get, post, seed, until};
 use serde_json::Value;
@@ -22,6 +22,8 @@ const KILLED_WITHIN_MS: u64 = 4000;
 const REPLICAS: u64 = 3;
 /// So that damage is found soon.
 const FLAGS: [&str; 2] = ["--scrub-interval", "1s"];
+/// Also, a node with an older copy of its directory is replaced after half of this time.
+const REPLACING_FLAGS: [&str; 4] = ["--scrub-interval", "1s", "--replace-after", "3s"];
 /// The exit code for a directory that lacks what its node had promised to keep.
 const DATA_LOST: ExitReason = ExitReason::Code(75);
 
@@ -32,8 +34,10 @@ struct Campaign {
     members: Vec<usize>,
     /// How long each change took until all was well again.
     changes: Vec<Duration>,
-    /// Nodes that ended because of damage, and got an empty disk.
-    replaced: usize,
+    /// How often nodes ended because of their disks.
+    ended: usize,
+    /// A damaged directory does not say any more whose it is: somebody has to empty it.
+    identity_is_damaged: bool,
 }
 
 /// What happens to a disk.
@@ -48,10 +52,10 @@ enum Loss {
 }
 
 impl Campaign {
-    async fn begin(seed: u64) -> Self {
+    async fn begin(seed: u64, flags: &[&str]) -> Self {
         let places = Fleet::local_places(5).unwrap();
         let peers: Vec<String> = places.iter().map(Place::peer).collect();
-        let mut fleet = Fleet::begin_alone(places, Disk::plain, &FLAGS).await.unwrap();
+        let mut fleet = Fleet::begin_alone(places, Disk::plain, flags).await.unwrap();
         // It may leave and come back, too.
         fleet.nodes[0].join(&peers);
         fleet.create(TOPIC, &CHANNELS).await.unwrap();
@@ -66,7 +70,8 @@ impl Campaign {
             load,
             members: vec![0],
             changes: Vec::new(),
-            replaced: 0,
+            ended: 0,
+            identity_is_damaged: false,
         }
     }
 
@@ -137,12 +142,13 @@ impl Campaign {
         killed
     }
 
-    /// Something happens to the disk of some node while it does not run. What cannot be used says so, and gets an empty
-    /// directory; everything else the cluster does by itself.
+    /// Something happens to the disk of some node while it does not run. Nobody does anything about it but to start the
+    /// node again whenever it ends.
     async fn lose_disk(&mut self, loss: Loss) {
         let lost = self.some_of(&self.members.clone());
         let stay: Vec<usize> = self.members.iter().copied().filter(|node| *node != lost).collect();
         let (from, began) = (self.load.history().moment(), Instant::now());
+        self.identity_is_damaged = false;
         self.fleet.nodes[lost].kill().unwrap();
         match loss {
             Loss::Wiped => self.fleet.nodes[lost].replace_disk().unwrap(),
@@ -151,6 +157,7 @@ impl Campaign {
                 let files: Vec<_> = files.into_iter().filter(|(_, length)| *length > 0).collect();
                 let (path, length) = &files[usize::try_from(self.load.below(files.len() as u64)).unwrap()];
                 println!("a bit flips in {}", path.display());
+                self.identity_is_damaged = path.ends_with("nsquorum.json");
                 // Not undone.
                 _ = Damage::flip_bit(path, self.load.below(*length), 0).unwrap();
             }
@@ -163,10 +170,11 @@ impl Campaign {
                 self.fleet.nodes[lost].roll_back().unwrap();
                 self.fleet.nodes[lost].start().unwrap();
                 self.until_refused(lost).await;
-                self.fleet.nodes[lost].replace_disk().unwrap();
             }
         }
         self.fleet.nodes[lost].start().unwrap();
+        // Otherwise the next disk may be lost before anybody knows of this damage.
+        self.until_read(lost).await;
         self.until_settled(Some(lost)).await;
         print!("{loss:?}: ");
         self.end_change(&stay, lost, from, began);
@@ -184,20 +192,24 @@ impl Campaign {
         node.kill().unwrap();
     }
 
-    /// A node that has ended because of its disk gets an empty one.
-    fn replace_if_ended(&mut self, node: usize) {
+    /// Starts a node again that has ended, as a supervisor does.
+    fn restart_if_ended(&mut self, node: usize) -> bool {
         let node = &mut self.fleet.nodes[node];
-        if let Some(exit) = node.ended().unwrap() {
-            println!("it ends with {exit:?}");
-            node.kill().unwrap();
+        let Some(exit) = node.ended().unwrap() else {
+            return false;
+        };
+        node.kill().unwrap();
+        if std::mem::take(&mut self.identity_is_damaged) {
+            println!("it ends with {exit:?}, and somebody empties its disk");
             node.replace_disk().unwrap();
-            node.start().unwrap();
-            self.replaced += 1;
         }
+        node.start().unwrap();
+        self.ended += 1;
+        true
     }
 
     /// Waits until the cluster has its nodes, and each topic its replicas, all of them in sync, and nothing else is
-    /// under way. `suspect` may have to be replaced meanwhile.
+    /// under way. `suspect` may end meanwhile.
     async fn until_settled(&mut self, suspect: Option<usize>) {
         let others: Vec<usize> = self
             .members
@@ -210,7 +222,7 @@ impl Campaign {
         let mut last = Value::Null;
         let settled = until("all is well", DEADLINE, async || {
             if let Some(suspect) = suspect {
-                self.replace_if_ended(suspect);
+                self.restart_if_ended(suspect);
             }
             let Ok(answer) = get(&asked, "/cluster/status").await else {
                 return Ok(false);
@@ -227,6 +239,44 @@ impl Campaign {
         if let Err(error) = settled.await {
             panic!("{error}, with {:?}: {last}\n{}", self.members, self.fleet.logs());
         }
+    }
+
+    /// Waits until the node has read all that it has once more since now, and ended and started as often as it takes.
+    async fn until_read(&mut self, node: usize) {
+        let address = self.fleet.nodes[node].place().http();
+        let mut first = None;
+        let read = until("all was read", DEADLINE, async || {
+            if self.restart_if_ended(node) {
+                first = None;
+            }
+            let Ok(metrics) = get(&address, "/metrics").await else {
+                return Ok(false);
+            };
+            let scrubs = metric(&metrics.text, "nsquorum_scrubs_total").unwrap_or(0);
+            // One may have been under way.
+            Ok(scrubs > *first.get_or_insert(scrubs) + 1)
+        });
+        if let Err(error) = read.await {
+            panic!("{error}: {}", self.fleet.logs());
+        }
+    }
+
+    /// Everything that counts is intact. Only `verify` sees damage in what was deleted, until the file is rewritten:
+    /// that node gets an empty disk, so that the end is clean.
+    async fn must_be_intact(&mut self, node: usize) {
+        self.until_read(node).await;
+        self.until_settled(Some(node)).await;
+        self.fleet.nodes[node].kill().unwrap();
+        let report = self.fleet.nodes[node].verify().unwrap();
+        let counts = |finding: &&Value| finding.get("file").is_none();
+        assert_eq!(report.findings.iter().find(counts), None);
+        assert!(report.topic(TOPIC).unwrap().is_some(), "{:?}", report.findings);
+        if !report.is_clean() {
+            println!("damaged and not needed: {:?}", report.findings);
+            self.fleet.nodes[node].replace_disk().unwrap();
+        }
+        self.fleet.nodes[node].start().unwrap();
+        self.until_settled(None).await;
     }
 
     /// No client of a node that was there all the time has noticed anything but a pause.
@@ -267,7 +317,7 @@ async fn end(campaign: Campaign, seed: u64) {
 async fn nothing_is_lost_while_a_cluster_grows_and_shrinks_and_nodes_are_killed() {
     let (seed, rounds) = (seed(), count("NSQUORUM_RESIZES", 1));
     println!("{rounds} rounds; NSQUORUM_SEED={seed}");
-    let mut campaign = Campaign::begin(seed).await;
+    let mut campaign = Campaign::begin(seed, &FLAGS).await;
     campaign.grow(3).await;
     for _ in 0..rounds {
         campaign.grow(5).await;
@@ -284,7 +334,7 @@ async fn nothing_is_lost_while_a_cluster_grows_and_shrinks_and_nodes_are_killed(
 async fn nothing_is_lost_while_disks_are_lost_damaged_and_rolled_back() {
     let (seed, rounds) = (seed(), count("NSQUORUM_LOST_DISKS", 3));
     println!("{rounds} rounds; NSQUORUM_SEED={seed}");
-    let mut campaign = Campaign::begin(seed).await;
+    let mut campaign = Campaign::begin(seed, &REPLACING_FLAGS).await;
     campaign.grow(3).await;
     for loss in [Loss::Wiped, Loss::RolledBack, Loss::Damaged]
         .into_iter()
@@ -297,18 +347,9 @@ async fn nothing_is_lost_while_disks_are_lost_damaged_and_rolled_back() {
         "{}",
         figure("until a node with another disk had all replicas", &campaign.changes)
     );
-    println!("figure: {} nodes ended because of a damaged bit", campaign.replaced);
-    // Damage in a part of a file that nobody reads is only seen by `verify`.
+    println!("figure: nodes ended {} times because of their disks", campaign.ended);
     for node in campaign.members.clone() {
-        campaign.fleet.nodes[node].kill().unwrap();
-        if !campaign.fleet.nodes[node]
-            .verify()
-            .is_ok_and(|report| report.is_clean())
-        {
-            campaign.fleet.nodes[node].replace_disk().unwrap();
-        }
-        campaign.fleet.nodes[node].start().unwrap();
-        campaign.until_settled(None).await;
+        campaign.must_be_intact(node).await;
     }
     end(campaign, seed).await;
 }

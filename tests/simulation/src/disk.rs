@@ -47,7 +47,7 @@ impl Disk {
     /// A copy of the directory of a node that is off.
     pub(crate) fn copy(&self) -> Directory {
         Directory {
-            store: self.directory.store.copy(),
+            store: self.directory.store.copy(Durability::Stepped),
             starts: self.directory.starts,
         }
     }
@@ -55,6 +55,14 @@ impl Disk {
     /// Puts another directory in the place of this one, while the node is off. Returns the one that was there.
     pub(crate) const fn exchange(&mut self, directory: Directory) -> Directory {
         std::mem::replace(&mut self.directory, directory)
+    }
+
+    /// Lets a command change the directory of a node that is off. What it writes is durable at once.
+    pub(crate) fn edit<T>(&mut self, command: impl FnOnce(&MemoryStore) -> T) -> T {
+        let store = self.directory.store.copy(Durability::Immediate);
+        let outcome = command(&store);
+        self.directory.store = store.copy(Durability::Stepped);
+        outcome
     }
 
     /// Ends a sync and begins the next. Calls completions: to be called as the node.

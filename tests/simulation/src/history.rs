@@ -1,14 +1,15 @@
 //! What clients sent, what they were answered, and what they saw.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use nsquorum_broker::{Delivery, DeliveryToken};
+use nsquorum_ids::Term;
 use nsquorum_protocol::{ChannelName, TopicName};
-use nsquorum_topic::NewMessage;
+use nsquorum_topic::{NewMessage, Seq};
 use parking_lot::Mutex;
 
 use crate::trace;
@@ -102,6 +103,25 @@ impl History {
         }
         let seen = history.deliveries.entry(channel.clone()).or_default();
         seen.push((delivery.token, delivery.body.clone()));
+    }
+
+    /// The majority is lost, and only the `kept` messages are left. Nothing is promised of the others any more.
+    pub(crate) fn keep_only(&self, topic: &TopicName, kept: &BTreeMap<Seq, Bytes>) {
+        let mut topics = self.topics.lock();
+        let history = topics.entry(topic.clone()).or_default();
+        let bodies: BTreeSet<&Bytes> = kept.values().collect();
+        for publish in &mut history.publishes {
+            if publish.acknowledgement == Acknowledgement::Ok && !bodies.contains(&publish.bodies[0]) {
+                publish.acknowledgement = Acknowledgement::Missing;
+            }
+        }
+        for deliveries in history.deliveries.values_mut() {
+            deliveries.retain(|(token, body)| kept.get(&token.seq) == Some(body));
+            // The new cluster may use the terms of the lost nodes again.
+            deliveries
+                .iter_mut()
+                .for_each(|(token, _)| token.term = Term::default());
+        }
     }
 
     /// How many publishes were answered OK.

@@ -12,6 +12,7 @@ mod faults;
 mod growth;
 mod history;
 mod links;
+mod lost_majority;
 mod node;
 mod replicated;
 mod run;
@@ -51,7 +52,8 @@ struct Arguments {
     /// How many nodes; else the seed chooses three or five.
     #[arg(long)]
     nodes: Option<u64>,
-    /// So many nodes more join the cluster while it serves, and replicas move between all of them.
+    /// So many nodes more join the cluster while it serves, and replicas move between all of them. In a quarter of
+    /// these runs the majority is lost once, and one node is recovered.
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     joining: u64,
     /// Virtual seconds with faults.

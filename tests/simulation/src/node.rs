@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use nsquorum_broker::{Broker, BrokerConfig};
 use nsquorum_consensus::{
-    Cluster, ClusterNode, ClusterPeers, ConsensusOptions, NodeDescription, NodeIdentity, PeerPlace, join_cluster,
+    Cluster, ClusterNode, ClusterPeers, ConsensusOptions, Newcomer, NodeDescription, NodeIdentity, PeerPlace,
+    join_cluster,
 };
 use nsquorum_environment::{Environment, SeededRandom, Spawn, Task, TokioClock, WallTime};
 use nsquorum_ids::{ClusterId, FEATURE_LEVEL, NodeId, NodeIncarnation};
@@ -152,7 +153,8 @@ impl RunningNode {
         drop(entered);
         drop(runtime.spawn(async move {
             if part == Part::Asks {
-                join_cluster(shared, || links.start(), address, FEATURE_LEVEL).await;
+                let newcomer = Newcomer::new(address, FEATURE_LEVEL);
+                join_cluster(shared, || links.start(), newcomer).await;
                 return is_in.store(true, Ordering::Relaxed);
             }
             broker.link(Arc::clone(&shared), PUBLISH_TIMEOUT);

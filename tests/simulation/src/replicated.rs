@@ -51,6 +51,27 @@ impl ReplicatedLog {
         self.followed.remove(&node);
     }
 
+    /// The beginning of this log that a store has, or has purged. `None` if it has no log of the group.
+    pub(crate) fn kept_by(&self, node: NodeId, store: &MemoryStore) -> Option<Self> {
+        store.groups().ok()?.contains(&self.group).then_some(())?;
+        let log = store.open_group(self.group).ok()?;
+        let (purged, last) = (
+            log.state().last_purged.map(|purged| purged.index),
+            log.state().last?.index,
+        );
+        let is_kept = |(index, entry): &(&LogIndex, &Entry)| {
+            Some(**index) <= purged
+                || log
+                    .read(**index, index.next(), usize::MAX)
+                    .is_ok_and(|read| read[0].log_id() == entry.log_id())
+        };
+        let mut kept = Self::new(self.group);
+        for (_, entry) in self.entries.range(..=last).take_while(is_kept) {
+            kept.compare(node, entry.clone());
+        }
+        Some(kept)
+    }
+
     /// Whether the replica has all that is known to be committed.
     pub(crate) fn is_complete_at(&self, node: NodeId) -> bool {
         let last = self.entries.last_key_value().map(|(index, _)| *index);

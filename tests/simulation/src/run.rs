@@ -17,6 +17,7 @@ use crate::dice::Dice;
 use crate::faults::{Fault, Faults};
 use crate::growth::Growth;
 use crate::history::{Acknowledgement, History, TopicHistory};
+use crate::lost_majority;
 use crate::replicated::ReplicatedLog;
 use crate::trace;
 use crate::world::World;
@@ -69,7 +70,17 @@ pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
     let mut growth = run.world.grows().then(|| Growth::new(seed, run.world.newcomers()));
     run.found();
     let end = run.world.now() + plan.length;
+    let length_ms = u64::try_from(plan.length.as_millis()).expect("a short run");
+    let mut majority_lost_at = (run.world.grows() && dice.percent(25)).then(|| end - dice.millis(0, length_ms));
     while run.world.now() < end && !trace::has_failed() {
+        if majority_lost_at.take_if(|at| *at <= run.world.now()).is_some() {
+            let survivor = *dice.pick(&run.world.nodes());
+            if lost_majority::recover(&mut run.world, survivor, &mut run.logs, &run.history) {
+                growth = Some(Growth::new(seed, run.world.newcomers()));
+            } else {
+                majority_lost_at = Some(run.world.now() + dice.millis(0, 1000));
+            }
+        }
         faults.act(&mut run.world);
         if let Some(growth) = &mut growth {
             let topics: Vec<TopicName> = run.logs.keys().cloned().collect();

@@ -108,7 +108,13 @@ struct LogLine;
 
 impl Write for LogLine {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        line(format_args!("{}", String::from_utf8_lossy(bytes).trim_end()));
+        let text = String::from_utf8_lossy(bytes);
+        // No fault here changes a state. The replica would be replaced, and nothing else would show it.
+        let states_differ = ["differs from that of the majority", "states differ"]
+            .iter()
+            .any(|words| text.contains(words));
+        let note = if states_differ { fail } else { line };
+        note(format_args!("{}", text.trim_end()));
         Ok(bytes.len())
     }
 

@@ -177,6 +177,24 @@ impl World {
         self.start(NodeId::new(new));
     }
 
+    /// All machines but one are lost, and as many new ones are there to join it. All are switched off.
+    pub(crate) fn lose_all_but(&mut self, survivor: NodeId) {
+        self.founders = BTreeSet::from([survivor]);
+        self.machine(survivor).part = Part::Founder;
+        for node in self.nodes().into_iter().filter(|node| *node != survivor) {
+            self.take_away(node);
+            self.next_node += 1;
+            let machine = Machine::new(self.seed, self.next_node, Part::Asks);
+            self.machines.insert(NodeId::new(self.next_node), machine);
+        }
+    }
+
+    /// What a clock shows that is right.
+    pub(crate) fn wall_time(&self) -> WallTime {
+        let wall = Duration::from_secs(WALL_START_SECONDS) + self.now;
+        WallTime::from_nanos(u64::try_from(wall.as_nanos()).expect("a time of this century"))
+    }
+
     /// The node is switched off for good.
     pub(crate) fn take_away(&mut self, node: NodeId) {
         trace::line(format_args!("{node} is taken away"));
@@ -204,13 +222,11 @@ impl World {
     /// Starts a node that does not run.
     pub(crate) fn start(&mut self, node: NodeId) {
         trace::place(self.now, Some(node));
-        let (founders, grows) = (self.founders(), self.grows());
+        let (founders, grows, wall) = (self.founders(), self.grows(), self.wall_time().as_nanos());
         let machine = self.machines.get_mut(&node).expect("a machine for every node");
         assert!(machine.running.is_none(), "node {node} runs");
         machine.starts += 1;
         let dice = Dice::new(self.seed, &format!("start {} of node {node}", machine.starts));
-        let wall = Duration::from_secs(WALL_START_SECONDS) + self.now;
-        let wall = u64::try_from(wall.as_nanos()).expect("a time of this century");
         trace::line(format_args!("starts"));
         machine.running = Some(RunningNode::start(Start {
             identity: identity(node, machine.disk.begin(), &dice),

@@ -11,6 +11,7 @@ use nsquorum_storage::Member;
 use parking_lot::Mutex;
 
 use super::founding::Founded;
+use super::joining::Newcomer;
 use super::lane::tell;
 use super::message::Message;
 
@@ -25,14 +26,9 @@ pub(crate) trait Doorkeeper: Send + Sync + 'static {
     fn add_joining_node(&self, node: NodeId, address: &str);
     /// A member says where it is.
     fn set_address(&self, node: NodeId, address: &str);
-    /// Makes a node with an empty directory a member. Returns all other members, or why that is not possible now. To be
+    /// Makes a node that has no cluster a member. Returns all other members, or why that is not possible now. To be
     /// called again if the answer was lost.
-    fn admit(
-        &self,
-        node: NodeId,
-        address: String,
-        level: FeatureLevel,
-    ) -> BoxFuture<'static, Result<Vec<Member>, String>>;
+    fn admit(&self, node: NodeId, newcomer: Newcomer) -> BoxFuture<'static, Result<Vec<Member>, String>>;
 }
 
 /// Receives what is said about formation, for the life of a member.
@@ -81,8 +77,15 @@ impl Admission {
         tell(self.links.as_ref(), from.node, &answer);
     }
 
-    fn let_in(&self, from: PeerIdentity, address: String, level: FeatureLevel) {
-        self.doorkeeper.add_joining_node(from.node, &address);
+    fn let_in(&self, from: PeerIdentity, newcomer: Newcomer) {
+        let address = &newcomer.address;
+        self.doorkeeper.add_joining_node(from.node, address);
+        if let Some(former) = newcomer.former
+            && self.links.local().cluster != Some(former.cluster)
+        {
+            let why = "the node's data belong to another cluster".to_owned();
+            return tell(self.links.as_ref(), from.node, &Message::Refused { why });
+        }
         // Not before this node has reached it at its address: whoever was there before is taken for lost.
         let is_reached = self
             .links
@@ -101,7 +104,7 @@ impl Admission {
             }
         }
         let (links, under_way) = (Arc::clone(&self.links), Arc::clone(&self.under_way));
-        let admitted = self.doorkeeper.admit(from.node, address, level);
+        let admitted = self.doorkeeper.admit(from.node, newcomer);
         self.spawn.spawn(Box::pin(async move {
             let answer = match (admitted.await, links.local().cluster) {
                 (Ok(others), Some(cluster)) => Message::Joined {
@@ -126,8 +129,10 @@ impl Receiver for Admission {
         let is_guest = from.cluster.is_none();
         match Message::decode(&frame) {
             Some(Message::Here { address }) => self.tell_of_founding(from, &address),
-            Some(Message::Join { address, level }) if is_guest && address.len() <= ADDRESS_BYTES_MAX => {
-                self.let_in(from, address, FeatureLevel::new(level));
+            Some(Message::Join { address, level, former }) if is_guest && address.len() <= ADDRESS_BYTES_MAX => {
+                let level = FeatureLevel::new(level);
+                let newcomer = Newcomer { address, level, former };
+                self.let_in(from, newcomer);
             }
             Some(Message::At { address }) if !is_guest && address.len() <= ADDRESS_BYTES_MAX => {
                 self.doorkeeper.set_address(from.node, &address);
@@ -163,12 +168,7 @@ mod tests {
 
         fn set_address(&self, _node: NodeId, _address: &str) {}
 
-        fn admit(
-            &self,
-            _node: NodeId,
-            _address: String,
-            _level: FeatureLevel,
-        ) -> BoxFuture<'static, Result<Vec<Member>, String>> {
+        fn admit(&self, _node: NodeId, _newcomer: Newcomer) -> BoxFuture<'static, Result<Vec<Member>, String>> {
             let refuses = self.0.fetch_add(1, Ordering::SeqCst) < 2;
             let member = Member {
                 node: MEMBER.get(),
@@ -202,7 +202,8 @@ mod tests {
         member.start();
         let newcomer = mesh.join(identity(NodeId::new(9), None));
         let links = Arc::clone(&newcomer) as Arc<dyn Links>;
-        let joined = join_cluster(links, || newcomer.start(), "b:4170".into(), FeatureLevel::FIRST).await;
+        let request = Newcomer::new("b:4170".into(), FeatureLevel::FIRST);
+        let joined = join_cluster(links, || newcomer.start(), request).await;
         assert_eq!((joined.cluster, joined.others.len()), (cluster, 1));
         assert_eq!(doorkeeper.0.load(Ordering::SeqCst), 3);
     }

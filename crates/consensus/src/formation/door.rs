@@ -1,6 +1,7 @@
 //! Lets nodes into the cluster by writing them into its metadata.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use nsquorum_ids::{FeatureLevel, NodeId};
@@ -9,15 +10,21 @@ use tokio::sync::watch;
 
 use super::addresses::Addresses;
 use super::admission::Doorkeeper;
+use super::joining::Newcomer;
 use crate::command_submission::Commands;
 use crate::liveness::QuorumClock;
 use crate::metadata::{MetadataCommand, MetadataState};
+use crate::status::ClusterStatus;
+
+/// How long a node must be silent before it may rejoin under a new id. Longer than a leader's lease.
+const SILENT_FOR: Duration = Duration::from_secs(2);
 
 pub(crate) struct ClusterDoor {
     pub(crate) commands: Commands,
     pub(crate) metadata: watch::Receiver<Arc<MetadataState>>,
     pub(crate) addresses: Arc<Addresses>,
     pub(crate) quorum: Arc<QuorumClock>,
+    pub(crate) status: Arc<dyn Fn() -> BoxFuture<'static, ClusterStatus> + Send + Sync>,
     /// This node.
     pub(crate) own: Member,
 }
@@ -38,6 +45,25 @@ fn obstacle(metadata: &MetadataState, node: NodeId, level: FeatureLevel) -> Opti
     })
 }
 
+/// Why a node that has the data of `former` and is at `address` should not join as a new one; `None` if it may, as far
+/// as the metadata know.
+fn reason_to_refuse(former: NodeId, address: &str, metadata: &MetadataState, silence: Duration) -> Option<String> {
+    if metadata.is_removed(former) {
+        return Some(format!(
+            "node {former} was removed from the cluster: give it an empty directory"
+        ));
+    }
+    if metadata.is_leaving(former) {
+        return Some(format!(
+            "node {former} is being removed from the cluster, which may still need its data"
+        ));
+    }
+    if let Some(elsewhere) = metadata.address_of(former).filter(|at| *at != address) {
+        return Some(format!("node {former} is at {elsewhere}, and this may be a copy of it"));
+    }
+    (silence < SILENT_FOR).then(|| format!("node {former} answered a moment ago"))
+}
+
 impl Doorkeeper for ClusterDoor {
     fn add_joining_node(&self, node: NodeId, address: &str) {
         self.addresses.add_joining_node(node, address);
@@ -47,15 +73,27 @@ impl Doorkeeper for ClusterDoor {
         self.addresses.set_address(node, address);
     }
 
-    fn admit(
-        &self,
-        node: NodeId,
-        address: String,
-        level: FeatureLevel,
-    ) -> BoxFuture<'static, Result<Vec<Member>, String>> {
+    fn admit(&self, node: NodeId, newcomer: Newcomer) -> BoxFuture<'static, Result<Vec<Member>, String>> {
+        let Newcomer { address, level, former } = newcomer;
+        let reason = former.and_then(|former| {
+            let silence = self.quorum.silent_for(former.node);
+            reason_to_refuse(former.node, &address, &self.metadata.borrow(), silence)
+        });
+        if let Some(reason) = reason {
+            return Box::pin(std::future::ready(Err(reason)));
+        }
+        let status = former.map(|_| (self.status)());
         let (commands, metadata, own) = (self.commands.clone(), self.metadata.clone(), self.own.clone());
         let quorum = Arc::clone(&self.quorum);
         Box::pin(async move {
+            // A leader has a majority, and it cannot count on `former`, which has been silent for longer than a lease.
+            if let Some(status) = status
+                && let Some((topic, _)) = status.await.topics.iter().find(|(_, topic)| topic.leader.is_none())
+            {
+                return Err(format!(
+                    "the topic {topic} has no leader, and may need the data of this node"
+                ));
+            }
             let is_known = metadata.borrow().address_of(node) == Some(&address);
             if !is_known {
                 let is_taken = {
@@ -93,5 +131,29 @@ impl Doorkeeper for ClusterDoor {
             });
             Ok(others.chain([own]).collect())
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FORMER: NodeId = NodeId::new(3);
+
+    #[test]
+    fn a_copy_of_a_node_that_is_elsewhere_or_was_removed_is_refused() {
+        let mut metadata = MetadataState::default();
+        for node in 1..=3 {
+            let command = MetadataCommand::admit(node, format!("node{node}:4170"), 4);
+            metadata.apply(&command).expect("valid");
+        }
+        let refuses =
+            |metadata: &MetadataState, address, silence| reason_to_refuse(FORMER, address, metadata, silence).is_some();
+        assert!(!refuses(&metadata, "node3:4170", SILENT_FOR));
+        assert!(refuses(&metadata, "node3:4170", SILENT_FOR / 2));
+        assert!(refuses(&metadata, "node4:4170", SILENT_FOR));
+        let removal = MetadataCommand::RemoveNode { node: FORMER.get() };
+        metadata.apply(&removal).expect("valid");
+        assert!(refuses(&metadata, "node3:4170", SILENT_FOR));
     }
 }

@@ -8,10 +8,35 @@ use nsquorum_storage::Member;
 use tokio::sync::mpsc;
 
 use super::lane::{ANNOUNCE_EVERY, COMPLAIN_EVERY, FormationReceiver, HEARD_MAX, tell};
-use super::message::Message;
+use super::message::{FormerNode, Message};
 
 /// The first version of the protocol between nodes in which a node can ask for this.
 pub(super) const JOINING_SINCE_VERSION: u32 = 3;
+
+/// Members with an earlier protocol version would admit a damaged node even if a topic needs its data.
+const REJOINING_SINCE_VERSION: u32 = 4;
+
+/// What a node sends when it asks to join.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Newcomer {
+    /// Where peers reach it.
+    pub address: String,
+    /// Up to which feature level it can apply entries.
+    pub level: FeatureLevel,
+    /// Its previous identity, if its data are damaged or old. The cluster admits it only if it needs none of them.
+    pub former: Option<FormerNode>,
+}
+
+impl Newcomer {
+    /// A node with an empty directory.
+    pub const fn new(address: String, level: FeatureLevel) -> Self {
+        Self {
+            address,
+            level,
+            former: None,
+        }
+    }
+}
 
 /// The cluster that has let a node in.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,12 +81,21 @@ pub(super) struct JoinRequest {
 }
 
 impl JoinRequest {
-    /// `address` is where peers reach this node, `level` up to which feature level it can apply entries.
-    pub(super) fn new(address: String, level: FeatureLevel) -> Self {
-        let level = level.get();
+    pub(super) fn new(newcomer: Newcomer) -> Self {
         Self {
-            message: Message::Join { address, level },
+            message: Message::Join {
+                address: newcomer.address,
+                level: newcomer.level.get(),
+                former: newcomer.former,
+            },
             refused: None,
+        }
+    }
+
+    const fn version_min(&self) -> u32 {
+        match self.message {
+            Message::Join { former: Some(_), .. } => REJOINING_SINCE_VERSION,
+            _ => JOINING_SINCE_VERSION,
         }
     }
 
@@ -71,7 +105,7 @@ impl JoinRequest {
         for (node, peer) in peers.iter() {
             if let PeerState::Up { identity, version, .. } = peer
                 && identity.cluster.is_some()
-                && *version >= JOINING_SINCE_VERSION
+                && *version >= self.version_min()
             {
                 tell(links, *node, &self.message);
             }
@@ -102,18 +136,12 @@ impl JoinRequest {
 }
 
 /// Asks the peers of `links` until one of them has let this node into its cluster. `links` have not started; `start`
-/// starts them. `address` is where peers reach this node, `level` up to which feature level it can apply entries. The
-/// caller writes the result down before it says to anybody that it belongs to the cluster.
-pub async fn join_cluster(
-    links: Arc<dyn Links>,
-    start: impl FnOnce(),
-    address: String,
-    level: FeatureLevel,
-) -> JoinedCluster {
+/// starts them. The caller writes the result down before it says to anybody that it belongs to the cluster.
+pub async fn join_cluster(links: Arc<dyn Links>, start: impl FnOnce(), newcomer: Newcomer) -> JoinedCluster {
     let (sender, mut heard) = mpsc::channel(HEARD_MAX);
     links.register(Service::Formation, Arc::new(FormationReceiver(sender)));
     start();
-    let mut request = JoinRequest::new(address, level);
+    let mut request = JoinRequest::new(newcomer);
     let mut ask = tokio::time::interval(ANNOUNCE_EVERY);
     let mut log_waiting = tokio::time::interval(COMPLAIN_EVERY);
     loop {

@@ -11,7 +11,7 @@ use nsquorum_storage::new_cluster;
 use tokio::sync::mpsc;
 
 use super::founding::{Founded, Founding, Outcome};
-use super::joining::{Heard, JoinRequest, JoinedCluster};
+use super::joining::{Heard, JoinRequest, JoinedCluster, Newcomer};
 use super::lane::{ANNOUNCE_EVERY, COMPLAIN_EVERY, FormationReceiver, HEARD_MAX, tell};
 
 /// A founder is told of its cluster within this time. A node that was not told asks to join.
@@ -47,7 +47,7 @@ pub async fn find_cluster(
     links.register(Service::Formation, Arc::new(FormationReceiver(sender)));
     start();
     let mut founding = Founding::new(links.local().node, address.clone(), seeds);
-    let mut request = JoinRequest::new(address, level);
+    let mut request = JoinRequest::new(Newcomer::new(address, level));
     let mut announce = tokio::time::interval(ANNOUNCE_EVERY);
     let mut log_waiting = tokio::time::interval(COMPLAIN_EVERY);
     // A founder is told so at once, over the same link.

@@ -1,5 +1,6 @@
 //! What nodes say to each other before they are one cluster, as bytes: `proto/formation.proto`.
 
+use nsquorum_ids::{ClusterId, NodeId};
 use nsquorum_storage::Member;
 use prost::Message as _;
 
@@ -15,6 +16,15 @@ use self::generated::formation_frame::Content;
 )]
 mod generated {
     include!(concat!(env!("OUT_DIR"), "/nsquorum.formation.v1.rs"));
+}
+
+/// The node that a directory has been so far.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FormerNode {
+    /// Its cluster.
+    pub cluster: ClusterId,
+    /// Its number.
+    pub node: NodeId,
 }
 
 /// Far more than any list of members.
@@ -46,6 +56,8 @@ pub(super) enum Message {
         address: String,
         /// Up to which feature level my release can apply entries.
         level: u16,
+        /// The node that I could go on as, if you need its data.
+        former: Option<FormerNode>,
     },
     /// You belong to this cluster from now on.
     Joined {
@@ -89,9 +101,13 @@ impl Message {
                 Content::Founded(generated::Founded { cluster, members })
             }
             Self::Stranger { cluster } => Content::Stranger(generated::Stranger { cluster }),
-            Self::Join { address, level } => Content::Join(generated::Join {
+            Self::Join { address, level, former } => Content::Join(generated::Join {
                 address,
                 level: level.into(),
+                former: former.map(|former| generated::FormerNode {
+                    cluster: former.cluster.to_string(),
+                    node: former.node.get(),
+                }),
             }),
             Self::Joined { cluster, others } => Content::Joined(generated::Joined {
                 cluster,
@@ -116,9 +132,16 @@ impl Message {
                 Self::Founded { cluster, members }
             }
             Content::Stranger(generated::Stranger { cluster }) => Self::Stranger { cluster },
-            Content::Join(generated::Join { address, level }) => Self::Join {
+            Content::Join(generated::Join { address, level, former }) => Self::Join {
                 address,
                 level: u16::try_from(level).ok()?,
+                former: match former {
+                    Some(generated::FormerNode { cluster, node }) => Some(FormerNode {
+                        cluster: ClusterId::parse(&cluster)?,
+                        node: NodeId::new(node),
+                    }),
+                    None => None,
+                },
             },
             Content::Joined(generated::Joined { cluster, others }) => Self::Joined {
                 cluster,
@@ -155,6 +178,10 @@ mod tests {
             Message::Join {
                 address: "c:4152".into(),
                 level: 3,
+                former: Some(FormerNode {
+                    cluster: ClusterId::new([7; 16]),
+                    node: NodeId::new(3),
+                }),
             },
             Message::Joined {
                 cluster,

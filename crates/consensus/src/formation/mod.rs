@@ -12,6 +12,9 @@
 //! **Joining.** A node with an empty directory asks any member. The member writes it into the metadata, and tells it
 //! which cluster that is. The node's number is random and new, so nothing that was ever promised by another node is
 //! taken for its own. It begins with empty logs and copies them; [`mover`](crate::mover) makes it a voter.
+//!
+//! A node whose data are damaged, or older than what it has promised, joins in the same way. It is let in only if every
+//! topic has a leader without it. Otherwise its data may be the last copy of something.
 
 mod addresses;
 mod admission;
@@ -26,5 +29,6 @@ pub(crate) use addresses::Addresses;
 pub(crate) use admission::Admission;
 pub(crate) use door::ClusterDoor;
 pub use founding::Founded;
-pub use joining::{JoinedCluster, join_cluster};
+pub use joining::{JoinedCluster, Newcomer, join_cluster};
 pub use links::{FoundCluster, find_cluster};
+pub use message::FormerNode;

@@ -9,7 +9,7 @@ use openraft::raft::ClientWriteResult;
 use openraft::{Raft, ReadPolicy, ServerState};
 
 use crate::error::Refusal;
-use crate::raft::{Callback, GroupStateMachine, Machine, Proposal, RaftTypes};
+use crate::raft::{Callback, GroupStateMachine, Proposal, RaftTypes};
 use crate::registry::GroupHandle;
 
 /// A lease older than this is renewed before a proposal; openraft refuses at 900 ms.
@@ -18,7 +18,7 @@ const LEASE_WORTH_RENEWING: Duration = Duration::from_millis(700);
 const LEASE_RENEWAL_MAX: Duration = Duration::from_millis(400);
 
 /// The term that this node leads in.
-pub(super) fn leading_term<M: Machine>(raft: &Raft<RaftTypes, GroupStateMachine<M>>) -> Option<Term> {
+pub(super) fn leading_term(raft: &Raft<RaftTypes, GroupStateMachine>) -> Option<Term> {
     let metrics = raft.server_metrics();
     let metrics = metrics.borrow_watched();
     let vote = &metrics.vote;
@@ -28,7 +28,7 @@ pub(super) fn leading_term<M: Machine>(raft: &Raft<RaftTypes, GroupStateMachine<
 
 /// Renews openraft's lease if the group was idle, because openraft refuses proposals without it. That costs one round
 /// trip. While a group is active the elections keep its lease.
-pub(super) async fn prepare<M: Machine>(raft: &Raft<RaftTypes, GroupStateMachine<M>>, handle: &GroupHandle) {
+pub(super) async fn prepare(raft: &Raft<RaftTypes, GroupStateMachine>, handle: &GroupHandle) {
     if handle.liveness.proposed() {
         handle.attention.call(handle.group);
     }
@@ -46,8 +46,8 @@ pub(super) async fn prepare<M: Machine>(raft: &Raft<RaftTypes, GroupStateMachine
     }
 }
 
-pub(super) async fn propose<M: Machine>(
-    raft: &Raft<RaftTypes, GroupStateMachine<M>>,
+pub(super) async fn propose(
+    raft: &Raft<RaftTypes, GroupStateMachine>,
     term: Term,
     proposal: Proposal,
     outcome: impl FnOnce(Result<LogIndex, Refusal>) + Send + 'static,

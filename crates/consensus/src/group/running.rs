@@ -16,6 +16,7 @@ use super::events::TopicGroup;
 use super::leadership_hooks::{LeadershipHooks, MetadataLeadershipHooks, TopicLeadershipHooks};
 use super::leading::TopicLeading;
 use super::proposing::{leading_term, prepare, propose};
+use super::purging::Purging;
 use super::supervisor::{GroupSupervisor, Progress};
 use super::topic_log::ReplicatedTopicLog;
 use super::topic_machine::TopicMachine;
@@ -31,16 +32,17 @@ use crate::raft::{
 };
 use crate::registry::{GroupHandle, GroupRegistry};
 use crate::replica_id::ReplicaNodes;
+use crate::scrub::find_damage;
 
 /// A group that runs.
-pub(crate) struct RunningGroup<M: Machine> {
-    raft: Raft<RaftTypes, GroupStateMachine<M>>,
+pub(crate) struct RunningGroup {
+    raft: Raft<RaftTypes, GroupStateMachine>,
     registry: GroupRegistry,
     handle: Arc<GroupHandle>,
     stop: watch::Sender<bool>,
 }
 
-impl<M: Machine> RunningGroup<M> {
+impl RunningGroup {
     /// The leader's term, if this node leads.
     pub(crate) fn leading_term(&self) -> Option<Term> {
         leading_term(&self.raft)
@@ -77,7 +79,7 @@ pub(crate) async fn open_metadata(
     context: &GroupContext,
     founders: Vec<NodeId>,
     machine: MetadataMachine,
-) -> Result<RunningGroup<MetadataMachine>, ConsensusError> {
+) -> Result<RunningGroup, ConsensusError> {
     let liveness = context.liveness(GroupId::METADATA);
     let hooks = MetadataLeadershipHooks {
         me: context.identity.node,
@@ -91,7 +93,17 @@ pub(crate) async fn open_metadata(
         founders,
         liveness,
     };
-    let running = start(context, spec, machine, Arc::new(hooks)).await?;
+    let running = match start(context, spec, Box::new(machine), Arc::new(hooks)).await {
+        Ok(running) => running,
+        Err(error) => {
+            // openraft tells of a failed read in words only. A node has to know of damage to join as a new one.
+            let store = Arc::clone(&context.store);
+            let damage = context
+                .environment
+                .run_blocking(move || find_damage(&*store, GroupId::METADATA));
+            return Err(damage.await.map_or(error, ConsensusError::from));
+        }
+    };
     // Every storage node has a replica of it.
     let (handle, answering) = (running.handle(), Arc::clone(&context.quorum));
     let is_quorum =
@@ -107,7 +119,7 @@ pub(crate) async fn open_topic(
     name: TopicName,
     record: TopicRecord,
     begins: bool,
-) -> Result<(RunningGroup<TopicMachine>, TopicGroup), ConsensusError> {
+) -> Result<(RunningGroup, TopicGroup), ConsensusError> {
     let (sender, events) = queue();
     let me = (context.identity.node, context.identity.incarnation);
     let liveness = context.liveness(record.group);
@@ -128,7 +140,7 @@ pub(crate) async fn open_topic(
         first_leader: begins.then_some(record.first_leader),
         liveness,
     };
-    let running = start(context, spec, machine, Arc::new(hooks)).await?;
+    let running = start(context, spec, Box::new(machine), Arc::new(hooks)).await?;
     let store = context.store.clone();
     let log = context
         .environment
@@ -168,12 +180,12 @@ fn depose(hooks: Arc<dyn LeadershipHooks>) -> Box<dyn Fn(Term) + Send + Sync> {
     Box::new(move |term| hooks.over(term))
 }
 
-async fn start<M: Machine>(
+async fn start(
     context: &GroupContext,
     spec: GroupSpec,
-    machine: M,
+    machine: Box<dyn Machine>,
     hooks: Arc<dyn LeadershipHooks>,
-) -> Result<RunningGroup<M>, ConsensusError> {
+) -> Result<RunningGroup, ConsensusError> {
     let GroupSpec {
         group,
         name,
@@ -186,18 +198,15 @@ async fn start<M: Machine>(
     let (reclaim, reclaimed) = watch::channel(None);
     let condition = Condition::new(context.registry.faults().clone(), group, name.clone());
     let (log, machine) = recover(context, group, condition.clone(), machine, reclaim).await?;
-    let applied_bytes = machine.applied_bytes();
-    let state = log.state();
-    let is_new = state.last.is_none() && state.last_purged.is_none();
-    if is_new && !founders.is_empty() {
-        write_genesis(&*log, &founders).await?;
-    }
+    let purging = Purging::new(machine.applied_bytes(), context);
+    let is_new = begin_if_empty(&*log, &founders).await?;
     let (membership, known_membership) = watch::channel(Arc::default());
     let network = PeerNetworkFactory {
         group,
         nodes: nodes.clone(),
         membership: known_membership.clone(),
         peers: context.peers.as_ref().map(|peers| peers.network.clone()),
+        holds: purging.holds(),
     };
     let stored = Arc::clone(&log);
     let log = RaftLog::new(log, context.environment.clone(), condition.clone());
@@ -256,7 +265,7 @@ async fn start<M: Machine>(
         quorum: Arc::clone(&context.quorum),
         spaces: Arc::clone(&context.spaces),
         announcements: context.peers.as_ref().map(|peers| peers.announcements.clone()),
-        applied_bytes,
+        purging,
         progress: Progress::default(),
     };
     spawn.spawn(Box::pin(supervisor.run(reclaimed, stopped)));
@@ -269,13 +278,13 @@ async fn start<M: Machine>(
 }
 
 /// Opens a group's log, and the machine as far as its last checkpoint goes.
-async fn recover<M: Machine>(
+async fn recover(
     context: &GroupContext,
     group: GroupId,
     condition: Condition,
-    machine: M,
+    machine: Box<dyn Machine>,
     reclaim: watch::Sender<Option<LogId>>,
-) -> Result<(Arc<dyn GroupLog>, GroupStateMachine<M>), ConsensusError> {
+) -> Result<(Arc<dyn GroupLog>, GroupStateMachine), ConsensusError> {
     let (store, checkpoints) = (context.store.clone(), context.checkpoints.clone());
     let environment = context.environment.clone();
     let opening = move || {
@@ -291,6 +300,16 @@ fn quarantined(group: GroupId, cause: &dyn fmt::Display) -> ConsensusError {
         group: group.get(),
         what: cause.to_string(),
     }
+}
+
+/// Gives an empty log its first entry, unless it is to be copied. Returns whether it was empty.
+async fn begin_if_empty(log: &dyn GroupLog, founders: &[NodeId]) -> Result<bool, StorageError> {
+    let state = log.state();
+    let is_empty = state.last.is_none() && state.last_purged.is_none();
+    if is_empty && !founders.is_empty() {
+        write_genesis(log, founders).await?;
+    }
+    Ok(is_empty)
 }
 
 /// The same first entry on every replica: the membership at index 0. `Raft::initialize` would start an election on

@@ -2,7 +2,6 @@
 //! purges the log.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -15,6 +14,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::leadership_hooks::LeadershipHooks;
 use super::proposing::propose;
+use super::purging::Purging;
 use crate::channels::ChannelNames;
 use crate::disk_space::DiskSpaces;
 use crate::error::Refusal;
@@ -22,7 +22,7 @@ use crate::faults::{Condition, ReplicaFault};
 use crate::liveness::QuorumClock;
 use crate::locations::LeaderLocation;
 use crate::membership::Membership;
-use crate::raft::{GroupStateMachine, Machine, RaftTypes};
+use crate::raft::{GroupStateMachine, RaftTypes};
 use crate::registry::{GroupHandle, GroupRegistry};
 use crate::replica_id::ReplicaId;
 use crate::reports::Led;
@@ -33,19 +33,10 @@ const LEADER_START_RETRY: Duration = Duration::from_millis(5);
 
 /// Between two looks at whether a purge can go on.
 const PURGE_RETRY: Duration = Duration::from_millis(200);
-/// Log that is kept for a live replica that lags; one that lags further gets a snapshot.
-const PURGE_HELD_BYTES_MAX: u64 = 256 << 20;
-
-/// A purge that waits for replicas that need what it would take.
-struct Purge {
-    up_to: LogId,
-    /// Bytes that had been applied when it became possible.
-    since_bytes: u64,
-}
 
 /// See the module documentation.
-pub(super) struct GroupSupervisor<M: Machine> {
-    pub(super) raft: Raft<RaftTypes, GroupStateMachine<M>>,
+pub(super) struct GroupSupervisor {
+    pub(super) raft: Raft<RaftTypes, GroupStateMachine>,
     pub(super) registry: GroupRegistry,
     pub(super) handle: Arc<GroupHandle>,
     /// What the handle shows.
@@ -57,7 +48,7 @@ pub(super) struct GroupSupervisor<M: Machine> {
     pub(super) spaces: Arc<DiskSpaces>,
     /// Leaderships that the other nodes are to be told of; `None` if there are none.
     pub(super) announcements: Option<mpsc::UnboundedSender<Led>>,
-    pub(super) applied_bytes: Arc<AtomicU64>,
+    pub(super) purging: Purging,
     pub(super) progress: Progress,
 }
 
@@ -68,13 +59,12 @@ pub(super) struct Progress {
     led: Option<Term>,
     /// The term whose first entry is applied.
     started: Option<Term>,
-    purge: Option<Purge>,
 }
 
 /// The first entry of a term, under way.
 type Starting = BoxFuture<'static, (Term, Result<LogIndex, Refusal>)>;
 
-impl<M: Machine> GroupSupervisor<M> {
+impl GroupSupervisor {
     pub(super) async fn run(mut self, reclaimed: watch::Receiver<Option<LogId>>, mut stopped: watch::Receiver<bool>) {
         self.supervise(reclaimed, &mut stopped).await;
         // An error means that the group's handle was dropped while its core goes on.
@@ -118,15 +108,16 @@ impl<M: Machine> GroupSupervisor<M> {
             if self.purge_if_possible().await.is_err() {
                 return;
             }
-            let waiting = self.progress.purge.is_some();
+            let waiting = self.purging.is_waiting();
             tokio::select! {
                 changed = metrics.changed() => if changed.is_err() { return },
                 changed = reclaimed.changed() => {
                     if changed.is_err() {
                         return;
                     }
-                    let since_bytes = self.applied_bytes.load(Ordering::Relaxed);
-                    self.progress.purge = reclaimed.borrow_and_update().map(|up_to| Purge { up_to, since_bytes });
+                    if let Some(up_to) = *reclaimed.borrow_and_update() {
+                        self.purging.allow(up_to.index);
+                    }
                 }
                 (term, outcome) = async { starting.as_mut().expect("guarded").await }, if starting.is_some() => {
                     starting = None;
@@ -230,26 +221,25 @@ impl<M: Machine> GroupSupervisor<M> {
     /// Purges the log up to a durable checkpoint, unless a live replica still copies that part. One whose disk is full
     /// copies nothing: only a snapshot lets it drop what was consumed meanwhile.
     async fn purge_if_possible(&mut self) -> Result<(), ()> {
-        let Some(purge) = &self.progress.purge else {
-            return Ok(());
-        };
-        let grown = self
-            .applied_bytes
-            .load(Ordering::Relaxed)
-            .saturating_sub(purge.since_bytes);
-        let needed = || {
+        let lacking = |up_to: LogIndex| {
             let lags = |(replica, matched): (ReplicaId, Option<u64>)| {
                 let node = self.handle.nodes.node_of(replica);
                 let copies = self.quorum.is_live(node) && self.spaces.of(node) != SpaceState::RefuseAll;
-                copies && matched.is_none_or(|matched| matched < purge.up_to.index.get())
+                (copies && matched.is_none_or(|matched| matched < up_to.get())).then_some(replica)
             };
-            self.handle.replica.progress().matched.into_iter().any(lags)
+            self.handle
+                .replica
+                .progress()
+                .matched
+                .into_iter()
+                .filter_map(lags)
+                .collect()
         };
-        if grown < PURGE_HELD_BYTES_MAX && needed() {
+        let purged = self.handle.log.state().last_purged.map(|purged| purged.index);
+        let Some(up_to) = self.purging.next(purged, lacking) else {
             return Ok(());
-        }
-        tracing::debug!(group = self.handle.group.get(), up_to = ?purge.up_to, "purging");
-        self.progress.purge = None;
+        };
+        tracing::debug!(group = self.handle.group.get(), %up_to, "purging");
         self.raft.trigger().snapshot().await.map_err(|_| ())
     }
 }

@@ -11,7 +11,6 @@ use openraft::Raft;
 
 use super::events::{TopicEvent, TopicLog};
 use super::proposing::{prepare, propose};
-use super::topic_machine::TopicMachine;
 use crate::faults::{Condition, ReplicaFault};
 use crate::liveness::QuorumClock;
 use crate::queue::QueueSender;
@@ -19,7 +18,7 @@ use crate::raft::{GroupStateMachine, Proposal, RaftTypes};
 use crate::registry::GroupHandle;
 
 pub(super) struct ReplicatedTopicLog {
-    pub(super) raft: Raft<RaftTypes, GroupStateMachine<TopicMachine>>,
+    pub(super) raft: Raft<RaftTypes, GroupStateMachine>,
     pub(super) condition: Condition,
     pub(super) handle: Arc<GroupHandle>,
     pub(super) quorum: Arc<QuorumClock>,

@@ -146,6 +146,9 @@ impl MetadataState {
     const VERSION: u32 = 2;
     /// Has steps in ids. An earlier release would use ids again.
     const VERSION_WITH_ID_STEPS: u32 = 3;
+    /// Names of deleted topics that are kept. Any client can add more, with ephemeral topics.
+    const RETIRED_MAX: usize = 10_000;
+    const RETIRED_BOUNDED_SINCE: FeatureLevel = FeatureLevel::new(5);
 
     /// The topics, by name.
     pub fn topics(&self) -> impl Iterator<Item = (TopicName, TopicRecord)> + '_ {
@@ -518,6 +521,12 @@ impl MetadataState {
             let last_id = self.ids_of(name).of(Seq::new(last_seq));
             self.id_steps.remove(name);
             self.retired.insert(name.to_owned(), last_id);
+            if self.retired.len() > Self::RETIRED_MAX && self.feature_level() >= Self::RETIRED_BOUNDED_SINCE {
+                // All new topics begin above the ids of the forgotten ones.
+                self.ids_used = std::mem::take(&mut self.retired)
+                    .into_values()
+                    .fold(self.ids_used, u64::max);
+            }
         }
     }
 
@@ -700,6 +709,25 @@ mod tests {
         state
             .topic(&TopicName::try_from(name).expect("valid"))
             .expect("created")
+    }
+
+    #[test]
+    fn deleted_names_are_bounded_when_all_nodes_know_that_and_their_ids_never_repeat() {
+        for (level, kept) in [(4, MetadataState::RETIRED_MAX + 1), (5, 0)] {
+            let mut state = of_three();
+            for node in 1..=3 {
+                state
+                    .apply(&MetadataCommand::AnnounceLevel { node, level })
+                    .expect("valid");
+            }
+            state.retired = (0..MetadataState::RETIRED_MAX)
+                .map(|name| (format!("old{name}"), 70))
+                .collect();
+            let group = create(&mut state, "orders").group;
+            state.delete_topic("orders", group.get(), 41);
+            assert_eq!(state.retired.len(), kept);
+            assert_eq!(create(&mut state, "old7").seq_base, Seq::new(70));
+        }
     }
 
     #[test]

@@ -42,6 +42,14 @@ impl CheckpointBudget {
         }))
     }
 
+    /// The budget at this moment: less while the disk is short of space.
+    pub(crate) fn bytes_max(&self) -> u64 {
+        match self.0.spaces.own() {
+            SpaceState::Ok => self.0.bytes_max,
+            SpaceState::RefusePublishes | SpaceState::RefuseAll => self.0.bytes_max / SHORT_SHARE,
+        }
+    }
+
     /// The share of one more group.
     pub(crate) fn share(&self) -> CheckpointShare {
         CheckpointShare {
@@ -76,10 +84,7 @@ impl CheckpointShare {
         let shared = &self.budget.0;
         let total = shared.bytes.load(Ordering::Relaxed);
         let groups = shared.groups.load(Ordering::Relaxed).max(1);
-        let bytes_max = match shared.spaces.own() {
-            SpaceState::Ok => shared.bytes_max,
-            SpaceState::RefusePublishes | SpaceState::RefuseAll => shared.bytes_max / SHORT_SHARE,
-        };
+        let bytes_max = self.budget.bytes_max();
         total > bytes_max && self.bytes.saturating_mul(groups) >= total && self.bytes >= self.state_bytes
     }
 

@@ -53,9 +53,9 @@ struct OneNode {
     groups: AtomicU64,
 }
 
-impl StoreBuilder<RaftTypes, RaftLog, GroupStateMachine<Counting>> for OneNode {
+impl StoreBuilder<RaftTypes, RaftLog, GroupStateMachine> for OneNode {
     #[allow(clippy::type_complexity, reason = "the suite's own signature")]
-    async fn build(&self) -> Result<((), RaftLog, GroupStateMachine<Counting>), StorageError<RaftTypes>> {
+    async fn build(&self) -> Result<((), RaftLog, GroupStateMachine), StorageError<RaftTypes>> {
         let group = GroupId::new(self.groups.fetch_add(1, Ordering::Relaxed));
         let log = self.store.open_group(group).expect("a new group opens");
         let (reclaim, _) = watch::channel(None);
@@ -64,7 +64,7 @@ impl StoreBuilder<RaftTypes, RaftLog, GroupStateMachine<Counting>> for OneNode {
             log.clone(),
             Environment::system(),
             condition.clone(),
-            Counting::default(),
+            Box::new(Counting::default()),
             &CheckpointBudget::new(1 << 20, DiskSpaces::new(NodeId::new(1), || SpaceState::Ok)),
             reclaim,
         )

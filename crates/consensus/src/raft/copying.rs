@@ -21,6 +21,11 @@ const PAUSE_FACTOR: u32 = 3;
 /// The longest pause, so that a busy disk does not stop the copying.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
+/// The pause after a burst that took so long.
+pub(super) fn pause_after(took: Duration) -> Duration {
+    (took * PAUSE_FACTOR).min(PAUSE_MAX)
+}
+
 /// Where a burst begins.
 #[derive(Clone, Copy, Debug, Default)]
 struct Place {
@@ -89,7 +94,7 @@ impl Copying {
     /// All requests were answered.
     pub(super) fn answered(&mut self, now: Monotonic) {
         if let Some(burst) = self.burst.take_if(|burst| burst.pauses) {
-            let pause = (now.since(burst.began) * PAUSE_FACTOR).min(PAUSE_MAX);
+            let pause = pause_after(now.since(burst.began));
             self.pause = Some(Box::pin(tokio::time::sleep(pause)));
         }
     }

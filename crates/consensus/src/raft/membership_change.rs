@@ -7,7 +7,6 @@ use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::Precondition;
 use openraft::{ChangeMembers, EntryPayload, Raft};
 
-use super::machine::Machine;
 use super::membership::RaftMembership;
 use super::state_machine::GroupStateMachine;
 use super::types::RaftTypes;
@@ -15,8 +14,8 @@ use crate::membership::{MembershipChange, MembershipError};
 use crate::replica_id::ReplicaId;
 
 /// Changes the replicas of the group that `raft` leads. Replicas that vote no more leave the group.
-pub(super) async fn change_membership<M: Machine>(
-    raft: Raft<RaftTypes, GroupStateMachine<M>>,
+pub(super) async fn change_membership(
+    raft: Raft<RaftTypes, GroupStateMachine>,
     change: MembershipChange,
 ) -> Result<(), MembershipError> {
     let known = raft.server_metrics().borrow_watched().membership_config.clone();

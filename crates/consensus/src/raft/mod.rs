@@ -6,8 +6,10 @@
 mod calls;
 mod checkpoints;
 mod copying;
+mod digests;
 mod full_disk;
 mod log_entry;
+mod log_holds;
 mod log_store;
 mod machine;
 mod membership;
@@ -19,13 +21,16 @@ mod replica;
 mod responder;
 mod runtime;
 mod serving;
+mod snapshots;
 mod state_machine;
 mod types;
 mod wire;
 
 pub(crate) use calls::Calls;
 pub(crate) use checkpoints::CheckpointBudget;
+pub(crate) use digests::{DigestAnswer, DigestRequest, ENTRY_AWAITED_MAX};
 pub(crate) use log_entry::Proposal;
+pub(crate) use log_holds::LogHolds;
 pub(crate) use log_store::RaftLog;
 pub use machine::{Impossible, Machine};
 pub(crate) use membership::{RaftMembership, decode_membership, encode_membership};
@@ -35,9 +40,7 @@ pub(crate) use responder::Callback;
 pub(crate) use serving::Serving;
 pub(crate) use state_machine::GroupStateMachine;
 pub(crate) use types::RaftTypes;
-#[cfg(any(test, fuzzing))]
-pub(crate) use wire::RaftRequest;
-pub(crate) use wire::{NoReplica, RaftAnswer, call_of, is_answer, is_possible_term};
+pub(crate) use wire::{NoReplica, RaftAnswer, RaftRequest, call_of, is_answer, is_possible_term};
 
 #[cfg(test)]
 mod conformance;

@@ -40,16 +40,18 @@ use openraft::raft::{
     TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::Sleep;
 
 use super::calls::{Call, Calls};
 use super::copying::Copying;
 use super::full_disk::refuses;
 use super::log_entry::LogEntry;
+use super::log_holds::LogHolds;
+use super::snapshots::OutgoingSnapshot;
 use super::state_machine::SnapshotBytes;
 use super::types::RaftTypes;
-use super::wire::{NoReplica, RaftAnswer, RaftLogId, RaftRequest, SnapshotPart};
+use super::wire::{NoReplica, RaftAnswer, RaftLogId, RaftRequest};
 use crate::disk_space::DiskSpaces;
 use crate::membership::Membership;
 use crate::replica_id::{ReplicaId, ReplicaNodes};
@@ -62,8 +64,6 @@ pub(super) type AppendStream<'s> = futures_util::stream::BoxStream<'s, AppendIte
 /// Append requests of one stream that wait for their answers. With requests of 1 MiB the lane's credit is used up
 /// earlier.
 const APPENDS_UNDER_WAY_MAX: usize = 64;
-/// A snapshot's state travels in pieces of this size, so that the receiver's credit bounds what is under way.
-const SNAPSHOT_PART_BYTES: usize = 1 << 20;
 /// How long news of a topic's commit wait for entries to go with. Nobody waits for them: publishers are answered by the
 /// leader, and a follower that becomes the leader learns what is committed by committing its own first entry.
 pub(super) const NOTICE_HELD_MAX: Duration = Duration::from_micros(1_500);
@@ -93,6 +93,7 @@ pub(crate) struct PeerNetworkFactory {
     /// Who votes in the group.
     pub(crate) membership: watch::Receiver<Arc<Membership>>,
     pub(crate) peers: Option<Peers>,
+    pub(crate) holds: LogHolds,
 }
 
 impl PeerNetworkFactory {
@@ -106,6 +107,7 @@ impl PeerNetworkFactory {
             peers: self.peers.clone(),
             confirmed: None,
             copying: Copying::default(),
+            holds: self.holds.clone(),
         }
     }
 }
@@ -134,6 +136,7 @@ pub(crate) struct PeerNetwork {
     /// this node leads.
     confirmed: Option<RaftLogId>,
     copying: Copying,
+    holds: LogHolds,
 }
 
 fn unreachable(error: &(impl std::error::Error + 'static)) -> Unreachable<RaftTypes> {
@@ -210,28 +213,21 @@ impl PeerNetwork {
         let state: Bytes = snapshot.snapshot.0;
         metrics::counter!("nsquorum_snapshots_sent_total").increment(1);
         metrics::counter!("nsquorum_snapshot_bytes_sent_total").increment(state.len() as u64);
-        let mut offset = 0;
-        loop {
-            let end = state.len().min(offset + SNAPSHOT_PART_BYTES);
-            let part = RaftRequest::Snapshot(SnapshotPart {
-                vote,
-                meta: snapshot.meta.clone(),
-                total: state.len() as u64,
-                offset: offset as u64,
-                bytes: state.slice(offset..end),
-            });
-            // One part at a time: a snapshot is the exception, and must not push entries of other groups aside.
-            let answer = self
-                .call(Class::Bulk, part)?
-                .await
-                .map_err(|error| unreachable(&error))?;
-            let RaftAnswer::Snapshot(vote) = answer else {
-                return Err(mismatch().into());
-            };
-            if end == state.len() {
-                return Ok(SnapshotResponse::new(vote));
-            }
-            offset = end;
+        let to = (self.nodes.node_of(self.target), self.target);
+        let call = |part| {
+            peers
+                .calls
+                .call(to, self.group, Class::Bulk, RaftRequest::Snapshot(part))
+        };
+        let outgoing = OutgoingSnapshot {
+            vote,
+            meta: snapshot.meta,
+            state,
+        };
+        match outgoing.send(&*peers.clock, &self.holds, call).await {
+            Ok(RaftAnswer::Snapshot(vote)) => Ok(SnapshotResponse::new(vote)),
+            Ok(_) => Err(mismatch().into()),
+            Err(error) => Err(unreachable(&error).into()),
         }
     }
 }
@@ -267,6 +263,7 @@ impl RaftNetworkV2<RaftTypes> for PeerNetwork {
                 return Err(alone().into());
             }
             let stream = Appends {
+                overtaken: (self.append_class == Class::Bulk).then(|| self.holds.add_stream(self.target)),
                 network: self,
                 input: Some(input),
                 under_way: VecDeque::new(),
@@ -354,6 +351,8 @@ struct Appends<'s, S> {
     /// notice.
     agreed: bool,
     held: Option<HeldNotice>,
+    /// Resolves when entries that the peer lacks are to be purged. Heartbeats have none.
+    overtaken: Option<oneshot::Receiver<()>>,
 }
 
 /// News of a commit that wait for entries.
@@ -420,6 +419,12 @@ where
         }
     }
 
+    fn end(&mut self) {
+        self.input = None;
+        self.held = None;
+        self.under_way.clear();
+    }
+
     /// Whether a request only tells of a commit that nobody waits for. What is decided in the metadata group every node
     /// acts upon.
     fn may_wait(&self, request: &AppendEntriesRequest<RaftTypes>) -> bool {
@@ -456,6 +461,14 @@ where
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<AppendItem>> {
         let this = self.get_mut();
         this.drive(cx);
+        if this
+            .overtaken
+            .take_if(|signal| signal.poll_unpin(cx).is_ready())
+            .is_some()
+        {
+            this.end();
+            return Poll::Ready(Some(Err(too_late().into())));
+        }
         let Some(first) = this.under_way.front_mut() else {
             return match this.input {
                 None => Poll::Ready(None),
@@ -483,9 +496,7 @@ where
             this.agreed = true;
         } else {
             // What follows was sent on the assumption that this one succeeds.
-            this.input = None;
-            this.held = None;
-            this.under_way.clear();
+            this.end();
         }
         Poll::Ready(Some(item))
     }

@@ -160,6 +160,7 @@ async fn pair(group: GroupId) -> (Pair, PeerNetwork) {
         group,
         nodes: ReplicaNodes::new(group, Arc::new(NumbersOfNodes)),
         membership: tokio::sync::watch::channel(Arc::default()).1,
+        holds: super::LogHolds::default(),
         peers: Some(Peers {
             calls,
             snapshots: Arc::new(tokio::sync::Semaphore::new(1)),

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use nsquorum_ids::{GroupId, NodeId, Term};
+use nsquorum_ids::{FEATURE_LEVEL, GroupId, NodeId, Term};
 use nsquorum_links::{Class, Lane, Links, PeerIdentity, Received, SendError, Service};
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
@@ -14,7 +14,7 @@ use openraft::vote::RaftVote;
 use openraft::vote::leader_id_std::LeaderId;
 use openraft::{Raft, ReadPolicy, ServerState};
 
-use super::machine::Machine;
+use super::digests::{DigestAnswer, DigestRequest};
 use super::membership::membership_of;
 use super::membership_change::change_membership;
 use super::state_machine::{GroupStateMachine, SnapshotBytes};
@@ -66,6 +66,7 @@ pub(crate) trait Replica: Send + Sync + 'static {
     fn refuse_vote(&self) -> VoteResponse<RaftTypes>;
     fn transfer(&self, request: TransferLeaderRequest<RaftTypes>) -> BoxFuture<'static, Option<bool>>;
     fn install(&self, vote: VoteOf, meta: SnapshotMeta, state: SnapshotBytes) -> BoxFuture<'static, Option<VoteOf>>;
+    fn digest(&self, request: DigestRequest) -> BoxFuture<'static, Option<DigestAnswer>>;
     fn current_vote(&self) -> VoteOf;
     /// Asks for votes, if a majority would give them.
     fn campaign(&self) -> BoxFuture<'static, ()>;
@@ -87,15 +88,15 @@ pub(crate) trait Replica: Send + Sync + 'static {
 }
 
 /// A replica with its types.
-pub(crate) struct RaftReplica<M: Machine> {
-    raft: Raft<RaftTypes, GroupStateMachine<M>>,
+pub(crate) struct RaftReplica {
+    raft: Raft<RaftTypes, GroupStateMachine>,
     nodes: ReplicaNodes,
     /// Campaigns whose own vote is not on the disk yet. The core stands still until it is, and shows nothing of it.
     begun: Arc<AtomicUsize>,
 }
 
-impl<M: Machine> RaftReplica<M> {
-    pub(crate) fn new(raft: Raft<RaftTypes, GroupStateMachine<M>>, nodes: ReplicaNodes) -> Self {
+impl RaftReplica {
+    pub(crate) fn new(raft: Raft<RaftTypes, GroupStateMachine>, nodes: ReplicaNodes) -> Self {
         let begun = Arc::default();
         Self { raft, nodes, begun }
     }
@@ -117,7 +118,7 @@ impl Drop for Begun {
     }
 }
 
-impl<M: Machine> Replica for RaftReplica<M> {
+impl Replica for RaftReplica {
     fn leadership(&self) -> Leadership {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -219,6 +220,18 @@ impl<M: Machine> Replica for RaftReplica<M> {
                 .await
                 .ok()
                 .map(|answer| answer.vote)
+        })
+    }
+
+    fn digest(&self, request: DigestRequest) -> BoxFuture<'static, Option<DigestAnswer>> {
+        let raft = self.raft.clone();
+        Box::pin(async move {
+            if request.level != FEATURE_LEVEL {
+                return Some(DigestAnswer::Unknown);
+            }
+            let pending =
+                raft.with_state_machine(move |machine| Box::pin(std::future::ready(machine.digest(request.at))));
+            Some(pending.await.ok()?.wait().await)
         })
     }
 

@@ -6,15 +6,14 @@
 
 use std::sync::Arc;
 
-use bytes::BytesMut;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use nsquorum_ids::{GroupId, NodeId};
-use nsquorum_storage::log::CHECKPOINT_STATE_BYTES_MAX;
 
 use super::full_disk::refuses;
 use super::replica::{IncomingRequest, RaftAnswerSender, Replica};
+use super::snapshots::IncomingSnapshot;
 use super::state_machine::SnapshotBytes;
 use super::wire::{self, NoReplica, RaftAnswer, RaftRequest, SnapshotPart, VoteOf};
 use crate::disk_space::DiskSpaces;
@@ -22,13 +21,6 @@ use crate::faults::Condition;
 use crate::liveness::LeaderLiveness;
 use crate::queue::QueueReceiver;
 use crate::replica_id::{ReplicaId, ReplicaNodes};
-
-/// A snapshot that is arriving.
-struct ArrivingSnapshot {
-    from: NodeId,
-    part: SnapshotPart,
-    state: BytesMut,
-}
 
 /// One group's side of what peers ask.
 pub(crate) struct Serving {
@@ -47,7 +39,7 @@ impl Serving {
     /// Runs until the inbox closes.
     pub(crate) async fn run(self, mut inbox: QueueReceiver<IncomingRequest>) {
         let mut under_way: FuturesUnordered<BoxFuture<'static, ()>> = FuturesUnordered::new();
-        let mut arriving = None;
+        let mut arriving = IncomingSnapshot::default();
         loop {
             // Answers first: a new future's first poll hands its request to the core, in the order of arrival.
             tokio::select! {
@@ -61,7 +53,7 @@ impl Serving {
         }
     }
 
-    fn start(&self, asked: IncomingRequest, arriving: &mut Option<ArrivingSnapshot>) -> BoxFuture<'static, ()> {
+    fn start(&self, asked: IncomingRequest, arriving: &mut IncomingSnapshot) -> BoxFuture<'static, ()> {
         let IncomingRequest { from, frame } = asked;
         let Some(call) = wire::call_of(&frame) else {
             tracing::error!(group = self.group.get(), %from, "a peer frame without a call number");
@@ -103,7 +95,7 @@ impl Serving {
         &self,
         from: NodeId,
         request: RaftRequest,
-        arriving: &mut Option<ArrivingSnapshot>,
+        arriving: &mut IncomingSnapshot,
     ) -> BoxFuture<'static, RaftAnswer> {
         match request {
             RaftRequest::Append(request) if refuses(&self.spaces, self.nodes.node_of(self.me), &request) => {
@@ -140,6 +132,7 @@ impl Serving {
                 RaftAnswer::Transfer { accepted }
             }),
             RaftRequest::Snapshot(part) => self.take_part(from, part, arriving),
+            RaftRequest::Digest(request) => answered(self.replica.digest(request), RaftAnswer::Digest),
         }
     }
 
@@ -152,35 +145,13 @@ impl Serving {
         &self,
         from: NodeId,
         part: SnapshotPart,
-        arriving: &mut Option<ArrivingSnapshot>,
+        arriving: &mut IncomingSnapshot,
     ) -> BoxFuture<'static, RaftAnswer> {
-        if part.total > CHECKPOINT_STATE_BYTES_MAX as u64 {
-            return Box::pin(std::future::ready(RaftAnswer::Refused(NoReplica::Unreadable)));
-        }
-        let goes_on = arriving.as_ref().is_some_and(|arriving| {
-            arriving.from == from
-                && arriving.part.vote == part.vote
-                && arriving.part.meta == part.meta
-                && arriving.state.len() as u64 == part.offset
-        });
-        if !goes_on {
-            if part.offset != 0 {
-                // The first parts are missing; the sender starts again.
-                *arriving = None;
-                return Box::pin(std::future::ready(RaftAnswer::Refused(NoReplica::Unreadable)));
-            }
-            *arriving = Some(ArrivingSnapshot {
-                from,
-                part: part.clone(),
-                state: BytesMut::new(),
-            });
-        }
-        let gathered = arriving.as_mut().expect("set above unless it went on");
-        gathered.state.extend_from_slice(&part.bytes);
-        if (gathered.state.len() as u64) < part.total {
-            return Box::pin(std::future::ready(RaftAnswer::Snapshot(part.vote)));
-        }
-        let ArrivingSnapshot { part, state, .. } = arriving.take().expect("looked at above");
+        let state = match arriving.add(&part) {
+            Ok(Some(state)) => state,
+            Ok(None) => return Box::pin(std::future::ready(RaftAnswer::Snapshot(part.vote))),
+            Err(why) => return Box::pin(std::future::ready(RaftAnswer::Refused(why))),
+        };
         tracing::info!(
             group = self.group.get(),
             from = from.get(),
@@ -189,8 +160,7 @@ impl Serving {
         );
         metrics::counter!("nsquorum_snapshots_installed_total").increment(1);
         answered(
-            self.replica
-                .install(part.vote, part.meta, SnapshotBytes(state.freeze())),
+            self.replica.install(part.vote, part.meta, SnapshotBytes(state)),
             RaftAnswer::Snapshot,
         )
     }

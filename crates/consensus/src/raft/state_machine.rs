@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use nsquorum_environment::Environment;
+use nsquorum_ids::LogIndex;
 use nsquorum_storage::{Checkpoint, CheckpointSlot, GroupLog, LogId, StorageError};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::vote::leader_id_std::CommittedLeaderId;
@@ -18,6 +19,7 @@ use openraft::{OptionalSend, RaftSnapshotBuilder};
 use tokio::sync::{oneshot, watch};
 
 use super::checkpoints::{CheckpointBudget, CheckpointShare};
+use super::digests::{DigestRequests, PendingDigest};
 use super::log_store::io_error;
 use super::machine::{Impossible, Machine};
 use super::membership::{StoredMembership, decode_stored, encode_stored};
@@ -42,12 +44,13 @@ pub(crate) enum OpenError {
 }
 
 /// A replicated machine with its position and its checkpoints.
-pub(crate) struct GroupStateMachine<M> {
+pub(crate) struct GroupStateMachine {
     log: Arc<dyn GroupLog>,
     environment: Environment,
     /// Told of faults that end the group's core.
     condition: Condition,
-    machine: M,
+    /// An object, so that openraft is compiled once and not for each kind of machine.
+    machine: Box<dyn Machine>,
     last_applied: Option<LogId>,
     membership: StoredMembership,
     share: CheckpointShare,
@@ -58,15 +61,16 @@ pub(crate) struct GroupStateMachine<M> {
     applied_bytes: Arc<AtomicU64>,
     /// The newest checkpoint that makes the log before it superfluous, once it is durable.
     reclaim: watch::Sender<Option<LogId>>,
+    digests: DigestRequests,
 }
 
-impl<M: Machine> GroupStateMachine<M> {
+impl GroupStateMachine {
     /// Starts at the newest checkpoint. May touch the disk: call it on a blocking thread.
     pub(crate) fn open(
         log: Arc<dyn GroupLog>,
         environment: Environment,
         condition: Condition,
-        mut machine: M,
+        mut machine: Box<dyn Machine>,
         budget: &CheckpointBudget,
         reclaim: watch::Sender<Option<LogId>>,
     ) -> Result<Self, OpenError> {
@@ -94,12 +98,22 @@ impl<M: Machine> GroupStateMachine<M> {
             candidate,
             applied_bytes: Arc::default(),
             reclaim,
+            digests: DigestRequests::default(),
         })
     }
 
     /// Counts the bytes of entries as they are applied.
     pub(crate) fn applied_bytes(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.applied_bytes)
+    }
+
+    /// Asks for the digest of the state after this entry.
+    pub(super) fn digest(&mut self, at: LogIndex) -> PendingDigest {
+        let pending = self.digests.add(at);
+        if let Some(applied) = self.last_applied {
+            self.digests.answer(applied.index, || self.machine.encode());
+        }
+        pending
     }
 
     fn checkpoint(&self) -> Checkpoint {
@@ -181,7 +195,7 @@ impl<M: Machine> GroupStateMachine<M> {
     }
 }
 
-impl<M: Machine> RaftStateMachine<RaftTypes> for GroupStateMachine<M> {
+impl RaftStateMachine<RaftTypes> for GroupStateMachine {
     type SnapshotData = SnapshotBytes;
     type SnapshotBuilder = ReadySnapshot;
 
@@ -217,6 +231,7 @@ impl<M: Machine> RaftStateMachine<RaftTypes> for GroupStateMachine<M> {
                 return Err(io::Error::other(impossible));
             }
             self.last_applied = Some(log_id);
+            self.digests.answer(log_id.index, || self.machine.encode());
             if let Some(membership) = membership {
                 self.membership = StoredMembership::new(Some(to_openraft(log_id)), membership);
             }

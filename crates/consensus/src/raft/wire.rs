@@ -5,9 +5,10 @@
 //! what its leader did not.
 
 use bytes::Bytes;
-use nsquorum_ids::{GroupId, NodeId, Term};
+use nsquorum_ids::{FeatureLevel, GroupId, LogIndex, NodeId, Term};
 use nsquorum_links::Frame;
 use nsquorum_storage::Entry;
+use nsquorum_topic::Digest;
 use openraft::entry::RaftEntry as _;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
 use openraft::vote::RaftVote;
@@ -15,6 +16,7 @@ use openraft::vote::leader_id_std::{CommittedLeaderId, LeaderId};
 use prost::Message as _;
 
 use self::generated::head::Content;
+use super::digests::{DigestAnswer, DigestRequest};
 use super::log_entry::LogEntry;
 use super::membership::{decode_stored, encode_stored};
 use super::types::RaftTypes;
@@ -58,6 +60,7 @@ pub(crate) enum RaftRequest {
     PreVote(VoteRequest<RaftTypes>),
     Transfer(TransferLeaderRequest<RaftTypes>),
     Snapshot(SnapshotPart),
+    Digest(DigestRequest),
 }
 
 /// A piece of a snapshot's state. Pieces come in order; the one that reaches `total` is answered when the snapshot is
@@ -81,6 +84,7 @@ pub(crate) enum RaftAnswer {
         accepted: bool,
     },
     Snapshot(VoteOf),
+    Digest(DigestAnswer),
     Refused(NoReplica),
 }
 
@@ -133,13 +137,14 @@ fn check_term(term: u64, own: u64) -> Result<(), Malformed> {
 }
 
 impl RaftRequest {
-    /// The term in which it is sent.
+    /// The term in which it is sent; 0 if terms do not matter to it.
     pub(crate) fn term(&self) -> u64 {
         let vote = match self {
             Self::Append(request) => &request.vote,
             Self::Vote(request) | Self::PreVote(request) => &request.vote,
             Self::Transfer(request) => request.from_leader(),
             Self::Snapshot(part) => &part.vote,
+            Self::Digest(_) => return 0,
         };
         vote.leader_id().term
     }
@@ -174,9 +179,14 @@ impl RaftRequest {
                     membership: encode_stored(&part.meta.last_membership),
                     total_bytes: part.total,
                     offset: part.offset,
+                    checksum: Some(crc32c::crc32c(&part.bytes)),
                 });
                 return vec![request_head(call, replica, content), part.bytes].into();
             }
+            Self::Digest(request) => Content::Digest(generated::DigestRequest {
+                index: request.at.get(),
+                feature_level: request.level.get().into(),
+            }),
         };
         request_head(call, replica, content).into()
     }
@@ -191,6 +201,19 @@ impl RaftRequest {
             Content::Transfer(generated::Transfer { from, to, last }) => {
                 let last = last.map(log_id_from_wire);
                 Self::Transfer(TransferLeaderRequest::new(vote_from_wire(from)?, to, last))
+            }
+            Content::Digest(request) => {
+                let level = request
+                    .feature_level
+                    .try_into()
+                    .map_err(|_| Malformed("a feature level"))?;
+                Self::Digest(DigestRequest {
+                    at: LogIndex::new(request.index),
+                    level: FeatureLevel::new(level),
+                })
+            }
+            Content::Snapshot(part) if part.checksum.is_some_and(|checksum| checksum != crc32c::crc32c(&rest)) => {
+                return Err(Malformed("a damaged part of a snapshot"));
             }
             Content::Snapshot(part) => Self::Snapshot(SnapshotPart {
                 vote: vote_from_wire(part.vote)?,
@@ -207,6 +230,7 @@ impl RaftRequest {
             | Content::VoteAnswer(_)
             | Content::TransferAnswer(_)
             | Content::SnapshotAnswer(_)
+            | Content::DigestAnswer(_)
             | Content::Refusal(_) => return Err(Malformed("an answer where a request belongs")),
         };
         end(&rest)?;
@@ -220,7 +244,7 @@ impl RaftAnswer {
         let vote = match self {
             Self::Append(AppendEntriesResponse::HigherVote(vote)) | Self::Snapshot(vote) => vote,
             Self::Vote(answer) => &answer.vote,
-            Self::Append(_) | Self::Transfer { .. } | Self::Refused(_) => return Ok(()),
+            Self::Append(_) | Self::Transfer { .. } | Self::Digest(_) | Self::Refused(_) => return Ok(()),
         };
         check_term(vote.leader_id().term, asked)
     }
@@ -240,6 +264,7 @@ impl RaftAnswer {
             Self::Snapshot(vote) => Content::SnapshotAnswer(generated::SnapshotAnswer {
                 vote: Some(vote_to_wire(vote)),
             }),
+            Self::Digest(answer) => Content::DigestAnswer(digest_answer_to_wire(answer)),
             Self::Refused(why) => {
                 let refusal = match why {
                     NoReplica::Unknown => generated::Refusal::UnknownGroup,
@@ -271,6 +296,7 @@ impl RaftAnswer {
                 accepted: answer.is_accepted,
             },
             Content::SnapshotAnswer(answer) => Self::Snapshot(vote_from_wire(answer.vote)?),
+            Content::DigestAnswer(answer) => Self::Digest(digest_answer_from_wire(answer)?),
             Content::Refusal(refusal) => Self::Refused(match generated::Refusal::try_from(refusal) {
                 Ok(generated::Refusal::UnknownGroup) => NoReplica::Unknown,
                 Ok(generated::Refusal::Stopped) => NoReplica::Stopped,
@@ -283,6 +309,7 @@ impl RaftAnswer {
             | Content::Vote(_)
             | Content::PreVote(_)
             | Content::Transfer(_)
+            | Content::Digest(_)
             | Content::Snapshot(_) => return Err(Malformed("a request where an answer belongs")),
         };
         end(&rest)?;
@@ -415,6 +442,28 @@ fn append_answer_from_wire(answer: generated::AppendAnswer) -> Result<AppendEntr
     })
 }
 
+fn digest_answer_to_wire(answer: &DigestAnswer) -> generated::DigestAnswer {
+    use generated::digest_answer::Outcome;
+    let outcome = match answer {
+        DigestAnswer::Digest(digest) => Some(Outcome::Digest(Bytes::copy_from_slice(digest.as_bytes()))),
+        DigestAnswer::Passed(applied) => Some(Outcome::Passed(applied.get())),
+        DigestAnswer::Unknown => None,
+    };
+    generated::DigestAnswer { outcome }
+}
+
+fn digest_answer_from_wire(answer: generated::DigestAnswer) -> Result<DigestAnswer, Malformed> {
+    use generated::digest_answer::Outcome;
+    Ok(match answer.outcome {
+        Some(Outcome::Digest(bytes)) => {
+            let bytes = bytes[..].try_into().map_err(|_| Malformed("a digest's length"))?;
+            DigestAnswer::Digest(Digest::from_bytes(bytes))
+        }
+        Some(Outcome::Passed(applied)) => DigestAnswer::Passed(LogIndex::new(applied)),
+        None => DigestAnswer::Unknown,
+    })
+}
+
 fn vote_request_to_wire(request: &VoteRequest<RaftTypes>) -> generated::VoteRequest {
     generated::VoteRequest {
         vote: Some(vote_to_wire(&request.vote)),
@@ -461,7 +510,6 @@ fn log_id_from_wire(log_id: generated::LogId) -> RaftLogId {
 
 #[cfg(test)]
 mod tests {
-    use nsquorum_ids::LogIndex;
     use nsquorum_storage::EntryKind;
 
     use super::*;
@@ -617,6 +665,9 @@ mod tests {
         };
         assert_eq!((read.vote, read.meta, read.bytes), (part.vote, part.meta, part.bytes));
         assert_eq!((read.total, read.offset), (10, 4));
+        let mut damaged = frame.to_vec();
+        damaged[frame.len() - 1] ^= 1;
+        assert!(RaftRequest::decode(&damaged.into(), group).is_err());
     }
 
     #[test]
@@ -629,6 +680,9 @@ mod tests {
             RaftAnswer::Vote(VoteResponse::new(vote(5, 3, false), None, true)),
             RaftAnswer::Transfer { accepted: true },
             RaftAnswer::Snapshot(vote(5, 3, true)),
+            RaftAnswer::Digest(DigestAnswer::Digest(Digest::of(b"state"))),
+            RaftAnswer::Digest(DigestAnswer::Passed(LogIndex::new(8))),
+            RaftAnswer::Digest(DigestAnswer::Unknown),
             RaftAnswer::Refused(NoReplica::Unknown),
             RaftAnswer::Refused(NoReplica::Stopped),
             RaftAnswer::Refused(NoReplica::Unreadable),

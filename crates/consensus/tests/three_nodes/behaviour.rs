@@ -394,6 +394,31 @@ async fn a_backlog_that_is_finished_at_once_is_purged_without_further_publishes(
     }
 }
 
+/// It once kept all of the leader's log, until that disk was full.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_whose_disk_hangs_does_not_keep_the_leader_from_purging() {
+    let mut cluster = TestCluster::<MemoryDisk>::start_with(3, 16 << 10).await;
+    let mut ledger = Ledger::default();
+    let group = cluster.create(node(1), "orders").await.group;
+    let leader = cluster.leader(group).await;
+    let created = cluster.submit(leader, group, None, vec![create_channel("work")]);
+    assert!(matches!(within(created).await, Ok(Written::Ok(_))));
+    let hung = others(&cluster, leader).await[0];
+    cluster.stall_disk(hung, true);
+    within(async {
+        while cluster.purged(leader, group).is_none() {
+            let seq = cluster
+                .write(group, &format!("{:1000}", ledger.count()), &mut ledger)
+                .await;
+            drop(cluster.submit(leader, group, None, vec![finish_up_to(seq)]).await);
+        }
+    })
+    .await;
+    cluster.stall_disk(hung, false);
+    cluster.write(group, "with all", &mut ledger).await;
+    ledger.settle(&mut cluster, group).await;
+}
+
 async fn until_purged(
     cluster: &TestCluster<MemoryDisk>,
     group: GroupId,

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nsquorum_consensus::{
-    Cluster as _, ClusterNode, ClusterPeers, ConsensusOptions, LeaderLocation, NodeIdentity, PeerPlace, TopicRecord,
-    join_cluster,
+    Cluster as _, ClusterNode, ClusterPeers, ConsensusOptions, FormerNode, LeaderLocation, Newcomer, NodeIdentity,
+    PeerPlace, TopicRecord, join_cluster,
 };
 use nsquorum_environment::Environment;
 use nsquorum_ids::{ClusterId, FEATURE_LEVEL, GroupId, LogIndex, NodeId, NodeIncarnation};
 use nsquorum_links::{MemoryLinks, MemoryMesh, MeshOptions, PeerIdentity};
 use nsquorum_protocol::TopicName;
-use nsquorum_storage::{GroupLog as _, LogId, NodeStore as _, SpaceState};
+use nsquorum_storage::{CheckpointSlot, GroupLog as _, LogId, NodeStore as _, SpaceState};
 use nsquorum_topic::{Event, Seq};
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
@@ -168,14 +168,7 @@ impl<D: Disk> TestCluster<D> {
 
     /// A node with an empty disk asks to be let into the cluster, and starts.
     pub(crate) async fn join(&mut self, id: NodeId) {
-        let links = self.mesh.join(PeerIdentity {
-            cluster: None,
-            node: id,
-            incarnation: NodeIncarnation::of_start(1, 0),
-        });
-        let shared = Arc::clone(&links) as Arc<dyn nsquorum_links::Links>;
-        let joined = within(join_cluster(shared, || links.start(), address(id), FEATURE_LEVEL)).await;
-        assert_eq!(joined.cluster, CLUSTER);
+        within(self.ask_to_join(id, None)).await;
         let slot = Slot {
             has_joined: true,
             disk: D::new(),
@@ -185,6 +178,23 @@ impl<D: Disk> TestCluster<D> {
         };
         self.nodes.insert(id, slot);
         self.boot(id).await;
+    }
+
+    /// Resolves when the cluster has let the node in, which may have the directory of another one.
+    pub(crate) async fn ask_to_join(&self, id: NodeId, instead_of: Option<NodeId>) {
+        let links = self.mesh.join(PeerIdentity {
+            cluster: None,
+            node: id,
+            incarnation: NodeIncarnation::of_start(1, 0),
+        });
+        let shared = Arc::clone(&links) as Arc<dyn nsquorum_links::Links>;
+        let former = instead_of.map(|node| FormerNode { cluster: CLUSTER, node });
+        let newcomer = Newcomer {
+            former,
+            ..Newcomer::new(address(instead_of.unwrap_or(id)), FEATURE_LEVEL)
+        };
+        let joined = join_cluster(shared, || links.start(), newcomer).await;
+        assert_eq!(joined.cluster, CLUSTER);
     }
 
     /// Starts a node that does not run.
@@ -261,6 +271,12 @@ impl<D: Disk> TestCluster<D> {
             .unwrap()
             .contains(&group);
         has_it.then(|| self.progress(id, group).0).flatten()
+    }
+
+    /// The entry of a node's newest checkpoint.
+    pub(crate) fn checkpoint(&self, id: NodeId, group: GroupId) -> Option<LogId> {
+        let log = self.nodes[&id].store.as_ref().unwrap().open_group(group).unwrap();
+        log.checkpoint(CheckpointSlot::Newest).unwrap()?.log_id
     }
 
     pub(crate) fn purged(&self, id: NodeId, group: GroupId) -> Option<LogIndex> {

@@ -13,9 +13,12 @@ use crate::disk::{Disk, MemoryDisk, RocksDisk};
 use crate::histories::seeds;
 use crate::ledger::Ledger;
 
+/// A node that is let in is so in a few seconds.
+const REFUSED_FOR: Duration = Duration::from_secs(6);
+
 impl<D: Disk> TestCluster<D> {
     /// A cluster that others can join.
-    async fn open(count: u64) -> Self {
+    pub(crate) async fn open(count: u64) -> Self {
         let cluster = Self::start(count).await;
         for id in cluster.ids() {
             within(cluster.cluster(id).announce_level(FEATURE_LEVEL)).await.unwrap();
@@ -23,8 +26,18 @@ impl<D: Disk> TestCluster<D> {
         cluster
     }
 
+    /// Replicas move only in a cluster that knows the addresses of its nodes.
+    pub(crate) async fn announce_addresses(&self) {
+        for id in self.ids() {
+            let address = format!("node{id}:4170");
+            within(self.cluster(id).announce_address(address, FEATURE_LEVEL, 3))
+                .await
+                .unwrap();
+        }
+    }
+
     /// Nodes get replicas of topics once they have said how clients reach them.
-    async fn describe_all(&self) {
+    pub(crate) async fn describe_all(&self) {
         for id in self.alive() {
             let description = NodeDescription {
                 hostname: format!("node{id}"),
@@ -40,8 +53,24 @@ impl<D: Disk> TestCluster<D> {
         }
     }
 
+    /// Has `orders` moved to these nodes. Returns when that is noted: a node may still have to delete what it had of
+    /// the topic.
+    async fn place(&self, group: GroupId, nodes: &BTreeSet<NodeId>) {
+        let asked = self.cluster(self.alive()[0]);
+        let wants = || {
+            let metadata = asked.metadata();
+            let metadata = metadata.borrow();
+            let record = metadata.topic(&name("orders")).unwrap();
+            metadata.wanted_nodes(&record).into_iter().eq(nodes.iter().copied())
+        };
+        while !wants() {
+            let change = PlacementChange::Nodes(nodes.clone());
+            drop(within(asked.place_topic(name("orders"), group, change)).await);
+        }
+    }
+
     /// Waits until the topic's group has these replicas, as one of them knows.
-    async fn until_placed(&self, group: GroupId, nodes: &[NodeId]) {
+    pub(crate) async fn until_placed(&self, group: GroupId, nodes: &[NodeId]) {
         let has_them = |id: &NodeId| {
             let membership = self.cluster(*id).membership(group)?;
             let membership = Arc::clone(&membership.borrow());
@@ -208,18 +237,7 @@ async fn move_about(seed: u64) {
             .map(|next| node((first + next * (1 + round % 2)) % 5 + 1))
             .collect();
         println!("move to {nodes:?}");
-        // Until it is noted: a node may still have to delete what it had of the topic.
-        let wants = |cluster: &TestCluster<MemoryDisk>| {
-            let metadata = cluster.cluster(cluster.alive()[0]).metadata();
-            let metadata = metadata.borrow();
-            let record = metadata.topic(&name("orders")).unwrap();
-            metadata.wanted_nodes(&record).into_iter().eq(nodes.iter().copied())
-        };
-        while !wants(&cluster) {
-            let asked = cluster.cluster(cluster.alive()[0]);
-            let change = PlacementChange::Nodes(nodes.clone());
-            drop(within(asked.place_topic(name("orders"), group, change)).await);
-        }
+        cluster.place(group, &nodes).await;
         for _ in 0..random.below(5) {
             written += 1;
             cluster.write(group, &format!("{round} {written}"), &mut ledger).await;
@@ -323,4 +341,25 @@ async fn a_node_that_stays_away_is_removed_when_another_can_take_its_place() {
     until("it does not belong to the cluster any more", members).await;
     cluster.write(group, "after it", &mut ledger).await;
     ledger.settle(&mut cluster, group).await;
+}
+
+/// Whoever takes over a directory gives up what is in it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_whose_data_a_topic_needs_cannot_join_as_a_new_one() {
+    let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+    let mut ledger = Ledger::default();
+    let group = cluster.create(node(1), "orders").await.group;
+    cluster.announce_addresses().await;
+    let [needed, others] = [[2, 3], [1, 2]].map(|nodes| nodes.map(node));
+    cluster.place(group, &needed.into()).await;
+    cluster.until_placed(group, &needed).await;
+    cluster.write(group, "on two nodes", &mut ledger).await;
+    cluster.kill(node(3));
+    let refused = tokio::time::timeout(REFUSED_FOR, cluster.ask_to_join(node(4), Some(node(3)))).await;
+    assert!(refused.is_err(), "its replica is half of the topic");
+    cluster.boot(node(3)).await;
+    cluster.place(group, &others.into()).await;
+    cluster.until_placed(group, &others).await;
+    cluster.kill(node(3));
+    within(cluster.ask_to_join(node(5), Some(node(3)))).await;
 }

@@ -10,6 +10,7 @@ mod behaviour;
 mod cluster;
 mod damage;
 mod disk;
+mod divergence;
 mod full_disks;
 mod histories;
 mod joining;

@@ -136,6 +136,8 @@ async fn a_change_that_is_left_half_done_needs_a_majority_of_each_half() {
     };
     cluster.write_among(&all[1..4], group, bodies, &mut ledger).await;
     cluster.mesh.heal_all();
+    // Long enough for the lease of an idle leader to end.
+    tokio::time::sleep(2 * TWO_LEADERS_MAX).await;
     cluster.change(group, MembershipChange::Finish).await;
     let leader = cluster.leader(group).await;
     assert_eq!(cluster.membership(leader, group).voters, Voters::Uniform(replicas(new)));

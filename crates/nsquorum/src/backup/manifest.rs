@@ -101,6 +101,11 @@ impl Manifest {
         self.nodes.iter().find(is_it)
     }
 
+    /// Whether it has the node whose folder this is.
+    pub(super) fn has_node(&self, folder: &str) -> bool {
+        self.nodes.iter().any(|node| node.node.to_string() == folder)
+    }
+
     pub(super) fn encode(&self) -> anyhow::Result<Vec<u8>> {
         serde_json::to_vec_pretty(self).context("names and numbers are JSON")
     }

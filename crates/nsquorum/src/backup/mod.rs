@@ -31,7 +31,8 @@ pub(crate) use restoring::{RestoreArgs, restore};
 /// Flags of `backup`.
 #[derive(Debug, Args)]
 pub(crate) struct BackupArgs {
-    /// The folder in which the backup gets a folder of its own. What the newest one there has is not sent again.
+    /// The folder in which the backup gets a folder of its own, or s3://BUCKET/PREFIX. What the newest one there has is
+    /// not sent again.
     #[arg(long, value_name = "DIR")]
     to: String,
     #[command(flatten)]

@@ -12,7 +12,7 @@ use nsquorum_recovery::{Occasion, RESTORE, Survey, begin_anew};
 use nsquorum_storage::{DirectoryLock, IDENTITY_FILE, Identity, create_folder, mark_unfinished};
 
 use super::manifest::{FileEntry, MANIFEST_FILE, Manifest};
-use super::place::newest_in;
+use super::place::{BUCKET_SCHEME, Bucket, newest_in};
 use super::progress::say;
 use crate::complaint::{complain, explain};
 use crate::exit::Exit;
@@ -21,9 +21,9 @@ use crate::privacy::{is_root, refuse_other_owner, write_for_owner_only};
 /// Flags of `restore`.
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
-    /// A backup, or the folder in which backups are: then the newest.
+    /// A backup, or the folder in which backups are: then the newest. Either may be in a bucket: s3://BUCKET/…
     #[arg(long, value_name = "DIR")]
-    from: PathBuf,
+    from: String,
     /// The new node's data directory: missing or empty.
     #[arg(long, value_name = "DIR")]
     data_path: PathBuf,
@@ -36,6 +36,8 @@ pub(crate) struct RestoreArgs {
 }
 
 const COPY_BYTES: usize = 1 << 20;
+/// Where a backup from a bucket lies, in the new data directory, until the restore has ended.
+const DOWNLOAD_FOLDER: &str = "nsquorum-download";
 
 /// Returns when a node can be started in the directory.
 pub(crate) fn restore(args: &RestoreArgs) -> Exit {
@@ -50,7 +52,25 @@ pub(crate) fn restore(args: &RestoreArgs) -> Exit {
 }
 
 fn restored(args: &RestoreArgs) -> anyhow::Result<()> {
-    let (backup, manifest) = find(&args.from)?;
+    let Some(path) = args.from.strip_prefix(BUCKET_SCHEME) else {
+        return restored_from(Path::new(&args.from), args);
+    };
+    make_room(&args.data_path, 0)?;
+    // Download into the data directory: in a container it may be the only place with enough space.
+    let folder = args.data_path.join(DOWNLOAD_FOLDER);
+    if folder.exists() {
+        fs::remove_dir_all(&folder).with_context(|| format!("cannot remove {}", folder.display()))?;
+    }
+    create_folder(&folder)?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let downloaded = Bucket::open(path).and_then(|bucket| runtime.block_on(bucket.download(&folder)));
+    let restored = downloaded.and_then(|()| restored_from(&folder, args));
+    let removed = fs::remove_dir_all(&folder).with_context(|| format!("cannot remove {}", folder.display()));
+    restored.and(removed)
+}
+
+fn restored_from(from: &Path, args: &RestoreArgs) -> anyhow::Result<()> {
+    let (backup, manifest) = find(from)?;
     let (first, others) = manifest.nodes.split_first().context("the backup has no node")?;
     let folder = |node: u64| backup.join(node.to_string());
     say(&format!(
@@ -111,7 +131,11 @@ fn make_room(path: &Path, bytes: u64) -> anyhow::Result<()> {
     for item in fs::read_dir(path).with_context(|| format!("cannot read {}", path.display()))? {
         names.push(item?.file_name());
     }
-    names.retain(|name| name != "LOCK" && name != "lost+found" && name != IDENTITY_FILE);
+    names.retain(|name| {
+        ["LOCK", "lost+found", IDENTITY_FILE, DOWNLOAD_FOLDER]
+            .iter()
+            .all(|known| name != known)
+    });
     let unfinished = match Identity::read(path) {
         Ok(identity) => identity.unfinished.is_some_and(|command| command == RESTORE),
         Err(_) => names.is_empty() && !path.join(IDENTITY_FILE).exists(),

@@ -68,7 +68,8 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
     pub(crate) replication_factor: u8,
     /// A node of which nobody has heard for so long is removed from the cluster, and its topics get other replicas, if
-    /// enough other nodes answer; 0s: never.
+    /// enough other nodes answer. A node with an older copy of its directory joins as a new node after half this time.
+    /// 0s turns both off, and a node with a damaged database does not rejoin.
     #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = duration::parse)]
     pub(crate) replace_after: Duration,
     /// How long after it has read all its data the node does so again, slowly, to find what the disk has damaged.

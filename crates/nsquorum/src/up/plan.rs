@@ -45,6 +45,8 @@ pub(super) struct NodePlan {
     pub(super) log: PathBuf,
     /// The whole command line: enough to start the node by hand.
     pub(super) argv: Vec<String>,
+    /// Whether it is one of several.
+    pub(super) is_member: bool,
 }
 
 /// All nodes.
@@ -185,6 +187,7 @@ impl Plan {
                 peer,
                 data_dir,
                 argv,
+                is_member: kept.nodes > 1,
             })
         };
         let nodes = (0..kept.nodes).map(node).collect::<anyhow::Result<_>>()?;

@@ -75,7 +75,7 @@ pub(super) async fn supervise(supervision: Supervision) -> bool {
             () = supervision.stop_requested() => return stop(child, supervision.stop_deadline).await,
         };
         let Ok(status) = ended else { return false };
-        let again = supervision.restart && restart_may_help(status);
+        let again = supervision.restart && restart_may_help(status, &supervision.node);
         let again_in = again.then_some(RESTART_DELAY);
         supervision.tell(Happening::Ended { status, again_in }).await;
         let Some(delay) = again_in else {
@@ -137,14 +137,12 @@ async fn stop(mut child: Child, deadline: Duration) -> bool {
 }
 
 /// Whether another start could end differently.
-fn restart_may_help(status: ExitStatus) -> bool {
-    let hopeless = [
-        Exit::Usage,
-        Exit::ImpossibleData,
-        Exit::DirectoryInUse,
-        Exit::ForeignDirectory,
-    ];
-    !hopeless
-        .iter()
-        .any(|exit| status.code() == Some(i32::from(exit.code())))
+fn restart_may_help(status: ExitStatus, node: &NodePlan) -> bool {
+    let is = |exit: Exit| status.code() == Some(i32::from(exit.code()));
+    // A member with damaged data joins again as a new node.
+    let is_damaged_and_alone = is(Exit::ImpossibleData) && !node.is_member;
+    !is_damaged_and_alone
+        && ![Exit::Usage, Exit::DirectoryInUse, Exit::ForeignDirectory]
+            .into_iter()
+            .any(is)
 }

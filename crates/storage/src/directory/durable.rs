@@ -46,6 +46,28 @@ pub(crate) fn replace_file(folder: &Path, name: &str, content: &[u8]) -> Result<
     sync_folder(folder)
 }
 
+/// Moves a file or folder to another folder on the same file system, durably; nothing happens if it is not there.
+pub(crate) fn move_between(from: &Path, to: &Path, name: &str) -> Result<(), StorageError> {
+    let (source, target) = (from.join(name), to.join(name));
+    match fs::rename(&source, target) {
+        Ok(()) => {}
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        Err(error) => return Err(StorageError::at("move", &source, &error)),
+    }
+    sync_folder(to)?;
+    sync_folder(from)
+}
+
+/// Removes a file, durably; nothing happens if it is not there.
+pub(crate) fn remove_file(folder: &Path, name: &str) -> Result<(), StorageError> {
+    let path = folder.join(name);
+    match fs::remove_file(&path) {
+        Ok(()) => sync_folder(folder),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(StorageError::at("remove", &path, &error)),
+    }
+}
+
 fn sync_folder(path: &Path) -> Result<(), StorageError> {
     File::open(path)
         .and_then(|folder| folder.sync_all())

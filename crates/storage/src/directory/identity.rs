@@ -143,8 +143,8 @@ impl Identity {
         }
     }
 
-    /// Whether no other node can hear of its starts.
-    pub(super) fn is_alone(&self) -> bool {
+    /// Whether it knows of no other node: nobody can hear of its starts.
+    pub fn is_alone(&self) -> bool {
         self.members.iter().all(|member| member.node == self.node.get())
     }
 

@@ -10,6 +10,8 @@
 //! | `ballast` | space to give up when a start finds none |
 //! | `synced` | up to where the write-ahead log is known to be on stable storage |
 //! | `peers.json` | the last incarnation of each other node that this one has been linked with |
+//! | `damage` | what was found to be damaged: the directory should become that of a new node |
+//! | `former/NODE/` | what the directory had when it was that node's, until the cluster does without it |
 //!
 //! A directory that holds anything else is refused before anything in it is touched: the default is the current
 //! directory, and nobody's home directory should become a database by accident. Under nsqd's name other files may lie
@@ -17,6 +19,7 @@
 
 mod ballast;
 mod durable;
+mod former;
 mod identity;
 mod lock;
 mod names;
@@ -26,6 +29,7 @@ mod peer_incarnations;
 use std::path::{Path, PathBuf};
 
 pub use durable::create_folder;
+pub use former::{UnusableDirectory, delete_former_node, former_nodes, note_damage};
 pub use identity::{Founding, Identity, Member, new_cluster};
 pub use lock::DirectoryLock;
 pub use names::{
@@ -38,6 +42,7 @@ use nsquorum_ids::NodeIncarnation;
 pub use peer_incarnations::{PeerIncarnations, read_peer_incarnations, write_peer_incarnations};
 
 pub(crate) use ballast::{free_ballast, make_ballast};
+pub(crate) use former::forget_damage;
 pub(crate) use neighbours::{Found, refuse_foreign};
 
 use crate::error::StorageError;
@@ -142,8 +147,8 @@ pub fn note_start(path: &Path, identity: &Identity) -> Result<(), StorageError> 
     identity.write(path)
 }
 
-/// Keeps a directory from being started ever again, durably: a peer has shown that it is older than what its node had
-/// promised. To be called by whoever holds the directory; the process must end then.
+/// Keeps a directory from being started as this node again, durably: a peer has shown that it is older than what its
+/// node had promised. To be called by whoever holds the directory; the process must end then.
 ///
 /// # Errors
 /// If that cannot be written.
@@ -176,6 +181,7 @@ pub fn begin_anew(
     last_known: NodeIncarnation,
 ) -> Result<(), StorageError> {
     let identity = Identity::read(path)?;
+    forget_damage(path)?;
     // The new cluster's nodes have nothing to do with those of the old one.
     write_peer_incarnations(path, &PeerIncarnations::new())?;
     let identity = Identity {

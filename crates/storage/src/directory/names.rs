@@ -21,5 +21,11 @@ pub const BALLAST_FILE: &str = "ballast";
 /// File name of the mark of what is synced.
 pub const SYNCED_FILE: &str = "synced";
 
+/// File name of the note that the data are damaged.
+pub(super) const DAMAGE_FILE: &str = "damage";
+
+/// Folder of what the directory had when it was that of other nodes.
+pub(super) const FORMER_FOLDER: &str = "former";
+
 /// File name of the record of other nodes' incarnations.
 pub const PEER_INCARNATIONS_FILE: &str = "peers.json";

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use super::durable;
 use super::names::{
-    BALLAST_FILE, DATABASE_FOLDER, FROZEN_FOLDER, GRAVEYARD_FOLDER, IDENTITY_FILE, LOCK_FILE, PEER_INCARNATIONS_FILE,
-    SYNCED_FILE,
+    BALLAST_FILE, DAMAGE_FILE, DATABASE_FOLDER, FORMER_FOLDER, FROZEN_FOLDER, GRAVEYARD_FOLDER, IDENTITY_FILE,
+    LOCK_FILE, PEER_INCARNATIONS_FILE, SYNCED_FILE,
 };
 use crate::error::StorageError;
 
@@ -34,6 +34,8 @@ impl Neighbours {
             FROZEN_FOLDER,
             GRAVEYARD_FOLDER,
             BALLAST_FILE,
+            DAMAGE_FILE,
+            FORMER_FOLDER,
             SYNCED_FILE,
             PEER_INCARNATIONS_FILE,
         ];

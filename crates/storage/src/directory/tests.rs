@@ -1,9 +1,12 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
+use std::time::Duration;
 
 use nsquorum_environment::{Environment, ManualClock, WallTime};
 use nsquorum_ids::{NodeId, NodeIncarnation};
 
+use super::former::MOVED;
+use super::names::FORMER_FOLDER;
 use super::*;
 
 fn options(path: &Path) -> StoreOptions {
@@ -303,4 +306,100 @@ fn the_incarnations_of_peers_are_read_as_they_were_written_or_refused() {
             Err(error) => assert_eq!(error.class(), crate::ErrorClass::Data, "bit {bit}: {error}"),
         }
     }
+}
+
+/// A member of a cluster that has had a database.
+fn member(path: &Path) -> Identity {
+    drop(crate::RocksStore::open(options(path)).unwrap());
+    Identity::read(path).unwrap()
+}
+
+fn take(path: &Path, retired_for: Duration, now: WallTime) -> Option<UnusableDirectory> {
+    let environment = Environment::manual(ManualClock::new(now).into(), 7);
+    UnusableDirectory::take_if_unusable(path, retired_for, &environment).unwrap()
+}
+
+fn take_damaged(path: &Path) -> Option<UnusableDirectory> {
+    take(path, Duration::MAX, WallTime::default())
+}
+
+#[test]
+fn a_damaged_directory_becomes_that_of_a_new_node_and_keeps_what_it_had() {
+    let parent = tempfile::tempdir().unwrap();
+    let path = parent.path();
+    let former = member(path);
+    assert!(take_damaged(path).is_none());
+    note_damage(path, "a bit").unwrap();
+    let unusable = take_damaged(path).unwrap();
+    assert_eq!((unusable.why(), unusable.former()), ("a bit", &former));
+    let new = unusable.new_identity().node;
+    assert_ne!(new, former.node);
+    unusable.become_new_node(Vec::new()).unwrap();
+
+    assert!(take_damaged(path).is_none());
+    let store = crate::RocksStore::open(options(path)).unwrap();
+    assert_eq!((store.identity().node, store.identity().cluster), (new, former.cluster));
+    drop(store);
+    assert_eq!(former_nodes(path).unwrap(), [former.node]);
+    let kept = path.join(FORMER_FOLDER).join(former.node.to_string());
+    let store = crate::RocksStore::open(options(&kept)).expect("a directory of its own");
+    assert_eq!(store.identity().node, former.node);
+    drop(store);
+    delete_former_node(path, former.node).unwrap();
+    assert_eq!(former_nodes(path).unwrap(), []);
+}
+
+/// The new identity is written last: until then the directory is the former node's.
+#[test]
+fn a_crash_while_a_directory_changes_its_node_is_noticed() {
+    for moved in 0..=MOVED.len() {
+        let parent = tempfile::tempdir().unwrap();
+        let path = parent.path();
+        let former = member(path);
+        note_damage(path, "a bit").unwrap();
+        let folder = path.join(FORMER_FOLDER).join(former.node.to_string());
+        create_folder(&folder).unwrap();
+        for name in &MOVED[..moved] {
+            drop(fs::rename(path.join(name), folder.join(name)));
+        }
+        let again = take_damaged(path).unwrap_or_else(|| panic!("not after {moved} steps"));
+        assert_eq!(again.former(), &former);
+        again.keep().unwrap();
+        let store = crate::RocksStore::open(options(path)).expect("all is there again");
+        assert_eq!(store.identity().node, former.node);
+        drop(store);
+        let again = take_damaged(path).expect("the note is there again, too");
+        again.become_new_node(Vec::new()).unwrap();
+        let store = crate::RocksStore::open(options(path)).unwrap();
+        assert_ne!(store.identity().node, former.node);
+        assert!(folder.join(DATABASE_FOLDER).join("CURRENT").exists());
+    }
+}
+
+#[test]
+fn an_older_copy_is_kept_for_a_while() {
+    let parent = tempfile::tempdir().unwrap();
+    let path = parent.path();
+    member(path);
+    retire(path, "older".to_owned()).unwrap();
+    let retired = fs::metadata(path.join(IDENTITY_FILE)).unwrap().modified().unwrap();
+    let later = |seconds| {
+        let now = retired + Duration::from_secs(seconds);
+        let now = now.duration_since(std::time::UNIX_EPOCH).unwrap();
+        WallTime::from_nanos(u64::try_from(now.as_nanos()).unwrap())
+    };
+    let minute = Duration::from_secs(60);
+    assert!(take(path, minute, later(59)).is_none());
+    assert_eq!(take(path, minute, later(61)).unwrap().why(), "older");
+}
+
+#[test]
+fn a_node_that_was_killed_while_it_asked_and_then_repaired_keeps_its_data() {
+    let parent = tempfile::tempdir().unwrap();
+    let path = parent.path();
+    member(path);
+    note_damage(path, "a bit").unwrap();
+    drop(take_damaged(path).unwrap());
+    super::former::forget_damage(path).unwrap();
+    assert!(take_damaged(path).is_none());
 }

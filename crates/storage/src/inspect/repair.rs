@@ -18,7 +18,7 @@ use super::files::{self, LogCheck};
 use super::finding::{Finding, Place};
 use super::fragments::TailKind;
 use super::stopped_node::StoppedNode;
-use crate::directory::DATABASE_FOLDER;
+use crate::directory::{DATABASE_FOLDER, forget_damage};
 use crate::error::StorageError;
 
 /// What `repair` did.
@@ -99,9 +99,14 @@ pub fn repair(dir: &Path) -> Result<Repair, RepairError> {
             if !refused.is_empty() {
                 return Err(RepairError::Refused(refused));
             }
-            Ok(cut_at(dir, &folder, log, offset)?)
+            let cut = cut_at(dir, &folder, log, offset)?;
+            forget_damage(dir)?;
+            Ok(cut)
         }
-        _ if refused.is_empty() && check.findings.is_empty() => Ok(Repair::Nothing),
+        _ if refused.is_empty() && check.findings.is_empty() => {
+            forget_damage(dir)?;
+            Ok(Repair::Nothing)
+        }
         _ => {
             refused.extend(
                 check

@@ -67,7 +67,7 @@ impl Watched {
     fn run(mut self, probe: &Probe, stopped: &Receiver<()>) {
         let (mut looks, mut steps) = (0u32, 0u32);
         let mut dead = Swept::Clean;
-        let mut told = false;
+        let mut told_since = 0;
         loop {
             match stopped.recv_timeout(self.pause(dead)) {
                 Err(RecvTimeoutError::Timeout) => {}
@@ -89,7 +89,7 @@ impl Watched {
                 }
                 self.synced
                     .look(probe.writes_begun(), || probe.writes_begun(), probe.writes_synced());
-                told = probe.check_background(told, self.space.get());
+                told_since = probe.check_background(told_since, self.space.get());
             }
         }
     }

@@ -166,12 +166,12 @@ impl MemoryStore {
     }
 
     /// A copy of what is durable now, as of a stopped node's directory.
-    pub fn copy(&self) -> Self {
+    pub fn copy(&self, durability: Durability) -> Self {
         let (durable, damaged) = {
             let inner = self.shared.inner.lock();
             (inner.durable.clone(), inner.damaged.clone())
         };
-        let copy = Self::with(self.shared.durability, durable);
+        let copy = Self::with(durability, durable);
         copy.shared.inner.lock().damaged = damaged;
         copy
     }

@@ -11,6 +11,9 @@ use super::writer_shared::WriterShared;
 use crate::error::StorageError;
 use crate::log::SpaceState;
 
+/// Rounds in which the writer may find out why a flush or a compaction has failed: a slow disk keeps it busy.
+const ROUNDS_FOR_CAUSE: u32 = 5;
+
 /// What the janitor asks of the store.
 pub(crate) struct Probe {
     pub(super) database: Arc<Database>,
@@ -41,12 +44,15 @@ impl Probe {
         }
     }
 
-    /// Fails the store if a flush or a compaction failed: the database itself would only tell the next writer, if it
-    /// comes. Says whether it had to tell the writer; if that is still so a round later, it fails the store without it.
-    pub(crate) fn check_background(&self, told: bool, space: SpaceState) -> bool {
+    /// Tells the writer if a flush or a compaction failed, so that it finds the cause and fails the store. If it has
+    /// not done so after some rounds, this does. Returns how many rounds ago the writer was told, for the next call.
+    pub(crate) fn check_background(&self, told_since: u32, space: SpaceState) -> u32 {
         let errors = self.database.reader().map_or(0, |reader| reader.background_errors());
         if errors == 0 || self.shared.failure().is_some() {
-            return false;
+            return 0;
+        }
+        if (1..ROUNDS_FOR_CAUSE).contains(&told_since) {
+            return told_since + 1;
         }
         let doing = "flush or compact".into();
         let reason = format!("{errors} background errors; the database's LOG names them").into();
@@ -56,9 +62,9 @@ impl Probe {
         } else {
             StorageError::NoSpace { doing, reason }
         };
-        if told || self.inbox.send(Message::Failed(error.clone())).is_err() {
+        if told_since > 0 || self.inbox.send(Message::Failed(error.clone())).is_err() {
             self.shared.fail(&error);
         }
-        true
+        told_since + 1
     }
 }

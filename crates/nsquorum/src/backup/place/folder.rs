@@ -1,4 +1,4 @@
-//! Where backups are kept: a folder.
+//! Backups in a folder.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 
-use super::manifest::{Before, FileEntry, MANIFEST_FILE, Manifest};
+use super::super::manifest::{Before, FileEntry, MANIFEST_FILE, Manifest};
 
 const READ_BYTES: usize = 1 << 20;
 
-/// A folder with a folder for each backup. Names are paths in it, with slashes.
+/// See [`Place`](super::Place).
 #[derive(Clone, Debug)]
-pub(super) struct Place {
+pub(in crate::backup) struct Folder {
     root: PathBuf,
 }
 
@@ -30,13 +30,10 @@ fn sync_folder(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-impl Place {
+impl Folder {
     /// Makes the folder if it is missing.
     pub(super) async fn open(root: &str) -> anyhow::Result<Self> {
-        ensure!(
-            !root.contains("://"),
-            "backups to {root} are not possible yet: name a folder"
-        );
+        ensure!(!root.contains("://"), "{root} is neither a folder nor s3://BUCKET/…");
         let root = PathBuf::from(root);
         let made = root.clone();
         on_disk(
@@ -62,7 +59,7 @@ impl Place {
         }
     }
 
-    /// Makes the folder of a new backup, and returns its name: this one, or with a number behind it.
+    /// Makes the folder of a new backup.
     pub(super) async fn begin(&self, name: &str) -> anyhow::Result<String> {
         let (root, name) = (self.root.clone(), name.to_owned());
         let begin = move || {
@@ -206,7 +203,7 @@ fn sync_folders(folder: &Path) -> io::Result<()> {
 }
 
 /// The newest complete backup in a folder: its name and its list.
-pub(super) fn newest_in(root: &Path) -> io::Result<Option<(String, Vec<u8>)>> {
+pub(in crate::backup) fn newest_in(root: &Path) -> io::Result<Option<(String, Vec<u8>)>> {
     let mut newest: Option<(String, String, Vec<u8>)> = None;
     for item in fs::read_dir(root)? {
         let name = item?.file_name().to_string_lossy().into_owned();
@@ -225,7 +222,7 @@ pub(super) fn newest_in(root: &Path) -> io::Result<Option<(String, Vec<u8>)>> {
 
 /// A file that is being written.
 #[derive(Debug)]
-pub(super) struct Writing {
+pub(in crate::backup) struct Writing {
     file: File,
     path: PathBuf,
 }

@@ -1,7 +1,10 @@
 //! Reads everything that this node's replicas have, slowly, and again after a while.
 //!
 //! What nobody reads may be damaged for years. It would be noticed when the other replicas are gone. Storage compares
-//! each entry with its checksum whenever it is read, so reading is enough.
+//! each entry with its checksum whenever it is read, so reading is enough. After that the states of the topics are
+//! compared with those on other nodes ([`comparing`]).
+
+mod comparing;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,9 +12,11 @@ use std::time::Duration;
 
 use nsquorum_environment::Environment;
 use nsquorum_ids::{GroupId, LogIndex};
-use nsquorum_storage::{ErrorClass, GroupLog, GroupStore, LogState, StorageError};
+use nsquorum_storage::{CheckpointSlot, ErrorClass, GroupLog, GroupStore, LogState, StorageError};
 use tokio::sync::watch;
 
+pub(crate) use self::comparing::Comparing;
+use crate::faults::ReplicaFault;
 use crate::registry::GroupRegistry;
 
 const PART_BYTES: usize = 1 << 20;
@@ -24,11 +29,16 @@ const FIRST_AFTER: Duration = Duration::from_secs(600);
 /// How often it looks for replicas with a fault: whether their data are damaged decides what is done about it.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
+/// Between the comparisons of two topics.
+const COMPARISON_PAUSE: Duration = Duration::from_millis(10);
+
 /// The loop that reads.
 pub(crate) struct Scrub {
     pub(crate) store: Arc<dyn GroupStore>,
     pub(crate) registry: GroupRegistry,
     pub(crate) environment: Environment,
+    /// `None` on a node without links.
+    pub(crate) comparing: Option<Comparing>,
 }
 
 impl Scrub {
@@ -37,56 +47,99 @@ impl Scrub {
         let reading = async {
             let mut pause = every.min(FIRST_AFTER);
             loop {
-                self.read_faulty(pause).await;
+                tokio::time::sleep(pause).await;
                 pause = every;
                 let groups: Vec<GroupId> = self.registry.all().iter().map(|handle| handle.group).collect();
                 for group in groups {
                     self.read_group(group).await;
                 }
+                self.compare_running().await;
                 metrics::counter!("nsquorum_scrubs_total").increment(1);
             }
         };
         tokio::select! {
             () = reading => {}
+            () = self.read_faulty(every.min(LOOK_EVERY)) => {}
             _ = stop.wait_for(|stop| *stop) => {}
         }
     }
 
-    /// For so long reads only what has a fault, once.
-    async fn read_faulty(&self, time: Duration) {
-        let begin = self.environment.clock.now();
+    /// Reads what has a fault, once, without waiting for the next pass. Never ends.
+    async fn read_faulty(&self, every: Duration) {
         let mut read = BTreeSet::new();
         loop {
-            let left = time.saturating_sub(self.environment.clock.now().since(begin));
-            if left.is_zero() {
-                return;
-            }
-            tokio::time::sleep(left.min(LOOK_EVERY)).await;
+            tokio::time::sleep(every).await;
+            read.retain(|group| self.registry.faults().of(*group).is_some());
             for (group, _) in self.registry.faults().all() {
                 if read.insert(group) {
                     self.read_group(group).await;
                 }
             }
+            self.compare_stopped().await;
         }
     }
 
-    async fn read_group(&self, group: GroupId) {
-        let mut next = LogIndex::new(0);
-        loop {
-            // Nothing of a group is kept meanwhile, not even its handle: it may end.
-            let (log, store) = (
-                self.registry.get(group).map(|it| Arc::clone(&it.log)),
-                Arc::clone(&self.store),
-            );
-            if log.is_none() && self.registry.faults().of(group).is_none() {
-                return;
+    async fn compare_running(&self) {
+        let Some(comparing) = &self.comparing else { return };
+        for (name, record) in comparing.metadata().topics() {
+            comparing.check_running(name, &record).await;
+            tokio::time::sleep(COMPARISON_PAUSE).await;
+        }
+    }
+
+    /// Looks at the replicas that have stopped although their checksums are right.
+    async fn compare_stopped(&self) {
+        let (faults, damaged) = (self.registry.faults().all(), self.registry.faults().damaged());
+        let stopped = faults
+            .into_iter()
+            .filter(|(group, fault)| *fault == ReplicaFault::Stopped && !damaged.contains(group));
+        let stopped: BTreeSet<GroupId> = stopped.map(|(group, _)| group).collect();
+        let Some(comparing) = self.comparing.as_ref().filter(|_| !stopped.is_empty()) else {
+            return;
+        };
+        for (name, record) in comparing.metadata().topics() {
+            if stopped.contains(&record.group)
+                && let Some(Ok(committed)) = self.with_log(record.group, |log| Ok(log.committed())).await
+            {
+                let committed = committed.map(|committed| committed.index).unwrap_or_default();
+                comparing.check_stopped(&name, &record, committed).await;
             }
-            let read = self.environment.run_blocking(move || match log {
-                Some(log) => read_part(&*log, next),
-                // It could not be opened, or has ended.
-                None => read_part(&*store.open_group(group)?, next),
-            });
-            match read.await {
+        }
+    }
+
+    /// Reads on a blocking thread; `None` if the replica is gone. Nothing of a group is kept between two reads, not
+    /// even its handle: it may end.
+    async fn with_log<T: Send + 'static>(
+        &self,
+        group: GroupId,
+        read: impl FnOnce(&dyn GroupLog) -> Result<T, StorageError> + Send + 'static,
+    ) -> Option<Result<T, StorageError>> {
+        let log = self.registry.get(group).map(|handle| Arc::clone(&handle.log));
+        if log.is_none() && self.registry.faults().of(group).is_none() {
+            return None;
+        }
+        let store = Arc::clone(&self.store);
+        let reading = self.environment.run_blocking(move || match log {
+            Some(log) => read(&*log),
+            // It could not be opened, or has ended.
+            None => read(&*store.open_group(group)?),
+        });
+        Some(reading.await)
+    }
+
+    async fn read_group(&self, group: GroupId) {
+        let begun = self.with_log(group, |log| read_checkpoints(log).map(|()| log.state().last));
+        // Not what is written meanwhile: that would never end in a busy topic.
+        let last = match begun.await {
+            Some(Ok(Some(last))) => last.index,
+            Some(Err(error)) => return self.found(group, &error),
+            Some(Ok(None)) | None => return,
+        };
+        let mut next = LogIndex::new(0);
+        while next <= last
+            && let Some(read) = self.with_log(group, move |log| read_part(log, next)).await
+        {
+            match read {
                 Ok(Some((end, bytes))) => {
                     next = end;
                     metrics::counter!("nsquorum_scrubbed_bytes_total").increment(bytes as u64);
@@ -111,6 +164,24 @@ impl Scrub {
         metrics::counter!("nsquorum_scrub_damages_total").increment(1);
         self.registry.faults().set_damaged(group);
     }
+}
+
+/// Reads all of a group at once, on the calling thread. Returns the first damage.
+pub(crate) fn find_damage(store: &dyn GroupStore, group: GroupId) -> Option<StorageError> {
+    let read = store.open_group(group).and_then(|log| {
+        let mut next = LogIndex::new(0);
+        while let Some((end, _)) = read_part(&*log, next)? {
+            next = end;
+        }
+        read_checkpoints(&*log)
+    });
+    read.err().filter(|error| error.class() == ErrorClass::Data)
+}
+
+fn read_checkpoints(log: &dyn GroupLog) -> Result<(), StorageError> {
+    CheckpointSlot::ALL
+        .into_iter()
+        .try_for_each(|slot| log.checkpoint(slot).map(drop))
 }
 
 /// Reads a part of a log, from `next` on. Returns where the part after it begins, and how many bytes this one had;
@@ -167,7 +238,9 @@ mod tests {
             (next, bytes) = (end, bytes + read);
         }
         assert_eq!((next, bytes), (LogIndex::new(10), 7 * entry(0).encoded_len()));
+        assert!(find_damage(&store, GROUP).is_none());
         store.damage(GROUP, LogIndex::new(3));
+        assert!(matches!(find_damage(&store, GROUP), Some(StorageError::Corrupt { .. })));
         assert!(read_part(&log, LogIndex::new(3)).is_err());
         assert!(read_part(&log, LogIndex::new(4)).is_ok());
     }

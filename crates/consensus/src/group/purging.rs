@@ -1,0 +1,84 @@
+//! When the log before a durable checkpoint is purged.
+//!
+//! A leader keeps it while a live replica still copies it, but only up to a bound: otherwise one replica that stands
+//! still would fill the leader's disk. A replica that lags further gets a snapshot.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use nsquorum_environment::Clock;
+use nsquorum_ids::LogIndex;
+
+use super::context::GroupContext;
+use crate::raft::{CheckpointBudget, LogHolds};
+use crate::replica_id::ReplicaId;
+
+/// By how much the log may grow while a purge waits for a replica, as a multiple of the [`CheckpointBudget`].
+const HELD_BUDGETS_MAX: u64 = 4;
+/// The same while a snapshot makes progress. After a purge its replica would need another one.
+const HELD_BUDGETS_WITH_SNAPSHOT_MAX: u64 = 64;
+
+struct WaitingPurge {
+    up_to: LogIndex,
+    /// Bytes that had been applied when it began to wait.
+    since_bytes: u64,
+}
+
+pub(super) struct Purging {
+    applied_bytes: Arc<AtomicU64>,
+    clock: Arc<dyn Clock>,
+    budget: CheckpointBudget,
+    holds: LogHolds,
+    waiting: Option<WaitingPurge>,
+}
+
+impl Purging {
+    pub(super) fn new(applied_bytes: Arc<AtomicU64>, context: &GroupContext) -> Self {
+        Self {
+            applied_bytes,
+            clock: Arc::clone(&context.environment.clock),
+            budget: context.checkpoints.clone(),
+            holds: LogHolds::default(),
+            waiting: None,
+        }
+    }
+
+    pub(super) fn holds(&self) -> LogHolds {
+        self.holds.clone()
+    }
+
+    /// No channel needs the log up to here any more. A purge that waits already does not begin its wait anew.
+    pub(super) fn allow(&mut self, up_to: LogIndex) {
+        let since_bytes = self.applied_bytes.load(Ordering::Relaxed);
+        self.waiting.get_or_insert(WaitingPurge { up_to, since_bytes }).up_to = up_to;
+    }
+
+    pub(super) const fn is_waiting(&self) -> bool {
+        self.waiting.is_some()
+    }
+
+    /// How far to purge now, if at all. `lacking` gives the live replicas that lack an entry. If they have had their
+    /// time, their streams are ended, at each call until the log is `purged` that far.
+    pub(super) fn next(
+        &mut self,
+        purged: Option<LogIndex>,
+        lacking: impl FnOnce(LogIndex) -> Vec<ReplicaId>,
+    ) -> Option<LogIndex> {
+        self.waiting.take_if(|purge| purged >= Some(purge.up_to));
+        let WaitingPurge { up_to, since_bytes } = *self.waiting.as_ref()?;
+        let lacking = lacking(up_to);
+        let budgets = match (self.holds.has_snapshot(self.clock.now()), lacking.is_empty()) {
+            (true, _) => HELD_BUDGETS_WITH_SNAPSHOT_MAX,
+            (false, false) => HELD_BUDGETS_MAX,
+            (false, true) => 0,
+        };
+        if self.applied_bytes.load(Ordering::Relaxed) - since_bytes < budgets * self.budget.bytes_max() {
+            return None;
+        }
+        if lacking.is_empty() {
+            self.waiting = None;
+        }
+        self.holds.end_streams(&lacking);
+        Some(up_to)
+    }
+}

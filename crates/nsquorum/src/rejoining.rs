@@ -1,0 +1,154 @@
+//! A member whose data are damaged, or older than what it has promised, joins its cluster as a new node when it is
+//! started again: see [`UnusableDirectory`]. It copies all that it needs from the others.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use nsquorum_consensus::{ConsensusError, FormerNode, MetadataState, Newcomer, join_cluster};
+use nsquorum_environment::Spawn;
+use nsquorum_ids::{FEATURE_LEVEL, NodeId};
+use nsquorum_links::Links;
+use nsquorum_storage::{Identity, StorageError, UnusableDirectory, delete_former_node, former_nodes, note_damage};
+use tokio::sync::watch;
+
+use crate::cli::ServeArgs;
+use crate::cluster::PeerSetup;
+use crate::stopped::Stopped;
+
+/// How long the node asks to join. Then it tries to start with its old data.
+const ASKED_FOR: Duration = Duration::from_secs(30);
+
+/// Notes damage for the next start. Does nothing on a node that is alone or may not be replaced.
+#[derive(Clone)]
+pub(crate) struct DamageNotes(Option<PathBuf>);
+
+impl DamageNotes {
+    pub(crate) fn of(args: &ServeArgs) -> Self {
+        let knows_others = || Identity::read(&args.data_path).is_ok_and(|identity| !identity.is_alone());
+        let has_peer_port = args.peer_address.as_deref() != Some("");
+        let is_replaceable = has_peer_port && !args.replace_after.is_zero() && (args.has_company() || knows_others());
+        Self(is_replaceable.then(|| args.data_path.clone()))
+    }
+
+    /// Notes it if the error says that stored data are damaged.
+    pub(crate) fn note(&self, error: &StorageError) {
+        let (Some(directory), StorageError::Corrupt { .. }) = (&self.0, error) else {
+            return;
+        };
+        match note_damage(directory, &error.to_string()) {
+            Ok(()) => tracing::error!("the data are damaged: restart this node to let it join as a new one"),
+            Err(error) => tracing::error!(%error, "cannot note that the data are damaged"),
+        }
+    }
+
+    /// Notes damage if that is why the node has ended.
+    pub(crate) fn note_cause(&self, stopped: &Stopped) {
+        let cause = &stopped.cause;
+        let of_consensus = cause.downcast_ref().and_then(|error| match error {
+            ConsensusError::Storage(error) => Some(error),
+            _ => None,
+        });
+        if let Some(error) = cause.downcast_ref().or(of_consensus) {
+            self.note(error);
+        }
+    }
+}
+
+/// Makes the directory that of a new node, if its data are damaged, or if it was retired half of `replace_after` ago:
+/// after `replace_after` the cluster may have removed the node. Changes nothing if the cluster does not let the new
+/// node in, or if `replace_after` is zero.
+pub(crate) async fn rejoin_as_new_node(
+    peers: &PeerSetup,
+    directory: PathBuf,
+    replace_after: Duration,
+) -> Result<(), Stopped> {
+    let known = peers.named_addresses();
+    let knows_nobody = known.is_empty() && Identity::read(&directory).is_ok_and(|identity| identity.is_alone());
+    if replace_after.is_zero() || knows_nobody {
+        return Ok(());
+    }
+    let environment = peers.environment.clone();
+    let take = move || UnusableDirectory::take_if_unusable(&directory, replace_after / 2, &environment);
+    let taken = tokio::task::spawn_blocking(take).await;
+    let unusable = match taken.context("reading the directory failed")? {
+        Ok(Some(unusable)) => unusable,
+        Ok(None) => return Ok(()),
+        Err(error @ StorageError::InUse { .. }) => return Err(error.into()),
+        Err(error) => {
+            tracing::warn!(%error, "damaged data cannot be put aside: trying to start with them");
+            return Ok(());
+        }
+    };
+    let former = FormerNode {
+        cluster: unusable.cluster(),
+        node: unusable.former().node,
+    };
+    tracing::warn!(
+        why = unusable.why(),
+        "the data of this node cannot be used: asking its cluster to let it in as a new node"
+    );
+    let members = unusable.former().members.iter().map(|member| &member.address);
+    let links = peers.links_to(unusable.new_identity(), members.chain(known));
+    let listener = peers.listener()?;
+    let newcomer = Newcomer {
+        former: Some(former),
+        ..Newcomer::new(peers.address.clone(), FEATURE_LEVEL)
+    };
+    let joining = join_cluster(Arc::clone(&links) as Arc<dyn Links>, || links.start(listener), newcomer);
+    match tokio::time::timeout(ASKED_FOR, joining).await {
+        Ok(joined) if joined.cluster == former.cluster => {
+            let node = unusable.new_identity().node;
+            let written = tokio::task::spawn_blocking(move || unusable.become_new_node(joined.others)).await;
+            written.context("writing the directory's identity failed")??;
+            tracing::warn!(
+                former = %former.node,
+                %node,
+                "joined the cluster as a new node; the folder former/ keeps the old data until the old id is removed"
+            );
+        }
+        // Timed out, or the answer came from another cluster.
+        Ok(_) | Err(_) => {
+            let kept = tokio::task::spawn_blocking(move || unusable.keep()).await;
+            kept.context("writing the directory failed")??;
+            tracing::warn!(
+                "the cluster did not let this node in as a new one within {} s: trying to start with the old data",
+                ASKED_FOR.as_secs()
+            );
+        }
+    }
+    links.stop();
+    Ok(())
+}
+
+/// Deletes what the directory has of the nodes that it was before, as soon as the cluster does without them.
+pub(crate) async fn delete_former_nodes(
+    directory: PathBuf,
+    metadata: watch::Receiver<Arc<MetadataState>>,
+    spawn: &dyn Spawn,
+) {
+    let path = directory.clone();
+    let nodes = tokio::task::spawn_blocking(move || former_nodes(&path)).await;
+    match nodes.unwrap_or_else(|_| Ok(Vec::new())) {
+        Ok(nodes) => {
+            for node in nodes {
+                let (directory, metadata) = (directory.clone(), metadata.clone());
+                spawn.spawn(Box::pin(delete_when_removed(directory, node, metadata)));
+            }
+        }
+        Err(error) => tracing::warn!(%error, "cannot look for the data of former nodes"),
+    }
+}
+
+async fn delete_when_removed(directory: PathBuf, node: NodeId, mut metadata: watch::Receiver<Arc<MetadataState>>) {
+    if metadata.wait_for(|metadata| metadata.is_removed(node)).await.is_err() {
+        return; // the node stops
+    }
+    let deleted = tokio::task::spawn_blocking(move || delete_former_node(&directory, node)).await;
+    match deleted {
+        Ok(Ok(())) => tracing::info!(%node, "deleted the data of a former node of this directory"),
+        Ok(Err(error)) => tracing::warn!(%error, "the data of a former node stay until the next start"),
+        Err(_) => {} // the node stops
+    }
+}

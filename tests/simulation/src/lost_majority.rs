@@ -1,0 +1,65 @@
+//! All nodes but one are lost, whatever was under way, and the last one is recovered as a new cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use nsquorum_consensus::Cluster as _;
+use nsquorum_ids::{GroupId, NodeId};
+use nsquorum_protocol::TopicName;
+use nsquorum_recovery::{GroupsLeft, go_on_alone};
+
+use crate::history::History;
+use crate::replicated::ReplicatedLog;
+use crate::trace;
+use crate::world::World;
+
+type Logs = BTreeMap<TopicName, ReplicatedLog>;
+
+/// Kills `survivor` and recovers it. From then on `logs` and `history` demand all that it had.
+///
+/// Returns `false`, after a plain restart, if the node has damage or lacks a topic or a channel. Then a person would
+/// have to decide, or the checker could not follow.
+pub(crate) fn recover(world: &mut World, survivor: NodeId, logs: &mut Logs, history: &History) -> bool {
+    let cluster = world.running(survivor).and_then(|running| running.cluster());
+    if cluster.is_none_or(|cluster| cluster.metadata().borrow().topics().count() < logs.len()) {
+        return false;
+    }
+    world.kill(survivor);
+    let Some(kept) = kept_by(world, survivor, logs) else {
+        world.start(survivor);
+        return false;
+    };
+    trace::line(format_args!("the majority is lost, and {survivor} is recovered"));
+    *logs = kept;
+    world.lose_all_but(survivor);
+    let with_log: BTreeSet<GroupId> = logs
+        .values()
+        .map(ReplicatedLog::group)
+        .chain([GroupId::METADATA])
+        .collect();
+    let groups = GroupsLeft {
+        last: *with_log.last().expect("the metadata are there"),
+        with_log,
+        left_out: BTreeSet::new(),
+    };
+    let now = world.wall_time();
+    let disk = &mut world.machine(survivor).disk;
+    if let Err(error) = disk.edit(|store| go_on_alone(store, survivor, groups, now)) {
+        trace::fail(format_args!("the recovery fails: {error}"));
+    }
+    for (topic, log) in logs {
+        log.follow(survivor, &disk.store());
+        history.keep_only(topic, &log.messages);
+    }
+    world.start(survivor);
+    true
+}
+
+fn kept_by(world: &mut World, node: NodeId, logs: &Logs) -> Option<Logs> {
+    let store = world.machine(node).disk.store();
+    let channels = |log: &ReplicatedLog| log.state().channels().count();
+    let kept = |(topic, log): (&TopicName, &ReplicatedLog)| {
+        let kept = log.kept_by(node, &store)?;
+        (!store.is_damaged() && channels(&kept) == channels(log)).then(|| (topic.clone(), kept))
+    };
+    logs.iter().map(kept).collect()
+}
