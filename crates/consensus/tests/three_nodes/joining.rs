@@ -359,7 +359,8 @@ async fn a_node_whose_data_a_topic_needs_cannot_join_as_a_new_one() {
     assert!(refused.is_err(), "its replica is half of the topic");
     cluster.boot(node(3)).await;
     cluster.place(group, &others.into()).await;
-    cluster.until_placed(group, &others).await;
+    let has_left = || cluster.progress_of(node(3), group).is_none().then_some(());
+    until("node 3 has no replica any more", has_left).await;
     cluster.kill(node(3));
     within(cluster.ask_to_join(node(5), Some(node(3)))).await;
 }
