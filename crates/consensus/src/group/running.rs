@@ -27,8 +27,8 @@ use crate::liveness::{Followers, LeaderLiveness};
 use crate::metadata::{MetadataMachine, TopicRecord};
 use crate::queue::queue;
 use crate::raft::{
-    GroupStateMachine, Machine, PeerNetworkFactory, Proposal, RaftAnswerSender, RaftLog, RaftMembership, RaftReplica,
-    RaftTypes, Replica, Serving, encode_membership,
+    GroupStateMachine, Machine, PeerNetworkFactory, Proposal, RaftAnswerSender, RaftLog, RaftMembership, RaftTypes,
+    Replica, Serving, encode_membership,
 };
 use crate::registry::{GroupHandle, GroupRegistry};
 use crate::replica_id::ReplicaNodes;
@@ -217,7 +217,7 @@ async fn start(
     // Once the core answers, it shows the membership in its log. One that has ended has nothing to show, and its
     // supervisor says why.
     drop(raft.with_raft_state(|_| ()).await);
-    let replica: Arc<dyn Replica> = Arc::new(RaftReplica::new(raft.clone(), nodes.clone()));
+    let replica = Arc::new(Replica::new(raft.clone(), nodes.clone()));
     membership.send_replace(Arc::new(replica.membership()));
     let (inbox, asked) = queue();
     let handle = Arc::new(GroupHandle {

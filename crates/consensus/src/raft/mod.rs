@@ -35,7 +35,7 @@ pub(crate) use log_store::RaftLog;
 pub use machine::{Impossible, Machine};
 pub(crate) use membership::{RaftMembership, decode_membership, encode_membership};
 pub(crate) use network::{PeerNetworkFactory, Peers};
-pub(crate) use replica::{IncomingRequest, Leadership, RaftAnswerSender, RaftReplica, Replica};
+pub(crate) use replica::{IncomingRequest, Leadership, RaftAnswerSender, Replica};
 pub(crate) use responder::Callback;
 pub(crate) use serving::Serving;
 pub(crate) use state_machine::GroupStateMachine;

@@ -1,5 +1,4 @@
-//! A group's replica on this node, as peers and the node's own elections see it: one object, whatever machine the group
-//! runs.
+//! A group's replica on this node, as peers and the node's own elections see it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -43,63 +42,11 @@ pub(crate) struct Leadership {
     pub(crate) may_lead: bool,
 }
 
-/// A replica, without its types.
-pub(crate) trait Replica: Send + Sync + 'static {
-    fn leadership(&self) -> Leadership;
-    /// The membership that this replica goes by.
-    fn membership(&self) -> Membership;
-    /// Whether that membership is committed.
-    fn is_membership_committed(&self) -> bool;
-    /// Changes the group's replicas, if this one leads.
-    fn change_membership(&self, change: MembershipChange) -> BoxFuture<'static, Result<(), MembershipError>>;
-    /// Whether this replica leads, as a majority says that is asked now.
-    fn is_confirmed(&self) -> BoxFuture<'static, bool>;
-    /// How far each replica has the leader's log, if this one leads.
-    fn progress(&self) -> Progress;
-    fn append(
-        &self,
-        request: AppendEntriesRequest<RaftTypes>,
-    ) -> BoxFuture<'static, Option<AppendEntriesResponse<RaftTypes>>>;
-    fn vote(&self, request: VoteRequest<RaftTypes>) -> BoxFuture<'static, Option<VoteResponse<RaftTypes>>>;
-    fn pre_vote(&self, request: VoteRequest<RaftTypes>) -> BoxFuture<'static, Option<VoteResponse<RaftTypes>>>;
-    /// The answer to a pre-vote of a candidate whose leader this node still hears.
-    fn refuse_vote(&self) -> VoteResponse<RaftTypes>;
-    fn transfer(&self, request: TransferLeaderRequest<RaftTypes>) -> BoxFuture<'static, Option<bool>>;
-    fn install(&self, vote: VoteOf, meta: SnapshotMeta, state: SnapshotBytes) -> BoxFuture<'static, Option<VoteOf>>;
-    fn digest(&self, request: DigestRequest) -> BoxFuture<'static, Option<DigestAnswer>>;
-    fn current_vote(&self) -> VoteOf;
-    /// Asks for votes, if a majority would give them.
-    fn campaign(&self) -> BoxFuture<'static, ()>;
-    /// The leader's process is gone, by this node's own evidence. Its lease does not hold for this replica any more.
-    fn release_lease(&self) -> BoxFuture<'static, ()>;
-    /// Hands the leadership to another replica.
-    fn hand_over(&self, to: ReplicaId) -> BoxFuture<'static, ()>;
-    /// Ends this replica's term without a successor. It may be elected again at once.
-    fn step_down(&self) -> BoxFuture<'static, ()>;
-    /// Ends the leadership of a replica that has left the group, even if no other one leads yet. Changes nothing for a
-    /// member.
-    fn leave(&self) -> BoxFuture<'static, ()>;
-    /// One heartbeat to every other replica, which renews the lease that openraft wants for writes.
-    fn renew_lease(&self) -> BoxFuture<'static, ()>;
-    /// A peer's link is up: what backs off from it tries again now, and it is told what is committed.
-    fn peer_is_back(&self, peer: NodeId) -> BoxFuture<'static, ()>;
-    /// Calls back from the core's own task, which shows that it goes on.
-    fn probe(&self, answered: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>;
-}
-
-/// A replica with its types.
-pub(crate) struct RaftReplica {
+pub(crate) struct Replica {
     raft: Raft<RaftTypes, GroupStateMachine>,
     nodes: ReplicaNodes,
     /// Campaigns whose own vote is not on the disk yet. The core stands still until it is, and shows nothing of it.
     begun: Arc<AtomicUsize>,
-}
-
-impl RaftReplica {
-    pub(crate) fn new(raft: Raft<RaftTypes, GroupStateMachine>, nodes: ReplicaNodes) -> Self {
-        let begun = Arc::default();
-        Self { raft, nodes, begun }
-    }
 }
 
 /// Counts a campaign for as long as it lives.
@@ -118,8 +65,13 @@ impl Drop for Begun {
     }
 }
 
-impl Replica for RaftReplica {
-    fn leadership(&self) -> Leadership {
+impl Replica {
+    pub(crate) fn new(raft: Raft<RaftTypes, GroupStateMachine>, nodes: ReplicaNodes) -> Self {
+        let begun = Arc::default();
+        Self { raft, nodes, begun }
+    }
+
+    pub(crate) fn leadership(&self) -> Leadership {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let id = metrics.vote.leader_id();
@@ -137,26 +89,34 @@ impl Replica for RaftReplica {
         }
     }
 
-    fn membership(&self) -> Membership {
+    /// The membership that this replica goes by.
+    pub(crate) fn membership(&self) -> Membership {
         membership_of(&self.raft.server_metrics().borrow_watched().membership_config)
     }
 
-    fn is_membership_committed(&self) -> bool {
+    /// Whether that membership is committed.
+    pub(crate) fn is_membership_committed(&self) -> bool {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         metrics.membership_config.log_id() == metrics.committed_membership_config.log_id()
     }
 
-    fn change_membership(&self, change: MembershipChange) -> BoxFuture<'static, Result<(), MembershipError>> {
+    /// Changes the group's replicas, if this one leads.
+    pub(crate) fn change_membership(
+        &self,
+        change: MembershipChange,
+    ) -> BoxFuture<'static, Result<(), MembershipError>> {
         Box::pin(change_membership(self.raft.clone(), change))
     }
 
-    fn is_confirmed(&self) -> BoxFuture<'static, bool> {
+    /// Whether this replica leads, as a majority says that is asked now.
+    pub(crate) fn is_confirmed(&self) -> BoxFuture<'static, bool> {
         let raft = self.raft.clone();
         Box::pin(async move { raft.get_read_log_id(ReadPolicy::ReadIndex).await.is_ok() })
     }
 
-    fn progress(&self) -> Progress {
+    /// How far each replica has the leader's log, if this one leads.
+    pub(crate) fn progress(&self) -> Progress {
         let metrics = self.raft.data_metrics();
         let metrics = metrics.borrow_watched();
         let matched = metrics.replication.iter().flatten();
@@ -170,7 +130,7 @@ impl Replica for RaftReplica {
         }
     }
 
-    fn append(
+    pub(crate) fn append(
         &self,
         request: AppendEntriesRequest<RaftTypes>,
     ) -> BoxFuture<'static, Option<AppendEntriesResponse<RaftTypes>>> {
@@ -178,21 +138,25 @@ impl Replica for RaftReplica {
         Box::pin(async move { raft.append_entries(request).await.ok() })
     }
 
-    fn vote(&self, request: VoteRequest<RaftTypes>) -> BoxFuture<'static, Option<VoteResponse<RaftTypes>>> {
+    pub(crate) fn vote(&self, request: VoteRequest<RaftTypes>) -> BoxFuture<'static, Option<VoteResponse<RaftTypes>>> {
         let raft = self.raft.clone();
         Box::pin(async move { raft.vote(request).await.ok() })
     }
 
-    fn pre_vote(&self, request: VoteRequest<RaftTypes>) -> BoxFuture<'static, Option<VoteResponse<RaftTypes>>> {
+    pub(crate) fn pre_vote(
+        &self,
+        request: VoteRequest<RaftTypes>,
+    ) -> BoxFuture<'static, Option<VoteResponse<RaftTypes>>> {
         let raft = self.raft.clone();
         Box::pin(async move { raft.pre_vote(request).await.ok() })
     }
 
-    fn refuse_vote(&self) -> VoteResponse<RaftTypes> {
+    /// The answer to a pre-vote of a candidate whose leader this node still hears.
+    pub(crate) fn refuse_vote(&self) -> VoteResponse<RaftTypes> {
         VoteResponse::new(self.current_vote(), None, false)
     }
 
-    fn transfer(&self, request: TransferLeaderRequest<RaftTypes>) -> BoxFuture<'static, Option<bool>> {
+    pub(crate) fn transfer(&self, request: TransferLeaderRequest<RaftTypes>) -> BoxFuture<'static, Option<bool>> {
         let raft = self.raft.clone();
         Box::pin(async move {
             let expected = request.last_log_id().copied();
@@ -212,7 +176,12 @@ impl Replica for RaftReplica {
         })
     }
 
-    fn install(&self, vote: VoteOf, meta: SnapshotMeta, state: SnapshotBytes) -> BoxFuture<'static, Option<VoteOf>> {
+    pub(crate) fn install(
+        &self,
+        vote: VoteOf,
+        meta: SnapshotMeta,
+        state: SnapshotBytes,
+    ) -> BoxFuture<'static, Option<VoteOf>> {
         let raft = self.raft.clone();
         Box::pin(async move {
             let snapshot = openraft::alias::SnapshotOf::<RaftTypes, SnapshotBytes> { meta, snapshot: state };
@@ -223,7 +192,7 @@ impl Replica for RaftReplica {
         })
     }
 
-    fn digest(&self, request: DigestRequest) -> BoxFuture<'static, Option<DigestAnswer>> {
+    pub(crate) fn digest(&self, request: DigestRequest) -> BoxFuture<'static, Option<DigestAnswer>> {
         let raft = self.raft.clone();
         Box::pin(async move {
             if request.level != FEATURE_LEVEL {
@@ -235,11 +204,12 @@ impl Replica for RaftReplica {
         })
     }
 
-    fn current_vote(&self) -> VoteOf {
+    pub(crate) fn current_vote(&self) -> VoteOf {
         self.raft.server_metrics().borrow_watched().vote
     }
 
-    fn campaign(&self) -> BoxFuture<'static, ()> {
+    /// Asks for votes, if a majority would give them.
+    pub(crate) fn campaign(&self) -> BoxFuture<'static, ()> {
         let (raft, begun) = (self.raft.clone(), Begun::new(&self.begun));
         Box::pin(async move {
             if raft.trigger().elect(true).await.is_ok() {
@@ -250,7 +220,8 @@ impl Replica for RaftReplica {
         })
     }
 
-    fn release_lease(&self) -> BoxFuture<'static, ()> {
+    /// The leader's process is gone, by this node's own evidence. Its lease does not hold for this replica any more.
+    pub(crate) fn release_lease(&self) -> BoxFuture<'static, ()> {
         let raft = self.raft.clone();
         let vote = self.current_vote();
         Box::pin(async move {
@@ -264,12 +235,14 @@ impl Replica for RaftReplica {
         })
     }
 
-    fn hand_over(&self, to: ReplicaId) -> BoxFuture<'static, ()> {
+    /// Hands the leadership to another replica.
+    pub(crate) fn hand_over(&self, to: ReplicaId) -> BoxFuture<'static, ()> {
         let raft = self.raft.clone();
         Box::pin(async move { drop(raft.trigger().transfer_leader(to.get()).await) })
     }
 
-    fn step_down(&self) -> BoxFuture<'static, ()> {
+    /// Ends this replica's term without a successor. It may be elected again at once.
+    pub(crate) fn step_down(&self) -> BoxFuture<'static, ()> {
         let raft = self.raft.clone();
         let vote = self.current_vote();
         Box::pin(async move {
@@ -286,18 +259,22 @@ impl Replica for RaftReplica {
         })
     }
 
-    fn leave(&self) -> BoxFuture<'static, ()> {
+    /// Ends the leadership of a replica that has left the group, even if no other one leads yet. Changes nothing for a
+    /// member.
+    pub(crate) fn leave(&self) -> BoxFuture<'static, ()> {
         let raft = self.raft.clone();
         // Nothing changes for a replica that is in the group, or as long as the change is not committed.
         Box::pin(async move { drop(raft.trigger().refresh_server_state(None, None).await) })
     }
 
-    fn renew_lease(&self) -> BoxFuture<'static, ()> {
+    /// One heartbeat to every other replica, which renews the lease that openraft wants for writes.
+    pub(crate) fn renew_lease(&self) -> BoxFuture<'static, ()> {
         let raft = self.raft.clone();
         Box::pin(async move { drop(raft.trigger().heartbeat().await) })
     }
 
-    fn peer_is_back(&self, peer: NodeId) -> BoxFuture<'static, ()> {
+    /// A peer's link is up: what backs off from it tries again now, and it is told what is committed.
+    pub(crate) fn peer_is_back(&self, peer: NodeId) -> BoxFuture<'static, ()> {
         let raft = self.raft.clone();
         let replica = self.nodes.replica_on(peer);
         Box::pin(async move {
@@ -308,7 +285,8 @@ impl Replica for RaftReplica {
         })
     }
 
-    fn probe(&self, answered: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
+    /// Calls back from the core's own task, which shows that it goes on.
+    pub(crate) fn probe(&self, answered: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         let raft = self.raft.clone();
         Box::pin(async move { drop(raft.external_request(move |_| answered()).await) })
     }

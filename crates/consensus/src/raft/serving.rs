@@ -28,7 +28,7 @@ pub(crate) struct Serving {
     /// This node's replica.
     pub(crate) me: ReplicaId,
     pub(crate) nodes: ReplicaNodes,
-    pub(crate) replica: Arc<dyn Replica>,
+    pub(crate) replica: Arc<Replica>,
     pub(crate) answers: RaftAnswerSender,
     pub(crate) liveness: Arc<LeaderLiveness>,
     pub(crate) condition: Condition,

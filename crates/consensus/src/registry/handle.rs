@@ -26,7 +26,7 @@ pub(crate) struct GroupHandle {
     pub(crate) membership: watch::Receiver<Arc<Membership>>,
     pub(crate) nodes: ReplicaNodes,
     pub(crate) log: Arc<dyn GroupLog>,
-    pub(crate) replica: Arc<dyn Replica>,
+    pub(crate) replica: Arc<Replica>,
     pub(crate) liveness: Arc<LeaderLiveness>,
     /// The group's replicas, while this node leads it.
     pub(crate) followers: Followers,
