@@ -5,8 +5,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Each channel may have so many, however many the others have. So a channel that is held back always has deliveries
-/// whose end lets it go on.
+/// Each channel may have so many, however many the others have.
 const GUARANTEED: u64 = 32;
 
 /// A clone refers to the same budget.
@@ -26,11 +25,8 @@ impl InFlightBudget {
 
     /// Notes how many messages a channel has in flight now. Returns how many it may have.
     pub(crate) fn report(&self, share: &mut InFlightShare, count: u64) -> u64 {
-        if count != share.count {
-            let total = share.total.get_or_insert_with(|| Arc::clone(&self.total));
-            total.fetch_add(count.wrapping_sub(share.count), Ordering::Relaxed);
-            share.count = count;
-        }
+        share.total.get_or_insert_with(|| Arc::clone(&self.total));
+        share.set(count);
         let free = self.max.saturating_sub(self.total.load(Ordering::Relaxed));
         count.saturating_add(free).max(GUARANTEED)
     }
@@ -43,11 +39,19 @@ pub(crate) struct InFlightShare {
     count: u64,
 }
 
+impl InFlightShare {
+    /// Corrects the last report, if there was one.
+    pub(crate) fn set(&mut self, count: u64) {
+        if let Some(total) = self.total.as_ref().filter(|_| count != self.count) {
+            total.fetch_add(count.wrapping_sub(self.count), Ordering::Relaxed);
+            self.count = count;
+        }
+    }
+}
+
 impl Drop for InFlightShare {
     fn drop(&mut self) {
-        if let Some(total) = &self.total {
-            total.fetch_sub(self.count, Ordering::Relaxed);
-        }
+        self.set(0);
     }
 }
 

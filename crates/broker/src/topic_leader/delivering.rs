@@ -1,5 +1,7 @@
 //! Messages on their way to consumers with room.
 
+use std::time::Duration;
+
 use nsquorum_environment::Monotonic;
 use nsquorum_topic::ChannelIncarnation;
 
@@ -13,6 +15,10 @@ use crate::wire::FromLeader;
 
 /// Messages that are released in one step: published ones, and those of each channel that came back.
 const DUE_PER_STEP: usize = 65_536;
+
+/// How often channels try again that the node's bound on messages in flight holds back. Other topics free that budget,
+/// and do not tell this one.
+const BUDGET_RECHECK: Duration = Duration::from_millis(250);
 
 impl TopicLeader {
     /// Lets messages go whose time has come.
@@ -42,12 +48,21 @@ impl TopicLeader {
 
     /// Hands messages of a channel to consumers until there are no more messages, or no consumer has room.
     pub(super) fn dispatch(&mut self, channel: ChannelIncarnation) {
+        let Some(served) = self.topic.channels.get_mut(channel) else {
+            return;
+        };
+        let allowed = served.report_in_flight(&self.context.in_flight);
+        self.deliver(channel, allowed);
+    }
+
+    /// Stops at the latest when `allowed` messages of the channel are in flight.
+    fn deliver(&mut self, channel: ChannelIncarnation, allowed: u64) {
         let topic = &mut self.topic;
         if self.awaited.is_some() || !self.is_confirmed {
             return;
         }
         let Some(found) = topic.state.channel(channel).filter(|found| !found.is_paused()) else {
-            return self.report_paused(channel);
+            return;
         };
         // Beyond this bound no new messages are delivered. Those that came back are, because finishing them makes the
         // state smaller.
@@ -65,7 +80,7 @@ impl TopicLeader {
         let Some(served) = channels.get_mut(channel) else {
             return;
         };
-        let (mut burst, allowed) = (0, served.report_in_flight(&self.context.in_flight));
+        let mut burst = 0;
         while (served.in_flight.len() as u64) < allowed
             && let Some(consumer) = served.consumers.next()
         {
@@ -137,12 +152,8 @@ impl TopicLeader {
             consumer.delivered(weight_bytes);
         }
         served.report_in_flight(&self.context.in_flight);
-    }
-
-    /// Deliveries end in a paused channel, too.
-    fn report_paused(&mut self, channel: ChannelIncarnation) {
-        if let Some(served) = self.topic.channels.get_mut(channel) {
-            served.report_in_flight(&self.context.in_flight);
+        if served.in_flight.len() as u64 >= allowed {
+            self.budget_recheck_at.get_or_insert(self.stepped_at + BUDGET_RECHECK);
         }
     }
 

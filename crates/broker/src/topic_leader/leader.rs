@@ -125,6 +125,8 @@ pub(crate) struct TopicLeader {
     /// A channel delivers nothing new, because the state would grow too large. It goes on when others have finished
     /// messages.
     pub(super) is_short_of_room: bool,
+    /// Set while the node's bound on messages in flight holds a channel back.
+    pub(super) budget_recheck_at: Option<Monotonic>,
 }
 
 // === roles ===
@@ -161,6 +163,7 @@ impl TopicLeader {
             unfinished_bursts: BTreeSet::new(),
             has_more_due: false,
             is_short_of_room: false,
+            budget_recheck_at: None,
         };
         leader.ask_for_channels();
         leader.end_unused_ephemeral_topic();
@@ -372,6 +375,9 @@ impl TopicLeader {
         self.expire_orphans(now);
         self.release_due(now);
         self.compare_clocks(now);
+        if self.budget_recheck_at.take_if(|at| *at <= now).is_some() {
+            self.dispatch_all();
+        }
         for channel in std::mem::take(&mut self.unfinished_bursts) {
             self.dispatch(channel);
         }
@@ -429,6 +435,7 @@ impl TopicLeader {
             nodes,
             claims,
             confirmation,
+            self.budget_recheck_at,
             self.compares_clocks_at(),
             self.retaining.next_look(),
         ]

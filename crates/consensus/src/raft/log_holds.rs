@@ -20,7 +20,7 @@ struct Holds {
 
 impl LogHolds {
     /// A snapshot has made progress, and counts as under way until then.
-    pub(super) fn extend_snapshot(&self, until: Monotonic) {
+    pub(crate) fn extend_snapshot(&self, until: Monotonic) {
         self.0.lock().snapshot_until = until;
     }
 

@@ -69,7 +69,7 @@ impl ServedChannel {
     pub(super) fn empty(&mut self, up_to: Seq) {
         self.queue.empty(up_to);
         self.in_flight.clear();
-        self.in_flight_share = InFlightShare::default();
+        self.in_flight_share.set(0);
         self.consumers.emptied();
     }
 
@@ -106,6 +106,7 @@ impl ServedChannel {
             self.queue.give_back(seq, held.attempts_before());
             count += 1;
         }
+        self.in_flight_share.set(self.in_flight.len() as u64);
         count
     }
 

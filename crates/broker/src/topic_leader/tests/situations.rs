@@ -16,8 +16,10 @@ use super::history::History;
 use super::{channel, on_node};
 use crate::client_description::ClientDescription;
 use crate::dice::Dice;
+use crate::in_flight_budget::{InFlightBudget, InFlightShare};
 use crate::latency::{LatencySettings, Quantile};
 use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
+use crate::read_cache::ReadCache;
 use crate::stats::ChannelStats;
 use crate::subscription::SubscriptionId;
 use crate::topic_context::{LeaderLimits, Replicas};
@@ -93,6 +95,20 @@ fn stats_of(history: &mut History, name: &str) -> Option<ChannelStats> {
         .channels
         .into_iter()
         .find(|channel| channel.name == name)
+}
+
+#[test]
+fn a_channel_that_is_held_back_goes_on_when_another_topic_frees_the_budget() {
+    let (mut history, id) = leading(LeaderLimits::default(), WINDOW, 50);
+    let (budget, mut other_topic) = (InFlightBudget::new(100), InFlightShare::default());
+    budget.report(&mut other_topic, 60);
+    history.leader.set_delivery_bounds(ReadCache::new(WINDOW), budget);
+    publish(&mut history, 50);
+    assert_eq!(take(&mut history, id).len(), 40);
+    drop(other_topic);
+    history.now = history.leader.wake_at().expect("nothing else is going to happen");
+    history.settle();
+    assert_eq!(take(&mut history, id).len(), 50);
 }
 
 #[test]
