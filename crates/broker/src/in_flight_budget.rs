@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Each channel may have so many, however many the others have.
+/// A channel may have this many messages in flight even when the budget is used up.
 const GUARANTEED: u64 = 32;
 
 /// A clone refers to the same budget.
@@ -40,7 +40,7 @@ pub(crate) struct InFlightShare {
 }
 
 impl InFlightShare {
-    /// Corrects the last report, if there was one.
+    /// Updates the channel's count in the node's total. Does nothing before the first report.
     pub(crate) fn set(&mut self, count: u64) {
         if let Some(total) = self.total.as_ref().filter(|_| count != self.count) {
             total.fetch_add(count.wrapping_sub(self.count), Ordering::Relaxed);

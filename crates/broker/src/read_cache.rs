@@ -30,7 +30,7 @@ impl ReadCache {
         })))
     }
 
-    /// The newest part is always kept, however large, so that its channel gets further.
+    /// Evicts the oldest parts to make room. Keeps the new part at any size, so that its channel makes progress.
     pub(crate) fn insert<T: Debug + Send + 'static>(&self, part: T, bytes: usize) -> Cached<T> {
         let (owned, mut parts) = (Arc::new(Mutex::new(part)), self.0.lock());
         parts.bytes += bytes;

@@ -146,7 +146,7 @@ pub(crate) struct TopicContext {
     /// Places of the topics that write old messages into their logs again, of all that this node leads.
     pub(crate) node_runs: Arc<Semaphore>,
     pub(crate) read_cache: ReadCache,
-    pub(crate) in_flight: InFlightBudget,
+    pub(crate) in_flight_budget: InFlightBudget,
 }
 
 impl TopicContext {
@@ -175,7 +175,7 @@ impl TopicContext {
             node_new_channels: Arc::default(),
             node_runs: Arc::new(Semaphore::new(RUNS_MAX)),
             read_cache: ReadCache::new(usize::MAX),
-            in_flight: InFlightBudget::new(u64::MAX),
+            in_flight_budget: InFlightBudget::new(u64::MAX),
         }
     }
 

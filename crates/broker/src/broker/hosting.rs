@@ -50,7 +50,7 @@ impl TopicHost for Broker {
                 runs: Arc::clone(&inner.runs),
                 disk_reads: Arc::clone(&inner.disk_reads),
                 read_cache: inner.read_cache.clone(),
-                in_flight: inner.in_flight.clone(),
+                in_flight_budget: inner.in_flight_budget.clone(),
                 environment: inner.config.environment.clone(),
                 cluster,
                 windows: inner.windows.clone(),

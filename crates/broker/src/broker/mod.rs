@@ -46,7 +46,7 @@ use routes::Routes;
 
 /// How long an administrative call waits for its effect.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Reads of logs for channels, at the same time. Each holds a mebibyte, or one entry.
+/// Concurrent disk reads for all channels of a node. Each holds about 1 MiB, or one larger entry.
 const DISK_READS_MAX: usize = 16;
 /// What channels may read ahead, as a multiple of [`BrokerConfig::window_bytes_max`].
 const READ_CACHE_WINDOWS: usize = 4;
@@ -80,8 +80,8 @@ pub struct BrokerConfig {
     /// fewer. 0 for any number.
     pub new_topics_per_client: u32,
     /// Messages of all topics that are deferred, or came back and are remembered with their attempts: beyond it no more
-    /// are deferred. Each takes about 300 bytes of memory.
-    /// As many may be in flight, over all topics that the node leads.
+    /// are deferred. Each takes about 300 bytes of memory. The same number separately limits the messages in flight in
+    /// all topics that the node leads.
     pub set_aside_max: u64,
     /// How many bytes a topic's log must have before its few unfinished messages are written into it again, so that the
     /// rest can be deleted.
@@ -98,7 +98,7 @@ struct Inner {
     runs: Arc<Semaphore>,
     disk_reads: Arc<Semaphore>,
     read_cache: ReadCache,
-    in_flight: InFlightBudget,
+    in_flight_budget: InFlightBudget,
     windows: WindowBudget,
     peers: OnceLock<Arc<Peers>>,
     routes: RwLock<Routes>,
@@ -123,7 +123,7 @@ impl Broker {
             runs: Arc::new(Semaphore::new(RUNS_MAX)),
             disk_reads: Arc::new(Semaphore::new(DISK_READS_MAX)),
             read_cache: ReadCache::new(config.window_bytes_max.saturating_mul(READ_CACHE_WINDOWS)),
-            in_flight: InFlightBudget::new(config.set_aside_max),
+            in_flight_budget: InFlightBudget::new(config.set_aside_max),
             windows: WindowBudget::new(config.window_bytes_max),
             config,
             cluster: OnceLock::new(),

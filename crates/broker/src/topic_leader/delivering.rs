@@ -16,8 +16,7 @@ use crate::wire::FromLeader;
 /// Messages that are released in one step: published ones, and those of each channel that came back.
 const DUE_PER_STEP: usize = 65_536;
 
-/// How often channels try again that the node's bound on messages in flight holds back. Other topics free that budget,
-/// and do not tell this one.
+/// How often a channel retries while the in-flight budget is used up. Other topics free it without notice.
 const BUDGET_RECHECK: Duration = Duration::from_millis(250);
 
 impl TopicLeader {
@@ -46,12 +45,12 @@ impl TopicLeader {
         }
     }
 
-    /// Hands messages of a channel to consumers until there are no more messages, or no consumer has room.
+    /// Delivers a channel's messages while a consumer has room, within the burst limit and the in-flight budget.
     pub(super) fn dispatch(&mut self, channel: ChannelIncarnation) {
         let Some(served) = self.topic.channels.get_mut(channel) else {
             return;
         };
-        let allowed = served.report_in_flight(&self.context.in_flight);
+        let allowed = served.report_in_flight(&self.context.in_flight_budget);
         self.deliver(channel, allowed);
     }
 
@@ -151,10 +150,15 @@ impl TopicLeader {
             served.in_flight.insert(token.seq, held);
             consumer.delivered(weight_bytes);
         }
-        served.report_in_flight(&self.context.in_flight);
-        if served.in_flight.len() as u64 >= allowed {
-            self.budget_recheck_at.get_or_insert(self.stepped_at + BUDGET_RECHECK);
+        served.report_in_flight(&self.context.in_flight_budget);
+        if served.in_flight.len() as u64 >= allowed && served.consumers.have_room() {
+            self.hold_back(channel);
         }
+    }
+
+    fn hold_back(&mut self, channel: ChannelIncarnation) {
+        self.held_back.insert(channel);
+        self.budget_recheck_at.get_or_insert(self.stepped_at + BUDGET_RECHECK);
     }
 
     pub(super) fn trim_window(&mut self) {

@@ -5,8 +5,8 @@ use nsquorum_topic::{Event, Seq};
 use super::leader::TopicLeader;
 use super::served_topic::ServedTopic;
 
-/// Nothing more is dropped while so many finished numbers wait for a batch: each takes memory, in each channel. Half a
-/// batch, so that consumers' FINs have room too.
+/// Dropping pauses while this many finished numbers wait for a batch, because they take memory. This is half a batch,
+/// which leaves room for consumers' FINs.
 const DROPPED_WAITING_MAX: usize = 32_768;
 
 impl TopicLeader {
@@ -48,7 +48,7 @@ impl TopicLeader {
             let Some(served) = channels.get_mut(channel) else {
                 continue;
             };
-            // The rest follows when a batch with these is applied.
+            // Messages that do not fit are dropped after the next batch is applied.
             let room = DROPPED_WAITING_MAX.saturating_sub(self.pipeline.finishes_waiting());
             if room == 0 {
                 return;

@@ -125,7 +125,9 @@ pub(crate) struct TopicLeader {
     /// A channel delivers nothing new, because the state would grow too large. It goes on when others have finished
     /// messages.
     pub(super) is_short_of_room: bool,
-    /// Set while the node's bound on messages in flight holds a channel back.
+    /// Channels that stopped at the node's in-flight budget.
+    pub(super) held_back: BTreeSet<ChannelIncarnation>,
+    /// When those channels try again.
     pub(super) budget_recheck_at: Option<Monotonic>,
 }
 
@@ -163,6 +165,7 @@ impl TopicLeader {
             unfinished_bursts: BTreeSet::new(),
             has_more_due: false,
             is_short_of_room: false,
+            held_back: BTreeSet::new(),
             budget_recheck_at: None,
         };
         leader.ask_for_channels();
@@ -376,7 +379,7 @@ impl TopicLeader {
         self.release_due(now);
         self.compare_clocks(now);
         if self.budget_recheck_at.take_if(|at| *at <= now).is_some() {
-            self.dispatch_all();
+            self.unfinished_bursts.append(&mut self.held_back);
         }
         for channel in std::mem::take(&mut self.unfinished_bursts) {
             self.dispatch(channel);

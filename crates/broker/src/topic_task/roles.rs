@@ -260,9 +260,9 @@ impl TopicRoles {
     }
 
     /// The bounds that all topics of the node share for their deliveries.
-    pub(crate) fn set_delivery_bounds(&mut self, read_cache: ReadCache, in_flight: InFlightBudget) {
+    pub(crate) fn set_delivery_bounds(&mut self, read_cache: ReadCache, in_flight_budget: InFlightBudget) {
         if let Some(context) = self.context_mut() {
-            (context.read_cache, context.in_flight) = (read_cache, in_flight);
+            (context.read_cache, context.in_flight_budget) = (read_cache, in_flight_budget);
         }
     }
 

@@ -85,10 +85,10 @@ pub(crate) struct TopicTask {
     pub(crate) new_channels: Arc<Allowances>,
     /// Places of the topics that write old messages into their logs again.
     pub(crate) runs: Arc<Semaphore>,
-    /// Places of the reads from the disk, for all topics.
+    /// Limits the concurrent disk reads of all topics.
     pub(crate) disk_reads: Arc<Semaphore>,
     pub(crate) read_cache: ReadCache,
-    pub(crate) in_flight: InFlightBudget,
+    pub(crate) in_flight_budget: InFlightBudget,
     pub(crate) environment: Environment,
     pub(crate) cluster: Arc<dyn Cluster>,
     pub(crate) windows: WindowBudget,
@@ -198,7 +198,7 @@ impl TopicTask {
         let mut roles = TopicRoles::new(self.settings(), self.now());
         roles.set_node_new_channels(Arc::clone(&self.new_channels));
         roles.set_node_runs(Arc::clone(&self.runs));
-        roles.set_delivery_bounds(self.read_cache.clone(), self.in_flight.clone());
+        roles.set_delivery_bounds(self.read_cache.clone(), self.in_flight_budget.clone());
         roles
     }
 

@@ -15,15 +15,13 @@ use crate::replica_id::ReplicaId;
 
 /// By how much the log may grow while a purge waits for a replica, as a multiple of the [`CheckpointBudget`].
 const HELD_BUDGETS_MAX: u64 = 4;
-/// The same once a snapshot was sent, until its replica has caught up. After a purge it would need another one.
+/// The same while a replica gets a snapshot or catches up after it. An early purge would force another snapshot.
 const HELD_BUDGETS_WITH_SNAPSHOT_MAX: u64 = 64;
 
 struct WaitingPurge {
     up_to: LogIndex,
     /// Bytes that had been applied when it began to wait.
     since_bytes: u64,
-    /// How long it waits at most, in checkpoint budgets.
-    budgets_max: u64,
 }
 
 pub(super) struct Purging {
@@ -51,12 +49,8 @@ impl Purging {
 
     /// No channel needs the log up to here any more. A purge that waits already does not begin its wait anew.
     pub(super) fn allow(&mut self, up_to: LogIndex) {
-        let purge = WaitingPurge {
-            up_to,
-            since_bytes: self.applied_bytes.load(Ordering::Relaxed),
-            budgets_max: HELD_BUDGETS_MAX,
-        };
-        self.waiting.get_or_insert(purge).up_to = up_to;
+        let since_bytes = self.applied_bytes.load(Ordering::Relaxed);
+        self.waiting.get_or_insert(WaitingPurge { up_to, since_bytes }).up_to = up_to;
     }
 
     pub(super) const fn is_waiting(&self) -> bool {
@@ -71,29 +65,28 @@ impl Purging {
         lacking: impl FnOnce(LogIndex) -> Vec<ReplicaId>,
     ) -> Option<LogIndex> {
         self.waiting.take_if(|purge| purged >= Some(purge.up_to));
-        let purge = self.waiting.as_mut()?;
-        let (up_to, lacking) = (purge.up_to, lacking(purge.up_to));
-        let has_snapshot = self.holds.has_snapshot(self.clock.now());
-        if has_snapshot {
-            purge.budgets_max = HELD_BUDGETS_WITH_SNAPSHOT_MAX;
-        }
-        let grown_bytes = self.applied_bytes.load(Ordering::Relaxed) - purge.since_bytes;
-        if (has_snapshot || !lacking.is_empty()) && grown_bytes < purge.budgets_max * self.budget.bytes_max() {
+        let WaitingPurge { up_to, since_bytes } = *self.waiting.as_ref()?;
+        let lacking = lacking(up_to);
+        let budgets = match (self.holds.has_snapshot(self.clock.now()), lacking.is_empty()) {
+            (true, _) => HELD_BUDGETS_WITH_SNAPSHOT_MAX,
+            (false, false) if self.holds.has_installed_snapshot() => HELD_BUDGETS_WITH_SNAPSHOT_MAX,
+            (false, false) => HELD_BUDGETS_MAX,
+            (false, true) => 0,
+        };
+        if self.applied_bytes.load(Ordering::Relaxed) - since_bytes < budgets * self.budget.bytes_max() {
             return None;
         }
         if lacking.is_empty() {
             self.waiting = None;
         }
-        self.holds.end_streams(&lacking);
+        self.holds.release(&lacking);
         Some(up_to)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use nsquorum_environment::{Environment, Monotonic};
+    use nsquorum_environment::Environment;
     use nsquorum_ids::NodeId;
     use nsquorum_storage::SpaceState;
 
@@ -110,12 +103,8 @@ mod tests {
             waiting: None,
         };
         let (up_to, lacking) = (LogIndex::new(7), |_| vec![ReplicaId::new(2)]);
+        purging.holds.snapshot_installed();
         purging.allow(up_to);
-        purging
-            .holds
-            .extend_snapshot(purging.clock.now() + Duration::from_secs(3600));
-        assert_eq!(purging.next(None, lacking), None);
-        purging.holds.extend_snapshot(Monotonic::default());
         for (bytes, purged) in [(HELD_BUDGETS_MAX, None), (HELD_BUDGETS_WITH_SNAPSHOT_MAX, Some(up_to))] {
             purging.applied_bytes.store(bytes, Ordering::Relaxed);
             assert_eq!(purging.next(None, lacking), purged);

@@ -15,17 +15,28 @@ pub(crate) struct LogHolds(Arc<Mutex<Holds>>);
 #[derive(Default)]
 struct Holds {
     snapshot_until: Monotonic,
+    has_installed_snapshot: bool,
     streams: Vec<(ReplicaId, oneshot::Sender<()>)>,
 }
 
 impl LogHolds {
     /// A snapshot has made progress, and counts as under way until then.
-    pub(crate) fn extend_snapshot(&self, until: Monotonic) {
+    pub(super) fn extend_snapshot(&self, until: Monotonic) {
         self.0.lock().snapshot_until = until;
     }
 
     pub(crate) fn has_snapshot(&self, now: Monotonic) -> bool {
         now < self.0.lock().snapshot_until
+    }
+
+    /// A replica has got a whole snapshot. It needs the log behind it next.
+    pub(crate) fn snapshot_installed(&self) {
+        self.0.lock().has_installed_snapshot = true;
+    }
+
+    /// Whether a replica has got a snapshot since the last purge.
+    pub(crate) fn has_installed_snapshot(&self) -> bool {
+        self.0.lock().has_installed_snapshot
     }
 
     /// A stream of entries to the replica begins. It has to end when the receiver resolves.
@@ -37,8 +48,10 @@ impl LogHolds {
         ended
     }
 
-    /// openraft purges nothing that an open stream may still send, however long its replica takes.
-    pub(crate) fn end_streams(&self, to: &[ReplicaId]) {
-        self.0.lock().streams.retain(|(replica, _)| !to.contains(replica));
+    /// A purge goes ahead. Ends the streams to `lagging`: openraft purges nothing that an open stream may still send.
+    pub(crate) fn release(&self, lagging: &[ReplicaId]) {
+        let mut holds = self.0.lock();
+        holds.has_installed_snapshot = false;
+        holds.streams.retain(|(replica, _)| !lagging.contains(replica));
     }
 }

@@ -109,7 +109,7 @@ impl Replica {
         Box::pin(change_membership(self.raft.clone(), change))
     }
 
-    /// Whether this replica leads, as a majority says that is asked now.
+    /// Asks a quorum whether this replica still leads.
     pub(crate) fn is_confirmed(&self) -> BoxFuture<'static, bool> {
         let raft = self.raft.clone();
         Box::pin(async move { raft.get_read_log_id(ReadPolicy::ReadIndex).await.is_ok() })
@@ -273,7 +273,7 @@ impl Replica {
         Box::pin(async move { drop(raft.trigger().heartbeat().await) })
     }
 
-    /// A peer's link is up: what backs off from it tries again now, and it is told what is committed.
+    /// A peer's link is up again. Retries replication to the peer at once and tells it what is committed.
     pub(crate) fn peer_is_back(&self, peer: NodeId) -> BoxFuture<'static, ()> {
         let raft = self.raft.clone();
         let replica = self.nodes.replica_on(peer);
@@ -285,7 +285,7 @@ impl Replica {
         })
     }
 
-    /// Calls back from the core's own task, which shows that it goes on.
+    /// Calls `answered` from the Raft core's task. This shows that the task is not stuck.
     pub(crate) fn probe(&self, answered: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         let raft = self.raft.clone();
         Box::pin(async move { drop(raft.external_request(move |_| answered()).await) })

@@ -49,6 +49,10 @@ impl OutgoingSnapshot {
                     holds.extend_snapshot(deadline);
                     pause_after(clock.now().since(began))
                 }
+                Ok(answer @ RaftAnswer::Snapshot(_)) => {
+                    holds.snapshot_installed();
+                    return Ok(answer);
+                }
                 Err(CallError::LinkDown) if clock.now() < deadline => RETRY_EVERY,
                 outcome => return outcome,
             };

@@ -41,7 +41,7 @@ use crate::transport::Transport;
 
 /// Rounds in one wake-up before other tasks get their turn.
 const ROUNDS_MAX: usize = 8;
-/// The same in time. A round that has begun is finished.
+/// After this time in one wake-up, a connection finishes its round and lets other tasks run.
 const TURN_MAX: Duration = Duration::from_millis(1);
 /// After so long without traffic the buffers are given back.
 const IDLE_AFTER: Duration = Duration::from_secs(1);

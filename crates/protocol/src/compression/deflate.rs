@@ -7,9 +7,9 @@ use flate2::{Compress, Compression, Decompress, FlushCompress, FlushDecompress, 
 use super::{Corrupt, Decoded};
 
 const PIECE_BYTES: usize = 8 * 1024;
-/// Input of one step. A block may have ten bits, and costs microseconds for its tables.
+/// Input for one call of the decoder. A block can be as short as ten bits and still take microseconds.
 const STEP_BYTES_MAX: usize = 2 * 1024;
-/// Input in a row that gives no output. The head of a block has some hundred bytes at most.
+/// More consecutive input without output is refused. A block header has a few hundred bytes at most.
 const WITHOUT_OUTPUT_BYTES_MAX: usize = 2 * STEP_BYTES_MAX;
 
 /// Compresses.

@@ -99,11 +99,15 @@ fn stats_of(history: &mut History, name: &str) -> Option<ChannelStats> {
 
 #[test]
 fn a_channel_that_is_held_back_goes_on_when_another_topic_frees_the_budget() {
-    let (mut history, id) = leading(LeaderLimits::default(), WINDOW, 50);
+    let mut history = History::quiet(LeaderLimits::default(), WINDOW);
     let (budget, mut other_topic) = (InFlightBudget::new(100), InFlightShare::default());
     budget.report(&mut other_topic, 60);
     history.leader.set_delivery_bounds(ReadCache::new(WINDOW), budget);
+    history.settle();
+    let id = subscribe(&mut history, "ledger", 0);
     publish(&mut history, 50);
+    // No step while it is held back: the model knows no budget.
+    history.ready(id, 50);
     assert_eq!(take(&mut history, id).len(), 40);
     drop(other_topic);
     history.now = history.leader.wake_at().expect("nothing else is going to happen");
