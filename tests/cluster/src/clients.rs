@@ -93,6 +93,8 @@ impl Plan {
 
 /// Connections are numbered over the whole history; this says at which node each publisher's was.
 type Nodes = Arc<Mutex<BTreeMap<u32, usize>>>;
+/// For connections whose publishes count for no node.
+const NO_NODE: usize = usize::MAX;
 
 /// The clients of one topic of a cluster, over all that happens to it.
 #[derive(Debug)]
@@ -176,7 +178,7 @@ impl Clients {
         let topic = self.topic.clone();
         self.clients.spawn(async move {
             loop {
-                let consumer = (incarnation, place, connection(&nodes, usize::MAX));
+                let consumer = (incarnation, place, connection(&nodes, NO_NODE));
                 let (history, random) = (Arc::clone(&history), StdRng::from_rng(&mut random));
                 let names = (topic.clone(), channel(place));
                 drop(consume(address.clone(), names, history, consumer, habits, random).await);
@@ -297,6 +299,15 @@ impl Clients {
         self.publishes_between(node, from, to, |answer| answer == PublishAnswer::Ok)
     }
 
+    /// The node's process has ended. Its clients may notice that late, and their failures do not count against the next
+    /// process.
+    pub fn forget_connections_to(&self, node: usize) {
+        let mut nodes = self.nodes.lock().expect("no client panics while it holds this");
+        for at in nodes.values_mut().filter(|at| **at == node) {
+            *at = NO_NODE;
+        }
+    }
+
     /// Publishes to a node that were sent after one moment and failed before the other, whatever the error was.
     #[must_use]
     pub fn failed_between(&self, node: usize, from: u64, to: u64) -> Vec<BodyId> {
@@ -369,9 +380,9 @@ impl Clients {
         // Messages that a closed connection had not delivered return a moment later: to a consumer that is there before
         // them they would come out of order.
         self.until_zero(fleet, &["consumers", "in_flight"]).await?;
-        let last = connection(&self.nodes, usize::MAX);
+        let last = connection(&self.nodes, NO_NODE);
         let (first, second) = (fleet.nodes[1].place().tcp(), fleet.nodes[2].place().tcp());
-        let consumers = [(first, 0, connection(&self.nodes, usize::MAX)), (second, 1, last)];
+        let consumers = [(first, 0, connection(&self.nodes, NO_NODE)), (second, 1, last)];
         for (address, place, consumer) in consumers {
             let random = StdRng::from_rng(&mut self.random);
             let (history, incarnation) = (Arc::clone(&self.history), self.incarnation);

@@ -79,13 +79,18 @@ impl Campaign {
         nodes[usize::try_from(self.load.below(nodes.len() as u64)).unwrap()]
     }
 
+    fn start(&mut self, node: usize) {
+        self.load.forget_connections_to(node);
+        self.fleet.nodes[node].start().unwrap();
+    }
+
     /// Further nodes come in.
     async fn grow(&mut self, to: usize) {
         let stay = self.members.clone();
         let (from, began) = (self.load.history().moment(), Instant::now());
         for node in 0..self.fleet.nodes.len() {
             if self.members.len() < to && !self.members.contains(&node) {
-                self.fleet.nodes[node].start().unwrap();
+                self.start(node);
                 self.members.push(node);
             }
         }
@@ -137,7 +142,7 @@ impl Campaign {
         let node = &mut self.fleet.nodes[killed];
         if node.ended().unwrap().is_none() {
             node.kill().unwrap();
-            node.start().unwrap();
+            self.start(killed);
         }
         killed
     }
@@ -163,16 +168,16 @@ impl Campaign {
             }
             Loss::RolledBack => {
                 self.fleet.nodes[lost].back_up().unwrap();
-                self.fleet.nodes[lost].start().unwrap();
+                self.start(lost);
                 self.until_settled(None).await;
                 self.load.until_oks(100).await.unwrap();
                 self.fleet.nodes[lost].kill().unwrap();
                 self.fleet.nodes[lost].roll_back().unwrap();
-                self.fleet.nodes[lost].start().unwrap();
+                self.start(lost);
                 self.until_refused(lost).await;
             }
         }
-        self.fleet.nodes[lost].start().unwrap();
+        self.start(lost);
         // Otherwise the next disk may be lost before anybody knows of this damage.
         self.until_read(lost).await;
         self.until_settled(Some(lost)).await;
@@ -193,8 +198,8 @@ impl Campaign {
     }
 
     /// Starts a node again that has ended, as a supervisor does.
-    fn restart_if_ended(&mut self, node: usize) -> bool {
-        let node = &mut self.fleet.nodes[node];
+    fn restart_if_ended(&mut self, place: usize) -> bool {
+        let node = &mut self.fleet.nodes[place];
         let Some(exit) = node.ended().unwrap() else {
             return false;
         };
@@ -203,7 +208,7 @@ impl Campaign {
             println!("it ends with {exit:?}, and somebody empties its disk");
             node.replace_disk().unwrap();
         }
-        node.start().unwrap();
+        self.start(place);
         self.ended += 1;
         true
     }
@@ -275,7 +280,7 @@ impl Campaign {
             println!("damaged and not needed: {:?}", report.findings);
             self.fleet.nodes[node].replace_disk().unwrap();
         }
-        self.fleet.nodes[node].start().unwrap();
+        self.start(node);
         self.until_settled(None).await;
     }
 
