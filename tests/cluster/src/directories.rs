@@ -31,11 +31,14 @@ impl Replica {
         copy(&self.disk().data(), &self.backup())
     }
 
-    /// The copy comes in the directory's place.
+    /// The copy comes in the directory's place. A directory that was set aside earlier is deleted.
     ///
     /// # Errors
     /// If there is none.
     pub fn roll_back(&self) -> Result<()> {
+        if self.set_aside().exists() {
+            fs::remove_dir_all(self.set_aside())?;
+        }
         fs::rename(self.disk().data(), self.set_aside())?;
         Ok(fs::rename(self.backup(), self.disk().data())?)
     }
