@@ -10,6 +10,7 @@ from typing import Any, Callable
 import nsq_tcp
 import totals
 from exchange import ask
+from servers import until
 
 MAX_MSG_SIZE = 2000
 MAX_BODY_SIZE = 9000
@@ -295,11 +296,12 @@ def config():
         yield case("GET", f"/config/{option}")
         if option not in ("log_level", "nsqlookupd_tcp_addresses", "%6cog_level"):
             yield case("PUT", f"/config/{option}", b"value")
+    # Before other changes, whose lines might still be on their way into the log.
+    yield Step("the log follows the level", log_follows)
     for level in ["debug", "DEBUG", "info", "warn", "error", "fatal", "Fatal", "warning", "1", "", "info\n", "\xff", " info", '"info"', "x" * 3000]:
         yield case("PUT", "/config/log_level", level.encode("latin-1"), name=f"PUT /config/log_level {level[:10]!r}")
     yield case("GET", "/config/log_level")
     yield case("PUT", "/config/log_level", b"info")
-    yield Step("the log follows the level", log_follows)
     # Addresses where nobody listens: they must be resolvable, because nsqd waits for names.
     for value in [b'["127.0.0.1:1"]', b'["127.0.0.1:1","127.0.0.1:2"]', b" [ ] ", b"[]", b"null", b"", b"x", b'"127.0.0.1:1"', b"[1]", b'[null]', b'{"a":1}', b'["a"] x', b'["127.0.0.1:1",]', b"x" * 3000]:
         yield case("PUT", "/config/nsqlookupd_tcp_addresses", value, name=f"PUT /config/nsqlookupd_tcp_addresses {value[:40]!r}")
@@ -309,14 +311,15 @@ def config():
 
 
 def log_follows(world):
-    def changes(level):
-        """How many changes are in the log after one more."""
-        assert world.ask(request("PUT", "/config/log_level", level), "PUT").status == 200
+    def logged():
         return len(re.findall("changed over HTTP|PUT /config/log_level", world.server.log.read_text()))
 
-    quiet = changes(b"error")
-    assert changes(b"error") == quiet, f"{world.server.name} logs below its level"
-    assert changes(b"info") == quiet + 1, f"{world.server.name} does not log at its level"
+    before = logged()
+    for level in [b"error", b"error", b"info"]:
+        assert world.ask(request("PUT", "/config/log_level", level), "PUT").status == 200
+    # A node answers without waiting for its log.
+    lines = until(lambda: logged() - before or None, f"a line in the log of {world.server.name}")
+    assert lines == 1, f"{world.server.name} logs below its level"
     yield from ()
 
 
