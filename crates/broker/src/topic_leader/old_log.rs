@@ -52,6 +52,8 @@ pub(super) struct Retaining {
     /// Whether the log was looked at since something was applied.
     is_looked_at: bool,
     next_look: Monotonic,
+    /// Bytes of new messages since the last look. A log that grows fast is looked at before `next_look`.
+    bytes_since_look: u64,
     run: Option<Run>,
     /// What the run before has made superfluous, and replicas may still keep.
     superfluous: Option<Superfluous>,
@@ -118,6 +120,7 @@ impl Retaining {
             look_every: limits.retain_look_every,
             is_looked_at: false,
             next_look: Monotonic::START,
+            bytes_since_look: 0,
             run: None,
             superfluous: None,
             has_failed: false,
@@ -129,6 +132,10 @@ impl Retaining {
         self.sizes.add(index, first, bytes);
         self.sizes.forget_before(state.purge_index());
         self.is_looked_at = false;
+        self.bytes_since_look += bytes.messages;
+        if self.bytes_since_look >= self.bytes_min && !self.has_failed {
+            self.next_look = Monotonic::START;
+        }
     }
 
     /// The log before `end`.
@@ -148,6 +155,7 @@ impl Retaining {
     pub(super) fn look(&mut self, state: &TopicState, places: &Arc<Semaphore>, now: Monotonic) {
         let channels = u32::try_from(state.channels().len()).unwrap_or(u32::MAX);
         self.next_look = now + self.look_every + PER_CHANNEL * channels;
+        self.bytes_since_look = 0;
         let Ok(place) = Arc::clone(places).try_acquire_owned() else {
             return;
         };
@@ -155,46 +163,64 @@ impl Retaining {
         let from = state.original_from();
         let closing = self.superfluous.take_if(|superfluous| superfluous.closing_at <= now);
         let newest = self.sizes.with_bytes_behind(self.sizes.total() / NEWEST);
-        let end = match closing {
-            Some(_) => state.readable_end(),
-            None => newest.unwrap_or(from).max(from).min(state.readable_end()),
+        let newest = newest.unwrap_or(from).max(from).min(state.readable_end());
+        let worth = match closing {
+            Some(superfluous) => self.worth_writing(state.readable_end(), superfluous.bytes, state),
+            // First try a run that ends before the backlog, which consumers may finish soon.
+            None => {
+                let without_backlog = backlog_begin(state)
+                    .map(|begin| begin.max(from))
+                    .filter(|end| *end < newest);
+                let mut ends = without_backlog.into_iter().chain([newest]);
+                ends.find_map(|end| self.worth_writing(end, 0, state))
+            }
         };
-        let begin = if self.has_failed { from } else { state.purge_floor() };
-        let Some(range) = SeqRange::until(begin, end) else {
-            return;
-        };
+        let Some((range, wanted, bytes)) = worth else { return };
+        tracing::debug!(%range, messages = wanted.len(), "writing unfinished messages into the log again");
+        self.run = Some(Run {
+            from: range.first(),
+            end: range.last().next(),
+            wanted,
+            found: BTreeMap::new(),
+            stage: Stage::Ready,
+            bytes,
+            is_closing: closing.is_some(),
+            _place: place,
+        });
+    }
+
+    /// If a run up to `end` is worth it: its range, its messages, and the bytes of log that it frees. Those include
+    /// `superfluous_bytes`.
+    fn worth_writing(&self, end: Seq, superfluous_bytes: u64, state: &TopicState) -> Option<(SeqRange, SeqSet, u64)> {
+        let from = state.original_from();
+        let range = SeqRange::until(if self.has_failed { from } else { state.purge_floor() }, end)?;
         let mut old_log = self.old_log(end, state);
-        old_log.bytes += closing.map_or(0, |superfluous| superfluous.bytes);
+        old_log.bytes += superfluous_bytes;
         // Otherwise one large message at the end of the log could cause one run after the other.
         if old_log.bytes < self.bytes_min / 2 {
-            return;
+            return None;
         }
         // A channel that nobody reads has most messages of a long log. That is seen without going through them.
         let original_in = |channel: &Channel| channel.unfinished_below(end) - channel.unfinished_below(from);
         let may_begin = |channel| old_log.is_mostly_finished(original_in(channel), 0);
         if !state.channels().all(may_begin) {
-            return;
+            return None;
         }
         let wanted = state.needed_within(range);
         let original = SeqRange::until(from, end).map_or(0, |range| wanted.count_in(range));
         // One large message may be among thousands of small ones: their entry counts until all of them are finished.
         let is_wanted = |part: &RetainedPart| wanted.count_in(part.range) > 0;
         let again = state.retained().filter(is_wanted).map(|part| part.bytes).sum();
-        if !old_log.is_mostly_finished(original, again) {
-            return;
-        }
-        tracing::debug!(%range, messages = wanted.len(), "writing unfinished messages into the log again");
-        self.run = Some(Run {
-            from: begin,
-            end,
-            wanted,
-            found: BTreeMap::new(),
-            stage: Stage::Ready,
-            bytes: old_log.bytes,
-            is_closing: closing.is_some(),
-            _place: place,
-        });
+        old_log
+            .is_mostly_finished(original, again)
+            .then_some((range, wanted, old_log.bytes))
     }
+}
+
+/// The first message after everything that the slowest channel has finished.
+fn backlog_begin(state: &TopicState) -> Option<Seq> {
+    let begin = |channel: &Channel| channel.finished_above_floor_last().map_or(channel.floor(), Seq::next);
+    state.channels().map(begin).min()
 }
 
 /// What a run needs next.

@@ -110,6 +110,23 @@ fn a_deferred_message_does_not_keep_what_comes_after_it() {
     assert_eq!(take(&mut history, id), [1]);
 }
 
+#[test]
+fn a_log_that_grows_fast_is_freed_at_once_and_its_backlog_stays_where_it_is() {
+    let mut history = leading();
+    let id = subscribe(&mut history, "ledger");
+    publish(&mut history, 1, HOUR_MS);
+    for _ in 0..20 {
+        publish(&mut history, 5, 0);
+    }
+    finish_all_but(&mut history, id, 0);
+    // No time passes.
+    for _ in 0..20 {
+        publish(&mut history, 5, 0);
+    }
+    assert_eq!(history.group.retained, 1);
+    assert!(purged(&mut history).0 > 1);
+}
+
 /// A replica may have taken its next checkpoint behind the run, and keeps everything before that until it is passed.
 #[test]
 fn some_time_after_a_run_everything_unfinished_is_written_once_more() {
