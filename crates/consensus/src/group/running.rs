@@ -207,6 +207,7 @@ async fn start(
         membership: known_membership.clone(),
         peers: context.peers.as_ref().map(|peers| peers.network.clone()),
         holds: purging.holds(),
+        applied_bytes: machine.applied_bytes(),
     };
     let stored = Arc::clone(&log);
     let log = RaftLog::new(log, context.environment.clone(), condition.clone());

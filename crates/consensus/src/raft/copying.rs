@@ -9,13 +9,12 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::LogIndex;
 use tokio::time::Sleep;
 
 /// What is shorter is copied at full speed.
 const SHORT_BYTES: usize = 64 << 20;
-/// Bytes of a burst.
-const BURST_BYTES: usize = 1 << 20;
+/// A burst ends with the request that reaches so many bytes.
+const BURST_BYTES: usize = 512 << 10;
 /// The pause after a burst, as a multiple of the time that it took.
 const PAUSE_FACTOR: u32 = 3;
 /// The longest pause, so that a busy disk does not stop the copying.
@@ -26,11 +25,11 @@ pub(super) fn pause_after(took: Duration) -> Duration {
     (took * PAUSE_FACTOR).min(PAUSE_MAX)
 }
 
-/// Where a burst begins.
+/// Where a burst begins, in bytes. Counting entries would not do: old ones may be far larger than new ones.
 #[derive(Clone, Copy, Debug, Default)]
 struct Place {
-    sent: LogIndex,
-    committed: LogIndex,
+    sent: u64,
+    applied: u64,
 }
 
 /// Requests that are sent together.
@@ -49,19 +48,21 @@ pub(super) struct Copying {
     bytes_behind: usize,
     /// Of the last burst, or of the last request before there were any.
     from: Place,
+    /// Bytes to send before the next pause. Each byte that the log grows by adds two.
+    bytes_owed: u64,
     burst: Option<Burst>,
     pause: Option<Pin<Box<Sleep>>>,
 }
 
 impl Copying {
-    /// `bytes` of entries up to `sent` are sent to a replica without a vote; those up to `committed` are committed.
-    pub(super) fn send(&mut self, bytes: usize, sent: LogIndex, committed: LogIndex, now: Monotonic) {
-        let place = Place { sent, committed };
-        self.bytes_behind = if sent >= committed {
-            0
-        } else {
-            self.bytes_behind + bytes
+    /// Records a request of `bytes` to a learner that will still lack committed entries after it. The leader has
+    /// applied `applied` bytes so far.
+    pub(super) fn send(&mut self, bytes: usize, applied: u64, now: Monotonic) {
+        let place = Place {
+            sent: self.bytes_behind as u64,
+            applied,
         };
+        self.bytes_behind += bytes;
         if self.bytes_behind <= SHORT_BYTES {
             self.from = place;
             self.burst = None;
@@ -70,9 +71,11 @@ impl Copying {
         match &mut self.burst {
             Some(burst) if burst.bytes < BURST_BYTES => burst.bytes += bytes,
             _ => {
-                let gained = sent.get().saturating_sub(self.from.sent.get());
-                let grown = committed.get().saturating_sub(self.from.committed.get());
-                let pauses = gained >= 2 * grown;
+                let (sent, grown) = (place.sent - self.from.sent, applied - self.from.applied);
+                self.bytes_owed = (self.bytes_owed + 2 * grown)
+                    .saturating_sub(sent)
+                    .min(SHORT_BYTES as u64);
+                let pauses = self.bytes_owed == 0;
                 self.from = place;
                 let began = now;
                 self.burst = Some(Burst { began, bytes, pauses });
@@ -80,7 +83,7 @@ impl Copying {
         }
     }
 
-    /// It has got a vote: publishers may wait for it.
+    /// It is level, or has got a vote: publishers may wait for it.
     pub(super) fn hurry(&mut self) {
         *self = Self::default();
     }
@@ -114,19 +117,18 @@ mod tests {
     use super::*;
 
     /// Whether a request of half a burst is the last one before a pause.
-    fn send(copying: &mut Copying, sent: u64, committed: u64) -> bool {
-        let (sent, committed) = (LogIndex::new(sent), LogIndex::new(committed));
-        copying.send(BURST_BYTES / 2, sent, committed, Monotonic::START);
+    fn send(copying: &mut Copying, applied: u64) -> bool {
+        copying.send(BURST_BYTES / 2, applied, Monotonic::START);
         copying.has_sent_enough()
     }
 
     #[test]
     fn a_long_copy_goes_in_bursts_and_a_short_one_does_not() {
         let mut copying = Copying::default();
-        let first = (1..).find(|sent| send(&mut copying, *sent, 1000));
-        assert_eq!(first, Some(2 * (SHORT_BYTES / BURST_BYTES) as u64 + 2));
-        assert!(!send(&mut copying, 1000, 1000), "level");
-        assert!(!send(&mut copying, 1001, 1010), "a moment behind");
+        let first = (1..).find(|_| send(&mut copying, 0));
+        assert_eq!(first, Some(2 * (SHORT_BYTES / BURST_BYTES) + 2));
+        copying.hurry();
+        assert!(!send(&mut copying, 0), "a moment behind");
     }
 
     /// It grows while the copying pauses, and not within a burst.
@@ -134,10 +136,14 @@ mod tests {
     async fn a_log_that_grows_more_than_half_as_fast_is_copied_without_pauses() {
         for (growth, pauses) in [(9, true), (11, false)] {
             let mut copying = Copying::default();
-            let mut committed = 100_000;
+            let mut applied = 0;
             let ends = (1..1000).filter(|request| {
-                committed += if request % 2 == 0 { growth } else { 0 };
-                let is_last = send(&mut copying, request * 10, committed);
+                applied += if request % 2 == 0 {
+                    BURST_BYTES as u64 * growth / 20
+                } else {
+                    0
+                };
+                let is_last = send(&mut copying, applied);
                 if is_last {
                     copying.answered(Monotonic::START);
                 }
@@ -148,10 +154,18 @@ mod tests {
         }
     }
 
+    #[test]
+    fn twice_what_the_log_grew_by_in_a_pause_is_sent_before_the_next_one() {
+        let mut copying = Copying::default();
+        while !send(&mut copying, 0) {}
+        let requests = (1..).find(|_| send(&mut copying, 10 * BURST_BYTES as u64));
+        assert_eq!(requests, Some(40));
+    }
+
     #[tokio::test(start_paused = true)]
     async fn the_pause_is_longer_than_the_burst_took() {
         let mut copying = Copying::default();
-        (1..500).for_each(|sent| _ = send(&mut copying, sent, 1000));
+        (1..500).for_each(|_| _ = send(&mut copying, 0));
         copying.answered(Monotonic::START + Duration::from_millis(20));
         let paused = std::future::poll_fn(|cx| copying.poll_pause(cx));
         let too_early = tokio::time::timeout(Duration::from_millis(59), paused).await;

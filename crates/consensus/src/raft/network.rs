@@ -22,13 +22,14 @@ use std::future::Future;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{FutureExt, Stream, StreamExt};
 use nsquorum_environment::{Clock, Monotonic};
-use nsquorum_ids::{GroupId, LogIndex, NodeId};
+use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_links::Class;
 use nsquorum_storage::Entry;
 use openraft::entry::RaftEntry;
@@ -94,6 +95,8 @@ pub(crate) struct PeerNetworkFactory {
     pub(crate) membership: watch::Receiver<Arc<Membership>>,
     pub(crate) peers: Option<Peers>,
     pub(crate) holds: LogHolds,
+    /// Bytes of entries that this replica has applied: how fast the log grows.
+    pub(crate) applied_bytes: Arc<AtomicU64>,
 }
 
 impl PeerNetworkFactory {
@@ -108,6 +111,7 @@ impl PeerNetworkFactory {
             confirmed: None,
             copying: Copying::default(),
             holds: self.holds.clone(),
+            applied_bytes: Arc::clone(&self.applied_bytes),
         }
     }
 }
@@ -137,6 +141,7 @@ pub(crate) struct PeerNetwork {
     confirmed: Option<RaftLogId>,
     copying: Copying,
     holds: LogHolds,
+    applied_bytes: Arc<AtomicU64>,
 }
 
 fn unreachable(error: &(impl std::error::Error + 'static)) -> Unreachable<RaftTypes> {
@@ -436,14 +441,13 @@ where
         let last = request.entries.last().map(RaftEntry::log_id).or(previous);
         let class = self.network.append_class;
         let is_voter = self.network.membership.borrow().is_voter(self.network.target);
-        if is_voter {
+        if is_voter || last >= request.leader_commit {
             self.network.copying.hurry();
-        } else if let (Some(last), Some(committed)) = (request.entries.last(), request.leader_commit) {
-            let (sent, committed) = (last.log_id().index, committed.index);
+        } else if !request.entries.is_empty() {
             let entries = request.entries.iter().filter_map(LogEntry::as_stored);
             let (bytes, now) = (entries.map(Entry::encoded_len).sum(), self.network.now());
-            let copying = &mut self.network.copying;
-            copying.send(bytes, LogIndex::new(sent), LogIndex::new(committed), now);
+            let applied = self.network.applied_bytes.load(Ordering::Relaxed);
+            self.network.copying.send(bytes, applied, now);
         }
         match self.network.call(class, RaftRequest::Append(request)) {
             Ok(call) => self.under_way.push_back(UnderWay { call, previous, last }),

@@ -161,6 +161,7 @@ async fn pair(group: GroupId) -> (Pair, PeerNetwork) {
         nodes: ReplicaNodes::new(group, Arc::new(NumbersOfNodes)),
         membership: tokio::sync::watch::channel(Arc::default()).1,
         holds: super::LogHolds::default(),
+        applied_bytes: Arc::default(),
         peers: Some(Peers {
             calls,
             snapshots: Arc::new(tokio::sync::Semaphore::new(1)),
