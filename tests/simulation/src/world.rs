@@ -226,6 +226,8 @@ impl World {
         let machine = self.machines.get_mut(&node).expect("a machine for every node");
         assert!(machine.running.is_none(), "node {node} runs");
         machine.starts += 1;
+        // Its clocks begin now. Catching up on the earlier part of a pause would put them ahead.
+        machine.paused_since = machine.paused_since.map(|_| self.now);
         let dice = Dice::new(self.seed, &format!("start {} of node {node}", machine.starts));
         trace::line(format_args!("starts"));
         machine.running = Some(RunningNode::start(Start {

@@ -249,6 +249,17 @@ impl MetadataState {
         displaced.map(|(node, _)| node).collect()
     }
 
+    /// Whether another node at this one's address does not answer, and is not leaving yet.
+    pub(crate) fn has_silent_predecessor(&self, node: NodeId, answers: impl Fn(NodeId) -> bool) -> bool {
+        let own = self
+            .addresses()
+            .find_map(|(of, address)| (of == node).then_some(address));
+        let mut others = self
+            .addresses()
+            .filter(|(other, address)| *other != node && Some(*address) == own);
+        others.any(|(other, _)| !answers(other) && !self.is_leaving(other))
+    }
+
     fn may_forget(&self, node: NodeId) -> bool {
         !self.members.contains(&node.get()) && self.topic_count_on(node) == 0
     }
@@ -864,8 +875,12 @@ mod tests {
         assert_eq!(displaced(&state, 5), [NodeId::new(4)]);
         assert_eq!(displaced(&state, 4), [NodeId::new(5)]);
         assert!(displaced(&state, 6).is_empty());
+        let has_silent_predecessor =
+            |state: &MetadataState, node, answer| state.has_silent_predecessor(NodeId::new(node), |_| answer);
+        assert!(has_silent_predecessor(&state, 5, false));
+        assert!(!has_silent_predecessor(&state, 5, true) && !has_silent_predecessor(&state, 6, false));
         state.apply(&MetadataCommand::RemoveNode { node: 4 }).expect("valid");
-        assert!(displaced(&state, 5).is_empty());
+        assert!(displaced(&state, 5).is_empty() && !has_silent_predecessor(&state, 5, false));
     }
 
     #[test]

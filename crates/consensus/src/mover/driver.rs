@@ -31,6 +31,8 @@ const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(1);
 const MOVING_MAX: usize = 8;
 /// A node of which nobody has heard for so long is silent.
 const HEARD_WITHIN: Duration = Duration::from_secs(3);
+/// A node that is only being restarted is silent for less than this.
+const RESTART_MAX: Duration = Duration::from_secs(30);
 /// Looking at more takes milliseconds.
 const MANY_TOPICS: usize = 1_000;
 
@@ -302,6 +304,14 @@ impl Mover {
         let is_silent = |node: NodeId| self.silent_for(node) >= HEARD_WITHIN;
         let displaced = metadata.displaced_nodes(answers, is_silent);
         let lost = self.lost_node(metadata, &usable);
+        // A new node at an old node's address is the only sign that the old one has lost its disk. So a new node that
+        // is leaving stays until the old one is leaving too, unless it is dead itself.
+        let must_stay = |node: NodeId| {
+            metadata.is_leaving(node)
+                && metadata.has_silent_predecessor(node, answers)
+                && self.silent_for(node) < RESTART_MAX
+        };
+        let is_waiting = metadata.members().any(must_stay);
         let is_complete = displaced.is_empty() && lost.is_none();
         if self.busy.contains(&PLACING) || is_complete && self.placed.as_ref().is_some_and(is_done) {
             return;
@@ -331,7 +341,11 @@ impl Mover {
             }
         };
         let gone = displaced.into_iter().chain(lost).map(remove);
-        let left = metadata.removable_nodes().into_iter().map(forget);
+        let left = metadata
+            .removable_nodes()
+            .into_iter()
+            .filter(|node| !must_stay(*node))
+            .map(forget);
         let has_many = metadata.topic_count() > MANY_TOPICS;
         let misplaced = run_long(has_many, || metadata.misplaced_topics(&usable, count));
         let misplaced = misplaced.into_iter().map(place);
@@ -339,7 +353,7 @@ impl Mover {
         if !commands.is_empty() {
             let step = self.steps.submit(PLACING, commands);
             self.begin(PLACING, step);
-        } else if count > 0 {
+        } else if count > 0 && !is_waiting {
             self.placed = Some((Arc::clone(metadata), usable));
         }
     }
