@@ -74,6 +74,10 @@ impl SeqSet {
 
     /// The first number from `from` on that it does not have.
     pub(crate) fn first_missing(&self, from: Seq) -> Seq {
+        // The usual case, and much cheaper than counting.
+        if !self.contains(from) {
+            return from;
+        }
         let is_full = |first: u64, count: u64| {
             let end = first.checked_add(count);
             end.is_some_and(|end| self.numbers.range_cardinality(first..end) == count)

@@ -66,8 +66,13 @@ struct Session {
 
 impl Session {
     fn record(&mut self, origin: &Origin) {
-        self.seen.insert(SeqRange::single(Seq::new(origin.number)));
         self.base = self.base.max(origin.base);
+        // Publishes usually come in order. Going through the set would allocate for each.
+        if origin.number == self.base && self.seen.is_empty() {
+            self.base += 1;
+            return;
+        }
+        self.seen.insert(SeqRange::single(Seq::new(origin.number)));
         while self.seen.contains(Seq::new(self.base)) {
             self.base += 1;
         }
