@@ -32,6 +32,8 @@ use crate::registry::ConnectionRecord;
 pub(super) const OUTPUT_BYTES_MAX: usize = 256 * 1024;
 /// While this much waits, no FIN, REQ or TOUCH is executed either: one that is refused is answered.
 const ERRORS_BYTES_MAX: usize = 4 * OUTPUT_BYTES_MAX;
+/// What a publish takes beside its messages until it is answered, measured. A client may pipeline very many.
+const PUBLISH_OVERHEAD_BYTES: usize = 1024;
 /// How long a client may take to send the magic.
 const MAGIC_TIME_MAX: Duration = Duration::from_secs(5);
 /// How long a large command may take to arrive, beside the time for its bytes.
@@ -352,12 +354,12 @@ impl Machine {
         now: Now,
     ) -> Request {
         let (bytes, count) = (bodies.bytes(), bodies.count());
-        let admission_bytes = publish_bytes(bytes, count);
+        let admission_bytes = publish_bytes(bytes, count) + PUBLISH_OVERHEAD_BYTES;
         self.admitting = Some(PendingPublish {
             kind,
             topic: topic.clone(),
             message_count: count as u64,
-            bytes: admission_bytes,
+            bytes: publish_bytes(bytes, count),
             received: now.monotonic,
             deadline: now.monotonic,
         });

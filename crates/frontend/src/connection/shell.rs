@@ -583,6 +583,8 @@ impl Shell {
         let is_short = self.broker.admission().is_busy();
         match self.input.poll_read(transport, wanted, is_short, cx) {
             Poll::Pending => Ok(false),
+            // Compressed bytes without output count against the turn too.
+            Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::Interrupted => Ok(true),
             Poll::Ready(count) => {
                 let count = count?;
                 self.input_ended = count == 0;

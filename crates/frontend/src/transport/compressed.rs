@@ -46,7 +46,10 @@ impl Compressed {
         &mut self.carrier
     }
 
+    /// Reads from the carrier once at most. If that gives no output, fails with [`io::ErrorKind::Interrupted`]: call
+    /// again. Otherwise a client that sends empty chunks would never end its connection's turn.
     pub(super) fn poll_read(&mut self, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let mut has_read = false;
         loop {
             let room = buffer.remaining().min(DECOMPRESSED_BYTES_MAX);
             let out = buffer.initialize_unfilled_to(room);
@@ -57,7 +60,8 @@ impl Compressed {
                     return Poll::Ready(Ok(()));
                 }
                 Decoded::End => return Poll::Ready(Ok(())),
-                Decoded::Missing => {}
+                Decoded::Missing if has_read => return Poll::Ready(Err(io::ErrorKind::Interrupted.into())),
+                Decoded::Missing => has_read = true,
             }
             if self.incoming.is_empty() {
                 // An idle connection keeps no buffer.
@@ -117,5 +121,32 @@ impl Compressed {
         }
         self.outgoing.advance(count);
         Poll::Ready(Ok(()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nsquorum_http::Socket;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::UnixStream;
+
+    use super::super::Transport;
+    use super::*;
+
+    #[tokio::test]
+    async fn chunks_without_output_are_read_a_piece_at_a_time() {
+        let (mut client, server) = UnixStream::pair().unwrap();
+        let mut sent = BytesMut::from(&b"\xff\x06\x00\x00sNaPpY".repeat(3 * READ_BYTES / 10)[..]);
+        Compressor::new(Compression::Snappy).compress(b"N", &mut sent);
+        client.write_all(&sent).await.unwrap();
+        let mut transport = Transport::from(Socket::Unix(server)).compress(Compression::Snappy, BytesMut::new());
+        // As a connection reads. Some other functions of tokio try again by themselves.
+        let mut read = Vec::new();
+        for _ in 0..3 {
+            let error = transport.read_buf(&mut read).await.unwrap_err();
+            assert_eq!(error.kind(), io::ErrorKind::Interrupted);
+        }
+        transport.read_buf(&mut read).await.unwrap();
+        assert_eq!(read, b"N");
     }
 }

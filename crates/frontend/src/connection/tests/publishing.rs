@@ -26,6 +26,12 @@ fn a_message_gets_its_checksum_and_time_where_it_enters() {
 }
 
 #[test]
+fn a_publish_of_one_byte_counts_with_the_memory_that_its_command_takes() {
+    let request = Script::open().send(&publish(b"a"));
+    assert!(matches!(request, Some(Request::Publish(publish)) if publish.admission_bytes > 1000));
+}
+
+#[test]
 fn dpub_and_mpub_carry_delay_and_order() {
     let mut script = Script::open();
     let mut bytes = BytesMut::new();
