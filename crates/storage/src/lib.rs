@@ -33,7 +33,7 @@ pub use frozen_files::{FrozenFile, FrozenFiles};
 pub use janitor::SyncedMark;
 pub use log::{
     Checkpoint, CheckpointSlot, Completion, EntryRow, GroupLog, GroupStore, LogId, LogState, NodeStore, SpaceState,
-    Vote,
+    TableFile, Vote,
 };
 pub use memory::{Durability, MemoryLog, MemoryStore};
 pub use options::{FatalHook, StoreOptions};

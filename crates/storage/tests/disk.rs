@@ -405,6 +405,54 @@ fn log_that_is_gone_gives_its_space_back_when_it_is_most_of_the_files() {
     assert_eq!(ids(&log), [(1, 39)]);
 }
 
+/// Appends about so many MiB to the groups 1 and 2 in turn. Of each ten bytes the first group gets one.
+fn append_to_both(store: &RocksStore, mebibytes: std::ops::Range<u64>) {
+    for index in mebibytes.start * 10..mebibytes.end * 10 {
+        open(store, 1).append(vec![entry(1, 1, index, &[7; 10_000])], ignore());
+        done(|done| open(store, 2).append(vec![entry(2, 1, index, &vec![7; 90_000])], done));
+    }
+}
+
+fn files_ending_in(directory: &Path, ending: &str) -> Vec<std::path::PathBuf> {
+    let files = large_files(&directory.join("db")).into_iter().map(|(path, _)| path);
+    files.filter(|path| path.extension().unwrap() == ending).collect()
+}
+
+#[test]
+fn backlogs_are_not_copied_while_they_grow() {
+    let mut subject = Rocks::new();
+    append_to_both(subject.store(), 0..2);
+    subject.reopen();
+    let first = files_ending_in(subject.directory.path(), "blob");
+    append_to_both(subject.store(), 2..50);
+    assert!(!first.is_empty() && first.iter().all(|path| path.exists()));
+}
+
+#[test]
+fn a_small_backlog_does_not_keep_what_was_written_between_its_entries() {
+    let subject = Rocks::new();
+    append_to_both(subject.store(), 0..40);
+    done(|done| open(subject.store(), 2).purge(id(1, 399), done));
+    eventually("the space is free", || taken(subject.directory.path()) < 10 << 20);
+    assert_eq!(ids(&open(subject.store(), 1)).len(), 400);
+}
+
+#[test]
+fn damage_in_a_table_is_found_though_no_group_needs_that_part() {
+    let directory = stopped();
+    let store = RocksStore::open(options(directory.path())).unwrap();
+    done(|done| store.delete_group(GroupId::new(7), done));
+    let tables = store.tables().unwrap();
+    tables.iter().for_each(|table| store.check_table(table).unwrap());
+    let mut bytes = std::fs::read(&tables[0].path).unwrap();
+    bytes[3] ^= 1;
+    std::fs::write(&tables[0].path, bytes).unwrap();
+    assert_eq!(place(&store.check_table(&tables[0]).unwrap_err()), (None, None));
+    let mut compacted_away = tables[0].clone();
+    compacted_away.path.set_file_name("000001.sst");
+    store.check_table(&compacted_away).unwrap();
+}
+
 #[test]
 fn the_mark_of_what_is_synced_follows_the_log() {
     let subject = Rocks::new();

@@ -16,7 +16,8 @@ use super::durable;
 use super::identity::{Founding, Identity, Member};
 use super::lock::DirectoryLock;
 use super::names::{
-    DAMAGE_FILE, DATABASE_FOLDER, FORMER_FOLDER, GRAVEYARD_FOLDER, IDENTITY_FILE, PEER_INCARNATIONS_FILE, SYNCED_FILE,
+    DAMAGE_FILE, DATABASE_FOLDER, FORMER_FOLDER, GRAVEYARD_FOLDER, IDENTITY_FILE, PEER_INCARNATIONS_FILE,
+    SPARE_IDENTITY_FILE, SYNCED_FILE,
 };
 use crate::error::StorageError;
 use crate::frozen_files;
@@ -53,7 +54,7 @@ pub struct UnusableDirectory {
 
 impl UnusableDirectory {
     /// Takes the directory if its data are damaged, or if it was [retired](super::retire) at least `retired_for` ago:
-    /// until then somebody may bring the newest data back. `None` if neither is so, or if the identity is unreadable.
+    /// until then somebody may bring the newest data back. `None` if neither is so, or if no identity is readable.
     ///
     /// # Errors
     /// If the directory is in use, or cannot be read or written. It is as before then.
@@ -62,14 +63,20 @@ impl UnusableDirectory {
         retired_for: Duration,
         environment: &Environment,
     ) -> Result<Option<Self>, StorageError> {
+        let (former, damage) = match Identity::read(path) {
+            Err(error @ StorageError::Corrupt { .. }) => {
+                (Identity::read_as(path, SPARE_IDENTITY_FILE), Some(error.to_string()))
+            }
+            read => (read, None),
+        };
         // Whoever opens the directory says what is wrong with it.
-        let Ok(former) = Identity::read(path) else {
+        let Ok(former) = former else {
             return Ok(None);
         };
         let Some(cluster) = former.cluster.filter(|_| former.unfinished.is_none()) else {
             return Ok(None);
         };
-        let Some(why) = reason(path, &former, retired_for, environment)? else {
+        let Some(why) = reason(path, &former, retired_for, environment)?.or(damage) else {
             return Ok(None);
         };
         let lock = DirectoryLock::acquire(path)?;
@@ -122,7 +129,8 @@ impl UnusableDirectory {
             members,
             ..self.new_identity
         };
-        new_identity.write(&self.path)
+        new_identity.write(&self.path)?;
+        new_identity.write_as(&self.path, SPARE_IDENTITY_FILE)
     }
 
     /// Keeps the old identity. Moves back any files that an interrupted [`Self::become_new_node`] has moved.

@@ -162,7 +162,11 @@ impl Identity {
     /// # Errors
     /// [`StorageError::Corrupt`] if it is damaged, [`StorageError::Unsupported`] if it is of a later format.
     pub fn read(directory: &Path) -> Result<Self, StorageError> {
-        let path = directory.join(IDENTITY_FILE);
+        Self::read_as(directory, IDENTITY_FILE)
+    }
+
+    pub(super) fn read_as(directory: &Path, name: &str) -> Result<Self, StorageError> {
+        let path = directory.join(name);
         let text = std::fs::read(&path).map_err(|error| StorageError::at("read", &path, &error))?;
         Self::parse(&text, &path)
     }
@@ -205,6 +209,10 @@ impl Identity {
     }
 
     pub(super) fn write(&self, directory: &Path) -> Result<(), StorageError> {
+        self.write_as(directory, IDENTITY_FILE)
+    }
+
+    pub(super) fn write_as(&self, directory: &Path, name: &str) -> Result<(), StorageError> {
         let mut record = Record {
             product: PRODUCT.into(),
             format: FORMAT,
@@ -221,6 +229,6 @@ impl Identity {
         record.crc32c = record.checksum();
         let mut text = serde_json::to_vec_pretty(&record).expect("a record of strings and numbers is valid JSON");
         text.push(b'\n');
-        durable::replace_file(directory, IDENTITY_FILE, &text)
+        durable::replace_file(directory, name, &text)
     }
 }

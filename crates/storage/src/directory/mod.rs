@@ -3,6 +3,7 @@
 //! | name | content |
 //! |---|---|
 //! | `nsquorum.json` | identity: product, format, cluster, node, incarnation, checksum |
+//! | `nsquorum.json.spare` | a member's copy of it, to find its cluster if the identity is damaged |
 //! | `LOCK` | locked while a process holds the directory; names the process |
 //! | `db/` | the database |
 //! | `graveyard/` | second names of the database's files, so that none is ever freed at full size |
@@ -144,7 +145,8 @@ fn refuse_lost(path: &Path, identity: &Identity, begins_anew: bool) -> Result<()
 /// # Errors
 /// If that cannot be written.
 pub fn note_start(path: &Path, identity: &Identity) -> Result<(), StorageError> {
-    identity.write(path)
+    identity.write(path)?;
+    identity.write_as(path, names::SPARE_IDENTITY_FILE)
 }
 
 /// Keeps a directory from being started as this node again, durably: a peer has shown that it is older than what its
@@ -162,8 +164,9 @@ pub fn retire(path: &Path, why: String) -> Result<(), StorageError> {
 /// what has to be run again if it is cut off. To be called by whoever holds the directory.
 ///
 /// # Errors
-/// If that cannot be written. The directory is as before then.
+/// If that cannot be written. The identity is unchanged then, but its spare copy may be gone.
 pub fn mark_unfinished(path: &Path, identity: Identity, command: &str) -> Result<(), StorageError> {
+    durable::remove_file(path, names::SPARE_IDENTITY_FILE)?;
     let unfinished = Some(command.to_owned());
     Identity { unfinished, ..identity }.write(path)
 }

@@ -403,3 +403,17 @@ fn a_node_that_was_killed_while_it_asked_and_then_repaired_keeps_its_data() {
     super::former::forget_damage(path).unwrap();
     assert!(take_damaged(path).is_none());
 }
+
+#[test]
+fn a_member_whose_identity_is_damaged_still_knows_its_cluster() {
+    let parent = tempfile::tempdir().unwrap();
+    let path = parent.path();
+    let former = member(path);
+    note_start(path, &former).unwrap();
+    fs::write(path.join(IDENTITY_FILE), "{").unwrap();
+    assert_eq!(take_damaged(path).unwrap().former(), &former);
+
+    mark_unfinished(path, former, "nsquorum recover").unwrap();
+    fs::write(path.join(IDENTITY_FILE), "{").unwrap();
+    assert!(take_damaged(path).is_none(), "it has left that cluster");
+}

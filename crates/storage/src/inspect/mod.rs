@@ -34,3 +34,4 @@ pub use finding::{Finding, GroupFindings, Place};
 pub use recovery::check_before_recovery;
 pub use repair::{Repair, RepairError, repair};
 pub use stopped_node::{CheckedFiles, FileCounts, StoppedNode};
+pub(crate) use table::check as check_table;

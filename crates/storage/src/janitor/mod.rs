@@ -31,7 +31,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// The pause between two steps of shrinking (measured: with 4 MiB per 10 ms other files' syncs stay below 8 ms).
 const SHRINK_EVERY: Duration = Duration::from_millis(10);
 /// Beyond this much to shrink the pause gets shorter in proportion: space must come back as fast as it is used up.
-const BACKLOG_BYTES: u64 = 256 << 20;
+const BACKLOG_BYTES: u64 = 64 << 20;
 /// Looks between two rounds of everything else: a second.
 const LOOKS_PER_ROUND: u32 = 4;
 /// Shrinking steps between two looks.

@@ -51,8 +51,13 @@ impl Space {
             1 => SpaceState::RefusePublishes,
             _ => SpaceState::RefuseAll,
         };
+        looked.max(self.state_with(self.left()))
+    }
+
+    /// Bytes that can still be used.
+    pub(crate) fn left(&self) -> u64 {
         let used = self.written_since.load(Ordering::Relaxed).saturating_mul(2);
-        looked.max(self.state_with(self.left.load(Ordering::Relaxed).saturating_sub(used)))
+        self.left.load(Ordering::Relaxed).saturating_sub(used)
     }
 
     fn state_with(&self, left: u64) -> SpaceState {

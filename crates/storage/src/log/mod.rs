@@ -31,7 +31,7 @@ use nsquorum_ids::{GroupId, LogIndex};
 
 pub use crate::log_id::LogId;
 
-pub use records::{Checkpoint, CheckpointSlot, Completion, EntryRow, LogState, SpaceState, Vote};
+pub use records::{Checkpoint, CheckpointSlot, Completion, EntryRow, LogState, SpaceState, TableFile, Vote};
 
 use crate::entry::Entry;
 use crate::error::StorageError;
@@ -145,6 +145,23 @@ pub trait NodeStore: Clone + Send + Sync + 'static {
     /// How much space is left, as of the last look.
     fn space(&self) -> SpaceState;
 
+    /// The table files at this moment; none by default.
+    ///
+    /// # Errors
+    /// If the store is closed.
+    fn tables(&self) -> Result<Vec<TableFile>, StorageError> {
+        Ok(Vec::new())
+    }
+
+    /// Reads a whole table file from the disk. One that is no longer part of the store counts as intact.
+    ///
+    /// # Errors
+    /// [`StorageError::Corrupt`] if a checksum does not match. The store will fail when it compacts that file, even if
+    /// no group needs the damaged part.
+    fn check_table(&self, _table: &TableFile) -> Result<(), StorageError> {
+        Ok(())
+    }
+
     /// Bytes submitted and not yet durable. The submitting side pushes back on its own clients by this.
     fn pending_bytes(&self) -> u64;
 
@@ -172,6 +189,18 @@ pub trait GroupStore: Send + Sync + 'static {
     /// See [`NodeStore::space`].
     fn space(&self) -> SpaceState;
 
+    /// See [`NodeStore::tables`].
+    ///
+    /// # Errors
+    /// The same.
+    fn tables(&self) -> Result<Vec<TableFile>, StorageError>;
+
+    /// See [`NodeStore::check_table`].
+    ///
+    /// # Errors
+    /// The same.
+    fn check_table(&self, table: &TableFile) -> Result<(), StorageError>;
+
     /// See [`NodeStore::flush`].
     fn flush(&self, done: Completion);
 }
@@ -187,6 +216,14 @@ impl<S: NodeStore> GroupStore for S {
 
     fn space(&self) -> SpaceState {
         NodeStore::space(self)
+    }
+
+    fn tables(&self) -> Result<Vec<TableFile>, StorageError> {
+        NodeStore::tables(self)
+    }
+
+    fn check_table(&self, table: &TableFile) -> Result<(), StorageError> {
+        NodeStore::check_table(self, table)
     }
 
     fn flush(&self, done: Completion) {

@@ -120,3 +120,12 @@ pub enum SpaceState {
     /// Below the lower watermark: no more messages are taken. What frees space is still written.
     RefuseAll = 2,
 }
+
+/// A table file of the store. All groups share it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TableFile {
+    /// Where it is, until a compaction deletes it.
+    pub path: std::path::PathBuf,
+    /// The length that it should have.
+    pub bytes: u64,
+}

@@ -5,8 +5,8 @@ use nsquorum_ids::{GroupId, LogIndex};
 use parking_lot::{RwLock, RwLockReadGuard};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB, DBCompressionType,
-    DBRecoveryMode, ErrorKind, LogLevel, Options, ReadOptions, WriteBatch, WriteOptions,
+    BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamily, ColumnFamilyDescriptor, CompactOptions, DB,
+    DBCompressionType, DBRecoveryMode, ErrorKind, LiveFile, LogLevel, Options, ReadOptions, WriteBatch, WriteOptions,
 };
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,8 +15,11 @@ use super::layout::{self, LOG, ROWS, STATE, StateKey};
 use crate::entry::Entry;
 use crate::error::StorageError;
 use crate::free_space::free_bytes;
-use crate::log::EntryRow;
+use crate::log::{EntryRow, TableFile};
 use crate::options::StoreOptions;
+
+const TABLE_BYTES: &str = "rocksdb.live-sst-files-size";
+const BLOB_BYTES: &str = "rocksdb.live-blob-file-size";
 
 /// An open database; empty after closing.
 pub(super) struct Database {
@@ -92,7 +95,12 @@ fn log_bytes(path: &Path) -> u64 {
     logs.filter_map(|file| Some(file.metadata().ok()?.len())).sum()
 }
 
-fn family_options(memtable_bytes: u64, blobs: bool, cache: &Cache) -> Options {
+/// A blob file ends with the entry that reaches so many bytes.
+fn blob_file_bytes(memtable_bytes: u64) -> u64 {
+    (2 * memtable_bytes).min(64 << 20)
+}
+
+fn family_options(name: &str, memtable_bytes: u64, cache: &Cache) -> Options {
     let mut family = Options::default();
     family.set_write_buffer_size(usize::try_from(memtable_bytes).unwrap_or(usize::MAX));
     family.set_max_write_buffer_number(2);
@@ -102,13 +110,13 @@ fn family_options(memtable_bytes: u64, blobs: bool, cache: &Cache) -> Options {
     table.set_block_size(16 << 10);
     table.set_block_cache(cache);
     family.set_block_based_table_factory(&table);
-    if blobs {
+    if [LOG, STATE].contains(&name) {
         // Bodies are written once and die with their file; without this every compaction rewrites them.
         family.set_enable_blob_files(true);
         family.set_min_blob_size(4096);
-        family.set_blob_file_size(64 << 20);
-        family.set_enable_blob_gc(true);
-        family.set_blob_gc_age_cutoff(0.25);
+        family.set_blob_file_size(blob_file_bytes(memtable_bytes));
+        // Always on for checkpoints, which are few. For the log see `Reader::collect_garbage`.
+        family.set_enable_blob_gc(name == STATE);
     }
     family
 }
@@ -131,10 +139,8 @@ impl Database {
         }
         // Small entries take several times their size in a memtable.
         let least = if has_large_memtables { 4 * logs } else { 0 };
-        let families = families(options.memtable_bytes).map(|(name, bytes)| {
-            let has_blobs = [LOG, STATE].contains(&name);
-            ColumnFamilyDescriptor::new(name, family_options(bytes.max(least), has_blobs, &cache))
-        });
+        let families = families(options.memtable_bytes)
+            .map(|(name, bytes)| ColumnFamilyDescriptor::new(name, family_options(name, bytes.max(least), &cache)));
         let db = DB::open_cf_descriptors(&node, path, families).map_err(|error| failed(&error))?;
         Ok(Self {
             db: RwLock::new(Some(db)),
@@ -237,6 +243,73 @@ impl Reader<'_> {
         }
     }
 
+    /// Bytes of entries that are gone, in blob files that other entries keep alive.
+    pub(super) fn garbage_bytes(&self) -> u64 {
+        self.property(LOG, "rocksdb.live-blob-file-garbage-size")
+    }
+
+    /// Bytes of the log's tables: small entries, and references to large ones.
+    pub(super) fn log_table_bytes(&self) -> u64 {
+        self.property(LOG, TABLE_BYTES)
+    }
+
+    /// Copies the live entries out of the log's oldest blob files, at most `bytes_max`, and so frees those files.
+    /// Also rewrites the log's tables.
+    ///
+    /// RocksDB's garbage collection is on only during this call. It picks files by age, not by garbage: left on, it
+    /// would copy a part of every backlog at every compaction.
+    pub(super) fn collect_garbage(&self, bytes_max: u64) -> Result<(), StorageError> {
+        const ENABLED: &str = "enable_blob_garbage_collection";
+        let set = |settings: &[(&str, &str)]| {
+            let changed = self.db().set_options_cf(self.log(), settings);
+            changed.map_err(|error| database_error("switch the garbage collection", &error))
+        };
+        let all = self.property(LOG, "rocksdb.num-blob-files");
+        let live_bytes = self.property(LOG, BLOB_BYTES).saturating_sub(self.garbage_bytes());
+        let chosen = if live_bytes <= bytes_max {
+            all
+        } else {
+            bytes_max / blob_file_bytes(self.database.memtable_bytes)
+        };
+        if chosen == 0 {
+            return Ok(());
+        }
+        // The database wants a share of the number of files, and rounds down.
+        #[allow(clippy::cast_precision_loss)]
+        let share = ((chosen as f64 + 0.5) / all as f64).min(1.0);
+        let collected = set(&[
+            (ENABLED, "true"),
+            ("blob_garbage_collection_age_cutoff", &share.to_string()),
+        ])
+        .map(|()| {
+            let mut options = CompactOptions::default();
+            options.set_exclusive_manual_compaction(false);
+            options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+            self.db()
+                .compact_range_cf_opt(self.log(), None::<&[u8]>, None::<&[u8]>, &options);
+        });
+        collected.and(set(&[(ENABLED, "false")]))
+    }
+
+    /// The table files that the database consists of now.
+    pub(super) fn tables(&self) -> Result<Vec<TableFile>, StorageError> {
+        let files = self
+            .db()
+            .live_files()
+            .map_err(|error| database_error("list the tables", &error))?;
+        let table = |file: LiveFile| TableFile {
+            path: self.db().path().join(file.name.trim_start_matches('/')),
+            bytes: file.size as u64,
+        };
+        Ok(files.into_iter().map(table).collect())
+    }
+
+    /// A family's numeric property; 0 if it is not known.
+    fn property(&self, family: &str, property: &str) -> u64 {
+        let value = self.db().property_int_value_cf(self.family(family), property);
+        value.ok().flatten().unwrap_or(0)
+    }
+
     /// Ends flushes and compactions early. Nothing may be written any more.
     pub(super) fn cancel_background_work(&self) {
         self.db().cancel_all_background_work(false);
@@ -245,11 +318,7 @@ impl Reader<'_> {
     /// What the next flush may take before it frees anything: all that is in memtables, and the room that is reserved
     /// for the next write-ahead log.
     pub(super) fn next_flush_bytes(&self) -> u64 {
-        let family = |name| {
-            let property = rocksdb::properties::CUR_SIZE_ALL_MEM_TABLES;
-            let bytes = self.db().property_int_value_cf(self.family(name), property);
-            bytes.ok().flatten().unwrap_or(0)
-        };
+        let family = |name| self.property(name, "rocksdb.cur-size-all-mem-tables");
         let unflushed: u64 = [LOG, ROWS, STATE].into_iter().map(family).sum();
         let has_large_memtables = self.database.has_large_memtables.load(Ordering::Relaxed);
         let reserved = if has_large_memtables {
@@ -262,16 +331,8 @@ impl Reader<'_> {
 
     /// What the tables and blob files take, write-ahead logs not counted.
     pub(super) fn file_bytes(&self) -> u64 {
-        const BLOB_BYTES: &str = "rocksdb.live-blob-file-size";
-        let family = |name| {
-            let family = self.family(name);
-            let tables = self
-                .db()
-                .property_int_value_cf(family, rocksdb::properties::LIVE_SST_FILES_SIZE);
-            let blobs = self.db().property_int_value_cf(family, BLOB_BYTES);
-            [tables, blobs].map(|bytes| bytes.ok().flatten().unwrap_or(0))
-        };
-        [LOG, ROWS, STATE].map(family).into_iter().flatten().sum()
+        let family = |name| self.property(name, TABLE_BYTES) + self.property(name, BLOB_BYTES);
+        [LOG, ROWS, STATE].into_iter().map(family).sum()
     }
 
     /// There is space for a flush. If there was none when the database was opened, its memtables get their usual size

@@ -5,6 +5,9 @@
 //! written after it, its files would stay, and a node that refuses publishes for want of space would refuse them for
 //! ever. So one thread has the database rewrite the files that hold such ranges: as soon as less than twice the upper
 //! watermark is left; when all files have grown by some memtables since the last time; and otherwise now and then.
+//!
+//! A blob file goes when all its entries are gone. If topics share it, a slow one keeps the garbage of the fast ones.
+//! When that is a large part of all files, this thread has the live entries copied out (decision 0043).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,13 +23,25 @@ use crate::error::StorageError;
 use crate::janitor::Space;
 
 /// How often it looks at the space left.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// So many memtables of entries that are gone are nothing unusual: the database rewrites its files after every fourth.
-const MEMTABLES_GONE_MAX: u64 = 6;
+/// Files may grow by so many memtables before they are rewritten.
+const MEMTABLES_GONE_MAX: u64 = 3;
 
 /// More than that may stay for so many looks after the files were rewritten, if they do not grow: ten minutes.
-const LOOKS_BETWEEN: u32 = 600;
+const LOOKS_BETWEEN: u32 = 2400;
+
+/// Garbage is collected when it exceeds the size of all files divided by this.
+const GARBAGE_SHARE: u64 = 3;
+/// The same when space is getting short.
+const GARBAGE_SHARE_WHEN_SHORT: u64 = 8;
+/// One collection copies at most so many times a memtable's size, or the size of the log's tables if that is more.
+/// Other compactions wait for it.
+const MEMTABLES_COLLECTED: u64 = 16;
+/// The most space that is reserved for rewriting tables. One compaction needs less.
+const COMPACTION_BYTES_MAX: u64 = 2 << 30;
+/// Looks without a collection after one that has freed nothing: ten seconds.
+const LOOKS_AFTER_NO_GAIN: u32 = 40;
 
 /// The log that is gone and may still take space: of each group everything before the index.
 #[derive(Debug, Default)]
@@ -37,8 +52,12 @@ impl Purged {
         self.0.lock().insert(group, to);
     }
 
-    fn take(&self) -> Option<(GroupId, LogIndex)> {
-        self.0.lock().pop_first()
+    fn groups(&self) -> Vec<GroupId> {
+        self.0.lock().keys().copied().collect()
+    }
+
+    fn take(&self, group: GroupId) -> Option<LogIndex> {
+        self.0.lock().remove(&group)
     }
 }
 
@@ -75,6 +94,7 @@ fn run(database: &Database, purged: &Purged, space: &Space, stopped: &Receiver<(
     let gone_max = MEMTABLES_GONE_MAX * database.memtable_bytes();
     // Looks since files were rewritten last, and what all took then.
     let (mut looks, mut needed) = (0, 0);
+    let mut looks_to_collection = 0u32;
     loop {
         match stopped.recv_timeout(LOOK_EVERY) {
             Err(RecvTimeoutError::Timeout) => {}
@@ -85,10 +105,13 @@ fn run(database: &Database, purged: &Purged, space: &Space, stopped: &Receiver<(
             needed = 0;
         }
         let mut has_rewritten = false;
-        while stopped.is_empty() && (space.is_getting_short() || file_bytes() > needed + gone_max) {
-            let Some((group, to)) = purged.take() else { break };
+        let is_due = || stopped.is_empty() && (space.is_getting_short() || file_bytes() > needed + gone_max);
+        // Each group once: a busy one purges again before the others have had their turn.
+        let groups = if is_due() { purged.groups() } else { Vec::new() };
+        for group in groups.into_iter().take_while(|_| is_due()) {
+            let Some(to) = purged.take(group) else { continue };
             let Ok(reader) = database.reader() else { return };
-            tracing::info!(%group, "rewriting files to free the space of finished messages");
+            tracing::debug!(%group, "rewriting files to free the space of finished messages");
             metrics::counter!("nsquorum_storage_reclaims_total").increment(1);
             reader.rewrite_purged(group, to);
             has_rewritten = true;
@@ -96,5 +119,36 @@ fn run(database: &Database, purged: &Purged, space: &Space, stopped: &Receiver<(
         if has_rewritten {
             (looks, needed) = (0, file_bytes());
         }
+        looks_to_collection = looks_to_collection.saturating_sub(1);
+        if looks_to_collection == 0 && stopped.is_empty() {
+            looks_to_collection = collect_garbage(database, space).unwrap_or_else(|error| {
+                tracing::warn!(%error, "the space of some finished messages is not freed yet");
+                LOOKS_AFTER_NO_GAIN
+            });
+        }
+        needed = needed.min(file_bytes());
     }
+}
+
+/// Collects garbage once, if there is much of it and the disk has room. Returns how many looks to wait afterwards.
+fn collect_garbage(database: &Database, space: &Space) -> Result<u32, StorageError> {
+    let (reader, memtable) = (database.reader()?, database.memtable_bytes());
+    let (garbage, all) = (reader.garbage_bytes(), reader.file_bytes());
+    let garbage_max = match space.is_getting_short() {
+        true => (all / GARBAGE_SHARE_WHEN_SHORT).max(memtable),
+        false => (all / GARBAGE_SHARE).max(MEMTABLES_GONE_MAX * memtable),
+    };
+    if garbage <= garbage_max {
+        return Ok(0);
+    }
+    let tables = reader.log_table_bytes();
+    let room = space.left().saturating_sub(tables.min(COMPACTION_BYTES_MAX)) / 2;
+    tracing::debug!(garbage, all, room, "copying unfinished messages out of old files");
+    metrics::counter!("nsquorum_storage_reclaims_total").increment(1);
+    reader.collect_garbage((MEMTABLES_COLLECTED * memtable).max(tables).min(room))?;
+    Ok(if reader.garbage_bytes() < garbage {
+        0
+    } else {
+        LOOKS_AFTER_NO_GAIN
+    })
 }

@@ -20,7 +20,7 @@ use crate::directory::{DataDirectory, Identity};
 use crate::error::StorageError;
 use crate::frozen_files::{self, FrozenFiles};
 use crate::janitor::{Janitor, Watched};
-use crate::log::{Completion, NodeStore, SpaceState};
+use crate::log::{Completion, NodeStore, SpaceState, TableFile};
 use crate::options::StoreOptions;
 
 /// A node's store in a directory. A clone refers to the same store; when the last one and all its logs are gone it
@@ -199,6 +199,29 @@ impl NodeStore for RocksStore {
 
     fn space(&self) -> SpaceState {
         self.store.space.get()
+    }
+
+    fn tables(&self) -> Result<Vec<TableFile>, StorageError> {
+        self.store.database.reader()?.tables()
+    }
+
+    fn check_table(&self, table: &TableFile) -> Result<(), StorageError> {
+        let checked = crate::inspect::check_table(&table.path, table.bytes);
+        let error = match checked.map(|checked| checked.damage.into_iter().next()) {
+            Ok(None) => return Ok(()),
+            Ok(Some((offset, what))) => StorageError::Corrupt {
+                group: None,
+                index: None,
+                what: format!("{} at offset {offset}: {what}", table.path.display()).into(),
+            },
+            Err(error) => StorageError::at("read", &table.path, &error),
+        };
+        // A deleted file may have been shrunk while it was read.
+        if self.tables()?.contains(table) {
+            Err(error)
+        } else {
+            Ok(())
+        }
     }
 
     fn pending_bytes(&self) -> u64 {
