@@ -10,6 +10,7 @@ use std::sync::Arc;
 use nsquorum_ids::GroupId;
 use nsquorum_storage::{ErrorClass, StorageError};
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use crate::attention::Attention;
 use crate::group_name::GroupName;
@@ -23,6 +24,8 @@ pub enum ReplicaFault {
     /// That is safe. A vote depends on the log's end and on earlier votes, and both are in memory since the start. What
     /// it stores from now on can be read, and is protected by its vote, because no candidate with a shorter log gets
     /// it.
+    ///
+    /// Reports also use this value for damage that only the scrub has found. Such a replica may still lead.
     Unreadable,
     /// It has ended, or could not be opened, because it needs entries that cannot be read, or holds some that cannot be
     /// applied. It neither stores nor votes, like the replica of a dead node.
@@ -35,6 +38,8 @@ pub(crate) struct Faults {
     found: Arc<Mutex<BTreeMap<GroupId, ReplicaFault>>>,
     /// Groups whose replica should be replaced, as the scrub has found.
     damaged: Arc<Mutex<BTreeSet<GroupId>>>,
+    /// Damage in the metadata, or in a file that all groups share.
+    node_damage: watch::Sender<Option<StorageError>>,
     attention: Attention,
 }
 
@@ -42,9 +47,8 @@ impl Faults {
     /// Calls the elections to every group with a fault, through `attention`.
     pub(crate) fn new(attention: Attention) -> Self {
         Self {
-            found: Arc::default(),
-            damaged: Arc::default(),
             attention,
+            ..Self::default()
         }
     }
 
@@ -74,6 +78,25 @@ impl Faults {
 
     pub(crate) fn damaged(&self) -> BTreeSet<GroupId> {
         self.damaged.lock().clone()
+    }
+
+    /// The whole node should be replaced. It goes on as it is until then.
+    pub(crate) fn set_node_damaged(&self, error: StorageError) {
+        self.node_damage.send_replace(Some(error));
+    }
+
+    pub(crate) fn node_damage(&self) -> watch::Receiver<Option<StorageError>> {
+        self.node_damage.subscribe()
+    }
+
+    /// All faults, and damage that only the scrub has met so far. Damage of the node counts as that of its replica of
+    /// the metadata, which is replaced only together with the node.
+    pub(crate) fn for_report(&self) -> Vec<(GroupId, ReplicaFault)> {
+        let of_node = self.node_damage.borrow().is_some().then_some(GroupId::METADATA);
+        let damaged = self.damaged().into_iter().chain(of_node);
+        let mut all: BTreeMap<_, _> = damaged.map(|group| (group, ReplicaFault::Unreadable)).collect();
+        all.extend(self.all());
+        all.into_iter().collect()
     }
 }
 

@@ -9,7 +9,7 @@ use nsquorum_environment::{Clock, Environment, WallTime};
 use nsquorum_ids::{FeatureLevel, GroupId, LogIndex, NodeId};
 use nsquorum_links::{Class, Lane, Links, Service};
 use nsquorum_protocol::TopicName;
-use nsquorum_storage::{GroupStore, Member, SpaceState};
+use nsquorum_storage::{GroupStore, Member, SpaceState, StorageError};
 use nsquorum_topic::Seq;
 use tokio::sync::{Semaphore, mpsc, watch};
 
@@ -349,8 +349,8 @@ impl ClusterNode {
         spawn.spawn(Box::pin(addresses.follow(self.metadata.clone())));
     }
 
-    /// Starts the scrub, which finds damage while other replicas are intact. Each pass reads all logs and compares the
-    /// topics' states with other nodes. `every` is the pause between passes. To be called once.
+    /// Starts the scrub, which finds damage while other replicas are intact. Each pass reads all data and compares the
+    /// topics' states with other nodes. `every` is the longest pause between passes. To be called once.
     pub fn scrub(&self, every: Duration) {
         let scrub = Scrub {
             store: Arc::clone(&self.store),
@@ -365,6 +365,22 @@ impl ClusterNode {
         };
         let scrubbing = scrub.run(every, self.stop.subscribe());
         self.environment.spawn.spawn(Box::pin(scrubbing));
+    }
+
+    /// Resolves when the scrub has found a damaged table file or damaged metadata, and the cluster can do without this
+    /// node. A node reports its damage before it asks the others, so two damaged nodes never count on each other.
+    pub async fn due_for_replacement(&self) -> StorageError {
+        const ASK_EVERY: Duration = Duration::from_secs(2);
+        let mut damage = self.status.registry.faults().node_damage();
+        let found = damage
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|found| found.clone());
+        while !self.status.clone().gather().await.can_spare_damaged_nodes() {
+            tokio::time::sleep(ASK_EVERY).await;
+        }
+        found.expect("this node holds the sender")
     }
 
     fn knows_cluster_level(&self, own: FeatureLevel) -> Result<(), ConsensusError> {

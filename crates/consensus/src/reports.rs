@@ -57,7 +57,7 @@ pub(crate) struct GroupReport {
 pub(crate) struct NodeReport {
     /// The groups that it leads.
     pub(crate) led: Vec<GroupReport>,
-    /// Its own replicas that cannot be served from.
+    /// Its own replicas that are damaged or have stopped.
     pub(crate) faults: Vec<(GroupId, ReplicaFault)>,
 }
 
@@ -105,6 +105,6 @@ pub(crate) fn report_of_this_node(registry: &GroupRegistry, quorum: &QuorumClock
     });
     NodeReport {
         led: led.collect(),
-        faults: registry.faults().all(),
+        faults: registry.faults().for_report(),
     }
 }

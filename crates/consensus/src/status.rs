@@ -57,6 +57,20 @@ pub struct ClusterStatus {
     pub usual_replicas: usize,
 }
 
+impl ClusterStatus {
+    /// Whether the cluster can do without all damaged nodes at once: each group has a majority of replicas in sync on
+    /// other nodes. A node that does not answer may be damaged too.
+    pub(crate) fn can_spare_damaged_nodes(&self) -> bool {
+        let intact = self
+            .nodes
+            .iter()
+            .filter(|node| node.liveness.is_alive() && !node.is_damaged);
+        let intact: Vec<NodeId> = intact.map(|node| node.node).collect();
+        let mut groups = self.topics.iter().map(|(_, group)| group).chain([&self.metadata]);
+        groups.all(|group| group.has_majority_on(&intact))
+    }
+}
+
 /// A storage node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeStatus {
@@ -74,6 +88,8 @@ pub struct NodeStatus {
     pub clock_error: Option<ClockError>,
     /// Whether its disk has less space left than it wants for publishes, as it says itself.
     pub is_short_of_space: bool,
+    /// Whether a table file or the metadata are damaged there.
+    pub is_damaged: bool,
     /// Whether it should have no replicas of topics.
     pub is_draining: bool,
     /// Whether it leaves the cluster as soon as it has none.
@@ -118,8 +134,16 @@ pub struct GroupStatus {
 impl GroupStatus {
     /// Replicas that are in sync.
     pub fn in_sync(&self) -> usize {
+        self.nodes_in_sync().count()
+    }
+
+    fn nodes_in_sync(&self) -> impl Iterator<Item = NodeId> {
         let in_sync = |replica: &&ReplicaStatus| matches!(replica.progress, Some(progress) if progress.in_sync);
-        self.replicas.iter().filter(in_sync).count()
+        self.replicas.iter().filter(in_sync).map(|replica| replica.node)
+    }
+
+    fn has_majority_on(&self, nodes: &[NodeId]) -> bool {
+        self.nodes_in_sync().filter(|node| nodes.contains(node)).count() * 2 > self.replicas.len()
     }
 
     /// Whether a replica is missing or not in sync, or that is not known.
@@ -246,6 +270,7 @@ impl StatusSources {
         }
         let answered = |node: NodeId| reports.iter().any(|(of, report)| *of == node && report.is_some());
         let state = Arc::clone(&self.metadata.borrow());
+        let (leaders, faults) = (leaders(&reports), faults(&reports));
         let nodes = members.iter().map(|node| {
             let (liveness, incarnation) = match links.get(node) {
                 _ if *node == me => (Liveness::Here, Some(self.identity.incarnation)),
@@ -265,11 +290,11 @@ impl StatusSources {
                 feature_level: state.level_of(*node),
                 clock_error: self.clocks.error_of(*node, &members),
                 is_short_of_space: !self.spaces.has_space(*node),
+                is_damaged: faults.contains_key(&(GroupId::METADATA, *node)),
                 is_draining: state.is_draining(*node),
                 is_leaving: state.is_leaving(*node),
             }
         });
-        let (leaders, faults) = (leaders(&reports), faults(&reports));
         let voting = self.metadata_group.voting_nodes();
         ClusterStatus {
             asked: self.identity,
@@ -411,6 +436,42 @@ mod tests {
         let faults: Vec<_> = status.replicas.iter().map(|replica| replica.fault).collect();
         assert_eq!(faults, [None, None, Some(ReplicaFault::Unreadable)]);
         assert_eq!((status.in_sync(), status.is_under_replicated()), (2, true));
+    }
+
+    #[test]
+    fn a_damaged_node_stays_unless_a_majority_says_that_it_is_intact() {
+        let node = |place: usize, liveness, is_damaged| NodeStatus {
+            node: NODES[place],
+            liveness,
+            incarnation: None,
+            description: None,
+            feature_level: None,
+            clock_error: None,
+            is_short_of_space: false,
+            is_damaged,
+            is_draining: false,
+            is_leaving: false,
+        };
+        for (third, matched, may_go) in [
+            (node(2, Liveness::Up, false), 20, true),
+            (node(2, Liveness::Up, false), 19, false),
+            (node(2, Liveness::Up, true), 20, false),
+            (node(2, Liveness::Silent, false), 20, false),
+        ] {
+            let status = ClusterStatus {
+                asked: NodeIdentity {
+                    node: NODES[0],
+                    incarnation: NodeIncarnation::default(),
+                },
+                feature_level: FeatureLevel::FIRST,
+                nodes: vec![node(0, Liveness::Here, true), node(1, Liveness::Up, false), third],
+                metadata: status_of(&[(NODES[1], led(report(6, true, [Some(20), Some(20), Some(matched)])))]),
+                topics: Vec::new(),
+                incomplete: 0,
+                usual_replicas: 3,
+            };
+            assert_eq!(status.can_spare_damaged_nodes(), may_go, "{status:?}");
+        }
     }
 
     #[test]

@@ -246,6 +246,11 @@ impl Node {
         tokio::time::sleep(TOLD_WITHIN).await;
     }
 
+    /// See [`ClusterNode::due_for_replacement`].
+    pub(crate) async fn due_for_replacement(&self) -> Stopped {
+        self.cluster.due_for_replacement().await.into()
+    }
+
     /// Freezes the node's files for a backup.
     pub(crate) fn freeze(&self) -> Freeze {
         let store = self.store.clone();

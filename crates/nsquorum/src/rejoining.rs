@@ -32,6 +32,11 @@ impl DamageNotes {
         Self(is_replaceable.then(|| args.data_path.clone()))
     }
 
+    /// Whether the node joins as a new one after a note.
+    pub(crate) const fn is_replaceable(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Notes it if the error says that stored data are damaged.
     pub(crate) fn note(&self, error: &StorageError) {
         let (Some(directory), StorageError::Corrupt { .. }) = (&self.0, error) else {

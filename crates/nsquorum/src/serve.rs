@@ -180,6 +180,7 @@ async fn serve(args: &ServeArgs, shares: DescriptorShares, log_filter: LogFilter
     let ending = tokio::select! {
         () = signals.received() => Ok(()),
         () = node.removed() => Err(was_removed()),
+        damage = node.due_for_replacement(), if DamageNotes::of(args).is_replaceable() => Err(damage),
     };
     tracing::info!("stopping");
     stop.stop();

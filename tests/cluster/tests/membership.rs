@@ -36,8 +36,6 @@ struct Campaign {
     changes: Vec<Duration>,
     /// How often nodes ended because of their disks.
     ended: usize,
-    /// A damaged directory does not say any more whose it is: somebody has to empty it.
-    identity_is_damaged: bool,
 }
 
 /// What happens to a disk.
@@ -71,7 +69,6 @@ impl Campaign {
             members: vec![0],
             changes: Vec::new(),
             ended: 0,
-            identity_is_damaged: false,
         }
     }
 
@@ -153,7 +150,6 @@ impl Campaign {
         let lost = self.some_of(&self.members.clone());
         let stay: Vec<usize> = self.members.iter().copied().filter(|node| *node != lost).collect();
         let (from, began) = (self.load.history().moment(), Instant::now());
-        self.identity_is_damaged = false;
         self.fleet.nodes[lost].kill().unwrap();
         match loss {
             Loss::Wiped => self.fleet.nodes[lost].replace_disk().unwrap(),
@@ -162,7 +158,6 @@ impl Campaign {
                 let files: Vec<_> = files.into_iter().filter(|(_, length)| *length > 0).collect();
                 let (path, length) = &files[usize::try_from(self.load.below(files.len() as u64)).unwrap()];
                 println!("a bit flips in {}", path.display());
-                self.identity_is_damaged = path.ends_with("nsquorum.json");
                 // Not undone.
                 _ = Damage::flip_bit(path, self.load.below(*length), 0).unwrap();
             }
@@ -200,14 +195,10 @@ impl Campaign {
     /// Starts a node again that has ended, as a supervisor does.
     fn restart_if_ended(&mut self, place: usize) -> bool {
         let node = &mut self.fleet.nodes[place];
-        let Some(exit) = node.ended().unwrap() else {
+        if node.ended().unwrap().is_none() {
             return false;
-        };
-        node.kill().unwrap();
-        if std::mem::take(&mut self.identity_is_damaged) {
-            println!("it ends with {exit:?}, and somebody empties its disk");
-            node.replace_disk().unwrap();
         }
+        node.kill().unwrap();
         self.start(place);
         self.ended += 1;
         true

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use nsquorum_cluster_tests::{Fleet, Replica, TOPIC, TOPIC_GROUP, metric};
 use nsquorum_faults::damage::{Damage, files_below};
-use nsquorum_node_tests::{Disk, get, post, until};
+use nsquorum_node_tests::{Disk, ExitReason, get, post, until};
+use serde_json::Value;
 
 /// For hanging, not for slowness.
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -17,16 +18,29 @@ async fn count(node: &Replica, name: &str) -> u64 {
     metric(&metrics.text, name).unwrap_or(0)
 }
 
-/// Flips a bit in the middle of each file of bodies.
-fn damage(node: &Replica) -> usize {
+/// Flips a bit in each file with this ending, at the offset that `at` gives for its length.
+fn damage(node: &Replica, ending: &str, at: impl Fn(u64) -> u64) {
     let files = files_below(&node.disk().data()).unwrap().into_iter();
-    let bodies = files.filter(|(path, _)| path.extension().is_some_and(|extension| extension == "blob"));
-    let damages = bodies.map(|(path, length)| Damage::flip_bit(&path, length / 2, 0).unwrap());
-    damages.collect::<Vec<_>>().len()
+    let chosen = files.filter(|(path, _)| path.extension().is_some_and(|extension| extension == ending));
+    let damages = chosen.map(|(path, length)| Damage::flip_bit(&path, at(length), 0).unwrap());
+    assert!(!damages.collect::<Vec<_>>().is_empty());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_copy_is_replaced_by_itself() {
+async fn until_status(asked: &Replica, what: &str, holds: impl Fn(&Value) -> bool) {
+    let mut last = Value::Null;
+    let reached = until(what, DEADLINE, async || {
+        last = serde_json::from_str(&get(&asked.place().http(), "/cluster/status").await?.text)?;
+        Ok(holds(&last))
+    });
+    reached.await.unwrap_or_else(|error| panic!("{error}: {last}"));
+}
+
+fn is_whole(status: &Value) -> bool {
+    status["state"] == "ok" && status["topics"][0]["in_sync"] == 3
+}
+
+/// Three nodes with 100 messages; the leader, and a follower that has the messages in tables and blob files.
+async fn with_files() -> (Fleet, usize, usize) {
     let mut fleet = Fleet::found(
         Fleet::local_places(3).unwrap(),
         Disk::plain,
@@ -51,7 +65,43 @@ async fn a_damaged_copy_is_replaced_by_itself() {
     fleet.nodes[node].kill().unwrap();
     fleet.nodes[node].start().unwrap();
     fleet.nodes[node].until_serving().await.unwrap();
-    assert!(damage(&fleet.nodes[node]) > 0);
+    (fleet, leader, node)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_a_damaged_table_is_replaced_as_soon_as_the_others_can_do_without_it() {
+    let (mut fleet, leader, node) = with_files().await;
+    let third = 3 - leader - node;
+    fleet.nodes[third].kill().unwrap();
+    // In the footer: the database has read that already, so no replica notices.
+    damage(&fleet.nodes[node], "sst", |length| length - 1);
+    let names_damage = |status: &Value| status["problems"].to_string().contains("the database of node");
+    until_status(&fleet.nodes[leader], "the damage is shown", names_damage).await;
+    let passes = count(&fleet.nodes[node], "nsquorum_scrubs_total").await;
+    let stays = until("it goes on while it is needed", DEADLINE, async || {
+        Ok(count(&fleet.nodes[node], "nsquorum_scrubs_total").await > passes + 2)
+    });
+    stays.await.unwrap();
+
+    fleet.nodes[third].start().unwrap();
+    let ends = until("it ends", DEADLINE, async || {
+        Ok(fleet.nodes[node].ended()? == Some(ExitReason::Code(72)))
+    });
+    ends.await.unwrap();
+    fleet.nodes[node].kill().unwrap();
+    fleet.nodes[node].start().unwrap();
+    fleet.nodes[node].until_serving().await.unwrap();
+    until_status(&fleet.nodes[leader], "all nodes have the topic", is_whole).await;
+    fleet.kill_all().unwrap();
+    let report = fleet.nodes[node].verify().unwrap();
+    assert!(report.is_clean(), "{:?}", report.findings);
+    assert_eq!(report.topic(TOPIC).unwrap().unwrap().next_seq, 101);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_copy_is_replaced_by_itself() {
+    let (mut fleet, leader, node) = with_files().await;
+    damage(&fleet.nodes[node], "blob", |length| length / 2);
 
     let (mut damages, mut passes) = (0, 0);
     let repaired = until("it finds nothing any more", DEADLINE, async || {
@@ -63,12 +113,7 @@ async fn a_damaged_copy_is_replaced_by_itself() {
         Ok(damages > 0 && read > passes + 1)
     });
     repaired.await.unwrap();
-    let mut last = serde_json::Value::Null;
-    let whole = until("all nodes have the topic", DEADLINE, async || {
-        last = serde_json::from_str(&get(&fleet.nodes[leader].place().http(), "/cluster/status").await?.text)?;
-        Ok(last["state"] == "ok" && last["topics"][0]["in_sync"] == 3)
-    });
-    whole.await.unwrap_or_else(|error| panic!("{error}: {last}"));
+    until_status(&fleet.nodes[leader], "all nodes have the topic", is_whole).await;
     fleet.kill_all().unwrap();
     let reports: Vec<_> = fleet.nodes.iter().map(|node| node.verify().unwrap()).collect();
     for report in &reports {

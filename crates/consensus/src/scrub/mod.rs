@@ -3,6 +3,8 @@
 //! What nobody reads may be damaged for years. It would be noticed when the other replicas are gone. Storage compares
 //! each entry with its checksum whenever it is read, so reading is enough. After that the states of the topics are
 //! compared with those on other nodes ([`comparing`]).
+//!
+//! The store's table files are read too. All groups share them, so if one is damaged the node is replaced.
 
 mod comparing;
 
@@ -13,7 +15,7 @@ use std::time::Duration;
 use nsquorum_environment::Environment;
 use nsquorum_ids::{GroupId, LogIndex};
 use nsquorum_storage::{CheckpointSlot, ErrorClass, GroupLog, GroupStore, LogState, StorageError};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 pub(crate) use self::comparing::Comparing;
 use crate::faults::ReplicaFault;
@@ -42,13 +44,18 @@ pub(crate) struct Scrub {
 }
 
 impl Scrub {
-    /// Reads everything, and again so long after each time.
+    /// Reads everything, and again so long after each time. A new fault ends the pause: more may be damaged.
     pub(crate) async fn run(self, every: Duration, mut stop: watch::Receiver<bool>) {
+        let new_fault = Notify::new();
         let reading = async {
             let mut pause = every.min(FIRST_AFTER);
             loop {
-                tokio::time::sleep(pause).await;
+                tokio::select! {
+                    () = tokio::time::sleep(pause) => {}
+                    () = new_fault.notified() => {}
+                }
                 pause = every;
+                self.read_tables().await;
                 let groups: Vec<GroupId> = self.registry.all().iter().map(|handle| handle.group).collect();
                 for group in groups {
                     self.read_group(group).await;
@@ -59,19 +66,20 @@ impl Scrub {
         };
         tokio::select! {
             () = reading => {}
-            () = self.read_faulty(every.min(LOOK_EVERY)) => {}
+            () = self.read_faulty(every.min(LOOK_EVERY), &new_fault) => {}
             _ = stop.wait_for(|stop| *stop) => {}
         }
     }
 
     /// Reads what has a fault, once, without waiting for the next pass. Never ends.
-    async fn read_faulty(&self, every: Duration) {
+    async fn read_faulty(&self, every: Duration, new_fault: &Notify) {
         let mut read = BTreeSet::new();
         loop {
             tokio::time::sleep(every).await;
             read.retain(|group| self.registry.faults().of(*group).is_some());
             for (group, _) in self.registry.faults().all() {
                 if read.insert(group) {
+                    new_fault.notify_one();
                     self.read_group(group).await;
                 }
             }
@@ -142,8 +150,7 @@ impl Scrub {
             match read {
                 Ok(Some((end, bytes))) => {
                     next = end;
-                    metrics::counter!("nsquorum_scrubbed_bytes_total").increment(bytes as u64);
-                    tokio::time::sleep(Duration::from_secs(1).mul_f64(bytes as f64 / BYTES_PER_SECOND as f64)).await;
+                    pause_after(bytes as u64).await;
                 }
                 Ok(None) => return,
                 Err(error) => return self.found(group, &error),
@@ -151,19 +158,49 @@ impl Scrub {
         }
     }
 
+    async fn read_tables(&self) {
+        let store = Arc::clone(&self.store);
+        // An error: the store is closed.
+        let tables = self.environment.run_blocking(move || store.tables()).await;
+        for table in tables.unwrap_or_default() {
+            let (store, bytes) = (Arc::clone(&self.store), table.bytes);
+            match self.environment.run_blocking(move || store.check_table(&table)).await {
+                Ok(()) => pause_after(bytes).await,
+                Err(error) if error.class() == ErrorClass::Data => return self.found_in_node(&error),
+                Err(error) => tracing::warn!(%error, "cannot read a file of the database"),
+            }
+        }
+    }
+
+    /// Records damage in a table file or the metadata. The whole node must be replaced.
+    fn found_in_node(&self, error: &StorageError) {
+        tracing::error!(%error, "this node's database is damaged: the node must be replaced");
+        metrics::counter!("nsquorum_scrub_damages_total").increment(1);
+        self.registry.faults().set_node_damaged(error.clone());
+    }
+
     /// Only what does not match its checksum is damage: other errors may go away.
     fn found(&self, group: GroupId, error: &StorageError) {
         if error.class() != ErrorClass::Data {
             return tracing::warn!(group = group.get(), %error, "cannot read all data of a topic");
         }
+        if group == GroupId::METADATA {
+            return self.found_in_node(error);
+        }
         tracing::error!(
             group = group.get(),
             %error,
-            "part of this node's replica is damaged; a topic's is replaced if enough others are intact"
+            "part of this node's replica is damaged; it is replaced if enough others are intact"
         );
         metrics::counter!("nsquorum_scrub_damages_total").increment(1);
         self.registry.faults().set_damaged(group);
     }
+}
+
+/// Counts bytes as read, and waits as long as [`BYTES_PER_SECOND`] demands.
+async fn pause_after(bytes: u64) {
+    metrics::counter!("nsquorum_scrubbed_bytes_total").increment(bytes);
+    tokio::time::sleep(Duration::from_secs_f64(bytes as f64 / BYTES_PER_SECOND as f64)).await;
 }
 
 /// Reads all of a group at once, on the calling thread. Returns the first damage.

@@ -331,19 +331,17 @@ fn seconds(time: Duration) -> String {
     format!("{} s", time.as_secs())
 }
 
-/// Topics whose data are damaged on a node, and what that means.
+/// Nodes and replicas whose data are damaged, and what that means.
 fn damage(status: &ClusterStatus) -> Vec<(State, String)> {
     let mut damaged: BTreeMap<(NodeId, ReplicaFault, bool), Vec<&str>> = BTreeMap::new();
-    let metadata = std::iter::once(("(metadata)", &status.metadata));
-    let topics = status.topics.iter().map(|(name, group)| (name.as_str(), group));
-    for (name, group) in metadata.chain(topics) {
+    for (name, group) in &status.topics {
         let is_only_one = group.replicas.len() == 1;
         for replica in &group.replicas {
             if let Some(fault) = replica.fault {
                 damaged
                     .entry((replica.node, fault, is_only_one))
                     .or_default()
-                    .push(name);
+                    .push(name.as_str());
             }
         }
     }
@@ -360,7 +358,16 @@ fn damage(status: &ClusterStatus) -> Vec<(State, String)> {
         );
         (how_bad, what)
     };
-    damaged.into_iter().map(problem).collect()
+    let of_node = |node: &NodeStatus| {
+        let what = format!(
+            "the database of node {} is damaged: it ends to join as a new node once all topics have a majority \
+             elsewhere; if this message stays, stop it and run `nsquorum verify`",
+            node.node
+        );
+        (State::Degraded, what)
+    };
+    let nodes = status.nodes.iter().filter(|node| node.is_damaged).map(of_node);
+    damaged.into_iter().map(problem).chain(nodes).collect()
 }
 
 /// How many, and the first names.
@@ -412,6 +419,7 @@ mod tests {
             feature_level: Some(FeatureLevel::FIRST),
             clock_error: None,
             is_short_of_space: false,
+            is_damaged: false,
             is_draining: false,
             is_leaving: false,
         };
