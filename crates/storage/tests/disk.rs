@@ -266,6 +266,31 @@ fn the_cache_is_bounded_and_reads_go_on_without_it() {
     assert_eq!(ids(&second).len(), 90);
 }
 
+/// A large entry that does not fit leaves the cache while a read is at the disk. The small one after it would fit.
+#[test]
+fn a_read_has_no_gap_when_entries_leave_the_cache_meanwhile() {
+    let subject = Rocks::new();
+    let log = open(subject.store(), 1);
+    // The cache has room for one large and one small entry.
+    let append = |index: u64| {
+        let payload = vec![1; if index.is_multiple_of(2) { 1940 } else { 1 }];
+        done(|done| log.append(vec![entry(1, 1, index, &payload)], done));
+    };
+    (0..4).for_each(append);
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| (4..2000).for_each(append));
+        while !writer.is_finished() {
+            let from = log.state().last.unwrap().index.get() - 3;
+            let read = log.read(at(from), at(u64::MAX), 500).unwrap();
+            let indexes: Vec<u64> = read.iter().map(|entry| entry.header().index.get()).collect();
+            assert!(
+                indexes.iter().zip(from..).all(|(found, next)| *found == next),
+                "{indexes:?}"
+            );
+        }
+    });
+}
+
 #[test]
 fn a_directory_in_use_is_refused() {
     let subject = Rocks::new();

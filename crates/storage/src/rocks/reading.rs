@@ -70,10 +70,9 @@ impl RocksLog {
                 return Ok(entries);
             }
             let found = reader.entries(group, start, stop, left)?;
-            let wanted = stop.get() - start.get();
-            let complete = found.len() as u64 == wanted;
             take_until(&mut entries, &mut bytes, bytes_max, found.iter());
-            if !complete {
+            // The disk gives one entry even if it does not fit. Going on after that one would leave a gap.
+            if entries.last().is_none_or(|last| last.header().index.next() != stop) {
                 return Ok(entries);
             }
             next = stop;
