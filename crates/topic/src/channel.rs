@@ -236,27 +236,21 @@ impl Channel {
         if range.first() > self.floor {
             return self.finished.insert(range);
         }
-        let newly = range.count() - self.finished.count_in(range);
+        let before = self.finished.count_in(range);
         self.floor = range.last().next();
-        self.absorb();
-        newly
+        if before > 0 {
+            self.finished.remove_below(self.floor);
+        }
+        self.floor = self.finished.remove_run(self.floor);
+        range.count() - before
     }
 
     /// Drops everything below `end`.
     pub(crate) fn empty(&mut self, end: Seq) {
         if end > self.floor {
             self.exceptions.extract_if(..end, |_, _| true).for_each(drop);
-            self.floor = end;
-            self.absorb();
-        }
-    }
-
-    /// Lets the floor rise over the finished numbers that it has reached, and forgets those.
-    fn absorb(&mut self) {
-        self.finished.remove_below(self.floor);
-        if self.finished.first() == Some(self.floor) {
-            self.floor = self.finished.first_missing(self.floor);
-            self.finished.remove_below(self.floor);
+            self.finished.remove_below(end);
+            self.floor = self.finished.remove_run(end);
         }
     }
 

@@ -12,6 +12,9 @@ const BITMAP_BYTES: usize = 8192;
 const RANGE_BYTES: usize = 4;
 /// With more ranges than this the bitmap is the shorter form.
 const RANGES_MAX: usize = BITMAP_BYTES / RANGE_BYTES;
+/// So many numbers are faster one by one than as a range, which goes through their whole block. Consumers that share a
+/// channel finish such short ranges all the time.
+const FEW: u64 = 8;
 const KIND_RANGES: u8 = 0;
 const KIND_BITMAP: u8 = 1;
 
@@ -69,15 +72,25 @@ impl SeqSet {
 
     /// How many numbers of the range it has.
     pub fn count_in(&self, range: SeqRange) -> u64 {
-        self.numbers.range_cardinality(range.first().get()..=range.last().get())
+        let numbers = range.first().get()..=range.last().get();
+        if numbers.end() - numbers.start() < FEW {
+            return numbers.filter(|number| self.numbers.contains(*number)).count() as u64;
+        }
+        self.numbers.range_cardinality(numbers)
+    }
+
+    /// Removes the consecutive numbers that begin at `from`. Returns the first one that it did not have.
+    pub(crate) fn remove_run(&mut self, from: Seq) -> Seq {
+        if let Some(missing) = (0..FEW).map(|offset| from.plus(offset)).find(|seq| !self.remove(*seq)) {
+            return missing;
+        }
+        let end = self.first_missing(from.plus(FEW));
+        self.count -= self.numbers.remove_range(from.get()..end.get());
+        end
     }
 
     /// The first number from `from` on that it does not have.
     pub(crate) fn first_missing(&self, from: Seq) -> Seq {
-        // The usual case, and much cheaper than counting.
-        if !self.contains(from) {
-            return from;
-        }
         let is_full = |first: u64, count: u64| {
             let end = first.checked_add(count);
             end.is_some_and(|end| self.numbers.range_cardinality(first..end) == count)

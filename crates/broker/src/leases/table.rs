@@ -47,15 +47,17 @@ impl LeaseTable {
     /// The message is being written to the socket: its lease begins.
     pub fn delivered(&mut self, delivery: &Delivery, now: Monotonic) {
         let seq = delivery.token.seq;
-        // A redelivery to the same consumer replaces the lease of the earlier one: nsqd accepts the late FIN then, too.
-        self.remove(seq);
+        let deadline = now + self.msg_timeout;
         let lease = Lease {
             token: delivery.token,
-            deadline: now + self.msg_timeout,
+            deadline,
             deadline_max: now + self.max_msg_timeout,
         };
-        self.deadlines.insert((lease.deadline, seq));
-        self.leases.insert(seq, lease);
+        // A redelivery to the same consumer replaces the lease of the earlier one: nsqd accepts the late FIN then, too.
+        if let Some(earlier) = self.leases.insert(seq, lease) {
+            self.deadlines.remove(&(earlier.deadline, seq));
+        }
+        self.deadlines.insert((deadline, seq));
     }
 
     /// FIN.
