@@ -22,6 +22,10 @@ use crate::topic_input::PublishPlace;
 /// a mebibyte in memory, and reads the disk.
 pub(crate) const RUNS_MAX: usize = 8;
 
+/// A topic's state takes so many deferred messages, and as many that came back, whatever memory the node has. Encoded
+/// they take 16 and 27 bytes each, and a checkpoint holds 1 GiB.
+const SET_ASIDE_MAX: u64 = 10_000_000;
+
 /// Bounds of a topic at its leader.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LeaderLimits {
@@ -60,9 +64,9 @@ impl Default for LeaderLimits {
         Self {
             batch_bytes_max: 1 << 20,
             proposals_max: 2,
-            deferred_max: 1_000_000,
+            deferred_max: SET_ASIDE_MAX,
             node_set_aside_max: u64::MAX,
-            requeued_max: 1_000_000,
+            requeued_max: SET_ASIDE_MAX,
             state_bytes_max: 32 << 20,
             retain_bytes_min: 32 << 20,
             retain_look_every: Duration::from_secs(1),

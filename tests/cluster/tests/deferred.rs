@@ -15,6 +15,8 @@ use nsquorum_cluster_tests::Fleet;
 use nsquorum_node_tests::{Disk, count, resident};
 use nsquorum_protocol::{ChannelName, TopicName};
 
+/// So much of `--memory-budget` allows one deferred message. The default allows 2^20.
+const BUDGET_BYTES_PER_MESSAGE: u64 = 256;
 /// Publishes that wait for their answers.
 const IN_FLIGHT: usize = 5000;
 /// In a second so many are published at least, also on a busy machine.
@@ -85,7 +87,8 @@ async fn consume(address: &str, topic: &TopicName, number: u64, epoch: Instant) 
 async fn many_messages_of_the_same_minute_outlive_a_restart_and_none_comes_early() {
     let number = count("NSQUORUM_DEFERRED", 20_000);
     let topic: TopicName = "later".parse().unwrap();
-    let mut fleet = Fleet::found(Fleet::local_places(3).unwrap(), Disk::plain, &[])
+    let budget = format!("--memory-budget={}", number.max(1 << 20) * BUDGET_BYTES_PER_MESSAGE);
+    let mut fleet = Fleet::found(Fleet::local_places(3).unwrap(), Disk::plain, &[&budget])
         .await
         .unwrap();
     fleet.create(topic.as_str(), &["c"]).await.unwrap();

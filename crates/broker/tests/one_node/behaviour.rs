@@ -461,3 +461,12 @@ async fn ephemeral_channels_drop_more_than_one_batch_takes_without_further_publi
     node.wait_for_stats(|stats| stats.channels.iter().map(|channel| channel.depth).eq([10_000; 2]))
         .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topic_defers_more_than_a_million_messages_if_the_node_has_room() {
+    let node = Node::start(&store(), 1).await;
+    let bodies = vec!["later"; 100_000];
+    for _ in 0..11 {
+        assert_eq!(node.try_publish(&bodies, 3_600_000).await, Ok(()));
+    }
+}

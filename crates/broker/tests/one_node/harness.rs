@@ -34,7 +34,7 @@ impl Node {
         let space = Arc::new(Mutex::new(SpaceState::Ok));
         let broker = Broker::new(BrokerConfig {
             new_topics_per_client: 0,
-            set_aside_max: 1_000_000,
+            set_aside_max: 2_000_000,
             retain_bytes_min: 32 << 20,
             ephemeral_depth_max: 10_000,
             known_channels: None,
