@@ -32,12 +32,23 @@ pub enum ReplicaFault {
     Stopped,
 }
 
+/// What this process has found out about the data of a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Integrity {
+    /// The scrub has not read them yet.
+    Unknown,
+    /// The scrub has read all of them, and found nothing.
+    Intact,
+    /// The replica should be replaced.
+    Damaged,
+}
+
 /// The faults of this node's replicas. A clone refers to the same.
 #[derive(Clone, Default)]
 pub(crate) struct Faults {
     found: Arc<Mutex<BTreeMap<GroupId, ReplicaFault>>>,
-    /// Groups whose replica should be replaced, as the scrub has found.
-    damaged: Arc<Mutex<BTreeSet<GroupId>>>,
+    /// What the scrub has found last.
+    scrubbed: Arc<Mutex<BTreeMap<GroupId, Integrity>>>,
     /// Damage in the metadata, or in a file that all groups share.
     node_damage: watch::Sender<Option<StorageError>>,
     attention: Attention,
@@ -67,17 +78,32 @@ impl Faults {
     /// The replica is gone.
     pub(crate) fn forget(&self, group: GroupId) {
         self.found.lock().remove(&group);
-        self.damaged.lock().remove(&group);
+        self.scrubbed.lock().remove(&group);
     }
 
     /// The replica should be replaced: its data are damaged. It goes on as it is until then, and who reads the damaged
     /// part will notice.
     pub(crate) fn set_damaged(&self, group: GroupId) {
-        self.damaged.lock().insert(group);
+        self.scrubbed.lock().insert(group, Integrity::Damaged);
+    }
+
+    /// The scrub has read all of the replica. Damage that was found before has gone, for example with a purge. Does
+    /// nothing if the replica has a fault: checksums do not show all of those.
+    pub(crate) fn set_intact(&self, group: GroupId) {
+        let found = self.found.lock();
+        if !found.contains_key(&group) {
+            self.scrubbed.lock().insert(group, Integrity::Intact);
+        }
+    }
+
+    pub(crate) fn integrity(&self, group: GroupId) -> Integrity {
+        self.scrubbed.lock().get(&group).copied().unwrap_or(Integrity::Unknown)
     }
 
     pub(crate) fn damaged(&self) -> BTreeSet<GroupId> {
-        self.damaged.lock().clone()
+        let scrubbed = self.scrubbed.lock();
+        let damaged = scrubbed.iter().filter(|(_, found)| **found == Integrity::Damaged);
+        damaged.map(|(group, _)| *group).collect()
     }
 
     /// The whole node should be replaced. It goes on as it is until then.
@@ -165,5 +191,17 @@ mod tests {
         assert_eq!(faults.all(), [(group, ReplicaFault::Stopped)]);
         faults.forget(group);
         assert_eq!(condition.fault(), None);
+    }
+
+    #[test]
+    fn a_clean_read_clears_damage_unless_the_replica_has_a_fault() {
+        let (faults, group) = (Faults::default(), GroupId::new(7));
+        faults.set_damaged(group);
+        faults.set_intact(group);
+        assert_eq!(faults.integrity(group), Integrity::Intact);
+        Condition::new(faults.clone(), group, GroupName::METADATA).found(ReplicaFault::Unreadable, &"diverged");
+        faults.set_damaged(group);
+        faults.set_intact(group);
+        assert_eq!(faults.integrity(group), Integrity::Damaged);
     }
 }

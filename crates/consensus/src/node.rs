@@ -377,10 +377,13 @@ impl ClusterNode {
             .await
             .ok()
             .and_then(|found| found.clone());
-        while !self.status.clone().gather().await.can_spare_damaged_nodes() {
+        loop {
+            let status = self.status.clone().gather().await;
+            if status.can_spare(self.identity.node, &self.metadata.borrow()) {
+                return found.expect("this node holds the sender");
+            }
             tokio::time::sleep(ASK_EVERY).await;
         }
-        found.expect("this node holds the sender")
     }
 
     fn knows_cluster_level(&self, own: FeatureLevel) -> Result<(), ConsensusError> {

@@ -58,16 +58,32 @@ pub struct ClusterStatus {
 }
 
 impl ClusterStatus {
-    /// Whether the cluster can do without all damaged nodes at once: each group has a majority of replicas in sync on
-    /// other nodes. A node that does not answer may be damaged too.
-    pub(crate) fn can_spare_damaged_nodes(&self) -> bool {
+    /// Whether the cluster can do without this damaged node: the metadata and each of the node's topics have a majority
+    /// of replicas in sync on intact nodes. A node that does not answer may be damaged too.
+    pub(crate) fn can_spare(&self, node: NodeId, metadata: &MetadataState) -> bool {
         let intact = self
             .nodes
             .iter()
             .filter(|node| node.liveness.is_alive() && !node.is_damaged);
         let intact: Vec<NodeId> = intact.map(|node| node.node).collect();
-        let mut groups = self.topics.iter().map(|(_, group)| group).chain([&self.metadata]);
-        groups.all(|group| group.has_majority_on(&intact))
+        let topics = self.topics_on(node, metadata).map(|(_, group)| group);
+        topics
+            .chain([&self.metadata])
+            .all(|group| group.has_majority_on(&intact))
+    }
+
+    /// A topic of a silent node of which no other node has an intact replica that is in sync with a leader.
+    pub(crate) fn topic_in_need_of(&self, node: NodeId, metadata: &MetadataState) -> Option<TopicName> {
+        let mut topics = self.topics_on(node, metadata);
+        let in_need = topics.find(|(_, group)| group.nodes_in_sync().all(|other| other == node));
+        in_need.map(|(name, _)| name.clone())
+    }
+
+    fn topics_on(&self, node: NodeId, metadata: &MetadataState) -> impl Iterator<Item = &(TopicName, GroupStatus)> {
+        self.topics.iter().filter(move |(name, _)| {
+            let record = metadata.topic(name);
+            record.is_some_and(|record| metadata.replica_to_run(&record, node).is_some())
+        })
     }
 }
 
@@ -206,11 +222,13 @@ impl StatusSources {
 
     /// The nodes of a topic's replicas, as far as this node can know: by its own replica, or as the metadata want it.
     pub(crate) fn replicas_of(&self, topic: &TopicRecord) -> Vec<NodeId> {
-        let handle = self.registry.get(topic.group);
-        let known = handle
-            .map(|handle| handle.voting_nodes())
-            .filter(|known| !known.is_empty());
+        let known = self.voting_nodes(topic);
         known.unwrap_or_else(|| self.metadata.borrow().wanted_nodes(topic))
+    }
+
+    fn voting_nodes(&self, topic: &TopicRecord) -> Option<Vec<NodeId>> {
+        let known = self.registry.get(topic.group)?.voting_nodes();
+        Some(known).filter(|known| !known.is_empty())
     }
 
     /// The groups that may have a leader that this node cannot reach. Asks no other node.
@@ -304,7 +322,10 @@ impl StatusSources {
             topics: state
                 .topics()
                 .map(|(name, record)| {
-                    let replicas = self.replicas_of(&record);
+                    // Also those that are to leave: they may have the only copy.
+                    let runs = |node: &NodeId| state.replica_to_run(&record, *node).is_some();
+                    let replicas = self.voting_nodes(&record);
+                    let replicas = replicas.unwrap_or_else(|| members.iter().copied().filter(runs).collect());
                     (name, group_status(record.group, &replicas, &leaders, &faults))
                 })
                 .collect(),
@@ -386,6 +407,7 @@ mod tests {
     use nsquorum_ids::Term;
 
     use super::*;
+    use crate::metadata::MetadataCommand;
     use crate::reports::{Led, ReplicaReport};
 
     const NODES: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
@@ -438,9 +460,8 @@ mod tests {
         assert_eq!((status.in_sync(), status.is_under_replicated()), (2, true));
     }
 
-    #[test]
-    fn a_damaged_node_stays_unless_a_majority_says_that_it_is_intact() {
-        let node = |place: usize, liveness, is_damaged| NodeStatus {
+    fn node(place: usize, liveness: Liveness, is_damaged: bool) -> NodeStatus {
+        NodeStatus {
             node: NODES[place],
             liveness,
             incarnation: None,
@@ -451,26 +472,79 @@ mod tests {
             is_damaged,
             is_draining: false,
             is_leaving: false,
+        }
+    }
+
+    /// The first node is damaged, and the others are well.
+    fn cluster(topics: Vec<(TopicName, GroupStatus)>) -> ClusterStatus {
+        ClusterStatus {
+            asked: NodeIdentity {
+                node: NODES[0],
+                incarnation: NodeIncarnation::default(),
+            },
+            feature_level: FeatureLevel::FIRST,
+            nodes: (0..3).map(|place| node(place, Liveness::Up, place == 0)).collect(),
+            metadata: status_of(&[(NODES[1], led(report(6, true, [Some(20); 3])))]),
+            topics,
+            incomplete: 0,
+            usual_replicas: 3,
+        }
+    }
+
+    fn topic_on(nodes: &[u64]) -> (TopicName, MetadataState) {
+        let mut metadata = MetadataState::default();
+        metadata.set_members(nodes.iter().copied().collect());
+        let create = MetadataCommand::CreateTopic {
+            name: "orders".into(),
+            at: None,
+            avoid: BTreeSet::new(),
         };
+        metadata.apply(&create).expect("valid");
+        (TopicName::try_from("orders").expect("valid"), metadata)
+    }
+
+    #[test]
+    fn a_damaged_node_stays_unless_a_majority_says_that_it_is_intact() {
         for (third, matched, may_go) in [
             (node(2, Liveness::Up, false), 20, true),
             (node(2, Liveness::Up, false), 19, false),
             (node(2, Liveness::Up, true), 20, false),
             (node(2, Liveness::Silent, false), 20, false),
         ] {
-            let status = ClusterStatus {
-                asked: NodeIdentity {
-                    node: NODES[0],
-                    incarnation: NodeIncarnation::default(),
-                },
-                feature_level: FeatureLevel::FIRST,
-                nodes: vec![node(0, Liveness::Here, true), node(1, Liveness::Up, false), third],
-                metadata: status_of(&[(NODES[1], led(report(6, true, [Some(20), Some(20), Some(matched)])))]),
-                topics: Vec::new(),
-                incomplete: 0,
-                usual_replicas: 3,
+            let mut status = cluster(Vec::new());
+            status.nodes[2] = third;
+            status.metadata = status_of(&[(NODES[1], led(report(6, true, [Some(20), Some(20), Some(matched)])))]);
+            let spared = status.can_spare(NODES[0], &MetadataState::default());
+            assert_eq!(spared, may_go, "{status:?}");
+        }
+    }
+
+    #[test]
+    fn a_topic_without_a_leader_holds_up_only_the_nodes_that_have_it() {
+        let (name, metadata) = topic_on(&[2]);
+        let status = cluster(vec![(name.clone(), status_of(&[]))]);
+        assert!(status.can_spare(NODES[0], &metadata));
+        assert_eq!(status.topic_in_need_of(NODES[0], &metadata), None);
+        assert!(!status.can_spare(NODES[1], &metadata));
+        assert_eq!(status.topic_in_need_of(NODES[1], &metadata), Some(name));
+    }
+
+    #[test]
+    fn a_silent_node_is_needed_if_all_other_replicas_are_damaged() {
+        let (name, metadata) = topic_on(&[1, 2, 3]);
+        let damage = vec![(GROUP, ReplicaFault::Unreadable)];
+        for (of_third, is_needed) in [(Vec::new(), false), (damage.clone(), true)] {
+            let of_leader = NodeReport {
+                led: vec![report(6, true, [None, Some(20), Some(20)])],
+                faults: damage.clone(),
             };
-            assert_eq!(status.can_spare_damaged_nodes(), may_go, "{status:?}");
+            let of_third = NodeReport {
+                led: Vec::new(),
+                faults: of_third,
+            };
+            let topic = status_of(&[(NODES[1], Some(of_leader)), (NODES[2], Some(of_third))]);
+            let in_need = cluster(vec![(name.clone(), topic)]).topic_in_need_of(NODES[0], &metadata);
+            assert_eq!(in_need.is_some(), is_needed);
         }
     }
 

@@ -82,17 +82,18 @@ impl Doorkeeper for ClusterDoor {
         if let Some(reason) = reason {
             return Box::pin(std::future::ready(Err(reason)));
         }
-        let status = former.map(|_| (self.status)());
+        let status = former.map(|former| (former.node, (self.status)()));
         let (commands, metadata, own) = (self.commands.clone(), self.metadata.clone(), self.own.clone());
         let quorum = Arc::clone(&self.quorum);
         Box::pin(async move {
             // A leader has a majority, and it cannot count on `former`, which has been silent for longer than a lease.
-            if let Some(status) = status
-                && let Some((topic, _)) = status.await.topics.iter().find(|(_, topic)| topic.leader.is_none())
-            {
-                return Err(format!(
-                    "the topic {topic} has no leader, and may need the data of this node"
-                ));
+            if let Some((former, status)) = status {
+                let status = status.await;
+                if let Some(topic) = status.topic_in_need_of(former, &metadata.borrow()) {
+                    return Err(format!(
+                        "the topic {topic} has no leader or no intact replica, and may need the data of this node"
+                    ));
+                }
             }
             let is_known = metadata.borrow().address_of(node) == Some(&address);
             if !is_known {

@@ -68,9 +68,11 @@ impl MetadataState {
         if nodes.len() == present.len() && (nodes.len() == wanted || nodes.len() > wanted && !was_asked_for) {
             return None;
         }
+        let damaged = self.nodes_with_damage(group);
         while nodes.len() > wanted {
-            let load = |node: &u64| (!usable.contains(node), replicas.get(node).copied().unwrap_or(0), *node);
-            let worst = nodes.iter().copied().max_by_key(load)?;
+            let load = |node: &u64| replicas.get(node).copied().unwrap_or(0);
+            let rank = |node: &u64| (damaged.contains(node), !usable.contains(node), load(node), *node);
+            let worst = nodes.iter().copied().max_by_key(rank)?;
             nodes.remove(&worst);
         }
         // A node deletes what it had of the topic before it gets it back.
@@ -78,7 +80,8 @@ impl MetadataState {
         let left: BTreeSet<u64> = left.map(|replica| self.node_number(group, *replica)).collect();
         let free: BTreeSet<u64> = usable.difference(&left).copied().collect();
         let nodes = self.choose_nodes(&free, nodes, wanted, replicas);
-        (nodes.len() == wanted && nodes != present).then_some(nodes)
+        let is_safe = !self.gives_up_intact_replica(group, &present, &nodes);
+        (nodes.len() == wanted && nodes != present && is_safe).then_some(nodes)
     }
 
     /// How many replicas the topic should have. `possible` counts nodes that are down as well, so that a topic does not

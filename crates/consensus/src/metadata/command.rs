@@ -77,6 +77,10 @@ pub(crate) enum MetadataCommand {
     ForgetReplica { group: u64, replica: u64 },
     /// The data of a replica are damaged: the topic should have another one instead, if it still is this group.
     ReplaceDamaged { name: String, group: u64, replica: u64 },
+    /// The data of a replica are damaged: no repair or move counts on it. It stays in its group for now.
+    NoteDamage { name: String, group: u64, replica: u64 },
+    /// A replica was read completely, and has no damage any more.
+    ForgetDamage { group: u64, replica: u64 },
     /// A storage node says how many topics clients may create by using them, as it was started with.
     AnnounceTopicLimit { node: u64, topics: u64 },
     /// Until then (wall time, ns since 1970) those who look the topic up are not sent to this replica of it.
@@ -108,6 +112,8 @@ const ANNOUNCED_TEXT_MAX: usize = 1024;
 impl MetadataCommand {
     /// Since this level replicas can move.
     pub(crate) const MOVING_SINCE: FeatureLevel = FeatureLevel::new(4);
+    /// Since this level damage can be noted without a repair, and moves heed it.
+    pub(crate) const DAMAGE_NOTES_SINCE: FeatureLevel = FeatureLevel::new(6);
 
     /// The node joins, and says nothing else.
     #[cfg(test)]
@@ -145,6 +151,7 @@ impl MetadataCommand {
             | Self::SettleTopic { .. }
             | Self::ForgetReplica { .. }
             | Self::ReplaceDamaged { .. } => Self::MOVING_SINCE,
+            Self::NoteDamage { .. } | Self::ForgetDamage { .. } => Self::DAMAGE_NOTES_SINCE,
         }
     }
 
@@ -174,7 +181,9 @@ impl MetadataCommand {
             | Self::PlaceTopic { .. }
             | Self::SettleTopic { .. }
             | Self::ForgetReplica { .. }
-            | Self::ReplaceDamaged { .. } => Ok(()),
+            | Self::ReplaceDamaged { .. }
+            | Self::NoteDamage { .. }
+            | Self::ForgetDamage { .. } => Ok(()),
             Self::CreateTopic { name, .. } => match TopicName::try_from(name.as_str()) {
                 Ok(_) => Ok(()),
                 Err(error) => Err(format!("topic name {name:?}: {error}")),

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nsquorum_ids::{GroupId, NodeId};
 
+use super::command::MetadataCommand;
 use super::placements::Placement;
 use super::state::{MetadataState, TopicRecord};
 use crate::replica_id::ReplicaId;
@@ -31,7 +32,8 @@ impl MetadataState {
     }
 
     /// Replicas of the topic should be on these nodes and no others. Nothing happens if the topic is another one by
-    /// now, if one of the nodes is unknown, or if one has not yet deleted the data of a replica that it had before.
+    /// now, if one of the nodes is unknown, if one has not yet deleted the data of a replica that it had before, or if
+    /// an intact replica would go while a damaged one stays.
     pub(super) fn place(&mut self, name: &str, group: u64, nodes: &BTreeSet<u64>, is_by_hand: bool) {
         let Some(first) = self.first_replicas(name, group) else {
             return;
@@ -45,6 +47,11 @@ impl MetadataState {
         let is_busy = |replica: &u64| nodes.contains(&self.node_number(group, *replica));
         let are_known = nodes.is_subset(&self.storage_nodes());
         if nodes.is_empty() || !are_known || before.left.iter().any(is_busy) {
+            return;
+        }
+        if self.feature_level() >= MetadataCommand::DAMAGE_NOTES_SINCE
+            && self.gives_up_intact_replica(group, &self.nodes_of(group, &before.wanted), nodes)
+        {
             return;
         }
         let present: BTreeMap<u64, u64> = before
@@ -242,7 +249,6 @@ impl MetadataState {
 
 #[cfg(test)]
 mod tests {
-    use super::super::command::MetadataCommand;
     use super::*;
 
     /// Three nodes that vote, two that have joined, and a topic on the first three.

@@ -69,7 +69,7 @@ impl Placements {
         self.damaged.remove(&group);
     }
 
-    /// The replica has deleted its data.
+    /// The replica has deleted its data, or they are intact again.
     pub(super) fn forget_damage(&mut self, group: u64, replica: u64) {
         if let Some(damaged) = self.damaged.get_mut(&group) {
             damaged.remove(&replica);

@@ -9,10 +9,10 @@ use nsquorum_ids::{GroupId, NodeId};
 
 use super::command::MetadataCommand;
 use super::state::MetadataState;
+use crate::faults::Integrity;
 
-/// Topics are not repaired while so many others move: a disk may damage all topics at once, and each lacks a replica
-/// until it has a new one.
-const MOVING_MAX: usize = 8;
+/// Commands of one report. The rest follows with the next one.
+const NEWS_MAX: usize = 64;
 
 impl MetadataState {
     /// Removes the damaged replica if enough others are intact. If not, the node asks again later.
@@ -20,15 +20,37 @@ impl MetadataState {
         if !self.wanted_replicas(name, group).contains(&replica) {
             return;
         }
-        self.placements.damaged.entry(group).or_default().insert(replica);
-        let nodes = match self.moving(GroupId::new(group)) {
-            None => self.nodes_without(name, group, replica),
-            // The one that is about to leave may have what the others lack.
-            Some(_) => self.nodes_before(name, group),
-        };
-        if let Some(nodes) = nodes {
+        self.note_damage(name, group, replica);
+        if let Some(nodes) = self.nodes_without(name, group, replica) {
             self.place(name, group, &nodes, false);
         }
+    }
+
+    /// Notes that the replica is damaged. If too few others are intact, those that are about to leave stay: they may
+    /// have what the others lack.
+    pub(super) fn note_damage(&mut self, name: &str, group: u64, replica: u64) {
+        if !self.wanted_replicas(name, group).contains(&replica) {
+            return;
+        }
+        self.placements.damaged.entry(group).or_default().insert(replica);
+        if self.moving(GroupId::new(group)).is_some()
+            && let Some(nodes) = self.nodes_before(name, group)
+        {
+            self.place(name, group, &nodes, false);
+        }
+    }
+
+    /// The nodes whose replicas of the group are noted as damaged.
+    pub(super) fn nodes_with_damage(&self, group: u64) -> BTreeSet<u64> {
+        let damaged = self.placements.damaged.get(&group);
+        damaged.map_or_else(BTreeSet::new, |damaged| self.nodes_of(group, damaged))
+    }
+
+    /// Whether a group on the nodes `after` would keep a damaged replica, and have fewer intact ones than `before`.
+    pub(super) fn gives_up_intact_replica(&self, group: u64, before: &BTreeSet<u64>, after: &BTreeSet<u64>) -> bool {
+        let damaged = self.nodes_with_damage(group);
+        let intact = |nodes: &BTreeSet<u64>| nodes.difference(&damaged).count();
+        !after.is_disjoint(&damaged) && intact(after) < intact(before)
     }
 
     /// The replicas that the topic should have, if it still is this group.
@@ -49,7 +71,7 @@ impl MetadataState {
         Some(self.nodes_of(group, &replicas))
     }
 
-    fn nodes_of(&self, group: u64, replicas: &BTreeSet<u64>) -> BTreeSet<u64> {
+    pub(super) fn nodes_of(&self, group: u64, replicas: &BTreeSet<u64>) -> BTreeSet<u64> {
         let nodes = replicas.iter().map(|replica| self.node_number(group, *replica));
         nodes.collect()
     }
@@ -71,25 +93,42 @@ impl MetadataState {
             .then(|| self.nodes_of(group, &replicas))
     }
 
-    /// The damage that the node should report: that in `found`, and again what could not be replaced before and can be
-    /// now.
-    pub(crate) fn news_of_damage(&self, node: NodeId, found: &BTreeSet<GroupId>) -> Vec<MetadataCommand> {
-        let is_known_to_all = self.feature_level() >= MetadataCommand::MOVING_SINCE;
-        if !is_known_to_all || found.is_empty() && self.placements.damaged.is_empty() {
-            return Vec::new();
-        }
-        let room = MOVING_MAX.saturating_sub(self.moving_groups().take(MOVING_MAX).count());
+    /// Whether any replica is noted as damaged.
+    pub(crate) fn has_damage(&self) -> bool {
+        !self.placements.damaged.is_empty()
+    }
+
+    /// What the node should report, given the `integrity` of its replicas. It asks for at most `repairs_max` new
+    /// replicas: a disk may damage all topics at once, and each lacks a replica until it has a new one.
+    pub(crate) fn news_of_damage(
+        &self,
+        node: NodeId,
+        integrity: impl Fn(GroupId) -> Integrity,
+        mut repairs_max: usize,
+    ) -> Vec<MetadataCommand> {
         let news = self.topics().filter_map(|(name, record)| {
-            let (name, group) = (name.as_str().to_owned(), record.group.get());
+            let (name, group) = (name.as_str(), record.group.get());
             let replica = self.replica_to_run(&record, node)?.get();
             let damaged = self.placements.damaged.get(&group);
-            let is_news = match damaged.is_some_and(|damaged| damaged.contains(&replica)) {
-                true => self.nodes_without(&name, group, replica).is_some(),
-                false => found.contains(&record.group) && self.wanted_replicas(&name, group).contains(&replica),
-            };
-            is_news.then_some(MetadataCommand::ReplaceDamaged { name, group, replica })
+            let is_noted = damaged.is_some_and(|damaged| damaged.contains(&replica));
+            let is_new = || !is_noted && self.wanted_replicas(name, group).contains(&replica);
+            let can_go = || is_noted && self.nodes_without(name, group, replica).is_some();
+            match integrity(record.group) {
+                Integrity::Damaged if repairs_max > 0 && (is_new() || can_go()) => {
+                    repairs_max -= 1;
+                    let name = name.to_owned();
+                    Some(MetadataCommand::ReplaceDamaged { name, group, replica })
+                }
+                Integrity::Damaged if is_new() => {
+                    let name = name.to_owned();
+                    Some(MetadataCommand::NoteDamage { name, group, replica })
+                }
+                Integrity::Intact if is_noted => Some(MetadataCommand::ForgetDamage { group, replica }),
+                Integrity::Damaged | Integrity::Intact | Integrity::Unknown => None,
+            }
         });
-        news.take(room).collect()
+        let known_to_all = news.filter(|command| command.feature_level() <= self.feature_level());
+        known_to_all.take(NEWS_MAX).collect()
     }
 }
 
@@ -110,19 +149,22 @@ mod tests {
         };
         apply(&mut state, create);
         for node in 1..=nodes {
-            let admit = MetadataCommand::admit(node, format!("node{node}:4170"), 4);
+            let admit = MetadataCommand::admit(node, format!("node{node}:4170"), 6);
             apply(&mut state, admit);
         }
         let (_, record) = state.topics().next().expect("created");
         (state, record)
     }
 
-    /// The node finds damage in its replica of the topic. Returns how much it has to say.
-    fn find_damage(state: &mut MetadataState, record: &TopicRecord, node: u64) -> usize {
-        let found = BTreeSet::from([record.group]);
-        let news = state.news_of_damage(NodeId::new(node), &found);
+    /// The node reports what it knows of its replica of the topic. Returns how much it has to say.
+    fn report(state: &mut MetadataState, node: u64, integrity: Integrity, repairs_max: usize) -> usize {
+        let news = state.news_of_damage(NodeId::new(node), |_| integrity, repairs_max);
         news.iter().for_each(|command| state.apply(command).expect("valid"));
         news.len()
+    }
+
+    fn find_damage(state: &mut MetadataState, node: u64) -> usize {
+        report(state, node, Integrity::Damaged, 1)
     }
 
     fn wanted(state: &MetadataState, record: &TopicRecord) -> Vec<u64> {
@@ -162,43 +204,43 @@ mod tests {
     fn a_damaged_replica_makes_room_for_a_new_one_on_the_same_node() {
         let (mut state, record) = cluster(3);
         let damaged = state.replica_on(record.group, NodeId::new(2));
-        assert_eq!(find_damage(&mut state, &record, 2), 1);
+        assert_eq!(find_damage(&mut state, 2), 1);
         assert_eq!(wanted(&state, &record), [1, 3]);
-        assert_eq!(find_damage(&mut state, &record, 2), 0, "it is on its way out");
+        assert_eq!(find_damage(&mut state, 2), 0, "it is on its way out");
         leave(&mut state, &record, 2);
         place(&mut state, 3);
         assert_eq!(wanted(&state, &record), [1, 2, 3]);
         assert_ne!(state.replica_on(record.group, NodeId::new(2)), damaged);
-        assert!(state.news_of_damage(NodeId::new(2), &BTreeSet::new()).is_empty());
+        assert!(!state.has_damage());
         assert_eq!(MetadataState::decode(&state.encode()).as_ref(), Ok(&state));
     }
 
     #[test]
     fn with_a_second_damaged_one_the_first_stays() {
         let (mut state, record) = cluster(3);
-        assert_eq!(find_damage(&mut state, &record, 2), 1);
+        assert_eq!(find_damage(&mut state, 2), 1);
         assert_eq!(wanted(&state, &record), [1, 3]);
-        assert_eq!(find_damage(&mut state, &record, 3), 1);
+        assert_eq!(find_damage(&mut state, 3), 1);
         assert_eq!(wanted(&state, &record), [1, 2, 3], "each may have what the other lacks");
         assert!(state.departed_replicas_on(NodeId::new(2)).is_empty());
         for node in [2, 3] {
-            assert_eq!(find_damage(&mut state, &record, node), 0);
+            assert_eq!(find_damage(&mut state, node), 0);
         }
     }
 
     #[test]
     fn the_second_one_has_to_wait_for_the_first() {
         let (mut state, record) = cluster(3);
-        assert_eq!(find_damage(&mut state, &record, 2), 1);
+        assert_eq!(find_damage(&mut state, 2), 1);
         leave(&mut state, &record, 2);
         place(&mut state, 3);
-        assert_eq!(find_damage(&mut state, &record, 3), 1);
+        assert_eq!(find_damage(&mut state, 3), 1);
         assert_eq!(wanted(&state, &record), [1, 2, 3], "the new one is not complete yet");
         let group = record.group.get();
         let version = state.moving(record.group).expect("it moves").version;
         let settle = MetadataCommand::SettleTopic { group, version };
         state.apply(&settle).expect("valid");
-        assert_eq!(find_damage(&mut state, &record, 3), 1);
+        assert_eq!(find_damage(&mut state, 3), 1);
         assert_eq!(wanted(&state, &record), [1, 2]);
     }
 
@@ -207,9 +249,57 @@ mod tests {
         for nodes in [1, 2] {
             let (mut state, record) = cluster(nodes);
             let before = wanted(&state, &record);
-            assert_eq!(find_damage(&mut state, &record, 1), 1, "it is noted");
+            assert_eq!(find_damage(&mut state, 1), 1, "it is noted");
             assert_eq!(wanted(&state, &record), before);
-            assert_eq!(find_damage(&mut state, &record, 1), 0, "and not said again");
+            assert_eq!(find_damage(&mut state, 1), 0, "and not said again");
         }
+    }
+
+    /// Three nodes, of which only the third has an intact replica.
+    fn with_one_intact() -> (MetadataState, TopicRecord) {
+        let (mut state, record) = cluster(3);
+        for node in [1, 2] {
+            assert_eq!(report(&mut state, node, Integrity::Damaged, 0), 1, "noted");
+        }
+        assert_eq!(wanted(&state, &record), [1, 2, 3]);
+        (state, record)
+    }
+
+    #[test]
+    fn a_drained_node_keeps_an_intact_replica_until_another_node_can_take_it() {
+        let (mut state, record) = with_one_intact();
+        let drain = MetadataCommand::DrainNode { node: 3, drains: true };
+        state.apply(&drain).expect("valid");
+        let usable = (1..=3).map(NodeId::new).collect();
+        assert_eq!(state.misplaced_topics(&usable, 8), []);
+        state.apply(&MetadataCommand::admit(4, "node4:4170", 6)).expect("valid");
+        place(&mut state, 4);
+        assert_eq!(wanted(&state, &record), [1, 2, 4]);
+    }
+
+    #[test]
+    fn damaged_replicas_go_first_when_a_topic_is_to_have_fewer() {
+        let (mut state, record) = with_one_intact();
+        state.set_replicas("orders", record.group.get(), 1);
+        place(&mut state, 3);
+        assert_eq!(wanted(&state, &record), [3]);
+    }
+
+    #[test]
+    fn a_placement_from_before_the_damage_was_known_has_no_effect() {
+        let (mut state, record) = with_one_intact();
+        state.place("orders", record.group.get(), &BTreeSet::from([1]), false);
+        assert_eq!(wanted(&state, &record), [1, 2, 3]);
+    }
+
+    #[test]
+    fn damage_that_has_gone_does_not_hold_up_a_repair() {
+        let (mut state, record) = with_one_intact();
+        for node in [1, 2] {
+            assert_eq!(report(&mut state, node, Integrity::Unknown, 1), 0, "not read yet");
+            assert_eq!(report(&mut state, node, Integrity::Intact, 1), 1);
+        }
+        find_damage(&mut state, 3);
+        assert_eq!(wanted(&state, &record), [1, 2]);
     }
 }

@@ -284,7 +284,7 @@ impl MetadataState {
     }
 
     /// Where peers reach a node, if it has said so.
-    pub(crate) fn address_of(&self, node: NodeId) -> Option<&String> {
+    pub fn address_of(&self, node: NodeId) -> Option<&String> {
         self.addresses.get(&node.get()).filter(|address| !address.is_empty())
     }
 
@@ -467,6 +467,8 @@ impl MetadataState {
             MetadataCommand::SettleTopic { group, version } => self.settle(*group, *version),
             MetadataCommand::ForgetReplica { group, replica } => self.forget_replica(*group, *replica),
             MetadataCommand::ReplaceDamaged { name, group, replica } => self.replace_damaged(name, *group, *replica),
+            MetadataCommand::NoteDamage { name, group, replica } => self.note_damage(name, *group, *replica),
+            MetadataCommand::ForgetDamage { group, replica } => self.placements.forget_damage(*group, *replica),
             MetadataCommand::AnnounceTopicLimit { node, topics } => {
                 self.topic_limits.insert(*node, *topics);
             }

@@ -138,7 +138,6 @@ impl Mover {
         if metadata.addresses().next().is_none() {
             return;
         }
-        self.report_damage(&metadata);
         self.follow_silence(&metadata);
         let leads_metadata = self.follow_metadata(&metadata);
         let moving: Vec<Moving> = metadata.moving_groups().collect();
@@ -148,19 +147,22 @@ impl Mover {
         for moving in &moving {
             self.follow_topic(moving);
         }
+        let going_on = moving.iter().filter(|moving| self.goes_on(&metadata, moving));
+        let room = MOVING_MAX.saturating_sub(going_on.count());
+        self.report_damage(&metadata, room);
         if leads_metadata {
-            let count = moving.iter().filter(|moving| self.goes_on(&metadata, moving)).count();
-            self.place(&metadata, MOVING_MAX.saturating_sub(count));
+            self.place(&metadata, room);
         }
     }
 
-    /// Asks for other replicas in the place of this node's damaged ones.
-    fn report_damage(&mut self, metadata: &MetadataState) {
-        if self.busy.contains(&REPORTING) {
+    /// Tells the metadata which of this node's replicas are damaged, and asks for at most `room` new ones.
+    fn report_damage(&mut self, metadata: &MetadataState, room: usize) {
+        let faults = self.registry.faults();
+        let is_all_well = !metadata.has_damage() && faults.damaged().is_empty();
+        if is_all_well || self.busy.contains(&REPORTING) {
             return;
         }
-        let found = self.registry.faults().damaged();
-        let news = metadata.news_of_damage(self.me, &found);
+        let news = metadata.news_of_damage(self.me, |group| faults.integrity(group), room);
         if !news.is_empty() {
             let step = self.steps.submit(REPORTING, news);
             self.begin(REPORTING, step);

@@ -144,18 +144,18 @@ impl Scrub {
             Some(Ok(None)) | None => return,
         };
         let mut next = LogIndex::new(0);
-        while next <= last
-            && let Some(read) = self.with_log(group, move |log| read_part(log, next)).await
-        {
-            match read {
-                Ok(Some((end, bytes))) => {
+        while next <= last {
+            match self.with_log(group, move |log| read_part(log, next)).await {
+                Some(Ok(Some((end, bytes)))) => {
                     next = end;
                     pause_after(bytes as u64).await;
                 }
-                Ok(None) => return,
-                Err(error) => return self.found(group, &error),
+                Some(Ok(None)) => break,
+                Some(Err(error)) => return self.found(group, &error),
+                None => return,
             }
         }
+        self.registry.faults().set_intact(group);
     }
 
     async fn read_tables(&self) {

@@ -364,3 +364,27 @@ async fn a_node_whose_data_a_topic_needs_cannot_join_as_a_new_one() {
     cluster.kill(node(3));
     within(cluster.ask_to_join(node(5), Some(node(3)))).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_names_a_dead_node_that_has_the_only_copy_and_is_to_give_it_away() {
+    let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+    cluster.describe_all().await;
+    cluster.announce_addresses().await;
+    let group = cluster.create(node(1), "orders").await.group;
+    let one = PlacementChange::Count(1);
+    within(cluster.cluster(node(1)).place_topic(name("orders"), group, one))
+        .await
+        .unwrap();
+    let holder = until("one node has it", || {
+        let metadata = cluster.cluster(node(1)).metadata();
+        let metadata = metadata.borrow();
+        let nodes = metadata.wanted_nodes(&metadata.topic(&name("orders"))?);
+        (nodes.len() == 1 && metadata.is_settled()).then(|| nodes[0])
+    })
+    .await;
+    cluster.kill(holder);
+    let other = cluster.alive()[0];
+    cluster.place(group, &BTreeSet::from([other])).await;
+    let status = cluster.cluster(other).status().await;
+    assert!(status.topics[0].1.replicas.iter().any(|replica| replica.node == holder));
+}

@@ -360,8 +360,8 @@ fn damage(status: &ClusterStatus) -> Vec<(State, String)> {
     };
     let of_node = |node: &NodeStatus| {
         let what = format!(
-            "the database of node {} is damaged: it ends to join as a new node once all topics have a majority \
-             elsewhere; if this message stays, stop it and run `nsquorum verify`",
+            "the database of node {} is damaged: it ends to join as a new node once its topics have a majority \
+             elsewhere; if this message stays, move them away with `nsquorum node drain`, and do not stop it before",
             node.node
         );
         (State::Degraded, what)
