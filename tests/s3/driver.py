@@ -65,6 +65,7 @@ def test(binary, bucket, folder):
     repaired, _ = back_up(binary, node)
     check(repaired > again, "what somebody has deleted is not sent again")
     node.stop()
+    run(binary, "verify", PLACE)
     run(binary, "restore", "--from", PLACE, "--data-path", restored)
     check(not (restored / "nsquorum-download").exists(), "the copy of the backup is left on the disk")
     run(binary, "verify", restored)

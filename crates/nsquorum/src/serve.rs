@@ -25,6 +25,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use crate::backup::refuse_as_data_path;
 use crate::cli::{LogFilter, ServeArgs, TlsRequirement};
 use crate::cluster::PeerSetup;
 use crate::compose::{Node, NodeSettings, was_removed};
@@ -54,6 +55,7 @@ const PANIC_REPORT_TIME_MAX: Duration = Duration::from_secs(5);
 /// Runs a node until a signal or a failure.
 pub(crate) fn run(args: &ServeArgs, log_filter: LogFilter) -> Result<(), Stopped> {
     stop_on_panic();
+    refuse_as_data_path(&args.data_path)?;
     // The process that has the directory usually has the ports, too, and what is wrong then is not the ports.
     DirectoryLock::refuse_held(&args.data_path)?;
     let shares = DescriptorShares::claim();

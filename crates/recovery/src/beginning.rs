@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use nsquorum_consensus::OfflineMetadata;
 use nsquorum_environment::Environment;
 use nsquorum_ids::{ClusterId, GroupId, NodeId};
 use nsquorum_storage::{
@@ -12,6 +13,7 @@ use nsquorum_storage::{
 use crate::adopting::adopt;
 use crate::alone::{GroupsLeft, go_on_alone};
 use crate::error::RecoveryError;
+use crate::replaying::replay;
 use crate::survey::{Survey, Survivor};
 
 /// Bytes that have to be free.
@@ -91,6 +93,10 @@ pub fn begin_anew(survey: Survey, occasion: Occasion, environment: &Environment)
         take_over(&store, survivor, groups.collect())?;
     }
 
+    let address = match occasion {
+        Occasion::LostMajority => own_address(&store, &identity)?,
+        Occasion::Restore { address } => address,
+    };
     let groups = GroupsLeft {
         with_log: logs.into_keys().collect(),
         left_out,
@@ -98,14 +104,6 @@ pub fn begin_anew(survey: Survey, occasion: Occasion, environment: &Environment)
     };
     let last_known = go_on_alone(&store, node, groups, environment.clock.wall())?.max(identity.incarnation);
 
-    let address = match occasion {
-        Occasion::LostMajority => {
-            let mut members = identity.members.into_iter();
-            let own = members.find(|member| member.node == node.get());
-            own.map(|own| own.address)
-        }
-        Occasion::Restore { address } => address,
-    };
     let member = |address: &String| Member {
         node: node.get(),
         address: address.clone(),
@@ -120,6 +118,18 @@ pub fn begin_anew(survey: Survey, occasion: Occasion, environment: &Environment)
         directory: path,
         address,
     })
+}
+
+/// Where other nodes reached this one. A founder's identity has that. One that has joined lists only the others there.
+fn own_address(store: &RocksStore, identity: &Identity) -> Result<Option<String>, RecoveryError> {
+    let mut members = identity.members.iter();
+    let own = members.find(|member| member.node == identity.node.get());
+    if own.is_some() || identity.members.is_empty() {
+        return Ok(own.map(|own| own.address.clone()));
+    }
+    let mut metadata = OfflineMetadata::default();
+    replay(&store.open_group(GroupId::METADATA)?, &mut metadata)?;
+    Ok(metadata.state().address_of(identity.node).cloned())
 }
 
 fn refuse_full_disk(store: &RocksStore) -> Result<(), StorageError> {

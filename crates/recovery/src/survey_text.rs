@@ -1,6 +1,6 @@
 //! A survey in words for an operator.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use nsquorum_environment::rfc3339;
@@ -10,14 +10,16 @@ use crate::survey::{Remains, Survey, TopicRemains};
 const NANOS_PER_SEC: u64 = 1_000_000_000;
 
 impl Survey {
-    /// Peer addresses of the cluster's nodes whose directories are not here, by node.
+    /// Peer addresses of the cluster's nodes whose directories are not here.
     pub fn missing_nodes(&self) -> Vec<String> {
         let members = self.survivors.iter().flat_map(|survivor| &survivor.identity.members);
         let mut missing: BTreeMap<u64, &str> = members.map(|member| (member.node, &*member.address)).collect();
         for survivor in &self.survivors {
             missing.remove(&survivor.identity.node.get());
         }
-        missing.into_values().map(str::to_owned).collect()
+        // A node that replaced another one has its address.
+        let addresses: BTreeSet<&str> = missing.into_values().collect();
+        addresses.into_iter().map(str::to_owned).collect()
     }
 }
 

@@ -165,3 +165,27 @@ async fn what_the_last_disk_had_is_delivered_and_the_old_nodes_are_refused() {
     let report = left.verify().unwrap();
     assert!(report.is_clean(), "{:?}", report.findings);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_survivor_that_had_replaced_another_node_starts_with_its_old_flags() {
+    let places = Fleet::local_places(3).unwrap();
+    let mut fleet = Fleet::found(places, Disk::plain, &[]).await.unwrap();
+    fleet.create(TOPIC, &CHANNELS).await.unwrap();
+    let node = &mut fleet.nodes[0];
+    node.kill().unwrap();
+    node.replace_disk().unwrap();
+    node.start().unwrap();
+    let is_whole = until("it has everything again", DEADLINE, async || {
+        let status = get(&node.place().http(), "/cluster/status").await;
+        Ok(status.is_ok_and(|status| status.text.contains("\"state\":\"ok\"")))
+    });
+    is_whole.await.unwrap();
+    fleet.kill_all().unwrap();
+
+    let node = &mut fleet.nodes[0];
+    let recovered = recover(&node.disk().data(), &["--yes"]);
+    assert_eq!(recovered.status.code(), Some(0), "{recovered:?}");
+    node.start().unwrap();
+    node.until_serving().await.unwrap();
+    has_everything(node, 1, &BTreeSet::new()).await;
+}

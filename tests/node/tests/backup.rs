@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use nsquorum_client::{Connection, Consumer, Event, IdentifyOptions};
+use nsquorum_faults::damage::{Damage, files_below};
 use nsquorum_node_tests::{Node, NodeFlags, nsquorum_program, post, until, verify};
 
 /// For hanging, not for slowness.
@@ -145,4 +146,35 @@ fn verify_copy(backup: &Path) -> u64 {
     let folders = std::fs::read_dir(backup).unwrap().map(|item| item.unwrap().path());
     let folder = folders.into_iter().find(|path| path.is_dir()).unwrap();
     verify(&folder).unwrap().topic("orders").unwrap().unwrap().next_seq
+}
+
+/// The first file in a folder, or below it, whose name ends so.
+fn file_below(folder: &Path, ending: &str) -> (PathBuf, u64) {
+    let mut files = files_below(folder).unwrap().into_iter();
+    files
+        .find(|(path, _)| path.to_str().unwrap().ends_with(ending))
+        .unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damage_is_found_when_a_backup_is_made_and_later() {
+    let (data, backups) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let node = Node::start(data.path(), &NodeFlags::default()).await.unwrap();
+    node.create("orders", &["ledger"]).await.unwrap();
+    let answer = post(node.http(), "/pub?topic=orders", &[b'x'; 80_000]).await.unwrap();
+    assert_eq!(answer.status, 200);
+    let backup = back_up(&node, backups.path()).await;
+    let verified = || run(&[], ("verify", backups.path())).status.code();
+    assert_eq!(verified(), Some(0));
+
+    let (identity, _) = file_below(&backup, "nsquorum.json");
+    let started = run(&["serve"], ("--data-path", identity.parent().unwrap()));
+    assert_eq!((started.status.code(), verified()), (Some(74), Some(0)));
+    std::fs::remove_file(file_below(&backup, ".log").0).unwrap();
+    assert_eq!(verified(), Some(72));
+
+    let (blob, length) = file_below(&data.path().join("db"), ".blob");
+    let _damage = Damage::flip_bit(&blob, length - 1000, 0).unwrap();
+    let made = run(&["backup", "--http-address", node.http()], ("--to", backups.path()));
+    assert_eq!(made.status.code(), Some(72), "{made:?}");
 }

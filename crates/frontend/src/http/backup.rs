@@ -119,7 +119,7 @@ fn shown(file: &FrozenFile) -> serde_json::Value {
 
 async fn end_when_silent(id: String, running: Arc<Mutex<Option<Running>>>, environment: Environment) {
     loop {
-        tokio::time::sleep(SILENCE_MAX).await;
+        tokio::time::sleep(SILENCE_MAX / 20).await;
         let now = environment.clock.now();
         let mut running = running.lock().await;
         if running.as_ref().is_none_or(|running| running.id != id) {

@@ -5,6 +5,7 @@
 //! comes `backup.json`, which lists everything: without it the backup is not complete. Each backup is whole by itself.
 //! What the one before it has already is not sent again.
 
+mod checking;
 mod coverage;
 mod manifest;
 mod node_files;
@@ -12,15 +13,19 @@ mod place;
 mod progress;
 mod restoring;
 
+use std::path::PathBuf;
+
 use anyhow::{Context as _, bail};
 use clap::Args;
 use nsquorum_environment::{Clock as _, SystemClock, rfc3339};
+use nsquorum_verify::VerifyOptions;
 
 use crate::cli::parse_bytes;
 use crate::complaint::complain;
 use crate::exit::Exit;
 use crate::privacy::write_for_owner_only;
 use crate::status::{AskedArgs, first_report};
+pub(crate) use checking::{check, is_backup, refuse_as_data_path};
 use coverage::Coverage;
 use manifest::{Before, FileEntry, Manifest, NodeEntry};
 use node_files::{ListedFile, NodeFiles};
@@ -75,6 +80,9 @@ pub(crate) async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
         return Err(error.context("there is no new backup"));
     }
     say(&format!("{}: {}", place.path_of(&name), progress.text()));
+    if matches!(place, Place::Folder(_)) && !is_clean(place.path_of(&name).into()).await? {
+        return Ok(Exit::ImpossibleData);
+    }
     let missing = coverage.missing();
     if missing.is_empty() {
         return Ok(Exit::Ok);
@@ -84,6 +92,20 @@ pub(crate) async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
         missing.join(", ")
     ));
     Ok(Exit::Degraded)
+}
+
+/// Reads a new backup. A node's files may have damage that it has not found yet.
+async fn is_clean(backup: PathBuf) -> anyhow::Result<bool> {
+    let advice = format!(
+        "the backup is damaged: back up another node; `nsquorum verify {}` says more",
+        backup.display()
+    );
+    let checked = tokio::task::spawn_blocking(move || check(&backup, VerifyOptions::default())).await?;
+    let is_clean = checked.context("the backup cannot be checked")?.is_clean();
+    if !is_clean {
+        complain(&advice);
+    }
+    Ok(is_clean)
 }
 
 /// Backs one node up.

@@ -62,11 +62,15 @@ fn restored(args: &RestoreArgs) -> anyhow::Result<()> {
         fs::remove_dir_all(&folder).with_context(|| format!("cannot remove {}", folder.display()))?;
     }
     create_folder(&folder)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let downloaded = Bucket::open(path).and_then(|bucket| runtime.block_on(bucket.download(&folder)));
-    let restored = downloaded.and_then(|()| restored_from(&folder, args));
+    let restored = download(path, &folder).and_then(|()| restored_from(&folder, args));
     let removed = fs::remove_dir_all(&folder).with_context(|| format!("cannot remove {}", folder.display()));
     restored.and(removed)
+}
+
+/// Copies a backup from a bucket into an empty folder. `address` is what follows `s3://`.
+pub(super) fn download(address: &str, to: &Path) -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(Bucket::open(address)?.download(to))
 }
 
 fn restored_from(from: &Path, args: &RestoreArgs) -> anyhow::Result<()> {
@@ -101,14 +105,14 @@ fn restored_from(from: &Path, args: &RestoreArgs) -> anyhow::Result<()> {
     say(&format!(
         "Done: {topics} topics in the new cluster {}. Start its node, {start}:\n  \
          nsquorum serve --data-path {path} …{owner}\n\
-         Nodes with empty directories can join it then.",
+         Do not restore on other nodes: each would be a cluster of its own. They join with empty directories.",
         new.cluster
     ));
     Ok(())
 }
 
 /// The backup, and what it has.
-fn find(from: &Path) -> anyhow::Result<(PathBuf, Manifest)> {
+pub(super) fn find(from: &Path) -> anyhow::Result<(PathBuf, Manifest)> {
     let cannot = || format!("cannot read {}", from.display());
     let (path, text) = match fs::read(from.join(MANIFEST_FILE)) {
         Ok(text) => (from.to_owned(), text),

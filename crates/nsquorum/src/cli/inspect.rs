@@ -6,17 +6,20 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use nsquorum_storage::inspect::{Repair, RepairError};
 use nsquorum_storage::{ErrorClass, IDENTITY_FILE, StorageError};
-use nsquorum_verify::{Outcome, VerifyOptions};
+use nsquorum_verify::{Outcome, Report, VerifyOptions};
 
 use super::complain;
+use crate::backup;
+use crate::complaint::explain;
 use crate::exit::Exit;
 
 /// Flags of `verify`.
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArgs {
-    /// The data directory; no node may be using it.
+    /// A data directory that no node is using. Or a backup, or the folder or s3://BUCKET/PREFIX in which backups are:
+    /// then the newest.
     directory: PathBuf,
-    /// Print the whole report as one JSON object.
+    /// Print the whole report as one JSON object; for a backup one for each node.
     #[arg(long)]
     json: bool,
     /// List every message that the log still holds.
@@ -36,10 +39,34 @@ pub(crate) fn verify(args: &VerifyArgs) -> Exit {
     let options = VerifyOptions {
         with_messages: args.messages,
     };
-    let report = match nsquorum_verify::verify(&args.directory, options) {
-        Ok(report) => report,
-        Err(error) => return refused("verify", &args.directory, &error),
+    if backup::is_backup(&args.directory) {
+        return verify_backup(args, options);
+    }
+    match nsquorum_verify::verify(&args.directory, options) {
+        Ok(report) => show(&report, args),
+        Err(error) => refused("verify", &args.directory, &error),
+    }
+}
+
+fn verify_backup(args: &VerifyArgs, options: VerifyOptions) -> Exit {
+    let checked = match backup::check(&args.directory, options) {
+        Ok(checked) => checked,
+        Err(error) => {
+            complain(&explain(&error));
+            return Exit::Failed;
+        }
     };
+    let exits: Vec<Exit> = checked.nodes.iter().map(|report| show(report, args)).collect();
+    for file in &checked.changed_files {
+        complain(&format!("damaged: {file} is missing, or has changed since the backup"));
+    }
+    match checked.is_clean() {
+        true => exits.into_iter().find(|exit| *exit != Exit::Ok).unwrap_or(Exit::Ok),
+        false => Exit::ImpossibleData,
+    }
+}
+
+fn show(report: &Report, args: &VerifyArgs) -> Exit {
     let text = if args.json {
         report.to_json()
     } else {

@@ -71,13 +71,29 @@ pub(super) fn find<'a>(report: &'a Report, wanted: &str) -> anyhow::Result<&'a N
     let names = Names::of(&report.nodes);
     let is_it = |node: &&Node| node.id.to_string() == wanted || names.of_node(node.id) == wanted;
     let found = report.nodes.iter().find(is_it);
-    found.with_context(|| format!("the cluster has no node {wanted}; `nsquorum node list` shows its nodes"))
+    found.with_context(|| {
+        format!("the cluster has no node {wanted}, or several of that name; `nsquorum node list` shows their ids")
+    })
 }
 
 /// How many topics have a replica on the node.
 fn topics_on(report: &Report, node: u64) -> usize {
     let has_one = |topic: &&crate::status::Topic| topic.group.replicas.iter().any(|replica| replica.node == node);
     report.topics.iter().filter(has_one).count()
+}
+
+/// Names the nodes that do not answer, if they are others than the last time: a move may have to wait for them.
+pub(super) fn tell_missing(report: &Report, told: &mut Vec<String>) {
+    let names = Names::of(&report.nodes);
+    let missing = report
+        .nodes
+        .iter()
+        .filter(|node| !["here", "up"].contains(&&*node.state));
+    let missing: Vec<String> = missing.map(|node| names.of_node(node.id)).collect();
+    if !missing.is_empty() && missing != *told {
+        complain(&format!("this may have to wait for {}: no answer", missing.join(", ")));
+    }
+    *told = missing;
 }
 
 /// Carries the command out.
@@ -134,7 +150,7 @@ async fn drain(common: &Common, wanted: &str, undo: bool) -> anyhow::Result<()> 
 
 /// Says how many topics the node still keeps, until it keeps none, or does not belong to the cluster any more.
 async fn until_empty(common: &Common, wanted: &str, id: u64, leaves: bool) -> anyhow::Result<()> {
-    let mut said = None;
+    let (mut said, mut missing) = (None, Vec::new());
     loop {
         // The node that was asked may be restarting.
         match report(&common.asked).await {
@@ -145,9 +161,10 @@ async fn until_empty(common: &Common, wanted: &str, id: u64, leaves: bool) -> an
                     said = Some(topics);
                     let text = match topics {
                         _ if !is_there => {
-                            format!("{wanted} does not belong to the cluster any more, and stops")
+                            format!("{wanted} does not belong to the cluster any more; turn its service off")
                         }
                         0 => format!("{wanted} keeps no topics any more"),
+                        1 => "1 topic left to move".to_owned(),
                         topics => format!("{topics} topics left to move"),
                     };
                     common.say(
@@ -158,6 +175,7 @@ async fn until_empty(common: &Common, wanted: &str, id: u64, leaves: bool) -> an
                 if is_done {
                     return Ok(());
                 }
+                tell_missing(&report, &mut missing);
             }
             Err(error) => complain(&format!("{error:#}")),
         }

@@ -9,6 +9,7 @@ use nsquorum_recovery::{NewCluster, Occasion, RecoveryError, Survey, begin_anew}
 use nsquorum_storage::Identity;
 
 use super::complain;
+use crate::backup::refuse_as_data_path;
 use crate::exit::Exit;
 use crate::privacy::{refuse_other_owner, write_for_owner_only};
 
@@ -33,6 +34,10 @@ pub(crate) fn run(args: &RecoverArgs) -> Exit {
     if let Err(error) = refuse_other_owner(&args.data_path[0]) {
         complain(&format!("{error:#}"));
         return Exit::Usage;
+    }
+    if let Err(refused) = refuse_as_data_path(&args.data_path[0]) {
+        complain(&refused.cause.to_string());
+        return refused.exit;
     }
     say("Reading and checking all data. Nothing is changed before you say yes.\n");
     let survey = match Survey::of(&args.data_path, &args.without) {

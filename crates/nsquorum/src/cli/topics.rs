@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nsquorum_protocol::TopicName;
 
-use super::nodes::{Common, find};
+use super::nodes::{Common, find, tell_missing};
 use crate::complaint::complain;
 use crate::exit::Exit;
 use crate::status::{Names, Report, Topic, change, report};
@@ -73,7 +73,10 @@ pub(crate) async fn run(commands: TopicCommands) -> anyhow::Result<Exit> {
                 &format!("/cluster/topic/replicas?topic={}&replicas={replicas}", in_query(&topic)),
             )
             .await?;
-            let text = format!("{topic} gets {replicas} replicas, if the cluster has so many nodes");
+            let text = match replicas {
+                1 => format!("{topic} keeps one replica: if that node's disk is lost, so is the topic"),
+                _ => format!("{topic} gets {replicas} replicas, if the cluster has so many nodes"),
+            };
             common.say(
                 &text,
                 &serde_json::json!({"topic": topic.as_str(), "replicas": replicas}),
@@ -118,13 +121,15 @@ fn is_moved(report: &Report, topic: &TopicName, from: u64, to: u64) -> anyhow::R
 
 async fn until_moved(common: &Common, topic: &TopicName, from: u64, to: u64) -> anyhow::Result<()> {
     complain("moving; Ctrl-C ends this command, and the move goes on");
+    let mut missing = Vec::new();
     loop {
         match report(&common.asked).await {
             Ok(report) if is_moved(&report, topic, from, to)? => {
                 let json = serde_json::json!({"topic": topic.as_str(), "from": from, "to": to});
-                return common.say(&format!("{topic} is on node {to}"), &json);
+                let name = Names::of(&report.nodes).of_node(to);
+                return common.say(&format!("{topic} is on {name}"), &json);
             }
-            Ok(_) => {}
+            Ok(report) => tell_missing(&report, &mut missing),
             Err(error) => complain(&format!("{error:#}")),
         }
         tokio::time::sleep(LOOK_EVERY).await;

@@ -20,8 +20,8 @@ use object_store::{Error, ObjectStore, ObjectStoreExt as _, PutPayload};
 use tokio::io::AsyncWriteExt as _;
 
 use super::super::manifest::{Before, MANIFEST_FILE, Manifest};
-use super::super::progress::say;
 use super::BUCKET_SCHEME;
+use crate::complaint::complain;
 
 /// See [`Place`](super::Place).
 #[derive(Clone, Debug)]
@@ -180,7 +180,7 @@ impl Bucket {
                 newest.with_context(|| format!("there is no complete backup in {}", self.address))?
             }
         };
-        say(&format!("Copying {}", self.path_of(&name)));
+        complain(&format!("copying {}", self.path_of(&name)));
         for node in &manifest.nodes {
             for file in &node.files {
                 let file = format!("{}/{}", node.node, file.name);

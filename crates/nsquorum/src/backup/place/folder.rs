@@ -171,8 +171,8 @@ impl Folder {
     }
 }
 
-/// Reads the whole file. Copies of a damaged one would be damaged, too.
-fn is_intact(path: &Path, listed: &FileEntry) -> bool {
+/// Reads the whole file, and compares it with the backup's list.
+pub(in crate::backup) fn is_intact(path: &Path, listed: &FileEntry) -> bool {
     let sum = || -> io::Result<(u64, u32)> {
         let (mut file, mut part) = (File::open(path)?, vec![0; READ_BYTES]);
         let (mut bytes, mut sum) = (0, 0);

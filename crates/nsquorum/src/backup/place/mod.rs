@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::manifest::{Before, Manifest};
 pub(super) use bucket::Bucket;
 use folder::Folder;
-pub(super) use folder::newest_in;
+pub(super) use folder::{is_intact, newest_in};
 
 /// What the address of a bucket begins with.
 pub(super) const BUCKET_SCHEME: &str = "s3://";
