@@ -2,7 +2,11 @@
 
 use percent_encoding::percent_decode;
 
-/// The query string breaks the rules (a `;`, or a `%` without two hex digits). nsqd answers `INVALID_REQUEST`.
+/// No endpoint knows more than a few. Each takes memory while the request waits for its body.
+const PARAMETERS_MAX: usize = 64;
+
+/// The query string breaks the rules (a `;`, or a `%` without two hex digits), or has more than 64 parameters. The
+/// answer is nsqd's `INVALID_REQUEST`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the query string is malformed")]
 pub struct InvalidQuery;
@@ -17,7 +21,7 @@ impl Query {
     pub fn parse(query: Option<&str>) -> Result<Self, InvalidQuery> {
         let mut pairs = Vec::new();
         for part in query.unwrap_or_default().split('&').filter(|part| !part.is_empty()) {
-            if part.contains(';') {
+            if part.contains(';') || pairs.len() == PARAMETERS_MAX {
                 return Err(InvalidQuery);
             }
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
@@ -102,5 +106,11 @@ mod tests {
                 None
             ]
         );
+    }
+
+    #[test]
+    fn too_many_parameters_are_refused() {
+        assert!(Query::parse(Some(&"a&".repeat(PARAMETERS_MAX))).is_ok());
+        assert_eq!(Query::parse(Some(&"a&".repeat(PARAMETERS_MAX + 1))), Err(InvalidQuery));
     }
 }

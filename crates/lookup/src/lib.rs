@@ -16,6 +16,7 @@ mod registrations;
 mod routes;
 mod service;
 mod tcp;
+mod topic_queues;
 
 pub use announcing::{Announcer, QuestionTimeouts};
 pub use description::ProducerDescription;

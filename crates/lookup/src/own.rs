@@ -10,6 +10,7 @@ use nsquorum_protocol::{ChannelName, TopicName};
 
 use crate::ProducerDescription;
 use crate::registrations::{Moment, Place, RegisteredNode};
+use crate::topic_queues::TopicQueues;
 
 /// How long an answer waits for a topic's leader. Some clients give up after two seconds.
 const CHANNELS_MAX: Duration = Duration::from_secs(1);
@@ -19,6 +20,7 @@ const CHANNELS_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct OwnNode {
     broker: Broker,
     producer: Arc<ProducerDescription>,
+    queues: TopicQueues,
 }
 
 /// A node of the cluster that answers, this one included.
@@ -43,6 +45,7 @@ impl OwnNode {
         Self {
             broker,
             producer: Arc::new(producer),
+            queues: TopicQueues::default(),
         }
     }
 
@@ -70,7 +73,11 @@ impl OwnNode {
     /// Nothing if the topic's leader cannot be asked for the moment: consumers ask for the nodes, and must not be kept
     /// waiting.
     pub(crate) async fn channels(&self, topic: &TopicName) -> Vec<ChannelName> {
-        let channels = tokio::time::timeout(CHANNELS_MAX, self.broker.channels(topic)).await;
+        let asking = async {
+            let _place = self.queues.enter(topic).await;
+            self.broker.channels(topic).await
+        };
+        let channels = tokio::time::timeout(CHANNELS_MAX, asking).await;
         channels.ok().flatten().unwrap_or_default()
     }
 

@@ -167,6 +167,12 @@ impl Channel {
         from_floor - numbers.count_common(&self.finished)
     }
 
+    /// Those of the numbers that are not finished.
+    pub fn unfinished_of(&self, mut numbers: SeqSet) -> SeqSet {
+        numbers.remove_below(self.floor);
+        numbers.split_off_missing(&self.finished)
+    }
+
     /// Messages that have reached the channel since it was created; `end` is [`crate::TopicState::readable_end`].
     pub const fn message_count(&self, end: Seq) -> u64 {
         // A checkpoint that was made up may hold any counts; they are shown in statistics and decide nothing.

@@ -6,12 +6,16 @@ use std::time::Duration;
 use nsquorum_consensus::{TopicGroup, TopicHost};
 use nsquorum_ids::GroupId;
 use nsquorum_protocol::TopicName;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 
 use super::Broker;
 use crate::topic_context::LeaderLimits;
 use crate::topic_input::TopicInput;
 use crate::topic_task::TopicTask;
+
+/// Reads that one topic may have at the disk or in its queue. Otherwise a topic with a thousand channels would take the
+/// disk from all others.
+const TOPIC_DISK_READS_MAX: usize = 4;
 
 /// How long a node that stops waits until its clients' FINs are in the logs. Without a majority they never will be.
 const FLUSH_MAX: Duration = Duration::from_secs(1);
@@ -49,6 +53,7 @@ impl TopicHost for Broker {
                 new_channels: Arc::clone(&inner.new_channels),
                 runs: Arc::clone(&inner.runs),
                 disk_reads: Arc::clone(&inner.disk_reads),
+                own_disk_reads: Arc::new(Semaphore::new(TOPIC_DISK_READS_MAX)),
                 read_cache: inner.read_cache.clone(),
                 in_flight_budget: inner.in_flight_budget.clone(),
                 environment: inner.config.environment.clone(),

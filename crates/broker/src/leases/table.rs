@@ -166,6 +166,11 @@ impl OrphanedLeases {
         self.table.is_empty()
     }
 
+    /// The deliveries that were written to the socket.
+    pub(crate) fn tokens(&self) -> impl Iterator<Item = &DeliveryToken> {
+        self.table.leases.values().map(|lease| &lease.token)
+    }
+
     /// Whether this delivery of the message is among them: it was written to the socket.
     pub(crate) fn holds(&self, seq: Seq, delivery: u64) -> bool {
         self.table

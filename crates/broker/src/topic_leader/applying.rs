@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use nsquorum_protocol::ChannelName;
 use nsquorum_storage::Entry;
-use nsquorum_topic::{Accepted, Applied, BatchView, ChannelIncarnation, Effect, EntryPosition, Seq, SeqRange};
+use nsquorum_topic::{Accepted, Applied, BatchView, ChannelIncarnation, Effect, EntryPosition, Seq, SeqRange, SeqSet};
 
 use super::leader::{LeaderOutput, LeadershipEnd, TopicLeader};
 use super::log_sizes::LogBytes;
@@ -134,15 +134,20 @@ impl TopicLeader {
             deferrals,
             ..
         } = &mut self.topic;
+        let mut deferred = SeqSet::default();
         for effect in &accepted.effects {
             if let Effect::Deferred { seq, due } = effect {
                 deferrals.defer(*seq, *due);
-                channels.for_each_ephemeral(|channel, served| {
-                    if let Some(channel) = state.channel(channel) {
-                        served.queue.defer(*seq, channel);
-                    }
-                });
+                deferred.add(*seq);
             }
+        }
+        // All at once: there may be thousands of both.
+        if !deferred.is_empty() {
+            channels.for_each_ephemeral(|channel, served| {
+                if let Some(channel) = state.channel(channel) {
+                    served.queue.defer(deferred.clone(), channel);
+                }
+            });
         }
         deferrals.forget_superfluous(state);
     }

@@ -6,7 +6,7 @@
 //! What was on its way to it and is not in the claim was lost, and returns without an attempt. What this node's own
 //! clients hold comes from its role before.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
@@ -22,14 +22,17 @@ use crate::subscription::SubscriptionId;
 use crate::topic_input::{ClientState, LocalConsumer};
 use crate::wire::{Claim, FromLeader, Subscriber};
 
+/// How many messages each consumer holds.
+type HeldCounts = BTreeMap<(ChannelIncarnation, ConsumerId), u64>;
+
 impl TopicLeader {
     /// Takes over this node's own clients. Returns the consumers that were never attached.
     pub(super) fn take_clients(&mut self, clients: ClientState, now: Monotonic) -> Vec<LocalConsumer> {
         self.reclaim(None, &clients.held, &clients.events, now);
-        let mut newcomers = Vec::new();
+        let (held, mut newcomers) = (self.held_at(None), Vec::new());
         for consumer in clients.consumers {
             match consumer.incarnation {
-                Some(channel) => self.rejoin_local(channel, consumer),
+                Some(channel) => self.rejoin_local(channel, consumer, &held),
                 None => newcomers.push(consumer),
             }
         }
@@ -44,21 +47,37 @@ impl TopicLeader {
         newcomers
     }
 
-    fn rejoin_local(&mut self, channel: ChannelIncarnation, consumer: LocalConsumer) {
+    fn rejoin_local(&mut self, channel: ChannelIncarnation, consumer: LocalConsumer, held: &HeldCounts) {
         let id = ConsumerId::local(consumer.id);
         let recipient = Recipient::Connection(consumer.deliveries);
-        self.rejoin(channel, id, |held| {
+        self.rejoin(channel, id, held, |held| {
             Consumer::new(consumer.options, recipient, consumer.ready, held).with_unwritten(consumer.unwritten_bytes)
         });
     }
 
+    /// Counts what the consumers at a node hold. Once for all of them: there may be thousands, and a million messages.
+    fn held_at(&self, node: Option<NodeId>) -> HeldCounts {
+        let mut counts = HeldCounts::new();
+        for (channel, served) in self.topic.channels.iter() {
+            for held in served.in_flight.values().filter(|held| held.consumer.node == node) {
+                *counts.entry((channel, held.consumer)).or_default() += 1;
+            }
+        }
+        counts
+    }
+
     /// Attaches a consumer again, with what it holds. Drops it if its channel was deleted.
-    fn rejoin(&mut self, channel: ChannelIncarnation, id: ConsumerId, consumer: impl FnOnce(u64) -> Consumer) {
-        let Some(served) = self.topic.channels.get(channel) else {
-            return;
-        };
-        let held = served.in_flight.values().filter(|held| held.consumer == id).count();
-        self.add_consumer(channel, id, consumer(held as u64));
+    fn rejoin(
+        &mut self,
+        channel: ChannelIncarnation,
+        id: ConsumerId,
+        held: &HeldCounts,
+        consumer: impl FnOnce(u64) -> Consumer,
+    ) {
+        if self.topic.channels.get(channel).is_some() {
+            let held = held.get(&(channel, id)).copied().unwrap_or(0);
+            self.add_consumer(channel, id, consumer(held));
+        }
     }
 
     /// Takes a part of another node's claim. Nothing happens before the last one.
@@ -77,15 +96,16 @@ impl TopicLeader {
                 last: claim.last_event,
             });
         }
+        let held = self.held_at(Some(id));
         for subscriber in claim.subscribers {
-            self.rejoin_of(id, subscriber, now);
+            self.rejoin_of(id, subscriber, &held, now);
         }
         self.has_claimed(id);
         self.delete_unused_ephemeral_channels();
         self.dispatch_all();
     }
 
-    fn rejoin_of(&mut self, node: NodeId, subscriber: Subscriber, now: Monotonic) {
+    fn rejoin_of(&mut self, node: NodeId, subscriber: Subscriber, held: &HeldCounts, now: Monotonic) {
         let Some(channel) = subscriber.incarnation else {
             return self.subscribe(Attaching::Node(node, subscriber), now);
         };
@@ -93,7 +113,7 @@ impl TopicLeader {
         if self.topic.channels.get(channel).is_some() {
             let id = ConsumerId::at(node, subscription);
             let recipient = Recipient::Node(node);
-            self.rejoin(channel, id, |held| {
+            self.rejoin(channel, id, held, |held| {
                 Consumer::new(subscriber.options, recipient, subscriber.ready, held)
                     .with_unwritten(subscriber.unwritten_bytes)
             });

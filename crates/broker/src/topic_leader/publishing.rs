@@ -8,6 +8,11 @@ use super::leader::{LeaderOutput, TopicLeader};
 use crate::publish::PublishError;
 use crate::topic_input::{Publish, PublishAnswer};
 
+/// The reserve for deferred messages is an eighth of the node's bound.
+const RESERVE_SHARE: u64 = 8;
+/// One topic may use this part of the reserve.
+const TOPICS_PER_RESERVE: u64 = 16;
+
 impl TopicLeader {
     pub(super) fn publish(&mut self, publish: Publish) {
         let Some(publish) = self.place_in_session(publish) else {
@@ -40,16 +45,21 @@ impl TopicLeader {
             return Some(if self.is_confirmed { why } else { PublishError::TimedOut });
         }
         let deferred = publish.messages.iter().filter(|message| message.defer_ms > 0).count() as u64;
-        if deferred > 0 {
-            let limits = &self.context.settings.limits;
-            let coming = self.pipeline.deferred_waiting() + deferred;
-            if self.topic.state.usage().deferred + coming > limits.deferred_max
-                || self.context.node_set_aside + coming > limits.node_set_aside_max
-            {
-                return Some(PublishError::TooManyDeferred);
-            }
-        }
-        None
+        (deferred > 0 && !self.may_defer(deferred)).then_some(PublishError::TooManyDeferred)
+    }
+
+    /// A topic with few deferred messages may use a reserve beyond the node's bound. Otherwise one producer that runs
+    /// wild would stop the deferred publishes of all others.
+    fn may_defer(&self, count: u64) -> bool {
+        let limits = &self.context.settings.limits;
+        let coming = self.pipeline.deferred_waiting() + count;
+        let of_topic = self.topic.state.usage().deferred + coming;
+        let reserve = limits.node_set_aside_max / RESERVE_SHARE;
+        let node_max = match of_topic <= reserve / TOPICS_PER_RESERVE {
+            true => limits.node_set_aside_max.saturating_add(reserve),
+            false => limits.node_set_aside_max,
+        };
+        of_topic <= limits.deferred_max && self.context.node_set_aside + coming <= node_max
     }
 
     fn refusal_for_one(&self, only: &ChannelName) -> Option<PublishError> {

@@ -29,6 +29,7 @@
 mod inbox;
 mod roles;
 mod shell;
+mod turn;
 
 pub(crate) use inbox::TopicInbox;
 #[cfg(test)]

@@ -16,6 +16,7 @@ use tokio::sync::{Semaphore, watch};
 
 use super::inbox::TopicInbox;
 use super::roles::{RoleOutput, TopicRoles};
+use super::turn::Turns;
 use crate::allowances::Allowances;
 use crate::in_flight_budget::InFlightBudget;
 use crate::known_channels::ChannelSource;
@@ -31,6 +32,8 @@ use crate::wire::{Bundles, Parcel, ToLeader};
 
 /// Inputs taken before the machine steps: one entry's worth.
 const INPUTS_PER_STEP_MAX: usize = 4096;
+/// Inputs between two looks at the clock.
+const INPUTS_PER_LOOK: usize = 16;
 /// How often the cluster is told that a client waits for the topic's leader.
 pub(crate) const HURRY_EVERY: Duration = Duration::from_secs(1);
 /// Recent entries that one topic may keep for channels that lag, when the node has room.
@@ -87,6 +90,8 @@ pub(crate) struct TopicTask {
     pub(crate) runs: Arc<Semaphore>,
     /// Limits the concurrent disk reads of all topics.
     pub(crate) disk_reads: Arc<Semaphore>,
+    /// The same for this topic alone.
+    pub(crate) own_disk_reads: Arc<Semaphore>,
     pub(crate) read_cache: ReadCache,
     pub(crate) in_flight_budget: InFlightBudget,
     pub(crate) environment: Environment,
@@ -117,14 +122,15 @@ impl TopicTask {
         let channels = self.cluster.channel_names();
         let mut leader = self.cluster.leader(self.group);
         leader.mark_changed();
+        let mut turns = Turns::new();
         loop {
-            let mut read = Vec::new();
+            let (mut read, mut first_event) = (Vec::new(), None);
             if !roles.has_more() {
                 let wake_at = roles.wake_at().into_iter().chain(hurry_at).min();
                 tokio::select! {
                     biased;
                     event = events.recv(), if events_open => match event {
-                        Some(event) => self.event(event, &*log, &mut roles),
+                        Some(event) => first_event = Some(event),
                         None => {
                             events_open = false;
                             // A replica that leaves its group ends, and not the topic.
@@ -142,11 +148,12 @@ impl TopicTask {
                     () = self.sleep_until(wake_at), if wake_at.is_some() => {}
                 }
             }
+            turns.begin(self.now());
             // Before the events: a read may have failed because of what happened in the log, and that has to be known.
             read.extend(std::iter::from_fn(|| reads_done.try_recv().ok()));
             // Everything that has arrived by now belongs to the same step, and so to the same entry.
-            while let Ok(event) = events.try_recv() {
-                self.event(event, &*log, &mut roles);
+            while let Some(event) = first_event.take().or_else(|| events.try_recv().ok()) {
+                self.event(event, &*log, &mut roles, &turns);
             }
             while inputs.len() < INPUTS_PER_STEP_MAX
                 && let Some(input) = inbox.try_recv()
@@ -166,14 +173,7 @@ impl TopicTask {
                     events_open = true;
                 }
             }
-            let is_long = roles.has_long_steps() || inputs.iter().any(TopicInput::is_long);
-            let outputs = run_long(is_long, || {
-                for input in inputs.drain(..) {
-                    roles.input(input, now);
-                }
-                roles.step(now)
-            });
-            for output in outputs {
+            for output in self.step(&mut roles, &mut inputs, &turns, now) {
                 match output {
                     RoleOutput::Leader(output) => {
                         self.lead(output, &log, &reads, &known, &mut bundles).await;
@@ -190,8 +190,34 @@ impl TopicTask {
             let bytes = roles.window_bytes();
             roles.set_window_bytes_max(self.windows.report(window_bytes, bytes));
             window_bytes = bytes;
+            if turns.end(self.now()) {
+                tokio::task::yield_now().await;
+            }
         }
         self.windows.report(window_bytes, 0);
+    }
+
+    /// Lets the role take the inputs and step. What takes long is done beside the runtime.
+    fn step(
+        &self,
+        roles: &mut TopicRoles,
+        inputs: &mut Vec<TopicInput>,
+        turns: &Turns,
+        now: Monotonic,
+    ) -> Vec<RoleOutput> {
+        let mut is_long = turns.is_long(now) || roles.has_long_steps() || inputs.iter().any(TopicInput::is_long);
+        let mut inputs = inputs.drain(..);
+        while !is_long && inputs.len() > INPUTS_PER_LOOK {
+            inputs
+                .by_ref()
+                .take(INPUTS_PER_LOOK)
+                .for_each(|input| roles.input(input, now));
+            is_long = turns.is_long(self.now());
+        }
+        run_long(is_long, || {
+            inputs.for_each(|input| roles.input(input, now));
+            roles.step(now)
+        })
     }
 
     fn roles(&self) -> TopicRoles {
@@ -317,8 +343,9 @@ impl TopicTask {
         }
         let (log, reads) = (Arc::clone(log), reads.clone());
         let (spawn, places) = (Arc::clone(&self.environment.spawn), Arc::clone(&self.disk_reads));
+        let own_places = Arc::clone(&self.own_disk_reads);
         self.environment.spawn.spawn(Box::pin(async move {
-            let place = places.acquire_owned().await;
+            let place = (own_places.acquire_owned().await, places.acquire_owned().await);
             spawn.spawn_blocking(Box::new(move || {
                 drop(reads.send(job.run_from_disk(&*log)));
                 drop(place);
@@ -351,13 +378,14 @@ impl TopicTask {
         }));
     }
 
-    fn event(&self, event: TopicEvent, log: &dyn TopicLog, roles: &mut TopicRoles) {
+    fn event(&self, event: TopicEvent, log: &dyn TopicLog, roles: &mut TopicRoles, turns: &Turns) {
         if let TopicEvent::LeaderStarted { .. } = event {
             roles.set_clocks_read_at(log.clocks_read_at());
         }
-        let is_long =
+        let has_many =
             matches!(&event, TopicEvent::Applied { batch, .. } if batch.header().count as usize >= MANY_MESSAGES);
-        run_long(is_long, || roles.event(event, self.now()));
+        let now = self.now();
+        run_long(has_many || turns.is_long(now), || roles.event(event, now));
     }
 
     fn median(&self) -> MedianTime {

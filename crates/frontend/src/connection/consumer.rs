@@ -14,6 +14,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use bytes::{Bytes, BytesMut};
 use nsquorum_broker::{Delivery, LeaseEvent, LeaseOutcome, LeaseTable, NotHeld, OrphanedLeases, UNWRITTEN_BYTES_MAX};
 use nsquorum_environment::{Monotonic, Random};
 use nsquorum_protocol::{ChannelName, MessageId, TopicName, frame};
@@ -79,6 +80,8 @@ pub(crate) struct Consumer {
     /// leader sends nothing.
     arrived: VecDeque<Delivery>,
     arrived_bytes: u64,
+    /// So many of the first that have arrived have their bodies in memory of their own.
+    detached: usize,
     leases: LeaseTable,
     unwritten: VecDeque<Unwritten>,
     to_leader: ConsumerUpdate,
@@ -100,6 +103,7 @@ impl Consumer {
             lowered_at: None,
             arrived: VecDeque::new(),
             arrived_bytes: 0,
+            detached: 0,
             leases,
             unwritten,
             to_leader: ConsumerUpdate::default(),
@@ -187,10 +191,22 @@ impl Consumer {
         self.arrived.push_back(delivery);
     }
 
+    /// Copies the bodies that wait. Each is a slice of an entry or a frame, and would keep all of that in memory.
+    pub(crate) fn detach_arrived(&mut self) {
+        let bytes = self.arrived.range(self.detached..).map(|delivery| delivery.body.len());
+        let mut copies = BytesMut::with_capacity(bytes.sum());
+        for delivery in self.arrived.range_mut(self.detached..) {
+            copies.extend_from_slice(&delivery.body);
+            delivery.body = copies.split().freeze();
+        }
+        self.detached = self.arrived.len();
+    }
+
     /// The next delivery to be taken or given back.
     pub(crate) fn next_arrived(&mut self) -> Option<Delivery> {
         let delivery = self.arrived.pop_front()?;
         self.arrived_bytes -= delivery.weight_bytes();
+        self.detached = self.detached.saturating_sub(1);
         if self.arrived.is_empty() && self.arrived.capacity() > 64 {
             self.arrived = VecDeque::new();
         }
@@ -236,7 +252,7 @@ impl Consumer {
         output.append(|tail| frame::message_head(tail, timestamp_ns, attempts, id, delivery.body.len()));
         output.append_body(&delivery.body);
         let delivery = Delivery {
-            body: bytes::Bytes::new(),
+            body: Bytes::new(),
             ..delivery
         };
         self.unwritten.push_back(Unwritten {
@@ -273,6 +289,7 @@ impl Consumer {
             .map(|unwritten| unwritten.weight_bytes)
             .sum::<u64>();
         self.arrived.clear();
+        self.detached = 0;
         self.leases.empty();
         self.unwritten.clear();
     }

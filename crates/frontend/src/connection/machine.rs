@@ -34,6 +34,8 @@ pub(super) const OUTPUT_BYTES_MAX: usize = 256 * 1024;
 const ERRORS_BYTES_MAX: usize = 4 * OUTPUT_BYTES_MAX;
 /// What a publish takes beside its messages until it is answered, measured. A client may pipeline very many.
 const PUBLISH_OVERHEAD_BYTES: usize = 1024;
+/// Of each text in which a client describes itself so much is kept. `/stats` lists them for all clients.
+const DESCRIPTION_BYTES_MAX: usize = 256;
 /// How long a client may take to send the magic.
 const MAGIC_TIME_MAX: Duration = Duration::from_secs(5);
 /// How long a large command may take to arrive, beside the time for its bytes.
@@ -219,7 +221,7 @@ impl Machine {
             && self.subscribing.is_none()
             && self.layers.next().is_none()
             && self.asking.is_none()
-            && self.replies.weight_bytes() < self.config.read_ahead_bytes_max()
+            && self.replies.has_room(self.config.read_ahead_bytes_max())
     }
 
     /// IDENTIFY and SUB change what follows, so everything before them is answered first, as in a server that executes
@@ -420,11 +422,11 @@ impl Machine {
         self.deadlines.identified(interval(&outcome.settings), first, now);
         self.failures = Failures::for_client(&request.user_agent);
         self.record.update_client(|client| {
-            client.client_id = request.client_id;
-            client.hostname = request.hostname;
-            client.user_agent = request.user_agent;
-            client.topology_zone = request.topology_zone;
-            client.topology_region = request.topology_region;
+            client.client_id = shortened(&request.client_id);
+            client.hostname = shortened(&request.hostname);
+            client.user_agent = shortened(&request.user_agent);
+            client.topology_zone = shortened(&request.topology_zone);
+            client.topology_region = shortened(&request.topology_region);
             client.sample_rate = delivering.sample_rate;
         });
         self.layers.grant(outcome.tls_v1, outcome.compression);
@@ -497,6 +499,10 @@ impl Machine {
             Phase::Magic | Phase::Open => None,
         }
     }
+}
+
+fn shortened(text: &str) -> String {
+    text[..text.floor_char_boundary(DESCRIPTION_BYTES_MAX)].to_owned()
 }
 
 pub(super) fn interval(settings: &SessionSettings) -> Option<Duration> {

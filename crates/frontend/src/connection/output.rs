@@ -21,6 +21,8 @@ const KEEP_BYTES_MAX: usize = 64 * 1024;
 #[derive(Debug, Default)]
 pub(crate) struct Output {
     pieces: VecDeque<Bytes>,
+    /// So many of the first pieces are in memory of their own.
+    detached: usize,
     tail: BytesMut,
     waiting_bytes: usize,
     written_bytes: u64,
@@ -95,6 +97,7 @@ impl Output {
             }
             left -= first.len();
             self.pieces.pop_front();
+            self.detached = self.detached.saturating_sub(1);
         }
         self.tail.advance(left);
         if self.waiting_bytes == 0 && self.tail.capacity() > KEEP_BYTES_MAX {
@@ -102,12 +105,17 @@ impl Output {
         }
     }
 
-    /// Keeps no more than what waits: a body may be a part of something larger. To be called once when the client stops
-    /// reading.
-    pub(crate) fn shrink(&mut self) {
-        for piece in &mut self.pieces {
+    /// Copies the pieces that wait, each once: a body may be a part of something larger.
+    pub(crate) fn detach(&mut self) {
+        for piece in self.pieces.range_mut(self.detached..) {
             *piece = Bytes::copy_from_slice(piece);
         }
+        self.detached = self.pieces.len();
+    }
+
+    /// Keeps no more than what waits. To be called once when the client stops reading.
+    pub(crate) fn shrink(&mut self) {
+        self.detach();
         self.tail = BytesMut::from(&self.tail[..]);
     }
 

@@ -15,6 +15,9 @@ use nsquorum_topic::Seq;
 /// What one answer weighs beside the bytes of its messages: commands without bodies are bounded too.
 const ANSWER_WEIGHT_BYTES: usize = 128;
 
+/// Answers that may wait beside those of publishes. The node's admission bounds only publishes.
+const OTHERS_MAX: usize = 128;
+
 /// Which command published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PublishKind {
@@ -110,6 +113,10 @@ pub(crate) enum Reply {
 }
 
 impl Reply {
+    const fn is_of_publish(&self) -> bool {
+        matches!(self, Self::Publish(_) | Self::Failed { .. })
+    }
+
     fn weight(&self) -> usize {
         match self {
             Self::Publish(publish) => publish.bytes + ANSWER_WEIGHT_BYTES,
@@ -123,17 +130,21 @@ impl Reply {
 pub(crate) struct Replies {
     queue: VecDeque<Reply>,
     weight_bytes: usize,
+    /// How many are about no publish.
+    others: usize,
 }
 
 impl Replies {
     pub(crate) fn push(&mut self, reply: Reply) {
         self.weight_bytes += reply.weight();
+        self.others += usize::from(!reply.is_of_publish());
         self.queue.push_back(reply);
     }
 
     /// Puts an answer back in the place of the one that was popped.
     pub(crate) fn push_front(&mut self, reply: Reply) {
         self.weight_bytes += reply.weight();
+        self.others += usize::from(!reply.is_of_publish());
         self.queue.push_front(reply);
     }
 
@@ -144,6 +155,7 @@ impl Replies {
     pub(crate) fn pop(&mut self) -> Option<Reply> {
         let reply = self.queue.pop_front()?;
         self.weight_bytes -= reply.weight();
+        self.others -= usize::from(!reply.is_of_publish());
         if self.queue.is_empty() && self.queue.capacity() > 64 {
             self.queue = VecDeque::new();
         }
@@ -159,7 +171,8 @@ impl Replies {
         self.queue.is_empty()
     }
 
-    pub(crate) fn weight_bytes(&self) -> usize {
-        self.weight_bytes
+    /// Whether another command may be executed, if the answers may weigh `bytes_max`.
+    pub(crate) fn has_room(&self, bytes_max: usize) -> bool {
+        self.weight_bytes < bytes_max && self.others < OTHERS_MAX
     }
 }

@@ -15,6 +15,7 @@ fuzz_target!(
         // for each name.
         let query = bounded(80 * text.len() + 1024, || Query::parse(Some(text)));
         let model: Option<Vec<_>> = text.split('&').filter(|part| !part.is_empty()).map(pair).collect();
+        let model = model.filter(|pairs| pairs.len() <= 64);
         let (Ok(query), Some(pairs)) = (&query, &model) else {
             assert_eq!(query.is_ok(), model.is_some(), "one of two readings refuses it");
             return;
@@ -35,7 +36,7 @@ fuzz_target!(
 
 /// A usual query, and as many pairs as fit: they take the most memory for their length.
 fn seeds() -> [String; 2] {
-    ["topic=orders&channel=a%2Fb+c&binary=false".to_owned(), "a&".repeat(270)]
+    ["topic=orders&channel=a%2Fb+c&binary=false".to_owned(), "a&".repeat(64)]
 }
 
 fn pair(part: &str) -> Option<(Vec<u8>, Vec<u8>)> {

@@ -198,6 +198,11 @@ impl ChannelConsumers {
         Some(consumer)
     }
 
+    /// How many messages a consumer holds; `None` if it is not attached.
+    pub(in crate::topic_leader) fn held_by(&self, id: ConsumerId) -> Option<u64> {
+        self.consumers.get(&id).map(|consumer| consumer.in_flight)
+    }
+
     /// RDY: how many messages a consumer may hold.
     pub(in crate::topic_leader) fn set_ready(&mut self, id: ConsumerId, count: u32) {
         self.change(id, |consumer| consumer.ready = count);

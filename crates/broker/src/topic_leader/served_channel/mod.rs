@@ -113,7 +113,17 @@ impl ServedChannel {
     /// A consumer's connection has gone. What was never written to the socket keeps its place; what was stays in flight
     /// until its own deadline.
     pub(super) fn take_back_unwritten(&mut self, id: ConsumerId, leases: &OrphanedLeases) {
-        let unwritten = self.take_back(|seq, held| held.consumer == id && !leases.holds(seq, held.delivery));
+        let is_unwritten = |seq, held: &InFlight| held.consumer == id && !leases.holds(seq, held.delivery);
+        let is_held = |token: &&DeliveryToken| {
+            let held = self.in_flight.get(&token.seq);
+            held.is_some_and(|held| held.consumer == id && held.delivery == token.delivery)
+        };
+        // As a rule the connection has given back the rest. Then the messages of all other consumers need no look.
+        if self.consumers.held_by(id) == Some(leases.tokens().filter(is_held).count() as u64) {
+            debug_assert!(!self.in_flight.iter().any(|(seq, held)| is_unwritten(*seq, held)));
+            return;
+        }
+        let unwritten = self.take_back(is_unwritten);
         for _ in 0..unwritten {
             self.consumers.released(id, LeaseOutcome::Returned);
         }

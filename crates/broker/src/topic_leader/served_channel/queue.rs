@@ -5,7 +5,7 @@
 //! requeue was applied. What is deferred goes to the tail when its time has come, unless reading has yet to come to it:
 //! then it is a message like all others.
 
-use nsquorum_topic::{Attempts, Channel, ChannelIncarnation, LogTime, MessageView, Seq, SeqRange, TopicState};
+use nsquorum_topic::{Attempts, Channel, ChannelIncarnation, LogTime, MessageView, Seq, SeqRange, SeqSet, TopicState};
 
 use super::set_aside::SetAside;
 use super::unread::{Read, Unread};
@@ -51,18 +51,16 @@ impl ChannelQueue {
         }
         // A channel that begins behind the last message has none of them.
         if channel.name().is_ephemeral() && channel.begin() < state.next_seq() {
-            for (_, seq) in state.deferred() {
-                queue.defer(seq, channel);
-            }
+            let mut deferred = SeqSet::default();
+            state.deferred().for_each(|(_, seq)| _ = deferred.add(seq));
+            queue.defer(deferred, channel);
         }
         queue
     }
 
-    /// A deferred message has reached the channel, which is ephemeral. Others learn of it when reading comes to it.
-    pub(in crate::topic_leader) fn defer(&mut self, seq: Seq, channel: &Channel) {
-        if !channel.is_finished(seq) {
-            self.unread.defer(seq);
-        }
+    /// Deferred messages have reached the channel, which is ephemeral. Others learn of them by reading.
+    pub(in crate::topic_leader) fn defer(&mut self, numbers: SeqSet, channel: &Channel) {
+        self.unread.defer(channel.unfinished_of(numbers));
     }
 
     /// A requeue was applied.

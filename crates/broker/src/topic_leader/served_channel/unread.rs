@@ -130,11 +130,10 @@ impl Unread {
 
     // === deferred messages ===
 
-    /// Reading will not bring this message.
-    pub(super) fn defer(&mut self, seq: Seq) {
-        if seq >= self.next && !self.elsewhere.contains(seq) {
-            self.deferred.add(seq);
-        }
+    /// Reading will not bring these messages.
+    pub(super) fn defer(&mut self, mut numbers: SeqSet) {
+        numbers.remove_below(self.next);
+        self.deferred.append(&numbers.split_off_missing(&self.elsewhere));
     }
 
     /// Takes the messages that have become due since reading came to them.

@@ -1099,6 +1099,20 @@ fn all_topics_together_have_so_many_deferred_messages() {
 }
 
 #[test]
+fn a_topic_with_few_deferred_messages_goes_on_when_others_have_used_up_the_bound() {
+    let limits = LeaderLimits {
+        node_set_aside_max: 256,
+        ..LeaderLimits::default()
+    };
+    let (mut history, _) = leading(limits, WINDOW, 9);
+    for (node_set_aside, deferred) in [(256, 1), (288, 1), (256, 2), (256, 2)] {
+        history.leader.set_node_set_aside(node_set_aside);
+        publish_deferred(&mut history, 1, 60_000);
+        assert_eq!(history.group.state.usage().deferred, deferred);
+    }
+}
+
+#[test]
 fn a_topic_has_so_many_channels_and_a_node_too() {
     for (channels_max, node_channels) in [(3, 0), (100, 97)] {
         let limits = LeaderLimits {

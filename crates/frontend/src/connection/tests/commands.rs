@@ -178,3 +178,11 @@ fn an_end_within_a_body_is_answered_an_end_between_commands_is_not() {
         (vec![], Some(End::Close))
     );
 }
+
+#[test]
+fn long_descriptions_of_a_client_are_cut() {
+    let mut script = Script::open();
+    script.send(&identify(&format!("{{\"client_id\":\"{}\"}}", "€".repeat(5000))));
+    assert_eq!(script.take_frames(), [ok()]);
+    assert_eq!(script.record.client().client_id, "€".repeat(85));
+}

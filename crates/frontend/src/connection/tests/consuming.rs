@@ -487,3 +487,37 @@ fn when_too_much_is_unread_those_who_read_nothing_end() {
     }
     assert_eq!(slow.machine.ended(), None, "there is room again");
 }
+
+#[test]
+fn few_refused_commands_wait_for_the_leader() {
+    let mut script = Script::subscribed(1);
+    script.send(&b"FIN 0000000000000001\n".repeat(1000));
+    assert!(!script.machine.wants_input());
+    for _ in 0..1000 {
+        assert_eq!(script.machine.awaited(), AwaitedResult::InFlight(Seq::new(1)));
+        script.machine.answered_in_flight(false, script.now);
+        script.next();
+    }
+    assert_eq!(script.take_frames().len(), 1000);
+}
+
+#[test]
+fn bodies_that_wait_do_not_keep_their_entry_in_memory() {
+    let mut script = Script::subscribed(10);
+    let entry = Bytes::from(vec![b'x'; 2 * OUTPUT_BYTES_MAX]);
+    for (seq, body) in [(1, large()), (2, b"x"), (3, b"xx")] {
+        let sent = Delivery {
+            body: entry.slice(..body.len()),
+            ..delivery(seq, 1, body)
+        };
+        let event = SubscriptionEvent::Deliver(sent);
+        script.machine.subscription_event(event, script.now).expect("intact");
+        assert!(!entry.is_unique());
+        script.machine.limit_unread(script.now);
+        assert!(entry.is_unique());
+    }
+    let mut frames = script.take_frames();
+    script.machine.take_deliveries().expect("intact");
+    frames.extend(script.take_frames());
+    assert_eq!(seqs(&frames), [1, 2, 3]);
+}
