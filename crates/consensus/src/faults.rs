@@ -35,9 +35,9 @@ pub enum ReplicaFault {
 /// What this process has found out about the data of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Integrity {
-    /// The scrub has not read them yet.
+    /// The scrub has not finished with them yet.
     Unknown,
-    /// The scrub has read all of them, and found nothing.
+    /// All checksums are right, and a majority has the same state.
     Intact,
     /// The replica should be replaced.
     Damaged,
@@ -87,8 +87,7 @@ impl Faults {
         self.scrubbed.lock().insert(group, Integrity::Damaged);
     }
 
-    /// The scrub has read all of the replica. Damage that was found before has gone, for example with a purge. Does
-    /// nothing if the replica has a fault: checksums do not show all of those.
+    /// Damage that was found before has gone, for example with a purge. Does nothing if the replica has a fault.
     pub(crate) fn set_intact(&self, group: GroupId) {
         let found = self.found.lock();
         if !found.contains_key(&group) {

@@ -10,8 +10,8 @@ use nsquorum_protocol::TopicName;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Requests about one topic that are served at the same time.
-const SERVED_MAX: usize = 2;
+/// Requests about one topic that are served at the same time. Each may wait for a leader on another node.
+const SERVED_MAX: usize = 16;
 
 /// A queue for each topic about which somebody asks now. A clone refers to the same.
 #[derive(Clone, Default)]
@@ -43,7 +43,10 @@ mod tests {
     async fn a_full_queue_holds_up_no_other_topic_and_is_forgotten_when_it_is_empty() {
         let queues = TopicQueues::default();
         let [busy, other] = ["busy", "other"].map(|name| TopicName::try_from(name).expect("valid"));
-        let served = [queues.enter(&busy).await, queues.enter(&busy).await];
+        let mut served = Vec::new();
+        for _ in 0..SERVED_MAX {
+            served.push(queues.enter(&busy).await);
+        }
         assert_eq!(queues.of(&busy).available_permits(), 0);
         assert_eq!(queues.of(&other).available_permits(), SERVED_MAX);
         drop(served);

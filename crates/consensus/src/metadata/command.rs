@@ -79,7 +79,7 @@ pub(crate) enum MetadataCommand {
     ReplaceDamaged { name: String, group: u64, replica: u64 },
     /// The data of a replica are damaged: no repair or move counts on it. It stays in its group for now.
     NoteDamage { name: String, group: u64, replica: u64 },
-    /// A replica was read completely, and has no damage any more.
+    /// A replica was read completely and compared with the others, and has no damage any more.
     ForgetDamage { group: u64, replica: u64 },
     /// A storage node says how many topics clients may create by using them, as it was started with.
     AnnounceTopicLimit { node: u64, topics: u64 },

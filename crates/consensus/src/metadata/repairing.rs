@@ -47,10 +47,12 @@ impl MetadataState {
     }
 
     /// Whether a group on the nodes `after` would keep a damaged replica, and have fewer intact ones than `before`.
+    /// A node that is being removed may be dead, so its replica counts only if it is the last intact one.
     pub(super) fn gives_up_intact_replica(&self, group: u64, before: &BTreeSet<u64>, after: &BTreeSet<u64>) -> bool {
         let damaged = self.nodes_with_damage(group);
-        let intact = |nodes: &BTreeSet<u64>| nodes.difference(&damaged).count();
-        !after.is_disjoint(&damaged) && intact(after) < intact(before)
+        let kept = after.difference(&damaged).count();
+        let counts = |node: &&u64| kept == 0 || !self.is_leaving(NodeId::new(**node));
+        !after.is_disjoint(&damaged) && kept < before.difference(&damaged).filter(counts).count()
     }
 
     /// The replicas that the topic should have, if it still is this group.
@@ -107,24 +109,20 @@ impl MetadataState {
         mut repairs_max: usize,
     ) -> Vec<MetadataCommand> {
         let news = self.topics().filter_map(|(name, record)| {
-            let (name, group) = (name.as_str(), record.group.get());
+            let (name, group) = (name.as_str().to_owned(), record.group.get());
             let replica = self.replica_to_run(&record, node)?.get();
             let damaged = self.placements.damaged.get(&group);
             let is_noted = damaged.is_some_and(|damaged| damaged.contains(&replica));
-            let is_new = || !is_noted && self.wanted_replicas(name, group).contains(&replica);
-            let can_go = || is_noted && self.nodes_without(name, group, replica).is_some();
-            match integrity(record.group) {
-                Integrity::Damaged if repairs_max > 0 && (is_new() || can_go()) => {
-                    repairs_max -= 1;
-                    let name = name.to_owned();
-                    Some(MetadataCommand::ReplaceDamaged { name, group, replica })
-                }
-                Integrity::Damaged if is_new() => {
-                    let name = name.to_owned();
-                    Some(MetadataCommand::NoteDamage { name, group, replica })
-                }
-                Integrity::Intact if is_noted => Some(MetadataCommand::ForgetDamage { group, replica }),
-                Integrity::Damaged | Integrity::Intact | Integrity::Unknown => None,
+            let found = integrity(record.group);
+            let is_new =
+                found == Integrity::Damaged && !is_noted && self.wanted_replicas(&name, group).contains(&replica);
+            if is_noted && found == Integrity::Intact {
+                Some(MetadataCommand::ForgetDamage { group, replica })
+            } else if repairs_max > 0 && (is_new || is_noted && self.nodes_without(&name, group, replica).is_some()) {
+                repairs_max -= 1;
+                Some(MetadataCommand::ReplaceDamaged { name, group, replica })
+            } else {
+                is_new.then_some(MetadataCommand::NoteDamage { name, group, replica })
             }
         });
         let known_to_all = news.filter(|command| command.feature_level() <= self.feature_level());
@@ -296,10 +294,31 @@ mod tests {
     fn damage_that_has_gone_does_not_hold_up_a_repair() {
         let (mut state, record) = with_one_intact();
         for node in [1, 2] {
-            assert_eq!(report(&mut state, node, Integrity::Unknown, 1), 0, "not read yet");
             assert_eq!(report(&mut state, node, Integrity::Intact, 1), 1);
         }
         find_damage(&mut state, 3);
         assert_eq!(wanted(&state, &record), [1, 2]);
+    }
+
+    #[test]
+    fn a_repair_that_has_waited_goes_on_after_a_restart() {
+        let (mut state, record) = with_one_intact();
+        assert_eq!(report(&mut state, 2, Integrity::Unknown, 1), 0);
+        report(&mut state, 1, Integrity::Intact, 1);
+        report(&mut state, 2, Integrity::Unknown, 1);
+        assert_eq!(wanted(&state, &record), [1, 3]);
+    }
+
+    #[test]
+    fn a_node_can_be_removed_unless_it_has_the_last_intact_replica() {
+        for (damaged, left) in [(&[1][..], &[1, 2][..]), (&[1, 2], &[1, 2, 3])] {
+            let (mut state, record) = cluster(3);
+            for node in damaged {
+                report(&mut state, *node, Integrity::Damaged, 0);
+            }
+            state.apply(&MetadataCommand::RemoveNode { node: 3 }).expect("valid");
+            place(&mut state, 2);
+            assert_eq!(wanted(&state, &record), left);
+        }
     }
 }

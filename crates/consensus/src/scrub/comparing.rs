@@ -88,16 +88,17 @@ impl Comparing {
         Arc::clone(&self.metadata.borrow())
     }
 
-    /// Compares a replica that runs. Does nothing if this node has none.
-    pub(super) async fn check_running(&self, name: TopicName, record: &TopicRecord) {
+    /// Compares this node's replica, if it has one that runs. Returns whether a majority has the same state.
+    pub(super) async fn check_running(&self, name: TopicName, record: &TopicRecord) -> bool {
         let group = record.group;
         let Some(committed) = self.registry.get(group).and_then(|handle| handle.log.committed()) else {
-            return;
+            return false;
         };
         let Some((at, digests)) = self.gather(&name, record, committed.index).await else {
-            return;
+            return false;
         };
-        let outcome = match digests.verdict(self.me) {
+        let verdict = digests.verdict(self.me);
+        let outcome = match verdict {
             Verdict::Confirmed => "confirmed",
             Verdict::Incomplete => "incomplete",
             Verdict::Diverged => {
@@ -119,6 +120,7 @@ impl Comparing {
             }
         };
         metrics::counter!("nsquorum_state_comparisons_total", "outcome" => outcome).increment(1);
+        verdict == Verdict::Confirmed
     }
 
     /// Marks a stopped replica for replacement if a majority agrees at its `committed` entry or a later one. If no

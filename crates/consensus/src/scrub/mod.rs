@@ -57,10 +57,13 @@ impl Scrub {
                 pause = every;
                 self.read_tables().await;
                 let groups: Vec<GroupId> = self.registry.all().iter().map(|handle| handle.group).collect();
+                let mut readable = BTreeSet::new();
                 for group in groups {
-                    self.read_group(group).await;
+                    if self.read_group(group).await {
+                        readable.insert(group);
+                    }
                 }
-                self.compare_running().await;
+                self.compare_running(&readable).await;
                 metrics::counter!("nsquorum_scrubs_total").increment(1);
             }
         };
@@ -87,10 +90,13 @@ impl Scrub {
         }
     }
 
-    async fn compare_running(&self) {
+    /// `readable`: the groups of which everything was read in this pass.
+    async fn compare_running(&self, readable: &BTreeSet<GroupId>) {
         let Some(comparing) = &self.comparing else { return };
         for (name, record) in comparing.metadata().topics() {
-            comparing.check_running(name, &record).await;
+            if comparing.check_running(name, &record).await && readable.contains(&record.group) {
+                self.registry.faults().set_intact(record.group);
+            }
             tokio::time::sleep(COMPARISON_PAUSE).await;
         }
     }
@@ -135,27 +141,35 @@ impl Scrub {
         Some(reading.await)
     }
 
-    async fn read_group(&self, group: GroupId) {
+    /// Returns whether everything was read, and matches its checksums.
+    async fn read_group(&self, group: GroupId) -> bool {
+        let read = self.read_log(group).await;
+        if let Some(Err(error)) = &read {
+            self.found(group, error);
+        }
+        matches!(read, Some(Ok(())))
+    }
+
+    /// `None` if the replica is gone, or has no log yet.
+    async fn read_log(&self, group: GroupId) -> Option<Result<(), StorageError>> {
         let begun = self.with_log(group, |log| read_checkpoints(log).map(|()| log.state().last));
         // Not what is written meanwhile: that would never end in a busy topic.
-        let last = match begun.await {
-            Some(Ok(Some(last))) => last.index,
-            Some(Err(error)) => return self.found(group, &error),
-            Some(Ok(None)) | None => return,
+        let last = match begun.await? {
+            Ok(last) => last?.index,
+            Err(error) => return Some(Err(error)),
         };
         let mut next = LogIndex::new(0);
         while next <= last {
-            match self.with_log(group, move |log| read_part(log, next)).await {
-                Some(Ok(Some((end, bytes)))) => {
+            match self.with_log(group, move |log| read_part(log, next)).await? {
+                Ok(Some((end, bytes))) => {
                     next = end;
                     pause_after(bytes as u64).await;
                 }
-                Some(Ok(None)) => break,
-                Some(Err(error)) => return self.found(group, &error),
-                None => return,
+                Ok(None) => break,
+                Err(error) => return Some(Err(error)),
             }
         }
-        self.registry.faults().set_intact(group);
+        Some(Ok(()))
     }
 
     async fn read_tables(&self) {

@@ -29,9 +29,9 @@ impl CheckedBackup {
 
 /// Whether the path names a backup, or a folder or bucket with backups.
 pub(crate) fn is_backup(path: &Path) -> bool {
-    path.to_string_lossy().starts_with(BUCKET_SCHEME)
-        || path.join(MANIFEST_FILE).exists()
-        || newest_in(path).is_ok_and(|newest| newest.is_some())
+    // A data directory may have a backup in it.
+    let has_backups = || !path.join(IDENTITY_FILE).exists() && newest_in(path).is_ok_and(|newest| newest.is_some());
+    path.to_string_lossy().starts_with(BUCKET_SCHEME) || path.join(MANIFEST_FILE).exists() || has_backups()
 }
 
 /// Checks the backup that `nsquorum restore` would take. One in a bucket is copied to the temporary directory first.
