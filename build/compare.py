@@ -10,6 +10,7 @@ import argparse
 import contextlib
 import json
 import math
+import os
 import statistics
 import subprocess
 import tempfile
@@ -18,18 +19,21 @@ from pathlib import Path
 
 CASES = ["one-sync", "many-sync", "in-flight", "mpub", "mpub-consumed", "end-to-end", "drain"]
 START_MAX_S = 30
+PORT = int(os.environ.get("NSQUORUM_BENCH_PORT", 24150))
 
 
 @contextlib.contextmanager
 def cluster(program, directory, nodes, port):
     """Runs a cluster, and gives its directory."""
     up = [program, "up", f"--nodes={nodes}", f"--dir={directory}", f"--base-port={port}"]
-    process = subprocess.Popen(up, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    log = directory.with_suffix(".log")
+    with log.open("w") as output:
+        process = subprocess.Popen(up, stdout=output, stderr=output)
     try:
         deadline = time.monotonic() + START_MAX_S
         while not (directory / "cluster.json").exists():
             if process.poll() is not None or time.monotonic() > deadline:
-                raise SystemExit(f"this does not start: {' '.join(up)}")
+                raise SystemExit(f"{program} does not start:\n{log.read_text()}")
             time.sleep(0.02)
         yield directory
     finally:
@@ -46,7 +50,7 @@ def measure(client, directory, case, seconds):
     if ran.returncode != 0:
         raise SystemExit(ran.stderr)
     run = json.loads(report.read_text())["cases"][0]["runs"][0]
-    # That case has a fixed rate.
+    # end-to-end runs at a fixed rate, so its latency is compared.
     speed = 1 / run["latency"]["p50_us"] if case == "end-to-end" else run["rate_per_s"]
     return speed, run["server_cpu_s_per_million"]
 
@@ -61,8 +65,8 @@ def interval(ratios):
 
 def compare(arguments, case):
     with tempfile.TemporaryDirectory(dir=arguments.dir) as work, \
-            cluster(arguments.old, Path(work, "old"), arguments.nodes, 24150) as old, \
-            cluster(arguments.new, Path(work, "new"), arguments.nodes, 25150) as new:
+            cluster(arguments.old, Path(work, "old"), arguments.nodes, PORT) as old, \
+            cluster(arguments.new, Path(work, "new"), arguments.nodes, PORT + 1000) as new:
         speeds, costs = [], []
         for pair in range(arguments.pairs):
             order = (old, new) if pair % 2 else (new, old)
