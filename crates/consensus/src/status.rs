@@ -72,8 +72,8 @@ impl ClusterStatus {
             .all(|group| group.has_majority_on(&intact))
     }
 
-    /// A topic of a silent node of which no other node has an intact replica that is in sync with a leader.
-    pub(crate) fn topic_in_need_of(&self, node: NodeId, metadata: &MetadataState) -> Option<TopicName> {
+    /// A topic of `node` that has no intact replica in sync on another node.
+    pub(crate) fn topic_that_needs(&self, node: NodeId, metadata: &MetadataState) -> Option<TopicName> {
         let mut topics = self.topics_on(node, metadata);
         let in_need = topics.find(|(_, group)| group.nodes_in_sync().all(|other| other == node));
         in_need.map(|(name, _)| name.clone())
@@ -524,9 +524,9 @@ mod tests {
         let (name, metadata) = topic_on(&[2]);
         let status = cluster(vec![(name.clone(), status_of(&[]))]);
         assert!(status.can_spare(NODES[0], &metadata));
-        assert_eq!(status.topic_in_need_of(NODES[0], &metadata), None);
+        assert_eq!(status.topic_that_needs(NODES[0], &metadata), None);
         assert!(!status.can_spare(NODES[1], &metadata));
-        assert_eq!(status.topic_in_need_of(NODES[1], &metadata), Some(name));
+        assert_eq!(status.topic_that_needs(NODES[1], &metadata), Some(name));
     }
 
     #[test]
@@ -543,7 +543,7 @@ mod tests {
                 faults: of_third,
             };
             let topic = status_of(&[(NODES[1], Some(of_leader)), (NODES[2], Some(of_third))]);
-            let in_need = cluster(vec![(name.clone(), topic)]).topic_in_need_of(NODES[0], &metadata);
+            let in_need = cluster(vec![(name.clone(), topic)]).topic_that_needs(NODES[0], &metadata);
             assert_eq!(in_need.is_some(), is_needed);
         }
     }

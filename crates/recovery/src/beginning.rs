@@ -120,7 +120,7 @@ pub fn begin_anew(survey: Survey, occasion: Occasion, environment: &Environment)
     })
 }
 
-/// Where other nodes reached this one. A founder's identity has that. One that has joined lists only the others there.
+/// This node's peer address. A founder has it in its identity. A node that joined has it only in the metadata.
 fn own_address(store: &RocksStore, identity: &Identity) -> Result<Option<String>, RecoveryError> {
     let mut members = identity.members.iter();
     let own = members.find(|member| member.node == identity.node.get());

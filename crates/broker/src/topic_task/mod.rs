@@ -29,7 +29,7 @@
 mod inbox;
 mod roles;
 mod shell;
-mod turn;
+mod work_timer;
 
 pub(crate) use inbox::TopicInbox;
 #[cfg(test)]

@@ -16,7 +16,7 @@ use tokio::sync::{Semaphore, watch};
 
 use super::inbox::TopicInbox;
 use super::roles::{RoleOutput, TopicRoles};
-use super::turn::Turns;
+use super::work_timer::WorkTimer;
 use crate::allowances::Allowances;
 use crate::in_flight_budget::InFlightBudget;
 use crate::known_channels::ChannelSource;
@@ -32,8 +32,8 @@ use crate::wire::{Bundles, Parcel, ToLeader};
 
 /// Inputs taken before the machine steps: one entry's worth.
 const INPUTS_PER_STEP_MAX: usize = 4096;
-/// Inputs between two looks at the clock.
-const INPUTS_PER_LOOK: usize = 16;
+/// Reading the clock for each input would cost more than most inputs do.
+const INPUTS_PER_CLOCK_CHECK: usize = 16;
 /// How often the cluster is told that a client waits for the topic's leader.
 pub(crate) const HURRY_EVERY: Duration = Duration::from_secs(1);
 /// Recent entries that one topic may keep for channels that lag, when the node has room.
@@ -122,7 +122,7 @@ impl TopicTask {
         let channels = self.cluster.channel_names();
         let mut leader = self.cluster.leader(self.group);
         leader.mark_changed();
-        let mut turns = Turns::new();
+        let mut timer = WorkTimer::new();
         loop {
             let (mut read, mut first_event) = (Vec::new(), None);
             if !roles.has_more() {
@@ -148,12 +148,12 @@ impl TopicTask {
                     () = self.sleep_until(wake_at), if wake_at.is_some() => {}
                 }
             }
-            turns.begin(self.now());
+            timer.begin(self.now());
             // Before the events: a read may have failed because of what happened in the log, and that has to be known.
             read.extend(std::iter::from_fn(|| reads_done.try_recv().ok()));
             // Everything that has arrived by now belongs to the same step, and so to the same entry.
             while let Some(event) = first_event.take().or_else(|| events.try_recv().ok()) {
-                self.event(event, &*log, &mut roles, &turns);
+                self.event(event, &*log, &mut roles, &timer);
             }
             while inputs.len() < INPUTS_PER_STEP_MAX
                 && let Some(input) = inbox.try_recv()
@@ -173,7 +173,7 @@ impl TopicTask {
                     events_open = true;
                 }
             }
-            for output in self.step(&mut roles, &mut inputs, &turns, now) {
+            for output in self.step(&mut roles, &mut inputs, &timer, now) {
                 match output {
                     RoleOutput::Leader(output) => {
                         self.lead(output, &log, &reads, &known, &mut bundles).await;
@@ -190,29 +190,29 @@ impl TopicTask {
             let bytes = roles.window_bytes();
             roles.set_window_bytes_max(self.windows.report(window_bytes, bytes));
             window_bytes = bytes;
-            if turns.end(self.now()) {
+            if timer.end(self.now()) {
                 tokio::task::yield_now().await;
             }
         }
         self.windows.report(window_bytes, 0);
     }
 
-    /// Lets the role take the inputs and step. What takes long is done beside the runtime.
+    /// Lets the role take the inputs and step. If that takes long, other tasks go on at another thread.
     fn step(
         &self,
         roles: &mut TopicRoles,
         inputs: &mut Vec<TopicInput>,
-        turns: &Turns,
+        timer: &WorkTimer,
         now: Monotonic,
     ) -> Vec<RoleOutput> {
-        let mut is_long = turns.is_long(now) || roles.has_long_steps() || inputs.iter().any(TopicInput::is_long);
+        let mut is_long = timer.is_long(now) || roles.has_long_steps() || inputs.iter().any(TopicInput::is_long);
         let mut inputs = inputs.drain(..);
-        while !is_long && inputs.len() > INPUTS_PER_LOOK {
+        while !is_long && inputs.len() > INPUTS_PER_CLOCK_CHECK {
             inputs
                 .by_ref()
-                .take(INPUTS_PER_LOOK)
+                .take(INPUTS_PER_CLOCK_CHECK)
                 .for_each(|input| roles.input(input, now));
-            is_long = turns.is_long(self.now());
+            is_long = timer.is_long(self.now());
         }
         run_long(is_long, || {
             inputs.for_each(|input| roles.input(input, now));
@@ -378,14 +378,14 @@ impl TopicTask {
         }));
     }
 
-    fn event(&self, event: TopicEvent, log: &dyn TopicLog, roles: &mut TopicRoles, turns: &Turns) {
+    fn event(&self, event: TopicEvent, log: &dyn TopicLog, roles: &mut TopicRoles, timer: &WorkTimer) {
         if let TopicEvent::LeaderStarted { .. } = event {
             roles.set_clocks_read_at(log.clocks_read_at());
         }
         let has_many =
             matches!(&event, TopicEvent::Applied { batch, .. } if batch.header().count as usize >= MANY_MESSAGES);
         let now = self.now();
-        run_long(has_many || turns.is_long(now), || roles.event(event, now));
+        run_long(has_many || timer.is_long(now), || roles.event(event, now));
     }
 
     fn median(&self) -> MedianTime {

@@ -89,7 +89,7 @@ impl Doorkeeper for ClusterDoor {
             // A leader has a majority, and it cannot count on `former`, which has been silent for longer than a lease.
             if let Some((former, status)) = status {
                 let status = status.await;
-                if let Some(topic) = status.topic_in_need_of(former, &metadata.borrow()) {
+                if let Some(topic) = status.topic_that_needs(former, &metadata.borrow()) {
                     return Err(format!(
                         "the topic {topic} has no leader or no intact replica, and may need the data of this node"
                     ));

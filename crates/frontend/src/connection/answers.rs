@@ -266,7 +266,7 @@ impl Machine {
     /// what waits for it; if it is too much, such a client is disconnected. Returns whether the leader has to hear of
     /// it.
     pub(crate) fn limit_unread(&mut self, now: Monotonic) -> bool {
-        self.detach_what_waits();
+        self.copy_waiting_bodies();
         let arrived = self.consumer.as_ref().map_or(0, Consumer::arrived_bytes);
         // Both are bytes in memory.
         self.memory.set_unread(self.output.waiting_bytes() + arrived as usize);
@@ -296,12 +296,12 @@ impl Machine {
     }
 
     /// What has to wait for the client takes no more memory than is counted for it.
-    fn detach_what_waits(&mut self) {
-        self.output.detach();
+    fn copy_waiting_bodies(&mut self) {
+        self.output.copy_waiting_bodies();
         if !self.wants_deliveries()
             && let Some(consumer) = &mut self.consumer
         {
-            consumer.detach_arrived();
+            consumer.copy_waiting_bodies();
         }
     }
 

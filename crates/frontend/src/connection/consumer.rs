@@ -80,8 +80,8 @@ pub(crate) struct Consumer {
     /// leader sends nothing.
     arrived: VecDeque<Delivery>,
     arrived_bytes: u64,
-    /// So many of the first that have arrived have their bodies in memory of their own.
-    detached: usize,
+    /// How many deliveries at the front of `arrived` have a copied body.
+    copied_count: usize,
     leases: LeaseTable,
     unwritten: VecDeque<Unwritten>,
     to_leader: ConsumerUpdate,
@@ -103,7 +103,7 @@ impl Consumer {
             lowered_at: None,
             arrived: VecDeque::new(),
             arrived_bytes: 0,
-            detached: 0,
+            copied_count: 0,
             leases,
             unwritten,
             to_leader: ConsumerUpdate::default(),
@@ -192,21 +192,24 @@ impl Consumer {
     }
 
     /// Copies the bodies that wait. Each is a slice of an entry or a frame, and would keep all of that in memory.
-    pub(crate) fn detach_arrived(&mut self) {
-        let bytes = self.arrived.range(self.detached..).map(|delivery| delivery.body.len());
+    pub(crate) fn copy_waiting_bodies(&mut self) {
+        let bytes = self
+            .arrived
+            .range(self.copied_count..)
+            .map(|delivery| delivery.body.len());
         let mut copies = BytesMut::with_capacity(bytes.sum());
-        for delivery in self.arrived.range_mut(self.detached..) {
+        for delivery in self.arrived.range_mut(self.copied_count..) {
             copies.extend_from_slice(&delivery.body);
             delivery.body = copies.split().freeze();
         }
-        self.detached = self.arrived.len();
+        self.copied_count = self.arrived.len();
     }
 
     /// The next delivery to be taken or given back.
     pub(crate) fn next_arrived(&mut self) -> Option<Delivery> {
         let delivery = self.arrived.pop_front()?;
         self.arrived_bytes -= delivery.weight_bytes();
-        self.detached = self.detached.saturating_sub(1);
+        self.copied_count = self.copied_count.saturating_sub(1);
         if self.arrived.is_empty() && self.arrived.capacity() > 64 {
             self.arrived = VecDeque::new();
         }
@@ -289,7 +292,7 @@ impl Consumer {
             .map(|unwritten| unwritten.weight_bytes)
             .sum::<u64>();
         self.arrived.clear();
-        self.detached = 0;
+        self.copied_count = 0;
         self.leases.empty();
         self.unwritten.clear();
     }

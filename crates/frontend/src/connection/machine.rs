@@ -34,7 +34,7 @@ pub(super) const OUTPUT_BYTES_MAX: usize = 256 * 1024;
 const ERRORS_BYTES_MAX: usize = 4 * OUTPUT_BYTES_MAX;
 /// What a publish takes beside its messages until it is answered, measured. A client may pipeline very many.
 const PUBLISH_OVERHEAD_BYTES: usize = 1024;
-/// Of each text in which a client describes itself so much is kept. `/stats` lists them for all clients.
+/// IDENTIFY's texts are cut to this length, because `/stats` lists them for every client.
 const DESCRIPTION_BYTES_MAX: usize = 256;
 /// How long a client may take to send the magic.
 const MAGIC_TIME_MAX: Duration = Duration::from_secs(5);

@@ -21,8 +21,8 @@ const KEEP_BYTES_MAX: usize = 64 * 1024;
 #[derive(Debug, Default)]
 pub(crate) struct Output {
     pieces: VecDeque<Bytes>,
-    /// So many of the first pieces are in memory of their own.
-    detached: usize,
+    /// How many pieces at the front are copies.
+    copied_count: usize,
     tail: BytesMut,
     waiting_bytes: usize,
     written_bytes: u64,
@@ -97,7 +97,7 @@ impl Output {
             }
             left -= first.len();
             self.pieces.pop_front();
-            self.detached = self.detached.saturating_sub(1);
+            self.copied_count = self.copied_count.saturating_sub(1);
         }
         self.tail.advance(left);
         if self.waiting_bytes == 0 && self.tail.capacity() > KEEP_BYTES_MAX {
@@ -106,16 +106,16 @@ impl Output {
     }
 
     /// Copies the pieces that wait, each once: a body may be a part of something larger.
-    pub(crate) fn detach(&mut self) {
-        for piece in self.pieces.range_mut(self.detached..) {
+    pub(crate) fn copy_waiting_bodies(&mut self) {
+        for piece in self.pieces.range_mut(self.copied_count..) {
             *piece = Bytes::copy_from_slice(piece);
         }
-        self.detached = self.pieces.len();
+        self.copied_count = self.pieces.len();
     }
 
     /// Keeps no more than what waits. To be called once when the client stops reading.
     pub(crate) fn shrink(&mut self) {
-        self.detach();
+        self.copy_waiting_bodies();
         self.tail = BytesMut::from(&self.tail[..]);
     }
 

@@ -16,7 +16,7 @@ use nsquorum_topic::Seq;
 const ANSWER_WEIGHT_BYTES: usize = 128;
 
 /// Answers that may wait beside those of publishes. The node's admission bounds only publishes.
-const OTHERS_MAX: usize = 128;
+const NON_PUBLISH_REPLIES_MAX: usize = 128;
 
 /// Which command published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,21 +130,20 @@ impl Reply {
 pub(crate) struct Replies {
     queue: VecDeque<Reply>,
     weight_bytes: usize,
-    /// How many are about no publish.
-    others: usize,
+    non_publish_count: usize,
 }
 
 impl Replies {
     pub(crate) fn push(&mut self, reply: Reply) {
         self.weight_bytes += reply.weight();
-        self.others += usize::from(!reply.is_of_publish());
+        self.non_publish_count += usize::from(!reply.is_of_publish());
         self.queue.push_back(reply);
     }
 
     /// Puts an answer back in the place of the one that was popped.
     pub(crate) fn push_front(&mut self, reply: Reply) {
         self.weight_bytes += reply.weight();
-        self.others += usize::from(!reply.is_of_publish());
+        self.non_publish_count += usize::from(!reply.is_of_publish());
         self.queue.push_front(reply);
     }
 
@@ -155,7 +154,7 @@ impl Replies {
     pub(crate) fn pop(&mut self) -> Option<Reply> {
         let reply = self.queue.pop_front()?;
         self.weight_bytes -= reply.weight();
-        self.others -= usize::from(!reply.is_of_publish());
+        self.non_publish_count -= usize::from(!reply.is_of_publish());
         if self.queue.is_empty() && self.queue.capacity() > 64 {
             self.queue = VecDeque::new();
         }
@@ -173,6 +172,6 @@ impl Replies {
 
     /// Whether another command may be executed, if the answers may weigh `bytes_max`.
     pub(crate) fn has_room(&self, bytes_max: usize) -> bool {
-        self.weight_bytes < bytes_max && self.others < OTHERS_MAX
+        self.weight_bytes < bytes_max && self.non_publish_count < NON_PUBLISH_REPLIES_MAX
     }
 }

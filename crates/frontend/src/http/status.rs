@@ -360,8 +360,8 @@ fn damage(status: &ClusterStatus) -> Vec<(State, String)> {
     };
     let of_node = |node: &NodeStatus| {
         let what = format!(
-            "the database of node {} is damaged: it ends to join as a new node once its topics have a majority \
-             elsewhere; if this message stays, move them away with `nsquorum node drain`, and do not stop it before",
+            "the database of node {} is damaged: the node exits when its topics have a majority elsewhere, and joins \
+             as a new node at its next start; if this message stays, run `nsquorum node drain` before you stop it",
             node.node
         );
         (State::Degraded, what)

@@ -80,7 +80,7 @@ pub(crate) async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
         return Err(error.context("there is no new backup"));
     }
     say(&format!("{}: {}", place.path_of(&name), progress.text()));
-    if matches!(place, Place::Folder(_)) && !is_clean(place.path_of(&name).into()).await? {
+    if matches!(place, Place::Folder(_)) && !verify_new_backup(place.path_of(&name).into()).await? {
         return Ok(Exit::ImpossibleData);
     }
     let missing = coverage.missing();
@@ -94,8 +94,8 @@ pub(crate) async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
     Ok(Exit::Degraded)
 }
 
-/// Reads a new backup. A node's files may have damage that it has not found yet.
-async fn is_clean(backup: PathBuf) -> anyhow::Result<bool> {
+/// Returns whether it is clean. A node's files may have damage that it has not found yet.
+async fn verify_new_backup(backup: PathBuf) -> anyhow::Result<bool> {
     let advice = format!(
         "the backup is damaged: back up another node; `nsquorum verify {}` says more",
         backup.display()

@@ -16,8 +16,8 @@ use crate::exit::Exit;
 /// Flags of `verify`.
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArgs {
-    /// A data directory that no node is using. Or a backup, or the folder or s3://BUCKET/PREFIX in which backups are:
-    /// then the newest.
+    /// A data directory that no node is using, or a backup. Of several backups in a folder or in s3://BUCKET/PREFIX the
+    /// newest is checked.
     directory: PathBuf,
     /// Print the whole report as one JSON object; for a backup one for each node.
     #[arg(long)]

@@ -83,7 +83,7 @@ fn topics_on(report: &Report, node: u64) -> usize {
 }
 
 /// Names the nodes that do not answer, if they are others than the last time: a move may have to wait for them.
-pub(super) fn tell_missing(report: &Report, told: &mut Vec<String>) {
+pub(super) fn report_silent_nodes(report: &Report, told: &mut Vec<String>) {
     let names = Names::of(&report.nodes);
     let missing = report
         .nodes
@@ -91,7 +91,10 @@ pub(super) fn tell_missing(report: &Report, told: &mut Vec<String>) {
         .filter(|node| !["here", "up"].contains(&&*node.state));
     let missing: Vec<String> = missing.map(|node| names.of_node(node.id)).collect();
     if !missing.is_empty() && missing != *told {
-        complain(&format!("this may have to wait for {}: no answer", missing.join(", ")));
+        complain(&format!(
+            "no answer from {}; the move may have to wait",
+            missing.join(", ")
+        ));
     }
     *told = missing;
 }
@@ -175,7 +178,7 @@ async fn until_empty(common: &Common, wanted: &str, id: u64, leaves: bool) -> an
                 if is_done {
                     return Ok(());
                 }
-                tell_missing(&report, &mut missing);
+                report_silent_nodes(&report, &mut missing);
             }
             Err(error) => complain(&format!("{error:#}")),
         }

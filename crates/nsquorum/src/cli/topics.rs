@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nsquorum_protocol::TopicName;
 
-use super::nodes::{Common, find, tell_missing};
+use super::nodes::{Common, find, report_silent_nodes};
 use crate::complaint::complain;
 use crate::exit::Exit;
 use crate::status::{Names, Report, Topic, change, report};
@@ -129,7 +129,7 @@ async fn until_moved(common: &Common, topic: &TopicName, from: u64, to: u64) -> 
                 let name = Names::of(&report.nodes).of_node(to);
                 return common.say(&format!("{topic} is on {name}"), &json);
             }
-            Ok(report) => tell_missing(&report, &mut missing),
+            Ok(report) => report_silent_nodes(&report, &mut missing),
             Err(error) => complain(&format!("{error:#}")),
         }
         tokio::time::sleep(LOOK_EVERY).await;

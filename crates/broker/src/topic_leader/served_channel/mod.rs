@@ -118,7 +118,7 @@ impl ServedChannel {
             let held = self.in_flight.get(&token.seq);
             held.is_some_and(|held| held.consumer == id && held.delivery == token.delivery)
         };
-        // As a rule the connection has given back the rest. Then the messages of all other consumers need no look.
+        // Usually all that the consumer still holds was written. Then skip the scan of all messages in flight.
         if self.consumers.held_by(id) == Some(leases.tokens().filter(is_held).count() as u64) {
             debug_assert!(!self.in_flight.iter().any(|(seq, held)| is_unwritten(*seq, held)));
             return;

@@ -1,7 +1,7 @@
 //! How long a topic's task keeps its thread.
 //!
-//! A step is bounded by counts. What each input costs depends on the topic, and a client can make that much. On a
-//! thread of the runtime such steps would silence Raft and the links, so they go on beside it.
+//! A step is bounded by counts. But a client can make each input expensive, and such steps would silence Raft and the
+//! links. So during a long step the runtime moves its other tasks to another thread.
 
 use std::time::Duration;
 
@@ -10,16 +10,16 @@ use nsquorum_environment::Monotonic;
 /// Ordinary turns take less than a millisecond.
 const LONG: Duration = Duration::from_millis(10);
 
-/// The turns of one task. A turn is what it does between two waits.
+/// Times the turns of one task. A turn is what the task does between two waits.
 #[derive(Debug)]
-pub(super) struct Turns {
+pub(super) struct WorkTimer {
     began: Monotonic,
     was_long: bool,
     /// Time of all turns since other tasks were let in. A task that always has input never waits by itself.
     worked: Duration,
 }
 
-impl Turns {
+impl WorkTimer {
     pub(super) const fn new() -> Self {
         Self {
             began: Monotonic::START,
@@ -32,7 +32,7 @@ impl Turns {
         self.began = now;
     }
 
-    /// Whether the rest of this turn belongs beside the runtime: it has taken long already, or the last one did.
+    /// Whether this turn has taken long already, or the last one did.
     pub(super) fn is_long(&self, now: Monotonic) -> bool {
         self.was_long || now.since(self.began) >= LONG
     }
@@ -57,20 +57,20 @@ mod tests {
     const START: Monotonic = Monotonic::START;
 
     #[test]
-    fn a_long_turn_and_the_next_one_go_on_beside_the_runtime() {
-        let mut turns = Turns::new();
-        assert!(!turns.is_long(START + LONG / 2) && turns.is_long(START + LONG));
-        assert!(turns.end(START + LONG));
-        turns.begin(START + LONG);
-        assert!(turns.is_long(START + LONG));
-        assert!(!turns.end(START + LONG));
-        assert!(!turns.is_long(START + LONG));
+    fn a_long_turn_makes_the_next_one_count_as_long() {
+        let mut timer = WorkTimer::new();
+        assert!(!timer.is_long(START + LONG / 2) && timer.is_long(START + LONG));
+        assert!(timer.end(START + LONG));
+        timer.begin(START + LONG);
+        assert!(timer.is_long(START + LONG));
+        assert!(!timer.end(START + LONG));
+        assert!(!timer.is_long(START + LONG));
     }
 
     #[test]
     fn short_turns_add_up() {
-        let mut turns = Turns::new();
-        let yields = [(); 4].map(|()| turns.end(START + LONG / 2));
+        let mut timer = WorkTimer::new();
+        let yields = [(); 4].map(|()| timer.end(START + LONG / 2));
         assert_eq!(yields, [false, true, false, true]);
     }
 }
