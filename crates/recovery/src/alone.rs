@@ -10,6 +10,7 @@ use nsquorum_topic::{BatchBuilder, Event, Seq, SessionId, TopicState};
 
 use crate::adopting::durably;
 use crate::error::RecoveryError;
+use crate::missing_messages::give_up;
 use crate::replaying::replay;
 
 /// How many ids are left out if the clock does not say how many may have been used. No topic gets so many messages in
@@ -112,29 +113,37 @@ fn lead(log: &dyn GroupLog, node: NodeId, entries: impl FnOnce(LogId) -> Vec<Ent
 }
 
 /// Makes the node a topic's only replica, and ends all publish sessions: those who would send a publish again belong to
-/// the old cluster. Returns the topic's state before that.
+/// the old cluster. Gives up messages that the log lacks. Returns the topic's state before that.
 fn take_topic(log: &dyn GroupLog, node: NodeId, seq_base: Seq) -> Result<TopicState, RecoveryError> {
     let mut state = TopicState::new(seq_base);
     replay(log, &mut state)?;
+    let mut events = end_of_sessions(&state);
+    if let Some(purged) = log.state().last_purged {
+        events.extend(give_up(&state, purged.index));
+    }
     let end = lead(log, node, |at| {
-        end_of_sessions(log.group(), &state, at).into_iter().collect()
+        entry_of(&events, log.group(), &state, at).into_iter().collect()
     });
     log.save_committed(end);
     Ok(state)
 }
 
-fn end_of_sessions(group: GroupId, state: &TopicState, at: LogId) -> Option<Entry> {
+fn end_of_sessions(state: &TopicState) -> Vec<Event> {
     // In ascending order: the last of each node counts.
     let sessions = state.sessions().map(|session| (session.node, session.incarnation));
     let last: BTreeMap<NodeId, NodeIncarnation> = sessions.collect();
-    if state.is_deleted() || last.is_empty() {
+    let end = |(node, incarnation)| Event::EndSession {
+        last: SessionId { node, incarnation },
+    };
+    last.into_iter().map(end).collect()
+}
+
+fn entry_of(events: &[Event], group: GroupId, state: &TopicState, at: LogId) -> Option<Entry> {
+    if state.is_deleted() || events.is_empty() {
         return None;
     }
     let mut batch = BatchBuilder::with_header_room(ENTRY_HEADER_BYTES);
-    for (node, incarnation) in last {
-        let last = SessionId { node, incarnation };
-        batch.push_event(&Event::EndSession { last });
-    }
+    events.iter().for_each(|event| batch.push_event(event));
     let payload = batch.finish(at.term, state.next_seq(), state.time(), FeatureLevel::FIRST);
     Some(Entry::seal(payload, EntryKind::TopicBatch, group, at.term, at.index))
 }

@@ -47,7 +47,10 @@ pub(crate) fn recover(world: &mut World, survivor: NodeId, logs: &mut Logs, hist
         trace::fail(format_args!("the recovery fails: {error}"));
     }
     for (topic, log) in logs {
+        // A recovery finishes messages that only the lost nodes had. No consumer has got those.
+        let finished = log.finished.clone();
         log.follow(survivor, &disk.store());
+        log.finished = finished;
         history.keep_only(topic, &log.messages);
     }
     world.start(survivor);
