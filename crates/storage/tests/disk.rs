@@ -90,6 +90,17 @@ fn a_damaged_entry_is_named_and_its_neighbours_are_served() {
     assert_eq!(log.rows(at(0), at(20)).unwrap().len(), 20, "rows never look at bodies");
 }
 
+/// Otherwise a copy would read each large entry twice. Entry 4 is deleted, so reading it would fail.
+#[test]
+fn an_entry_that_does_not_fit_is_not_read() {
+    let directory = stopped();
+    tamper(directory.path(), |db| {
+        db.delete_cf(db.cf_handle("log").unwrap(), key(7, 4)).unwrap();
+    });
+    let store = RocksStore::open(options(directory.path())).unwrap();
+    assert_eq!(open(&store, 7).read(at(3), at(20), 1).unwrap(), entries(7, 1, 3..4));
+}
+
 #[test]
 fn damaged_rows_votes_and_checkpoints_are_named() {
     let directory = stopped();

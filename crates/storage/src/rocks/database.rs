@@ -503,8 +503,16 @@ impl Reader<'_> {
             if bytes > bytes_max && !entries.is_empty() {
                 return Ok(false);
             }
-            entries.push(parse_entry(group, key, value)?);
-            Ok(true)
+            let entry = parse_entry(group, key, value)?;
+            let next = entry.header().index.next();
+            entries.push(entry);
+            // Advancing the cursor loads the next body. If another one of this size would not fit, ask its row first.
+            let fits = |entry_bytes: usize| bytes.saturating_add(entry_bytes) <= bytes_max;
+            if next >= to || fits(value.len()) {
+                return Ok(true);
+            }
+            let row = self.row(group, next).ok();
+            Ok(row.is_none_or(|row| fits(row.encoded_bytes as usize)))
         })?;
         Ok(entries)
     }
