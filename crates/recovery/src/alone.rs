@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nsquorum_consensus::{NewBeginning, OfflineMetadata, only_replica};
 use nsquorum_environment::WallTime;
-use nsquorum_ids::{FeatureLevel, GroupId, NodeId, NodeIncarnation, Term};
+use nsquorum_ids::{GroupId, NodeId, NodeIncarnation, Term};
 use nsquorum_storage::{ENTRY_HEADER_BYTES, Entry, EntryKind, GroupLog, LogId, NodeStore, Vote};
 use nsquorum_topic::{BatchBuilder, Event, Seq, SessionId, TopicState};
 
@@ -144,6 +144,7 @@ fn entry_of(events: &[Event], group: GroupId, state: &TopicState, at: LogId) -> 
     }
     let mut batch = BatchBuilder::with_header_room(ENTRY_HEADER_BYTES);
     events.iter().for_each(|event| batch.push_event(event));
-    let payload = batch.finish(at.term, state.next_seq(), state.time(), FeatureLevel::FIRST);
+    let level = events.iter().map(Event::feature_level).max()?;
+    let payload = batch.finish(at.term, state.next_seq(), state.time(), level);
     Some(Entry::seal(payload, EntryKind::TopicBatch, group, at.term, at.index))
 }

@@ -5,39 +5,44 @@
 //! gone. Every leader that tried to read them would take itself for damaged, so they are given up.
 
 use nsquorum_ids::LogIndex;
-use nsquorum_topic::{Event, SeqRange, TopicState};
+use nsquorum_topic::{Event, TopicState};
 
 /// The events that give up what is read in entries up to `purged`. None if the log has all that the state needs.
 pub(crate) fn give_up(state: &TopicState, purged: LogIndex) -> Vec<Event> {
-    let mut ranges: Vec<SeqRange> = state
-        .retained()
-        .filter(|part| part.index <= purged)
-        .map(|part| part.range)
-        .collect();
-    // Reading begins at an index point.
-    let readable = state.index_points().find(|point| point.index > purged);
-    let end = readable.map_or(state.next_seq(), |point| point.next_seq);
-    ranges.extend(SeqRange::until(state.original_from(), end));
-    if ranges.is_empty() {
+    let ranges = state.unreadable_after_purge(purged);
+    let Some(last) = ranges.last() else {
         return Vec::new();
-    }
+    };
     let finish = |channel| Event::Finish {
         channel,
         ranges: ranges.clone(),
     };
     let mut events: Vec<Event> = state.channels().map(|channel| finish(channel.incarnation())).collect();
-    // What has not reached a channel can only be dropped as a whole.
-    if readable.is_none() && state.held_count() > 0 {
-        events.push(Event::EmptyTopic);
+    // A FIN does nothing to a message that has not reached the channel.
+    if last.last() >= state.readable_end() {
+        if events.is_empty() {
+            events.push(Event::EmptyTopic);
+        } else {
+            events.insert(0, Event::UnpauseTopic);
+            events.push(Event::PauseTopic);
+        }
+    }
+    // An older unfinished message would keep the state pointing to the purged entries. An empty `Retain` ends that.
+    if state.retained().next().is_some() {
+        events.extend(ranges.iter().map(|&range| Event::Retain {
+            range,
+            messages: Vec::new(),
+        }));
     }
     events
 }
 
 #[cfg(test)]
 mod tests {
-    use nsquorum_ids::{FeatureLevel, Term};
+    use nsquorum_ids::Term;
     use nsquorum_topic::{
-        Applied, BatchBuilder, BatchView, EntryPosition, INDEX_POINT_BYTES, LogTime, NewMessage, Seq,
+        Applied, BatchBuilder, BatchView, EntryPosition, INDEX_POINT_BYTES, LogTime, NewMessage, RetainedMessage, Seq,
+        SeqRange,
     };
 
     use super::*;
@@ -49,7 +54,7 @@ mod tests {
         for body in bodies {
             batch.push_message(&NewMessage::new((*body).into(), LogTime::new(1)));
         }
-        let payload = batch.finish(Term::new(1), state.next_seq(), LogTime::new(1), FeatureLevel::FIRST);
+        let payload = batch.finish(Term::new(1), state.next_seq(), LogTime::new(1), Event::RETAIN_LEVEL);
         let at = EntryPosition {
             index: LogIndex::new(index),
             term: Term::new(1),
@@ -73,9 +78,52 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_without_channels_is_emptied_if_all_of_it_is_purged() {
+    fn an_older_message_that_was_written_again_is_kept() {
+        let mut state = TopicState::new(Seq::default());
+        let name = "ledger".try_into().expect("valid");
+        apply(&mut state, 1, &[Event::CreateChannel { name }], &["old"]);
+        apply(&mut state, 2, &[], &["purged"]);
+        let old = RetainedMessage {
+            seq: Seq::new(1),
+            body: "old".into(),
+            crc32c: 0,
+            published_at: LogTime::new(1),
+        };
+        let (range, messages) = (SeqRange::single(old.seq), vec![old]);
+        apply(&mut state, 3, &[Event::Retain { range, messages }], &[]);
+        let events = give_up(&state, LogIndex::new(2));
+        apply(&mut state, 4, &events, &[]);
+        assert_eq!(
+            (state.purge_index(), state.purge_floor()),
+            (LogIndex::new(3), Seq::new(1))
+        );
+    }
+
+    #[test]
+    fn a_paused_topic_keeps_the_messages_that_can_be_read() {
+        let mut state = TopicState::new(Seq::default());
+        let name = "ledger".try_into().expect("valid");
+        apply(
+            &mut state,
+            1,
+            &[Event::CreateChannel { name }, Event::PauseTopic],
+            &["purged"],
+        );
+        apply(&mut state, 2, &[], &["there"]);
+        let events = give_up(&state, LogIndex::new(1));
+        apply(&mut state, 3, &events, &[]);
+        assert_eq!(
+            (state.purge_index(), state.purge_floor()),
+            (LogIndex::new(2), Seq::new(2))
+        );
+        assert!(state.paused_at().is_some());
+    }
+
+    #[test]
+    fn a_topic_without_channels_is_emptied() {
         let mut state = TopicState::new(Seq::default());
         apply(&mut state, 1, &[], &["purged"]);
+        apply(&mut state, 2, &[], &["there"]);
         assert_eq!(give_up(&state, LogIndex::new(1)), [Event::EmptyTopic]);
     }
 }

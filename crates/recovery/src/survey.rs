@@ -27,6 +27,8 @@ pub(crate) struct FurthestLog {
     /// Which directory has it.
     pub(crate) survivor: usize,
     pub(crate) last: LogId,
+    /// Otherwise it was only partly copied, and lacks entries that its state needs.
+    is_intact: bool,
 }
 
 /// What is left of a topic.
@@ -40,8 +42,10 @@ pub enum Remains {
         message_count: u64,
         /// What the nodes' clocks showed when the log's last batch was written.
         written_at: MedianTime,
-        /// A directory whose log goes further, but is damaged.
+        /// A directory whose log goes further, but is damaged or only partly copied.
         damaged: Option<PathBuf>,
+        /// If the log was only partly copied: how many of the unfinished messages that it knows of will be lost.
+        missing_count: Option<u64>,
     },
     /// Nothing: the topic will be empty, without channels.
     Nothing,
@@ -115,6 +119,12 @@ impl Survivor {
         report.last.filter(|_| is_intact)
     }
 
+    /// The end of a topic's log whose only fault is that it was still being copied.
+    fn end_if_partly_copied(&self, report: &GroupReport) -> Option<LogId> {
+        report.topic.as_ref()?.missing_count?;
+        report.last.filter(|_| self.findings_of(report.group).count() == 1)
+    }
+
     /// The groups of whose logs all can be read.
     pub(crate) fn intact_groups(&self) -> BTreeSet<GroupId> {
         let intact = self
@@ -126,16 +136,25 @@ impl Survivor {
     }
 }
 
-/// Of each group the intact log that goes furthest; of equal ones the first.
+/// Picks each group's intact log that goes furthest; of equal ones the first. A partly copied log is the last resort:
+/// even a shorter intact one may have the messages that it lacks.
 fn furthest_logs(survivors: &[Survivor]) -> BTreeMap<GroupId, FurthestLog> {
     let mut logs: BTreeMap<GroupId, FurthestLog> = BTreeMap::new();
     for (at, survivor) in survivors.iter().enumerate() {
         for report in &survivor.report.groups {
-            let Some(last) = survivor.intact_end(report) else {
+            let intact = survivor.intact_end(report);
+            let Some(last) = intact.or_else(|| survivor.end_if_partly_copied(report)) else {
                 continue;
             };
-            if logs.get(&report.group).is_none_or(|known| known.last < last) {
-                logs.insert(report.group, FurthestLog { survivor: at, last });
+            let is_intact = intact.is_some();
+            let is_worse = |known: &FurthestLog| (known.is_intact, known.last) < (is_intact, last);
+            if logs.get(&report.group).is_none_or(is_worse) {
+                let log = FurthestLog {
+                    survivor: at,
+                    last,
+                    is_intact,
+                };
+                logs.insert(report.group, log);
             }
         }
     }
@@ -230,7 +249,7 @@ impl Survey {
         let mut damaged = Vec::new();
         for (group, name) in names {
             let remains = if without.contains(&name) {
-                if self.logs.remove(&group).is_some() {
+                if self.logs.remove(&group).is_some_and(|log| log.is_intact) {
                     return Err(RecoveryError::IntactTopic(name));
                 }
                 self.left_out.insert(group);
@@ -259,11 +278,17 @@ impl Survey {
         let damaged = self.survivors.iter().find(|other| other.end_of(group) > Some(log.last));
         let report = survivor.group(group).and_then(|report| report.topic.as_ref());
         let report = report.expect("only logs whose state is known are chosen");
+        // A topic without channels is emptied as a whole.
+        let all = report
+            .channels
+            .is_empty()
+            .then(|| report.next_seq.get() - report.purge_floor.get());
         Remains::Log {
             directory: survivor.path.clone(),
             message_count: report.message_count,
             written_at: report.written_at,
             damaged: damaged.map(|survivor| survivor.path.clone()),
+            missing_count: report.missing_count.map(|count| all.unwrap_or(count)),
         }
     }
 

@@ -23,6 +23,30 @@ impl Survey {
     }
 }
 
+impl TopicRemains {
+    /// Which messages the new cluster will lack, although the directories know of them.
+    pub fn warnings(&self) -> Vec<String> {
+        let Remains::Log {
+            damaged, missing_count, ..
+        } = &self.remains
+        else {
+            return Vec::new();
+        };
+        let name = &self.name;
+        let damaged = damaged.iter().map(|path| {
+            let path = path.display();
+            format!("{path} has later messages of {name}, but its log is damaged or incomplete, and is not used")
+        });
+        let missing = missing_count.map(|count| {
+            format!(
+                "{name} was still being copied. The messages that the copy had not reached are lost; their number is \
+                 not known. Older messages that are lost too, unless consumers had finished them: {count}"
+            )
+        });
+        damaged.chain(missing).collect()
+    }
+}
+
 impl fmt::Display for Survey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "Cluster {}. These directories are used:", self.cluster)?;
@@ -39,6 +63,9 @@ impl fmt::Display for Survey {
         for topic in self.topics() {
             write!(f, "\n{:width$}  ", topic.name)?;
             write_remains(f, topic)?;
+            for warning in topic.warnings() {
+                write!(f, "\n  WARNING: {warning}")?;
+            }
         }
         Ok(())
     }
@@ -49,7 +76,7 @@ fn write_remains(f: &mut fmt::Formatter<'_>, topic: &TopicRemains) -> fmt::Resul
         directory,
         message_count,
         written_at,
-        damaged,
+        ..
     } = &topic.remains
     else {
         return f.write_str(match topic.remains {
@@ -61,14 +88,5 @@ fn write_remains(f: &mut fmt::Formatter<'_>, topic: &TopicRemains) -> fmt::Resul
         0 => "never".to_owned(),
         nanos => rfc3339(nanos / NANOS_PER_SEC),
     };
-    write!(f, "{written_at:20}  {message_count:>13}  {}", directory.display())?;
-    match damaged {
-        Some(damaged) => write!(
-            f,
-            "\n  WARNING: {} has later messages of {}, but its log is damaged and is not used",
-            damaged.display(),
-            topic.name
-        ),
-        None => Ok(()),
-    }
+    write!(f, "{written_at:20}  {message_count:>13}  {}", directory.display())
 }

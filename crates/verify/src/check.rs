@@ -99,7 +99,8 @@ fn check_topic(
     let mut report = GroupReport::new(stored, &replayed);
     report.name = named.map(|(name, _)| name.to_string());
     if replayed.has_state {
-        report.topic = Some(topic.into_report(replayed.committed_digest, findings));
+        let purged = stored.purged.map(|purged| purged.index);
+        report.topic = Some(topic.into_report(purged, replayed.committed_digest, findings));
     }
     report
 }

@@ -166,7 +166,8 @@ fn run(stored: &StoredGroup, entries: &[(LogIndex, Bytes)]) -> (Replayed, TopicR
             visit(*index, Ok(bytes.clone()));
         }
     });
-    let topic = machine.into_report(replayed.committed_digest, &mut findings);
+    let purged = stored.purged.map(|purged| purged.index);
+    let topic = machine.into_report(purged, replayed.committed_digest, &mut findings);
     (replayed, topic, findings.into_list())
 }
 
@@ -219,6 +220,18 @@ fn a_purged_log_begins_at_its_checkpoint() {
     let (_, topic, findings) = run(&stored, &history.bytes()[4..]);
     assert_eq!(findings, []);
     assert_eq!(topic.digest, history.state.digest());
+}
+
+#[test]
+fn entries_that_are_purged_and_still_needed_are_one_finding() {
+    let history = History::new();
+    let mut stored = history.stored();
+    stored.checkpoints = vec![history.checkpoint(CheckpointSlot::Purge, 4)];
+    stored.purged = Some(history.log_id(4));
+    stored.rows.drain(..5);
+    let (_, topic, findings) = run(&stored, &history.bytes()[5..]);
+    let readable = history.state.index_points().nth(1).unwrap().next_seq;
+    assert_eq!((topic.missing_count, findings.len()), (Some(readable.get() - 1), 1));
 }
 
 #[test]

@@ -133,6 +133,9 @@ pub struct TopicReport {
     pub purge_floor: Seq,
     /// Points where readers begin.
     pub index_points: u64,
+    /// How many unfinished messages cannot be read because entries are purged; may be 0. `None` if the state needs no
+    /// purged entry. `Some` adds exactly one finding.
+    pub missing_count: Option<u64>,
     /// Where deliveries stop while the topic is paused.
     pub paused_at: Option<Seq>,
     /// Deferred messages that are released to the channels: due time on the log clock, number.

@@ -48,10 +48,23 @@ impl TopicReplay {
     }
 
     /// The report on the state after the last entry; checks index points and the readers' way on the way.
-    pub(crate) fn into_report(self, committed_digest: Option<Digest>, findings: &mut GroupFindings) -> TopicReport {
-        self.check_points(findings);
-        self.check_retained(findings);
-        let messages = self.read_as_readers_do(findings);
+    /// `purged` is the last purged entry.
+    pub(crate) fn into_report(
+        self,
+        purged: Option<LogIndex>,
+        committed_digest: Option<Digest>,
+        findings: &mut GroupFindings,
+    ) -> TopicReport {
+        let missing_count = purged.and_then(|purged| self.count_missing(purged));
+        if let Some(count) = missing_count {
+            findings.group(format!(
+                "the log lacks entries that the topic still needs, so {count} unfinished messages cannot be read; this \
+                 is normal only while a replica is being copied"
+            ));
+        }
+        self.check_points(purged, findings);
+        self.check_retained(purged, findings);
+        let messages = self.read_as_readers_do(purged, findings);
         let state = &self.state;
         TopicReport {
             next_seq: state.next_seq(),
@@ -65,6 +78,7 @@ impl TopicReplay {
             committed_digest,
             purge_floor: state.purge_floor(),
             index_points: state.index_points().len() as u64,
+            missing_count,
             paused_at: state.paused_at(),
             deferred: state.deferred().collect(),
             unreleased: state.unreleased().collect(),
@@ -86,14 +100,20 @@ impl TopicReplay {
         }
     }
 
-    fn check_points(&self, findings: &mut GroupFindings) {
+    fn count_missing(&self, purged: LogIndex) -> Option<u64> {
+        let ranges = self.state.unreadable_after_purge(purged).into_iter();
+        let counts = ranges.map(|range| self.state.needed_within(range).len());
+        counts.reduce(u64::saturating_add)
+    }
+
+    fn check_points(&self, purged: Option<LogIndex>, findings: &mut GroupFindings) {
         let (from, next) = (self.state.original_from(), self.state.next_seq());
         if from < next && self.state.index_point(from).is_none() {
             findings.group(format!(
                 "no index point at or before message {from}, which is still needed"
             ));
         }
-        for point in self.state.index_points() {
+        for point in self.state.index_points().filter(|point| Some(point.index) > purged) {
             let fits = self
                 .lines
                 .binary_search_by_key(&point.index, |line| line.index)
@@ -112,8 +132,8 @@ impl TopicReplay {
     }
 
     /// What was written into the log again must be where the state says.
-    fn check_retained(&self, findings: &mut GroupFindings) {
-        for part in self.state.retained() {
+    fn check_retained(&self, purged: Option<LogIndex>, findings: &mut GroupFindings) {
+        for part in self.state.retained().filter(|part| Some(part.index) > purged) {
             let line = self.lines.binary_search_by_key(&part.index, |line| line.index);
             let retained = line.map_or(&[][..], |at| &self.lines[at].retained);
             for seq in self.state.needed_within(part.range).iter() {
@@ -138,9 +158,9 @@ impl TopicReplay {
     }
 
     /// From the first index point to the end; the messages if they were asked for.
-    fn read_as_readers_do(&self, findings: &mut GroupFindings) -> Vec<MessageLine> {
+    fn read_as_readers_do(&self, purged: Option<LogIndex>, findings: &mut GroupFindings) -> Vec<MessageLine> {
         let mut messages = Vec::new();
-        let Some(point) = self.state.index_points().next() else {
+        let Some(point) = self.state.index_points().find(|point| Some(point.index) > purged) else {
             return self.retained_before(self.state.next_seq());
         };
         if self.with_messages {

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use nsquorum_consensus::Cluster as _;
-use nsquorum_ids::{GroupId, NodeId};
+use nsquorum_ids::{GroupId, LogIndex, NodeId};
 use nsquorum_protocol::TopicName;
 use nsquorum_recovery::{GroupsLeft, go_on_alone};
+use nsquorum_storage::{GroupLog as _, NodeStore as _};
+use nsquorum_topic::{Seq, TopicState};
 
 use crate::history::History;
 use crate::replicated::ReplicatedLog;
@@ -47,14 +49,27 @@ pub(crate) fn recover(world: &mut World, survivor: NodeId, logs: &mut Logs, hist
         trace::fail(format_args!("the recovery fails: {error}"));
     }
     for (topic, log) in logs {
-        // A recovery finishes messages that only the lost nodes had. No consumer has got those.
-        let finished = log.finished.clone();
+        let (state, finished) = (log.state().clone(), log.finished.clone());
         log.follow(survivor, &disk.store());
-        log.finished = finished;
+        // The recovery finishes unreadable messages, so ignore those FINs. Every other FIN must follow a delivery.
+        let stored = disk.store().open_group(log.group()).expect("it was just recovered");
+        let purged = stored.state().last_purged.map(|purged| purged.index);
+        let is_readable = |seq| first_entry_to_read(&state, seq) > purged;
+        log.finished
+            .retain(|key, _| finished.contains_key(key) || is_readable(key.1));
         history.keep_only(topic, &log.messages);
     }
     world.start(survivor);
     true
+}
+
+/// The entry at which a reader of this message begins. Messages that `state` does not know yet are in later entries.
+fn first_entry_to_read(state: &TopicState, seq: Seq) -> Option<LogIndex> {
+    if seq >= state.next_seq() {
+        return state.applied().map(|(index, _)| index.next());
+    }
+    let retained = state.retained_at(seq).map(|part| part.index);
+    retained.or_else(|| Some(state.index_point(seq)?.index))
 }
 
 fn kept_by(world: &mut World, node: NodeId, logs: &Logs) -> Option<Logs> {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use nsquorum_environment::Environment;
-use nsquorum_recovery::{Occasion, RESTORE, Survey, begin_anew};
+use nsquorum_recovery::{Occasion, RESTORE, Survey, TopicRemains, begin_anew};
 use nsquorum_storage::{DirectoryLock, IDENTITY_FILE, Identity, create_folder, mark_unfinished};
 
 use super::manifest::{FileEntry, MANIFEST_FILE, Manifest};
@@ -89,6 +89,9 @@ fn restored_from(from: &Path, args: &RestoreArgs) -> anyhow::Result<()> {
     let mut directories = vec![args.data_path.clone()];
     directories.extend(others.iter().map(|node| folder(node.node)));
     let survey = Survey::of(&directories, &args.without)?;
+    for warning in survey.topics().iter().flat_map(TopicRemains::warnings) {
+        complain(&warning);
+    }
     let topics = survey.topics().len();
     let address = args.peer_broadcast_address.clone();
     let new = begin_anew(survey, Occasion::Restore { address }, &Environment::system())?;

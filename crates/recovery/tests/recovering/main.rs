@@ -13,7 +13,7 @@ use nsquorum_recovery::{Occasion, RecoveryError, Remains, Survey, begin_anew as 
 use nsquorum_storage::{
     Entry, EntryKind, GroupLog as _, Identity, NodeStore as _, RocksStore, StorageError, begin_anew, mark_unfinished,
 };
-use nsquorum_topic::{BatchView, Seq};
+use nsquorum_topic::{BatchView, INDEX_POINT_BYTES, Seq};
 use nsquorum_verify::{Outcome, Report, VerifyOptions, verify};
 
 use directory::{CLUSTER, INVOICES, NOW, Node, ORDERS, durably, entries, environment, options, recover, vote};
@@ -164,6 +164,44 @@ fn take_over_a_purged_log(is_second_time: bool) {
     let store = RocksStore::open(options(one.path(), 3)).unwrap();
     assert_eq!(bodies(&store, ORDERS), ["new"]);
     store.close().unwrap();
+}
+
+/// A replica after its snapshot: the first message is purged, and its FIN has not arrived.
+fn copy_partly(path: &Path) {
+    let node = Node::new(path, 1);
+    let mut orders = node.topic(ORDERS);
+    orders.publish(&"p".repeat(usize::try_from(INDEX_POINT_BYTES).unwrap()));
+    orders.purge();
+    orders.publish("there");
+    drop(orders);
+    node.stop();
+}
+
+fn first_unfinished(path: &Path) -> Seq {
+    let report = check(path);
+    let topic = report.groups.iter().find(|group| group.group == ORDERS).unwrap();
+    topic.topic.as_ref().unwrap().channels[0].floor
+}
+
+#[test]
+fn a_partly_copied_replica_is_recovered_without_its_missing_messages() {
+    let dir = tempfile::tempdir().unwrap();
+    copy_partly(dir.path());
+    let survey = Survey::of(&[dir.path().to_owned()], &[]).unwrap().to_string();
+    assert!(survey.contains("had finished them: 1"), "{survey}");
+    recover(&[dir.path()], &[]).unwrap();
+    assert_eq!(first_unfinished(dir.path()), Seq::new(2));
+}
+
+#[test]
+fn a_shorter_intact_log_is_better_than_a_partly_copied_one() {
+    let (partial, intact) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    copy_partly(partial.path());
+    let node = Node::new(intact.path(), 2);
+    node.topic(ORDERS).publish("old");
+    node.stop();
+    recover(&[partial.path(), intact.path()], &[]).unwrap();
+    assert_eq!(first_unfinished(partial.path()), Seq::new(1));
 }
 
 #[test]

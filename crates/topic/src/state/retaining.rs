@@ -1,5 +1,7 @@
 //! Which old messages are still needed, and where those are that were written again.
 
+use nsquorum_ids::LogIndex;
+
 use super::TopicState;
 use super::encoding::VERSION_RETAINED;
 use crate::batch::RetainedMessage;
@@ -41,6 +43,16 @@ impl TopicState {
     /// The lowest number from which on messages are read where they were published.
     pub fn original_from(&self) -> Seq {
         self.purge_floor().max(self.retained.end())
+    }
+
+    /// The messages that cannot be read if `purged` is the last purged entry, ascending. Some of them may be finished.
+    pub fn unreadable_after_purge(&self, purged: LogIndex) -> Vec<SeqRange> {
+        let retained = self.retained.iter().filter(|part| part.index <= purged);
+        // Reading begins at an index point.
+        let readable = self.points.iter().find(|point| point.index > purged);
+        let end = readable.map_or(self.next_seq(), |point| point.next_seq);
+        let original = SeqRange::until(self.original_from(), end);
+        retained.map(|part| part.range).chain(original).collect()
     }
 
     /// Whether these are all messages of the range that are needed, and nothing is missing before it.
