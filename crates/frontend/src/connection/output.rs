@@ -113,9 +113,8 @@ impl Output {
         self.copied_count = self.pieces.len();
     }
 
-    /// Keeps no more than what waits. To be called once when the client stops reading.
+    /// Gives the buffer's spare room back. To be called once when the client stops reading.
     pub(crate) fn shrink(&mut self) {
-        self.copy_waiting_bodies();
         self.tail = BytesMut::from(&self.tail[..]);
     }
 
