@@ -50,6 +50,8 @@ pub(crate) struct GroupReport {
     pub(crate) last: Option<LogIndex>,
     /// The replicas that vote.
     pub(crate) replicas: Vec<ReplicaReport>,
+    /// The replicas that do not vote.
+    pub(crate) learners: Vec<ReplicaReport>,
 }
 
 /// What a node says of itself.
@@ -72,7 +74,7 @@ pub(crate) fn replicas_of(
 }
 
 fn report(handle: &GroupHandle, term: Term, quorum: &QuorumClock, now: Monotonic) -> GroupReport {
-    let progress = handle.replica.progress();
+    let (progress, membership) = (handle.replica.progress(), handle.membership());
     let report = |replica: ReplicaId| {
         let (node, matched) = (handle.nodes.node_of(replica), progress.of(replica));
         let is_level = matched >= progress.last;
@@ -92,7 +94,8 @@ fn report(handle: &GroupHandle, term: Term, quorum: &QuorumClock, now: Monotonic
             serves: handle.liveness.serving() == Some(term) && !handle.liveness.is_yielding(),
         },
         last: progress.last.map(LogIndex::new),
-        replicas: handle.membership().voters().into_iter().map(report).collect(),
+        replicas: membership.voters().into_iter().map(report).collect(),
+        learners: membership.learners.iter().copied().map(report).collect(),
     }
 }
 

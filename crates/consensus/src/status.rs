@@ -26,7 +26,7 @@ use crate::locations::LeaderLocation;
 use crate::metadata::{MetadataState, NodeDescription, TopicRecord};
 use crate::peers::Reporters;
 use crate::registry::{GroupHandle, GroupRegistry};
-use crate::reports::{GroupReport, NodeReport, report_of_this_node};
+use crate::reports::{GroupReport, NodeReport, ReplicaReport, report_of_this_node};
 use crate::wall_clocks::{ClockError, WallClocks};
 
 /// Pauses before the nodes are asked again because a group has no leader. An election takes milliseconds; after this
@@ -145,6 +145,8 @@ pub struct GroupStatus {
     pub last: Option<LogIndex>,
     /// The group's replicas: as many as its replication factor, R.
     pub replicas: Vec<ReplicaStatus>,
+    /// Replicas that do not vote. A topic's learners are still being copied. Empty if the group has no leader.
+    pub learners: Vec<ReplicaStatus>,
 }
 
 impl GroupStatus {
@@ -371,17 +373,30 @@ fn group_status(
 ) -> GroupStatus {
     let leader = leaders.get(&group);
     let last = leader.and_then(|(_, report)| report.last);
-    let progress = |node: &NodeId| {
-        let (_, report) = leader?;
-        let replica = report.replicas.iter().find(|replica| replica.node == *node)?;
+    let unknown = |node: &NodeId| ReplicaStatus {
+        node: *node,
+        progress: None,
+        fault: faults.get(&(group, *node)).copied(),
+    };
+    let reported = |replica: &ReplicaReport| {
         let behind = |matched: LogIndex| last.map_or(0, LogIndex::get).saturating_sub(matched.get());
-        Some(ReplicaProgress {
+        let progress = ReplicaProgress {
             lag_entries: replica.matched.map(behind),
             // Part of it cannot be read, so it could not replace another replica.
-            in_sync: replica.in_sync && !faults.contains_key(&(group, *node)),
-        })
+            in_sync: replica.in_sync && !faults.contains_key(&(group, replica.node)),
+        };
+        ReplicaStatus {
+            progress: Some(progress),
+            ..unknown(&replica.node)
+        }
     };
-    let said = leader.map(|(_, report)| report.replicas.iter().map(|replica| replica.node).collect::<Vec<_>>());
+    let (replicas, learners) = match leader {
+        Some((_, report)) => (
+            report.replicas.iter().map(reported).collect(),
+            report.learners.iter().map(reported).collect(),
+        ),
+        None => (replicas.iter().map(unknown).collect(), Vec::new()),
+    };
     GroupStatus {
         group,
         leader: leader.map(|(node, report)| LeaderLocation {
@@ -389,16 +404,8 @@ fn group_status(
             node: *node,
         }),
         last,
-        replicas: said
-            .as_deref()
-            .unwrap_or(replicas)
-            .iter()
-            .map(|node| ReplicaStatus {
-                node: *node,
-                progress: progress(node),
-                fault: faults.get(&(group, *node)).copied(),
-            })
-            .collect(),
+        replicas,
+        learners,
     }
 }
 
@@ -408,7 +415,7 @@ mod tests {
 
     use super::*;
     use crate::metadata::MetadataCommand;
-    use crate::reports::{Led, ReplicaReport};
+    use crate::reports::Led;
 
     const NODES: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
     const GROUP: GroupId = GroupId::new(5);
@@ -427,6 +434,7 @@ mod tests {
             },
             last: Some(LogIndex::new(20)),
             replicas: NODES.into_iter().zip(matched).map(replica).collect(),
+            learners: Vec::new(),
         }
     }
 
@@ -577,6 +585,16 @@ mod tests {
         let status = status_of(&[(NODES[1], led(grown))]);
         let nodes: Vec<u64> = status.replicas.iter().map(|replica| replica.node.get()).collect();
         assert_eq!(nodes, [4, 2, 3]);
+    }
+
+    #[test]
+    fn a_learner_shows_its_lag_and_does_not_count_as_a_voter() {
+        let mut copying = report(6, true, [Some(20), Some(20), Some(5)]);
+        copying.learners = copying.replicas.split_off(2);
+        let status = status_of(&[(NODES[1], led(copying))]);
+        let progress = status.learners[0].progress.expect("there is a leader");
+        assert_eq!((status.learners[0].node, progress.lag_entries), (NODES[2], Some(15)));
+        assert_eq!((status.in_sync(), status.is_under_replicated()), (2, false));
     }
 
     #[test]

@@ -97,6 +97,8 @@ async fn move_topic(source: &Replica, target: &Replica, cuts: &[u64], deadline: 
             Ok(total(source, "nsquorum_link_up").await == 0)
         });
         ended.await.unwrap();
+        let learner = &status(source).await["topics"][0]["learners"][0];
+        assert_eq!(learner["node"], *to, "the status shows the copy");
         target.resume().unwrap();
     }
     let moved = until("the target leads", deadline, async || {

@@ -263,28 +263,30 @@ fn fault_from_wire(faulty: generated::FaultyReplica) -> Option<(GroupId, Replica
 }
 
 fn group_to_wire(group: &GroupReport) -> generated::GroupReport {
-    let replicas = group.replicas.iter().map(|replica| generated::ReplicaReport {
+    let replica = |replica: &ReplicaReport| generated::ReplicaReport {
         node: replica.node.get(),
         matched: replica.matched.map(LogIndex::get),
         in_sync: replica.in_sync,
-    });
+    };
     generated::GroupReport {
         led: Some(led_to_wire(&group.led)),
         last: group.last.map(LogIndex::get),
-        replicas: replicas.collect(),
+        replicas: group.replicas.iter().map(replica).collect(),
+        learners: group.learners.iter().map(replica).collect(),
     }
 }
 
 fn group_from_wire(group: generated::GroupReport) -> Option<GroupReport> {
-    let replicas = group.replicas.into_iter().map(|replica| ReplicaReport {
+    let replica = |replica: generated::ReplicaReport| ReplicaReport {
         node: NodeId::new(replica.node),
         matched: replica.matched.map(LogIndex::new),
         in_sync: replica.in_sync,
-    });
+    };
     Some(GroupReport {
         led: led_from_wire(group.led?),
         last: group.last.map(LogIndex::new),
-        replicas: replicas.collect(),
+        replicas: group.replicas.into_iter().map(replica).collect(),
+        learners: group.learners.into_iter().map(replica).collect(),
     })
 }
 
@@ -361,6 +363,7 @@ mod tests {
             led,
             last: Some(LogIndex::new(0)),
             replicas: vec![replica(1, Some(LogIndex::new(0)), true), replica(2, None, false)],
+            learners: vec![replica(3, Some(LogIndex::new(0)), false)],
         };
         let report = NodeFrame::Report {
             call: 5,

@@ -5,7 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use nsquorum_broker::{ClockError, ClusterStatus, GroupStatus, Health, Liveness, NodeStatus, ReplicaFault};
+use nsquorum_broker::{
+    ClockError, ClusterStatus, GroupStatus, Health, Liveness, NodeStatus, ReplicaFault, ReplicaStatus,
+};
 use nsquorum_ids::NodeId;
 use nsquorum_protocol::join_host_port;
 use serde::Serialize;
@@ -92,6 +94,8 @@ struct GroupJson {
     in_sync: usize,
     under_replicated: bool,
     replicas: Vec<ReplicaJson>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    learners: Vec<ReplicaJson>,
 }
 
 #[derive(Debug, Serialize)]
@@ -209,7 +213,7 @@ fn node_json(node: &NodeStatus, leads: usize) -> NodeJson<'_> {
 }
 
 fn group_json(group: &GroupStatus) -> GroupJson {
-    let replicas = group.replicas.iter().map(|replica| ReplicaJson {
+    let replica = |replica: &ReplicaStatus| ReplicaJson {
         node: replica.node.get(),
         in_sync: replica.progress.map(|progress| progress.in_sync),
         lag_entries: replica.progress.and_then(|progress| progress.lag_entries),
@@ -217,7 +221,7 @@ fn group_json(group: &GroupStatus) -> GroupJson {
             ReplicaFault::Unreadable => "unreadable",
             ReplicaFault::Stopped => "stopped",
         }),
-    });
+    };
     GroupJson {
         group: group.group.get(),
         leader: group.leader.map(|leader| leader.node.get()),
@@ -226,7 +230,8 @@ fn group_json(group: &GroupStatus) -> GroupJson {
         replication_factor: group.replicas.len(),
         in_sync: group.in_sync(),
         under_replicated: group.is_under_replicated(),
-        replicas: replicas.collect(),
+        replicas: group.replicas.iter().map(replica).collect(),
+        learners: group.learners.iter().map(replica).collect(),
     }
 }
 
@@ -292,7 +297,7 @@ fn assess(status: &ClusterStatus, health: &str) -> (State, Vec<String>) {
             1 => "1 topic is".to_owned(),
             many => format!("{many} topics are"),
         };
-        let what = format!("{count} not on as many nodes as wanted yet; a few at a time are copied");
+        let what = format!("{count} not on the wanted nodes yet; `nsquorum topic list` shows the copies");
         problem(State::Degraded, what);
     }
     if status.metadata.replicas.len() == 2 {
@@ -385,7 +390,7 @@ fn counted(names: &[&str]) -> (String, String) {
 
 #[cfg(test)]
 mod tests {
-    use nsquorum_broker::{LeaderLocation, NodeIdentity, ReplicaProgress, ReplicaStatus};
+    use nsquorum_broker::{LeaderLocation, NodeIdentity, ReplicaProgress};
     use nsquorum_ids::{FeatureLevel, GroupId, LogIndex, NodeIncarnation, Term};
 
     use super::*;
@@ -407,6 +412,7 @@ mod tests {
             }),
             last: leader.map(|_| LogIndex::new(20)),
             replicas: (1..=3).zip(in_sync).map(replica).collect(),
+            learners: Vec::new(),
         }
     }
 

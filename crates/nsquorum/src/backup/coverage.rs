@@ -62,7 +62,8 @@ mod tests {
     fn report(topics: &[(&str, &[(u64, bool)])]) -> Report {
         let nodes = (1..=5).map(|node| {
             let state = if node == 5 { "down" } else { "up" };
-            json!({"id": node, "state": state, "address": format!("queue{node}"), "http_port": 4151})
+            let address = format!("queue{node}");
+            json!({"id": node, "alive": node != 5, "state": state, "address": address, "http_port": 4151})
         });
         let group = |replicas: &[(u64, bool)]| {
             let replicas = replicas

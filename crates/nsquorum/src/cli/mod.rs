@@ -4,6 +4,7 @@
 mod access_args;
 mod boolean;
 mod bytes;
+mod copy_progress;
 mod duration;
 mod folding;
 mod go;

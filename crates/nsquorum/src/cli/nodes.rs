@@ -6,9 +6,10 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 
+use super::copy_progress::CopyProgress;
 use crate::complaint::complain;
 use crate::exit::Exit;
-use crate::status::{AskedArgs, Names, Node, Report, change, report};
+use crate::status::{AskedArgs, Names, Node, Report, Topic, change, report};
 
 /// Between two looks at how far the cluster is.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -76,19 +77,19 @@ pub(super) fn find<'a>(report: &'a Report, wanted: &str) -> anyhow::Result<&'a N
     })
 }
 
+fn is_on(topic: &Topic, node: u64) -> bool {
+    topic.group.replicas.iter().any(|replica| replica.node == node)
+}
+
 /// How many topics have a replica on the node.
 fn topics_on(report: &Report, node: u64) -> usize {
-    let has_one = |topic: &&crate::status::Topic| topic.group.replicas.iter().any(|replica| replica.node == node);
-    report.topics.iter().filter(has_one).count()
+    report.topics.iter().filter(|topic| is_on(topic, node)).count()
 }
 
 /// Names the nodes that do not answer, if they are others than the last time: a move may have to wait for them.
 pub(super) fn report_silent_nodes(report: &Report, told: &mut Vec<String>) {
     let names = Names::of(&report.nodes);
-    let missing = report
-        .nodes
-        .iter()
-        .filter(|node| !["here", "up"].contains(&&*node.state));
+    let missing = report.nodes.iter().filter(|node| !node.alive);
     let missing: Vec<String> = missing.map(|node| names.of_node(node.id)).collect();
     if !missing.is_empty() && missing != *told {
         complain(&format!(
@@ -153,7 +154,7 @@ async fn drain(common: &Common, wanted: &str, undo: bool) -> anyhow::Result<()> 
 
 /// Says how many topics the node still keeps, until it keeps none, or does not belong to the cluster any more.
 async fn until_empty(common: &Common, wanted: &str, id: u64, leaves: bool) -> anyhow::Result<()> {
-    let (mut said, mut missing) = (None, Vec::new());
+    let (mut said, mut missing, mut copies) = (None, Vec::new(), CopyProgress::default());
     loop {
         // The node that was asked may be restarting.
         match report(&common.asked).await {
@@ -179,6 +180,7 @@ async fn until_empty(common: &Common, wanted: &str, id: u64, leaves: bool) -> an
                     return Ok(());
                 }
                 report_silent_nodes(&report, &mut missing);
+                copies.print_if_due(&report, |topic| is_on(topic, id));
             }
             Err(error) => complain(&format!("{error:#}")),
         }

@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nsquorum_protocol::TopicName;
 
+use super::copy_progress::{CopyProgress, describe_copies};
 use super::nodes::{Common, find, report_silent_nodes};
 use crate::complaint::complain;
 use crate::exit::Exit;
@@ -23,7 +24,7 @@ pub(crate) struct TopicCommands {
 
 #[derive(Debug, Subcommand)]
 enum TopicCommand {
-    /// List the topics and the nodes that keep them.
+    /// List the topics, their nodes, and the progress of replicas that are being copied.
     List(Common),
     /// Set how many nodes keep a topic.
     Replicas {
@@ -106,9 +107,18 @@ async fn list(common: &Common) -> anyhow::Result<()> {
     let names = Names::of(&report.nodes);
     for topic in &report.topics {
         let nodes = nodes_of(topic);
-        let named: Vec<String> = nodes.iter().map(|node| names.of_node(*node)).collect();
-        let json = serde_json::json!({"topic": topic.name, "leader": topic.group.leader, "nodes": nodes});
-        common.say(&format!("{:<25}  {}", topic.name, named.join(" ")), &json)?;
+        let named = nodes.iter().map(|node| names.of_node(*node));
+        let copies = describe_copies(topic, &names).map(|copy| format!("({copy})"));
+        let learners = topic.group.learners.iter();
+        let learners: Vec<_> = learners
+            .map(|learner| serde_json::json!({"node": learner.node, "lag_entries": learner.lag_entries}))
+            .collect();
+        let json = serde_json::json!({
+            "topic": topic.name, "leader": topic.group.leader, "nodes": nodes,
+            "last_index": topic.group.last_index, "learners": learners,
+        });
+        let places: Vec<String> = named.chain(copies).collect();
+        common.say(&format!("{:<25}  {}", topic.name, places.join(" ")), &json)?;
     }
     Ok(())
 }
@@ -121,7 +131,7 @@ fn is_moved(report: &Report, topic: &TopicName, from: u64, to: u64) -> anyhow::R
 
 async fn until_moved(common: &Common, topic: &TopicName, from: u64, to: u64) -> anyhow::Result<()> {
     complain("moving; Ctrl-C ends this command, and the move goes on");
-    let mut missing = Vec::new();
+    let (mut missing, mut copies) = (Vec::new(), CopyProgress::default());
     loop {
         match report(&common.asked).await {
             Ok(report) if is_moved(&report, topic, from, to)? => {
@@ -129,7 +139,10 @@ async fn until_moved(common: &Common, topic: &TopicName, from: u64, to: u64) -> 
                 let name = Names::of(&report.nodes).of_node(to);
                 return common.say(&format!("{topic} is on {name}"), &json);
             }
-            Ok(report) => report_silent_nodes(&report, &mut missing),
+            Ok(report) => {
+                report_silent_nodes(&report, &mut missing);
+                copies.print_if_due(&report, |found| found.name == topic.as_str());
+            }
             Err(error) => complain(&format!("{error:#}")),
         }
         tokio::time::sleep(LOOK_EVERY).await;

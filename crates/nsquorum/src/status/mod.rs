@@ -111,7 +111,10 @@ pub(crate) async fn change(asked: &AskedArgs, path: &str) -> anyhow::Result<()> 
 fn explained(refusal: &str) -> &str {
     let texts = [
         ("TOPIC_NOT_FOUND", "there is no such topic"),
-        ("NODE_NOT_FOUND", "the cluster has no such node, or it is to leave"),
+        (
+            "NODE_NOT_FOUND",
+            "the cluster has no such node, or it is drained or leaving; `nsquorum node drain --undo` takes that back",
+        ),
         ("LAST_NODE", "there is no other node that could take its topics"),
         (
             "REPLICA_NOT_THERE",

@@ -54,6 +54,7 @@ mod tests {
     fn names(hosts: &[Option<&str>]) -> Vec<String> {
         let node = |(index, host): (usize, &Option<&str>)| Node {
             id: 1_000_000_001 + index as u64,
+            alive: true,
             state: "up".to_owned(),
             version: None,
             hostname: host.map(str::to_owned),

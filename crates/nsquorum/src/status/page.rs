@@ -50,9 +50,10 @@ pub(super) fn text(report: &Report, all: bool) -> String {
     let mut listed = 0;
     let mut left_out = 0;
     for topic in &report.topics {
-        let has_problem = topic.group.under_replicated || topic.group.leader.is_none();
-        if all || has_problem || listed < TOPICS_MAX {
-            listed += usize::from(!has_problem);
+        let is_always_listed =
+            topic.group.under_replicated || topic.group.leader.is_none() || !topic.group.learners.is_empty();
+        if all || is_always_listed || listed < TOPICS_MAX {
+            listed += usize::from(!is_always_listed);
             text.push_str(&line(&topic.name, &topic.group, &names));
         } else {
             left_out += 1;
@@ -135,7 +136,9 @@ fn farthest_behind(group: &Group, names: &Names) -> String {
         return "unknown".to_owned();
     }
     let lag = |replica: &&super::report::Replica| replica.lag_entries.unwrap_or(u64::MAX);
-    match group.replicas.iter().max_by_key(lag) {
+    // A voter that is behind matters more than a copy.
+    let learners = group.learners.iter().filter(|_| !group.under_replicated);
+    match group.replicas.iter().chain(learners).max_by_key(lag) {
         Some(worst) if worst.lag_entries.is_none() => format!("{}: unknown", names.of_node(worst.node)),
         Some(worst) if lag(&worst) > 0 || worst.in_sync == Some(false) => {
             format!("{}: {}", names.of_node(worst.node), entries(lag(&worst)))
@@ -170,6 +173,8 @@ mod tests {
         ];
         Group {
             leader,
+            last_index: None,
+            learners: Vec::new(),
             replication_factor: 3,
             in_sync: if lag == Some(0) { 3 } else { 2 },
             under_replicated: lag != Some(0) || leader.is_none(),
@@ -180,6 +185,7 @@ mod tests {
     fn report(topics: Vec<(String, Group)>) -> Report {
         let node = |id, state: &str| Node {
             id,
+            alive: ["here", "up"].contains(&state),
             state: state.to_owned(),
             version: Some("10.10.10-rc1".to_owned()),
             hostname: Some(format!("host-name-{id}.example.com")),

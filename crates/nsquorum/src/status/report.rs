@@ -23,6 +23,7 @@ pub(crate) struct Report {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(crate) struct Node {
     pub(crate) id: u64,
+    pub(crate) alive: bool,
     pub(crate) state: String,
     pub(crate) version: Option<String>,
     pub(crate) hostname: Option<String>,
@@ -44,10 +45,13 @@ pub(crate) struct Topic {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(crate) struct Group {
     pub(crate) leader: Option<u64>,
+    pub(crate) last_index: Option<u64>,
     pub(crate) replication_factor: usize,
     pub(crate) in_sync: usize,
     pub(crate) under_replicated: bool,
     pub(crate) replicas: Vec<Replica>,
+    #[serde(default)]
+    pub(crate) learners: Vec<Replica>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
