@@ -16,7 +16,7 @@ const STOP_DEADLINE: Duration = Duration::from_secs(60);
 /// The port for the other nodes, counted from a node's first one.
 pub(crate) const PEER_OFFSET: u16 = 4;
 /// How much of a log is shown, in bytes.
-const LOG_SHOWN_BYTES: usize = 3000;
+const LOG_SHOWN_BYTES: usize = 20_000;
 
 /// Where a node runs and how it is reached there.
 #[derive(Clone, Debug, PartialEq, Eq)]
