@@ -54,7 +54,7 @@ pub use membership::{Membership, MembershipChange, MembershipError, Voters};
 pub use metadata::{MetadataState, NodeDescription, OfflineMetadata, TopicRecord};
 pub use node::{ClusterNode, ClusterPeers, ConsensusOptions, PeerPlace};
 pub use queue::{QueueReceiver, QueueSender, TryRecvError, queue};
-pub use raft::{Impossible, Machine};
+pub use raft::{CopyRate, Impossible, Machine};
 pub use replica_id::ReplicaId;
 pub use status::{ClusterStatus, GroupStatus, Liveness, NodeStatus, ReplicaProgress, ReplicaStatus};
 pub use wall_clocks::ClockError;

@@ -29,7 +29,7 @@ use crate::membership::{Membership, MembershipChange, MembershipError};
 use crate::metadata::{MetadataCommand, MetadataMachine, MetadataState, NodeDescription, PendingCommand, TopicRecord};
 use crate::mover::Mover;
 use crate::peers::{CommandOutcome, NodeCalls, NodeFrame, NodeReceiver, RaftReceiver, Reporters};
-use crate::raft::{Calls, CheckpointBudget, Peers};
+use crate::raft::{Calls, CheckpointBudget, CopyBudget, CopyRate, Peers};
 use crate::registry::GroupRegistry;
 use crate::reports::{Led, NodeReport};
 use crate::scrub::{Comparing, Scrub};
@@ -64,6 +64,8 @@ pub struct ClusterPeers {
     /// The storage nodes with which the cluster begins, this one included; the same on every node. Which replicas a
     /// group has later is in its own log. None for a node that has joined: it copies that log.
     pub members: BTreeSet<NodeId>,
+    /// How fast this node sends its topics to learners.
+    pub copy_rate: CopyRate,
     /// Called when another node has found out that this one's log lacks entries that it had confirmed. This node has
     /// lost data and must not go on.
     pub data_lost: Arc<dyn Fn(NodeId, GroupId) + Send + Sync>,
@@ -178,9 +180,10 @@ impl ClusterNode {
             clocks: Arc::clone(&clocks),
             spaces: Arc::clone(&spaces),
             placement: Arc::new(metadata.clone()),
-            peers: peers.as_ref().zip(calls.as_ref()).map(|(peers, calls)| {
-                peer_context(&peers.links, calls, announcements_sender, &spaces, &environment.clock)
-            }),
+            peers: peers
+                .as_ref()
+                .zip(calls.as_ref())
+                .map(|(peers, calls)| peer_context(peers, calls, announcements_sender, &spaces, &environment.clock)),
             config: GroupContext::raft_config(),
         };
         let machine = MetadataMachine::new(published, applied_sender);
@@ -615,17 +618,19 @@ fn founders(me: NodeId, peers: Option<&ClusterPeers>) -> Vec<NodeId> {
 }
 
 fn peer_context(
-    links: &Arc<dyn Links>,
+    peers: &ClusterPeers,
     calls: &Arc<Calls>,
     announcements: mpsc::UnboundedSender<Led>,
     spaces: &Arc<DiskSpaces>,
     clock: &Arc<dyn Clock>,
 ) -> PeerContext {
+    let links = &peers.links;
     PeerContext {
         links: Arc::clone(links),
         network: Peers {
             calls: Arc::clone(calls),
             snapshots: Arc::new(Semaphore::new(SNAPSHOTS_UNDER_WAY_MAX)),
+            copy_budget: CopyBudget::new(peers.copy_rate),
             data_lost: tell_of_lost_data(Arc::clone(links)),
             spaces: Arc::clone(spaces),
             clock: Arc::clone(clock),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use nsquorum_broker::{Broker, BrokerConfig, ChannelSource, LatencySettings, NodeDescription};
-use nsquorum_consensus::{Cluster as _, ClusterNode, ClusterPeers, ConsensusOptions, NodeIdentity};
+use nsquorum_consensus::{Cluster as _, ClusterNode, ClusterPeers, ConsensusOptions, CopyRate, NodeIdentity};
 use nsquorum_environment::Environment;
 use nsquorum_frontend::Freeze;
 use nsquorum_ids::FEATURE_LEVEL;
@@ -31,6 +31,7 @@ pub(crate) struct NodeSettings {
     ephemeral_depth_max: u64,
     topics_max: u64,
     replication_factor: u8,
+    copy_rate: CopyRate,
     scrub_interval: Duration,
     replace_after: Duration,
     damage_notes: DamageNotes,
@@ -54,6 +55,7 @@ impl NodeSettings {
             ephemeral_depth_max: args.session.mem_queue_size,
             topics_max: args.max_topics,
             replication_factor: args.replication_factor,
+            copy_rate: args.copy_rate,
             scrub_interval: args.scrub_interval,
             replace_after: args.replace_after,
             damage_notes: DamageNotes::of(args),
@@ -180,6 +182,7 @@ impl Node {
                 let peers = ClusterPeers {
                     links: peering.links(),
                     members: peering.founders(),
+                    copy_rate: settings.copy_rate,
                     data_lost: Arc::new(move |by, group| {
                         let why = format!("node {by} misses entries of group {group} in it that it had confirmed");
                         retire_now(&directory, why)

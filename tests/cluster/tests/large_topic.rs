@@ -38,6 +38,13 @@ async fn producer(node: &Replica) -> Producer {
     connection.unwrap().into_producer()
 }
 
+async fn fill(node: &Replica, megabytes: u64) {
+    let (filler, topic) = (producer(node).await, TOPIC.parse().unwrap());
+    for _ in 0..megabytes {
+        filler.mpub(&topic, &[&BACKLOG_BODY; BODIES_PER_MB]).await.unwrap();
+    }
+}
+
 /// The sum of a metric over all its labels.
 async fn total(node: &Replica, name: &str) -> u64 {
     let metrics = get(&node.place().http(), "/metrics").await.unwrap().text;
@@ -119,10 +126,7 @@ async fn a_copy_goes_on_where_it_was_cut_and_becomes_level_under_load() {
     fleet.start_all().unwrap();
     fleet.until_serving().await.unwrap();
     let (source, target) = (&fleet.nodes[0], &fleet.nodes[1]);
-    let (filler, topic) = (producer(source).await, TOPIC.parse().unwrap());
-    for _ in 0..megabytes {
-        filler.mpub(&topic, &[&BACKLOG_BODY; BODIES_PER_MB]).await.unwrap();
-    }
+    fill(source, megabytes).await;
 
     let sample = Duration::from_millis(megabytes.max(1000));
     let full = publish_during(source, None, tokio::time::sleep(sample)).await;
@@ -161,4 +165,19 @@ async fn a_copy_goes_on_where_it_was_cut_and_becomes_level_under_load() {
     assert!(report.is_clean(), "{:?}", report.findings);
     let published = megabytes * BODIES_PER_MB as u64 + (full.len() + before.len() + during.len()) as u64;
     assert_eq!(report.topic(TOPIC).unwrap().unwrap().next_seq, published + 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_copy_that_waits_for_the_copy_rate_becomes_level_under_load() {
+    let flags = ["--copy-rate", "1MiB"];
+    let mut fleet = Fleet::begin_alone(Fleet::local_places(2).unwrap(), Disk::plain, &flags)
+        .await
+        .unwrap();
+    fleet.create(TOPIC, &["c"]).await.unwrap();
+    fleet.start_all().unwrap();
+    fleet.until_serving().await.unwrap();
+    let (source, target) = (&fleet.nodes[0], &fleet.nodes[1]);
+    fill(source, 6).await;
+    publish_during(source, None, move_topic(source, target, &[], DEADLINE)).await;
+    assert!(total(source, "nsquorum_copy_rate_exceeded_total").await > 0);
 }

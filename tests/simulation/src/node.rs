@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use nsquorum_broker::{Broker, BrokerConfig};
 use nsquorum_consensus::{
-    Cluster, ClusterNode, ClusterPeers, ConsensusOptions, Newcomer, NodeDescription, NodeIdentity, PeerPlace,
+    Cluster, ClusterNode, ClusterPeers, ConsensusOptions, CopyRate, Newcomer, NodeDescription, NodeIdentity, PeerPlace,
     join_cluster,
 };
 use nsquorum_environment::{Environment, SeededRandom, Spawn, Task, TokioClock, WallTime};
@@ -161,6 +161,7 @@ impl RunningNode {
             let peers = ClusterPeers {
                 links: shared,
                 members,
+                copy_rate: CopyRate::UNLIMITED,
                 data_lost: Arc::new(|by, group| {
                     trace::fail(format_args!("node {by} misses confirmed entries of group {group}"));
                 }),

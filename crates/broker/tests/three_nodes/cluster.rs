@@ -10,7 +10,7 @@ use nsquorum_broker::{
     AdminAction, AdminError, Broker, BrokerConfig, ChannelStats, ClientDescription, Delivery, LeaseTable, PublishError,
     PublishTicket, SubscribeError, Subscription, SubscriptionEvent, SubscriptionOptions, TopicStats,
 };
-use nsquorum_consensus::{Cluster as _, ClusterNode, ClusterPeers, ConsensusOptions, NodeIdentity};
+use nsquorum_consensus::{Cluster as _, ClusterNode, ClusterPeers, ConsensusOptions, CopyRate, NodeIdentity};
 use nsquorum_environment::Environment;
 use nsquorum_ids::{NodeId, NodeIncarnation};
 use nsquorum_links::{Links, MemoryMesh, MeshOptions, PeerIdentity};
@@ -118,6 +118,7 @@ impl TestCluster {
             let peers = ClusterPeers {
                 links: shared,
                 members: NODES.into_iter().collect(),
+                copy_rate: CopyRate::UNLIMITED,
                 data_lost: Arc::new(|by, group| panic!("node {by} misses confirmed entries of group {group}")),
             };
             let cluster = ClusterNode::join(options, peers, Arc::new(broker.clone()))

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nsquorum_broker::{AdminAction, Broker, BrokerConfig};
-use nsquorum_consensus::{ClusterNode, ClusterPeers, ConsensusOptions, NodeIdentity};
+use nsquorum_consensus::{ClusterNode, ClusterPeers, ConsensusOptions, CopyRate, NodeIdentity};
 use nsquorum_environment::Environment;
 use nsquorum_ids::{NodeId, NodeIncarnation};
 use nsquorum_links::{Links, MemoryMesh, MeshOptions, PeerIdentity};
@@ -62,6 +62,7 @@ async fn boot(mesh: &MemoryMesh, node: NodeId) -> Broker {
     let peers = ClusterPeers {
         links: shared,
         members: NODES.into_iter().collect(),
+        copy_rate: CopyRate::UNLIMITED,
         data_lost: Arc::new(|by, group| panic!("node {by} misses confirmed entries of group {group}")),
     };
     let cluster = ClusterNode::join(options, peers, Arc::new(broker.clone()))

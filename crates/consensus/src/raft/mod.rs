@@ -5,6 +5,7 @@
 
 mod calls;
 mod checkpoints;
+mod copy_budget;
 mod copying;
 mod digests;
 mod full_disk;
@@ -28,6 +29,8 @@ mod wire;
 
 pub(crate) use calls::Calls;
 pub(crate) use checkpoints::CheckpointBudget;
+pub(crate) use copy_budget::CopyBudget;
+pub use copy_budget::CopyRate;
 pub(crate) use digests::{DigestAnswer, DigestRequest, ENTRY_AWAITED_MAX};
 pub(crate) use log_entry::Proposal;
 pub(crate) use log_holds::LogHolds;

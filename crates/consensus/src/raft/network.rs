@@ -45,6 +45,7 @@ use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::Sleep;
 
 use super::calls::{Call, Calls};
+use super::copy_budget::{Allowance, CopyBudget};
 use super::copying::Copying;
 use super::full_disk::refuses;
 use super::log_entry::LogEntry;
@@ -81,6 +82,7 @@ pub(crate) struct Peers {
     /// Snapshots under way, over all groups: a node that comes back would otherwise be sent one for every topic at
     /// once.
     pub(crate) snapshots: Arc<Semaphore>,
+    pub(crate) copy_budget: CopyBudget,
     /// Told of a peer that has lost entries of a group that it had confirmed.
     pub(crate) data_lost: Arc<dyn Fn(NodeId, GroupId) + Send + Sync>,
     pub(crate) spaces: Arc<DiskSpaces>,
@@ -110,6 +112,7 @@ impl PeerNetworkFactory {
             peers: self.peers.clone(),
             confirmed: None,
             copying: Copying::default(),
+            allowance: Allowance::default(),
             holds: self.holds.clone(),
             applied_bytes: Arc::clone(&self.applied_bytes),
         }
@@ -140,6 +143,7 @@ pub(crate) struct PeerNetwork {
     /// this node leads.
     confirmed: Option<RaftLogId>,
     copying: Copying,
+    allowance: Allowance,
     holds: LogHolds,
     applied_bytes: Arc<AtomicU64>,
 }
@@ -169,6 +173,11 @@ fn too_late() -> Unreachable<RaftTypes> {
     ))
 }
 
+fn entry_bytes(request: &AppendEntriesRequest<RaftTypes>) -> usize {
+    let entries = request.entries.iter().filter_map(LogEntry::as_stored);
+    entries.map(Entry::encoded_len).sum()
+}
+
 impl PeerNetwork {
     /// Takes in what the peer confirms, and notices if it refuses what it had.
     fn compare_with_confirmed(&mut self, result: &StreamAppendResult<RaftTypes>) {
@@ -187,11 +196,45 @@ impl PeerNetwork {
         self.peers.as_ref().map_or(Monotonic::START, |peers| peers.clock.now())
     }
 
+    fn applied_bytes(&self) -> u64 {
+        self.applied_bytes.load(Ordering::Relaxed)
+    }
+
+    fn target_is_voter(&self) -> bool {
+        self.membership.borrow().is_voter(self.target)
+    }
+
+    /// The copy budget, if it applies. Publishers wait for a voter, and a joining node waits for the metadata. Without
+    /// a link nothing is sent.
+    fn copy_budget(&self) -> Option<&CopyBudget> {
+        let peers = self.peers.as_ref()?;
+        let applies = self.group != GroupId::METADATA
+            && !self.target_is_voter()
+            && peers.calls.is_linked(self.nodes.node_of(self.target));
+        applies.then_some(&peers.copy_budget)
+    }
+
+    /// Takes the request's bytes from the copy budget, or returns after how long to try again.
+    fn pay_for(&mut self, request: &AppendEntriesRequest<RaftTypes>) -> Result<(), Duration> {
+        let Some(budget) = self.copy_budget().filter(|_| !self.is_refused(request)).cloned() else {
+            return Ok(());
+        };
+        let (bytes, applied, now) = (entry_bytes(request) as u64, self.applied_bytes(), self.now());
+        self.allowance.take(bytes, applied, &budget, now)
+    }
+
+    /// Whether the peer is known to refuse the entries. They are not sent then: that would happen again and again.
+    fn is_refused(&self, request: &AppendEntriesRequest<RaftTypes>) -> bool {
+        let node = self.nodes.node_of(self.target);
+        self.peers
+            .as_ref()
+            .is_some_and(|peers| refuses(&peers.spaces, node, request))
+    }
+
     fn call(&self, class: Class, request: RaftRequest) -> Result<Call, Unreachable<RaftTypes>> {
         let peers = self.peers.as_ref().ok_or_else(alone)?;
         let node = self.nodes.node_of(self.target);
-        // It would refuse them, and they would be sent again and again.
-        let is_refused = matches!(&request, RaftRequest::Append(append) if refuses(&peers.spaces, node, append));
+        let is_refused = matches!(&request, RaftRequest::Append(append) if self.is_refused(append));
         Ok(if is_refused {
             peers.calls.refused(node, NoReplica::Stopped)
         } else {
@@ -214,7 +257,6 @@ impl PeerNetwork {
         snapshot: SnapshotOf,
     ) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
         let peers = self.peers.as_ref().ok_or_else(alone)?;
-        let _turn = peers.snapshots.acquire().await.expect("the semaphore is never closed");
         let state: Bytes = snapshot.snapshot.0;
         metrics::counter!("nsquorum_snapshots_sent_total").increment(1);
         metrics::counter!("nsquorum_snapshot_bytes_sent_total").increment(state.len() as u64);
@@ -229,7 +271,16 @@ impl PeerNetwork {
             meta: snapshot.meta,
             state,
         };
-        match outgoing.send(&*peers.clock, &self.holds, call).await {
+        let mut allowance = Allowance::default();
+        allowance.restart(self.applied_bytes());
+        let pay = |bytes| match self.copy_budget() {
+            Some(budget) => allowance.take(bytes as u64, self.applied_bytes(), budget, self.now()),
+            None => Ok(()),
+        };
+        match outgoing
+            .send(&*peers.clock, &self.holds, &peers.snapshots, pay, call)
+            .await
+        {
             Ok(RaftAnswer::Snapshot(vote)) => Ok(SnapshotResponse::new(vote)),
             Ok(_) => Err(mismatch().into()),
             Err(error) => Err(unreachable(&error).into()),
@@ -267,6 +318,7 @@ impl RaftNetworkV2<RaftTypes> for PeerNetwork {
                 input.next().await;
                 return Err(alone().into());
             }
+            self.allowance.restart(self.applied_bytes());
             let stream = Appends {
                 overtaken: (self.append_class == Class::Bulk).then(|| self.holds.add_stream(self.target)),
                 network: self,
@@ -274,6 +326,7 @@ impl RaftNetworkV2<RaftTypes> for PeerNetwork {
                 under_way: VecDeque::new(),
                 agreed: false,
                 held: None,
+                unpaid: None,
             };
             Ok(stream.boxed())
         }
@@ -355,13 +408,16 @@ struct Appends<'s, S> {
     /// Whether the peer has accepted a request of this stream: before that an empty request is a question, not a
     /// notice.
     agreed: bool,
-    held: Option<HeldNotice>,
+    /// News of a commit that wait for entries.
+    held: Option<HeldRequest>,
+    /// Entries that wait for the copy budget.
+    unpaid: Option<HeldRequest>,
     /// Resolves when entries that the peer lacks are to be purged. Heartbeats have none.
     overtaken: Option<oneshot::Receiver<()>>,
 }
 
-/// News of a commit that wait for entries.
-struct HeldNotice {
+/// A request that is not sent yet.
+struct HeldRequest {
     request: AppendEntriesRequest<RaftTypes>,
     until: Pin<Box<Sleep>>,
 }
@@ -379,6 +435,13 @@ where
                     return;
                 }
             }
+            if let Some(unpaid) = self.unpaid.take_if(|unpaid| unpaid.until.as_mut().poll(cx).is_ready()) {
+                self.send(unpaid.request);
+                continue;
+            }
+            if self.unpaid.is_some() {
+                return;
+            }
             let copying = &mut self.network.copying;
             let has_room =
                 self.under_way.is_empty() || self.under_way.len() < APPENDS_UNDER_WAY_MAX && !copying.has_sent_enough();
@@ -395,7 +458,7 @@ where
                         || Box::pin(tokio::time::sleep(NOTICE_HELD_MAX)),
                         |earlier| earlier.until,
                     );
-                    self.held = Some(HeldNotice { request, until });
+                    self.held = Some(HeldRequest { request, until });
                 }
                 Poll::Ready(Some(request)) => {
                     // It tells of every commit that the held one does.
@@ -427,6 +490,7 @@ where
     fn end(&mut self) {
         self.input = None;
         self.held = None;
+        self.unpaid = None;
         self.under_way.clear();
     }
 
@@ -437,17 +501,19 @@ where
     }
 
     fn send(&mut self, request: AppendEntriesRequest<RaftTypes>) {
+        if let Err(wait) = self.network.pay_for(&request) {
+            let until = Box::pin(tokio::time::sleep(wait));
+            self.unpaid = Some(HeldRequest { request, until });
+            return;
+        }
         let previous = request.prev_log_id;
         let last = request.entries.last().map(RaftEntry::log_id).or(previous);
         let class = self.network.append_class;
-        let is_voter = self.network.membership.borrow().is_voter(self.network.target);
-        if is_voter || last >= request.leader_commit {
+        if self.network.target_is_voter() || last >= request.leader_commit {
             self.network.copying.hurry();
         } else if !request.entries.is_empty() {
-            let entries = request.entries.iter().filter_map(LogEntry::as_stored);
-            let (bytes, now) = (entries.map(Entry::encoded_len).sum(), self.network.now());
-            let applied = self.network.applied_bytes.load(Ordering::Relaxed);
-            self.network.copying.send(bytes, applied, now);
+            let (applied, now) = (self.network.applied_bytes(), self.network.now());
+            self.network.copying.send(entry_bytes(&request), applied, now);
         }
         match self.network.call(class, RaftRequest::Append(request)) {
             Ok(call) => self.under_way.push_back(UnderWay { call, previous, last }),

@@ -5,13 +5,13 @@
 )]
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use futures_util::{StreamExt, stream};
-use nsquorum_environment::Environment;
+use nsquorum_environment::{Environment, TokioClock, WallTime};
 use nsquorum_ids::{ClusterId, GroupId, LogIndex, NodeId, NodeIncarnation, Term};
 use nsquorum_links::{
     Class, Evidence, Lane, LinkEpoch, Links, MemoryLinks, MemoryMesh, MeshOptions, PeerIdentity, Received, Receiver,
@@ -23,16 +23,18 @@ use openraft::network::v2::RaftNetworkV2;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use openraft::vote::RaftVote;
 use openraft::vote::leader_id_std::{CommittedLeaderId, LeaderId};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::calls::Calls;
+use super::copy_budget::{CopyBudget, CopyRate};
 use super::log_entry::LogEntry;
 use super::network::{AppendStream, NOTICE_HELD_MAX, PeerNetwork, PeerNetworkFactory, Peers};
 use super::replica::RaftAnswerSender;
 use super::types::RaftTypes;
 use super::wire::{CallId, RaftAnswer, RaftLogId, RaftRequest, VoteOf, call_of};
 use crate::disk_space::DiskSpaces;
+use crate::membership::{Membership, Voters};
 use crate::replica_id::{ReplicaId, ReplicaNodes, ReplicaPlacement};
 
 const TOPIC: GroupId = GroupId::new(7);
@@ -125,6 +127,11 @@ struct Pair {
     has_lost_its_log: Arc<AtomicBool>,
     /// Peers that were found to have lost data.
     lost: mpsc::UnboundedReceiver<(NodeId, GroupId)>,
+    /// Starts without voters, so the follower is a learner.
+    membership: watch::Sender<Arc<Membership>>,
+    applied_bytes: Arc<AtomicU64>,
+    /// Creates more clients that share the copy budget.
+    factory: PeerNetworkFactory,
     _mesh: MemoryMesh,
     _links: [Arc<MemoryLinks>; 2],
 }
@@ -156,18 +163,20 @@ async fn pair(group: GroupId) -> (Pair, PeerNetwork) {
     follower.start();
     mesh.run(&Environment::system());
     let (sender, lost) = mpsc::unbounded_channel();
+    let (membership, applied_bytes) = (watch::Sender::default(), Arc::default());
     let mut factory = PeerNetworkFactory {
         group,
         nodes: ReplicaNodes::new(group, Arc::new(NumbersOfNodes)),
-        membership: tokio::sync::watch::channel(Arc::default()).1,
+        membership: membership.subscribe(),
         holds: super::LogHolds::default(),
-        applied_bytes: Arc::default(),
+        applied_bytes: Arc::clone(&applied_bytes),
         peers: Some(Peers {
             calls,
             snapshots: Arc::new(tokio::sync::Semaphore::new(1)),
+            copy_budget: CopyBudget::new(CopyRate::MIN),
             data_lost: Arc::new(move |node, group| _ = sender.send((node, group))),
             spaces: DiskSpaces::new(NodeId::new(1), || SpaceState::Ok),
-            clock: Environment::system().clock,
+            clock: Arc::new(TokioClock::new(WallTime::from_nanos(0))),
         }),
     };
     let network = openraft::RaftNetworkFactory::new_client(&mut factory, 2, &()).await;
@@ -176,6 +185,9 @@ async fn pair(group: GroupId) -> (Pair, PeerNetwork) {
         seen,
         has_lost_its_log,
         lost,
+        membership,
+        applied_bytes,
+        factory,
         _mesh: mesh,
         _links: [leader, follower],
     };
@@ -268,6 +280,106 @@ async fn news_of_metadata_never_wait() {
         assert_eq!(pair.seen.recv().await, Some((0, Some(commit))));
     }
     assert_eq!(begun.elapsed(), Duration::ZERO);
+}
+
+const MIB: usize = 1 << 20;
+
+/// A request with an entry of 1 MiB, for a follower that is far behind.
+fn large_append(group: GroupId, index: u64) -> AppendEntriesRequest<RaftTypes> {
+    let bytes = BytesMut::zeroed(MIB);
+    let entry = Entry::seal(
+        bytes,
+        EntryKind::TopicBatch,
+        group,
+        Term::new(TERM),
+        LogIndex::new(index),
+    );
+    let mut request = append(None, index - 1, 1000);
+    request.entries.push(LogEntry::stored(entry).unwrap());
+    request
+}
+
+/// Sends `count` large requests. Returns the time of each answer, in whole seconds.
+async fn copy(network: &mut PeerNetwork, group: GroupId, count: u64) -> Vec<u64> {
+    let ((sender, mut answers), begun) = (appending(network).await, Instant::now());
+    for index in 1..=count {
+        sender.send(large_append(group, index)).unwrap();
+    }
+    let mut seconds = Vec::new();
+    for _ in 0..count {
+        assert!(matches!(answers.next().await, Some(Ok(Ok(_)))));
+        seconds.push(begun.elapsed().as_secs());
+    }
+    seconds
+}
+
+#[tokio::test(start_paused = true)]
+async fn copies_share_one_budget_and_take_turns() {
+    let (mut pair, mut one) = pair(TOPIC).await;
+    let mut other = openraft::RaftNetworkFactory::new_client(&mut pair.factory, 2, &()).await;
+    let seconds = tokio::join!(biased; copy(&mut one, TOPIC, 4), copy(&mut other, TOPIC, 4));
+    // The budget has saved up one request. Then one goes each second.
+    assert_eq!(seconds, (vec![0, 1, 3, 5], vec![2, 4, 6, 7]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn log_growth_does_not_count_against_the_budget() {
+    let (pair, mut network) = pair(TOPIC).await;
+    let growing = async {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        pair.applied_bytes.store(3 * MIB as u64, Ordering::Relaxed);
+    };
+    let (seconds, ()) = tokio::join!(copy(&mut network, TOPIC, 7), growing);
+    // The growth is sent when it comes, and does not wait for the second request's reservation.
+    assert_eq!(seconds, [0, 0, 0, 0, 1, 2, 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_gets_a_vote_no_longer_waits_for_the_budget() {
+    let (pair, mut network) = pair(TOPIC).await;
+    let promoting = async {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        pair.membership.send_replace(Arc::new(Membership {
+            voters: Voters::Uniform([ReplicaId::new(2)].into()),
+            ..Membership::default()
+        }));
+    };
+    let (seconds, ()) = tokio::join!(copy(&mut network, TOPIC, 5), promoting);
+    assert_eq!(seconds, [0; 5]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn metadata_do_not_wait_for_the_budget() {
+    let (_pair, mut network) = pair(GroupId::METADATA).await;
+    assert_eq!(copy(&mut network, GroupId::METADATA, 5).await, [0; 5]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_peer_without_a_link_takes_nothing_of_the_budget() {
+    let (mut pair, mut network) = pair(TOPIC).await;
+    let mut dead = openraft::RaftNetworkFactory::new_client(&mut pair.factory, 3, &()).await;
+    let begun = Instant::now();
+    for _ in 0..10 {
+        let (sender, mut answers) = appending(&mut dead).await;
+        sender.send(large_append(TOPIC, 1)).unwrap();
+        assert!(matches!(answers.next().await, Some(Err(_))));
+    }
+    copy(&mut network, TOPIC, 1).await;
+    assert_eq!(begun.elapsed(), Duration::ZERO);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_request_of_a_copy_waits_for_the_budget_too() {
+    let (_pair, mut network) = pair(TOPIC).await;
+    let begun = Instant::now();
+    for _ in 0..3 {
+        let (sender, mut answers) = appending(&mut network).await;
+        let mut request = large_append(TOPIC, 1);
+        request.leader_commit = Some(log_id(1));
+        sender.send(request).unwrap();
+        assert!(matches!(answers.next().await, Some(Ok(Ok(_)))));
+    }
+    assert_eq!(begun.elapsed().as_secs(), 2);
 }
 
 /// The numbers of the calls that are answered.

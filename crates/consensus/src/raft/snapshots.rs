@@ -1,7 +1,8 @@
 //! A snapshot on its way from the leader to a replica.
 //!
-//! It travels in parts, one at a time, with the pauses of [`super::copying`]. After a lost link it goes on at the part
-//! that had no answer. While its parts are answered, the leader does not purge its log.
+//! It travels in parts, one at a time, with the pauses of [`super::copying`] and of [`super::copy_budget`]. After a
+//! lost link it goes on at the part that had no answer. While its parts are answered, the leader does not purge its
+//! log.
 
 use std::future::Future;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use nsquorum_environment::{Clock, Monotonic};
 use nsquorum_storage::log::CHECKPOINT_STATE_BYTES_MAX;
+use tokio::sync::Semaphore;
 
 use super::calls::CallError;
 use super::copying::pause_after;
@@ -16,7 +18,7 @@ use super::log_holds::LogHolds;
 use super::wire::{NoReplica, RaftAnswer, SnapshotMeta, SnapshotPart, VoteOf};
 
 const PART_BYTES: usize = 1 << 20;
-/// How long a transfer waits for a lost link, from the last answer on.
+/// How long a transfer waits for a lost link, not counting the wait for the copy budget.
 const STALLED_MAX: Duration = Duration::from_secs(10);
 /// A replica whose disk hangs must not keep the turns of other snapshots.
 const ANSWER_MAX: Duration = Duration::from_secs(60);
@@ -30,18 +32,32 @@ pub(super) struct OutgoingSnapshot {
 }
 
 impl OutgoingSnapshot {
-    /// Sends each part with `call`. Returns the answer to the last one.
+    /// Sends each part with `call`. Returns the answer to the last one. `pay` takes a part's bytes from the copy
+    /// budget, or says after how long to try again. The transfer holds a permit of `turns`, except during that wait.
     pub(super) async fn send<F: Future<Output = Result<RaftAnswer, CallError>>>(
         &self,
         clock: &dyn Clock,
         holds: &LogHolds,
+        turns: &Semaphore,
+        mut pay: impl FnMut(usize) -> Result<(), Duration>,
         mut call: impl FnMut(SnapshotPart) -> F,
     ) -> Result<RaftAnswer, CallError> {
         // The first part is not retried: a dead node must not keep the turns of other snapshots.
-        let (mut offset, mut deadline) = (0, Monotonic::START);
+        let (mut offset, mut deadline, mut turn) = (0, Monotonic::START, None);
         loop {
-            let (part, began) = (self.part_at(offset), clock.now());
-            let end = offset + part.bytes.len();
+            let part = self.part_at(offset);
+            while let Err(wait) = pay(part.bytes.len()) {
+                turn = None;
+                holds.extend_snapshot(clock.now() + STALLED_MAX);
+                tokio::time::sleep(wait).await;
+            }
+            if turn.is_none() {
+                turn = Some(turns.acquire().await.expect("the semaphore is never closed"));
+                if offset > 0 {
+                    deadline = clock.now() + STALLED_MAX;
+                }
+            }
+            let (end, began) = (offset + part.bytes.len(), clock.now());
             let answer = tokio::time::timeout(ANSWER_MAX, call(part)).await;
             let pause = match answer.unwrap_or(Err(NoReplica::Stopped.into())) {
                 Ok(RaftAnswer::Snapshot(_)) if end < self.state.len() => {
@@ -103,6 +119,12 @@ mod tests {
     use nsquorum_environment::{TokioClock, WallTime};
 
     use super::*;
+    use crate::raft::copy_budget::{Allowance, CopyBudget, CopyRate};
+
+    #[allow(clippy::unnecessary_wraps, reason = "stands for a budget")]
+    const fn free(_bytes: usize) -> Result<(), Duration> {
+        Ok(())
+    }
 
     fn snapshot(term: u64) -> OutgoingSnapshot {
         OutgoingSnapshot {
@@ -124,7 +146,8 @@ mod tests {
         );
         let (mut incoming, mut sent, mut installed) = (IncomingSnapshot::default(), Vec::new(), None);
         let (lost_request, lost_answer) = (2, 4);
-        let sending = snapshot.send(&clock, &holds, |part| {
+        let turns = Semaphore::new(1);
+        let sending = snapshot.send(&clock, &holds, &turns, free, |part| {
             sent.push(part.offset as usize / PART_BYTES);
             assert_eq!(holds.has_snapshot(clock.now()), sent.len() > 1);
             if sent.len() != lost_request {
@@ -149,7 +172,8 @@ mod tests {
             TokioClock::new(WallTime::from_nanos(0)),
             LogHolds::default(),
         );
-        let sending = snapshot.send(&clock, &holds, |part| {
+        let turns = Semaphore::new(1);
+        let sending = snapshot.send(&clock, &holds, &turns, free, |part| {
             ready(
                 (part.offset == 0)
                     .then_some(RaftAnswer::Snapshot(part.vote))
@@ -158,6 +182,28 @@ mod tests {
         });
         assert_eq!(sending.await.unwrap_err(), CallError::LinkDown);
         assert!(!holds.has_snapshot(clock.now()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_transfer_that_waits_for_the_budget_keeps_the_log_and_not_its_turn() {
+        let (snapshot, clock) = (snapshot(1), TokioClock::new(WallTime::from_nanos(0)));
+        let (holds, budget) = (LogHolds::default(), CopyBudget::new(CopyRate::MIN));
+        // Other copies have spent 30 s of it, more than `STALLED_MAX`.
+        budget.spend(30 << 20, clock.now());
+        let (mut sent_at, mut allowance) = (Vec::new(), Allowance::default());
+        let pay = |bytes| allowance.take(bytes as u64, 0, &budget, clock.now());
+        let turns = Semaphore::new(1);
+        let sending = snapshot.send(&clock, &holds, &turns, pay, |part| {
+            sent_at.push(clock.now().since(Monotonic::START).as_secs());
+            assert!(holds.has_snapshot(clock.now()));
+            ready(Ok(RaftAnswer::Snapshot(part.vote)))
+        });
+        let other = async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            assert_eq!(turns.available_permits(), 1, "a voter's snapshot could be sent");
+        };
+        tokio::join!(sending, other).0.unwrap();
+        assert_eq!(sent_at, [30, 31, 32, 32]);
     }
 
     #[test]

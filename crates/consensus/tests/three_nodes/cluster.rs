@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nsquorum_consensus::{
-    Cluster as _, ClusterNode, ClusterPeers, ConsensusOptions, FormerNode, LeaderLocation, Newcomer, NodeIdentity,
-    PeerPlace, TopicRecord, join_cluster,
+    Cluster as _, ClusterNode, ClusterPeers, ConsensusOptions, CopyRate, FormerNode, LeaderLocation, Newcomer,
+    NodeIdentity, PeerPlace, TopicRecord, join_cluster,
 };
 use nsquorum_environment::Environment;
 use nsquorum_ids::{ClusterId, FEATURE_LEVEL, GroupId, LogIndex, NodeId, NodeIncarnation};
@@ -232,6 +232,7 @@ impl<D: Disk> TestCluster<D> {
         let peers = ClusterPeers {
             links: Arc::clone(&links) as Arc<dyn nsquorum_links::Links>,
             members,
+            copy_rate: CopyRate::UNLIMITED,
             data_lost: Arc::new(|by, group| panic!("node {by} misses confirmed entries of group {group}")),
         };
         let shared = Arc::new(host.clone());

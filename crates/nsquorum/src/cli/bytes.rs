@@ -9,7 +9,9 @@ pub(crate) fn parse(text: &str) -> Result<u64, String> {
     let (number, shift) = unit.unwrap_or((text, 0));
     let number = number.trim().parse::<u64>().ok();
     let bytes = number.and_then(|number| number.checked_mul(1 << shift));
-    bytes.ok_or_else(|| format!("{text:?} is not an amount of bytes such as 1048576 or 256MiB"))
+    bytes.ok_or_else(|| {
+        format!("{text:?} is not an amount of bytes such as 1048576 or 256MiB; the units are KiB, MiB and GiB")
+    })
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Command, FromArgMatches as _};
+use nsquorum_consensus::CopyRate;
 use nsquorum_protocol::Limits;
 use nsquorum_storage::Neighbours;
 
@@ -17,6 +18,10 @@ use super::lookup_args::LookupArgs;
 use super::metrics_args::MetricsArgs;
 use super::session_args::SessionArgs;
 use super::tls_args::TlsArgs;
+
+fn parse_copy_rate(text: &str) -> Result<CopyRate, String> {
+    CopyRate::new(bytes::parse(text)?).ok_or_else(|| "it has to be at least 1MiB".to_owned())
+}
 
 /// What a node is told: by the flags of `serve`, or by those of nsqd under that name.
 #[derive(Debug, Args)]
@@ -67,6 +72,10 @@ pub(crate) struct ServeArgs {
     /// How many nodes keep each topic, if there are so many. The highest number of all nodes counts.
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
     pub(crate) replication_factor: u8,
+    /// Bytes a second that this node sends to new replicas, for all topics together; at least 1MiB. Messages that are
+    /// published during the copy do not count.
+    #[arg(long, value_name = "BYTES", default_value = "100MiB", value_parser = parse_copy_rate)]
+    pub(crate) copy_rate: CopyRate,
     /// A node of which nobody has heard for so long is removed from the cluster, and its topics get other replicas, if
     /// enough other nodes answer. A node with an older copy of its directory joins as a new node after half this time.
     /// 0s turns both off, and a node with a damaged database does not rejoin.
