@@ -138,13 +138,14 @@ fn end_of_sessions(state: &TopicState) -> Vec<Event> {
     last.into_iter().map(end).collect()
 }
 
+/// `None` if there are no events or the topic is deleted.
 fn entry_of(events: &[Event], group: GroupId, state: &TopicState, at: LogId) -> Option<Entry> {
-    if state.is_deleted() || events.is_empty() {
+    if state.is_deleted() {
         return None;
     }
+    let level = events.iter().map(Event::feature_level).max()?;
     let mut batch = BatchBuilder::with_header_room(ENTRY_HEADER_BYTES);
     events.iter().for_each(|event| batch.push_event(event));
-    let level = events.iter().map(Event::feature_level).max()?;
     let payload = batch.finish(at.term, state.next_seq(), state.time(), level);
     Some(Entry::seal(payload, EntryKind::TopicBatch, group, at.term, at.index))
 }

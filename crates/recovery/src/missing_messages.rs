@@ -6,6 +6,17 @@
 
 use nsquorum_ids::LogIndex;
 use nsquorum_topic::{Event, TopicState};
+use nsquorum_verify::TopicReport;
+
+/// How many unfinished messages [`give_up`] will drop. `None` if the log has all that the state needs.
+pub(crate) fn count_to_give_up(topic: &TopicReport) -> Option<u64> {
+    let unreadable = topic.missing_count?;
+    // A topic without channels is emptied as a whole.
+    Some(match topic.channels.is_empty() {
+        true => topic.next_seq.get() - topic.purge_floor.get(),
+        false => unreadable,
+    })
+}
 
 /// The events that give up what is read in entries up to `purged`. None if the log has all that the state needs.
 pub(crate) fn give_up(state: &TopicState, purged: LogIndex) -> Vec<Event> {
@@ -20,7 +31,7 @@ pub(crate) fn give_up(state: &TopicState, purged: LogIndex) -> Vec<Event> {
     let mut events: Vec<Event> = state.channels().map(|channel| finish(channel.incarnation())).collect();
     // A FIN does nothing to a message that has not reached the channel.
     if last.last() >= state.readable_end() {
-        if events.is_empty() {
+        if state.channels().next().is_none() {
             events.push(Event::EmptyTopic);
         } else {
             events.insert(0, Event::UnpauseTopic);

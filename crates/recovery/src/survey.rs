@@ -10,6 +10,7 @@ use nsquorum_topic::MedianTime;
 use nsquorum_verify::{GroupReport, Report, VerifyOptions, verify};
 
 use crate::error::RecoveryError;
+use crate::missing_messages::count_to_give_up;
 
 /// A directory that is left.
 #[derive(Debug)]
@@ -98,7 +99,10 @@ impl Survivor {
 
     fn findings_of(&self, group: GroupId) -> impl Iterator<Item = &Finding> {
         self.report.findings.iter().filter(move |finding| match finding.place {
-            Place::Group(of) | Place::Entry { group: of, .. } | Place::Checkpoint { group: of, .. } => of == group,
+            Place::Group(of)
+            | Place::PurgedEntries(of)
+            | Place::Entry { group: of, .. }
+            | Place::Checkpoint { group: of, .. } => of == group,
             Place::File { .. } | Place::Database => false,
         })
     }
@@ -122,7 +126,9 @@ impl Survivor {
     /// The end of a topic's log whose only fault is that it was still being copied.
     fn end_if_partly_copied(&self, report: &GroupReport) -> Option<LogId> {
         report.topic.as_ref()?.missing_count?;
-        report.last.filter(|_| self.findings_of(report.group).count() == 1)
+        let mut findings = self.findings_of(report.group);
+        let is_only_fault = findings.all(|finding| matches!(finding.place, Place::PurgedEntries(_)));
+        report.last.filter(|_| is_only_fault)
     }
 
     /// The groups of whose logs all can be read.
@@ -278,17 +284,12 @@ impl Survey {
         let damaged = self.survivors.iter().find(|other| other.end_of(group) > Some(log.last));
         let report = survivor.group(group).and_then(|report| report.topic.as_ref());
         let report = report.expect("only logs whose state is known are chosen");
-        // A topic without channels is emptied as a whole.
-        let all = report
-            .channels
-            .is_empty()
-            .then(|| report.next_seq.get() - report.purge_floor.get());
         Remains::Log {
             directory: survivor.path.clone(),
             message_count: report.message_count,
             written_at: report.written_at,
             damaged: damaged.map(|survivor| survivor.path.clone()),
-            missing_count: report.missing_count.map(|count| all.unwrap_or(count)),
+            missing_count: count_to_give_up(report),
         }
     }
 

@@ -24,15 +24,18 @@ impl Survey {
 }
 
 impl TopicRemains {
-    /// Which messages the new cluster will lack, although the directories know of them.
+    /// Warnings about messages and channels that the new cluster will lack.
     pub fn warnings(&self) -> Vec<String> {
-        let Remains::Log {
-            damaged, missing_count, ..
-        } = &self.remains
-        else {
-            return Vec::new();
-        };
         let name = &self.name;
+        let (damaged, missing_count) = match &self.remains {
+            Remains::Log {
+                damaged, missing_count, ..
+            } => (damaged, missing_count),
+            Remains::Nothing => {
+                return vec![format!("nothing is left of {name}: it will be empty, without channels")];
+            }
+            Remains::LeftOut => return Vec::new(),
+        };
         let damaged = damaged.iter().map(|path| {
             let path = path.display();
             format!("{path} has later messages of {name}, but its log is damaged or incomplete, and is not used")
@@ -81,7 +84,7 @@ fn write_remains(f: &mut fmt::Formatter<'_>, topic: &TopicRemains) -> fmt::Resul
     else {
         return f.write_str(match topic.remains {
             Remains::LeftOut => "given up, with all of its messages",
-            _ => "nothing in these directories: it will be empty, without channels",
+            _ => "-",
         });
     };
     let written_at = match written_at.get() {

@@ -134,7 +134,7 @@ pub struct TopicReport {
     /// Points where readers begin.
     pub index_points: u64,
     /// How many unfinished messages cannot be read because entries are purged; may be 0. `None` if the state needs no
-    /// purged entry. `Some` adds exactly one finding.
+    /// purged entry. `Some` adds a finding at [`Place::PurgedEntries`].
     pub missing_count: Option<u64>,
     /// Where deliveries stop while the topic is paused.
     pub paused_at: Option<Seq>,

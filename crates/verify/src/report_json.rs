@@ -48,7 +48,7 @@ fn write_finding(o: &mut Object<'_>, finding: &Finding) {
             o.text("file", file);
             o.number("offset", *offset);
         }
-        Place::Group(group) => o.number("group", group.get()),
+        Place::Group(group) | Place::PurgedEntries(group) => o.number("group", group.get()),
         Place::Entry { group, index } => {
             o.number("group", group.get());
             o.number("index", index.get());

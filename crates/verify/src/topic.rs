@@ -57,9 +57,9 @@ impl TopicReplay {
     ) -> TopicReport {
         let missing_count = purged.and_then(|purged| self.count_missing(purged));
         if let Some(count) = missing_count {
-            findings.group(format!(
-                "the log lacks entries that the topic still needs, so {count} unfinished messages cannot be read; this \
-                 is normal only while a replica is being copied"
+            findings.purged_entries(format!(
+                "the topic still needs entries that are purged, so {count} unfinished messages cannot be read; this is \
+                 normal only while a replica is being copied"
             ));
         }
         self.check_points(purged, findings);

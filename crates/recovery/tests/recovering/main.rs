@@ -58,6 +58,7 @@ fn a_node_that_is_left_goes_on_alone_with_all_that_it_had() {
         "{survey}"
     );
     assert_eq!(survey.topics()[2].remains, Remains::Nothing);
+    assert!(survey.topics()[2].warnings()[0].contains("it will be empty"));
     assert_eq!(survey.missing_nodes(), ["queue5:4170", "queue6:4170"]);
     drop(survey);
     let new = recover(&[dir.path()], &[]).unwrap();

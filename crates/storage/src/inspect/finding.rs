@@ -28,6 +28,8 @@ pub enum Place {
         /// The position in its log.
         index: LogIndex,
     },
+    /// Entries that were purged from a group's log, although its state still needs them.
+    PurgedEntries(GroupId),
     /// A checkpoint of a group.
     Checkpoint {
         /// The group.
@@ -45,6 +47,7 @@ impl fmt::Display for Place {
             Self::File { file, offset } => write!(f, "{file} at byte {offset}"),
             Self::Group(group) => write!(f, "group {group}"),
             Self::Entry { group, index } => write!(f, "group {group}, entry {index}"),
+            Self::PurgedEntries(group) => write!(f, "group {group}, purged entries"),
             Self::Checkpoint { group, slot } => write!(f, "group {group}, {slot} checkpoint"),
             Self::Database => write!(f, "database"),
         }
@@ -101,6 +104,11 @@ impl GroupFindings {
     pub fn entry(&mut self, index: LogIndex, what: impl Into<String>) {
         let group = self.group;
         self.add(Place::Entry { group, index }, what.into());
+    }
+
+    /// Adds a finding about the purged entries.
+    pub fn purged_entries(&mut self, what: impl Into<String>) {
+        self.add(Place::PurgedEntries(self.group), what.into());
     }
 
     /// Adds one of a checkpoint.
