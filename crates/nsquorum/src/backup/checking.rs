@@ -19,6 +19,8 @@ pub(crate) struct CheckedBackup {
     pub(crate) changed_files: Vec<String>,
     /// Of each node whose files are all there.
     pub(crate) nodes: Vec<Report>,
+    /// Names the topics that were not backed up in full, if there are any.
+    pub(crate) warning: Option<String>,
 }
 
 impl CheckedBackup {
@@ -55,7 +57,11 @@ pub(crate) fn check(path: &Path, options: VerifyOptions) -> anyhow::Result<Check
             nodes.push(verify(&folder, options)?);
         }
     }
-    Ok(CheckedBackup { changed_files, nodes })
+    Ok(CheckedBackup {
+        changed_files,
+        nodes,
+        warning: manifest.warning(),
+    })
 }
 
 /// Refuses a node's folder in a backup as a data directory. Opening it changes its files, which spoils the backup.

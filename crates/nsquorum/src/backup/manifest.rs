@@ -75,6 +75,9 @@ pub(super) struct Manifest {
     /// When it was begun.
     pub(super) taken_at: String,
     pub(super) nodes: Vec<NodeEntry>,
+    /// Topics of which no node that answered had all messages.
+    #[serde(default)]
+    pub(super) incomplete_topics: Vec<String>,
 }
 
 impl Manifest {
@@ -83,6 +86,7 @@ impl Manifest {
             format: FORMAT,
             taken_at,
             nodes: Vec::new(),
+            incomplete_topics: Vec::new(),
         }
     }
 
@@ -104,6 +108,17 @@ impl Manifest {
     /// Whether it has the node whose folder this is.
     pub(super) fn has_node(&self, folder: &str) -> bool {
         self.nodes.iter().any(|node| node.node.to_string() == folder)
+    }
+
+    /// For the operator, if topics are incomplete.
+    pub(super) fn warning(&self) -> Option<String> {
+        let topics = self.incomplete_topics.join(", ");
+        (!topics.is_empty()).then(|| {
+            format!(
+                "the backup is incomplete, and an older one may have more. No node that answered had these topics in \
+                 full, so messages may be missing: {topics}"
+            )
+        })
     }
 
     pub(super) fn encode(&self) -> anyhow::Result<Vec<u8>> {

@@ -57,8 +57,8 @@ pub(crate) async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
     let now = rfc3339(SystemClock::new().wall().as_secs());
     let name = place.begin(&now.replace(['-', ':'], "")).await?;
     let mut progress = Progress::new(args.rate);
+    let mut manifest = Manifest::new(now);
     let done = async {
-        let mut manifest = Manifest::new(now);
         while let Some(address) = next {
             match back_up(&place, &name, before.as_ref(), &address, &mut progress).await {
                 Ok(node) => {
@@ -71,6 +71,7 @@ pub(crate) async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
             }
             next = coverage.next();
         }
+        manifest.incomplete_topics = coverage.missing().into_iter().map(str::to_owned).collect();
         place.remove_others(&name, &manifest).await?;
         place.finish(&name, &manifest).await
     };
@@ -83,14 +84,10 @@ pub(crate) async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
     if matches!(place, Place::Folder(_)) && !verify_new_backup(place.path_of(&name).into()).await? {
         return Ok(Exit::ImpossibleData);
     }
-    let missing = coverage.missing();
-    if missing.is_empty() {
+    let Some(warning) = manifest.warning() else {
         return Ok(Exit::Ok);
-    }
-    complain(&format!(
-        "no node that answers has all of these topics, so messages of theirs may be missing: {}",
-        missing.join(", ")
-    ));
+    };
+    complain(&warning);
     Ok(Exit::Degraded)
 }
 

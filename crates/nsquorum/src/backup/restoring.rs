@@ -89,7 +89,8 @@ fn restored_from(from: &Path, args: &RestoreArgs) -> anyhow::Result<()> {
     let mut directories = vec![args.data_path.clone()];
     directories.extend(others.iter().map(|node| folder(node.node)));
     let survey = Survey::of(&directories, &args.without)?;
-    for warning in survey.topics().iter().flat_map(TopicRemains::warnings) {
+    let warnings = survey.topics().iter().flat_map(TopicRemains::warnings);
+    for warning in warnings.chain(manifest.warning()) {
         complain(&warning);
     }
     let topics = survey.topics().len();

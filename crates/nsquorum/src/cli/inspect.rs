@@ -56,9 +56,13 @@ fn verify_backup(args: &VerifyArgs, options: VerifyOptions) -> Exit {
             return Exit::Failed;
         }
     };
-    let exits: Vec<Exit> = checked.nodes.iter().map(|report| show(report, args)).collect();
+    let mut exits: Vec<Exit> = checked.nodes.iter().map(|report| show(report, args)).collect();
     for file in &checked.changed_files {
         complain(&format!("damaged: {file} is missing, or has changed since the backup"));
+    }
+    if let Some(warning) = &checked.warning {
+        complain(warning);
+        exits.push(Exit::Degraded);
     }
     match checked.is_clean() {
         true => exits.into_iter().find(|exit| *exit != Exit::Ok).unwrap_or(Exit::Ok),
