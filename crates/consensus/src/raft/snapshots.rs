@@ -199,7 +199,8 @@ mod tests {
             ready(Ok(RaftAnswer::Snapshot(part.vote)))
         });
         let other = async {
-            tokio::time::sleep(Duration::from_secs(1)).await;
+            // Between the first part and the second.
+            tokio::time::sleep(Duration::from_millis(30_500)).await;
             assert_eq!(turns.available_permits(), 1, "a voter's snapshot could be sent");
         };
         tokio::join!(sending, other).0.unwrap();
