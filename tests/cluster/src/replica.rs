@@ -101,6 +101,15 @@ impl Replica {
         &self.place
     }
 
+    /// The node's answer to `/cluster/status`.
+    ///
+    /// # Errors
+    /// If it does not answer with JSON.
+    pub async fn status(&self) -> Result<serde_json::Value> {
+        let answer = nsquorum_node_tests::get(&self.place().http(), "/cluster/status").await?;
+        Ok(serde_json::from_str(&answer.text)?)
+    }
+
     /// It is of another release from its next start on.
     ///
     /// # Errors

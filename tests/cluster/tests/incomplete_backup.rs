@@ -4,9 +4,8 @@
 use std::process::Command;
 use std::time::Duration;
 
-use nsquorum_cluster_tests::{Fleet, Replica, TOPIC};
-use nsquorum_node_tests::{Disk, get, nsquorum_program, post, until};
-use serde_json::Value;
+use nsquorum_cluster_tests::{Fleet, TOPIC};
+use nsquorum_node_tests::{Disk, nsquorum_program, post, until};
 
 /// For hanging, not for slowness.
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -21,11 +20,7 @@ fn run(arguments: &[&str]) -> (Option<i32>, bool) {
     (output.status.code(), said.contains(&format!("may be missing: {TOPIC}")))
 }
 
-async fn status(node: &Replica) -> Value {
-    serde_json::from_str(&get(&node.place().http(), "/cluster/status").await.unwrap().text).unwrap()
-}
-
-/// Leaves the topic one replica. Returns which node has it.
+/// Reduces the topic to one replica. Returns which node has it.
 async fn keep_one_replica(fleet: &Fleet) -> usize {
     let path = format!("/cluster/topic/replicas?topic={TOPIC}&replicas=1");
     let accepted = until("the change is accepted", DEADLINE, async || {
@@ -35,7 +30,7 @@ async fn keep_one_replica(fleet: &Fleet) -> usize {
     let mut holder = None;
     let reached = until("one replica is left", DEADLINE, async || {
         for (at, node) in fleet.nodes.iter().enumerate() {
-            let status = status(node).await;
+            let status = node.status().await.unwrap();
             let topic = &status["topics"][0];
             if topic["replicas"].as_array().unwrap().len() == 1 && topic["leader"] == status["asked"]["node"] {
                 holder = Some(at);
@@ -57,7 +52,7 @@ async fn verify_and_restore_name_the_topics_that_a_backup_lacks() {
     fleet.nodes[holder].kill().unwrap();
     let asked = &fleet.nodes[(holder + 1) % 3];
     let noticed = until("the topic has no leader", DEADLINE, async || {
-        Ok(status(asked).await["topics"][0]["leader"].is_null())
+        Ok(asked.status().await.unwrap()["topics"][0]["leader"].is_null())
     });
     noticed.await.unwrap();
 

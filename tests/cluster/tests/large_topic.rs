@@ -14,7 +14,6 @@ use nsquorum_cluster_tests::{Fleet, Replica, TOPIC, quantile};
 use nsquorum_node_tests::{Disk, count, get, post, seed, until};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
-use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
@@ -54,10 +53,6 @@ async fn total(node: &Replica, name: &str) -> u64 {
         .sum()
 }
 
-async fn status(node: &Replica) -> Value {
-    serde_json::from_str(&get(&node.place().http(), "/cluster/status").await.unwrap().text).unwrap()
-}
-
 /// The latencies of all publishes until `work` is done. Each publisher sends once in a `period`, or as fast as it can.
 async fn publish_during(node: &Replica, period: Option<Duration>, work: impl Future<Output = ()>) -> Vec<Duration> {
     let (done, mut publishers) = (watch::Sender::new(false), JoinSet::new());
@@ -84,7 +79,7 @@ async fn publish_during(node: &Replica, period: Option<Duration>, work: impl Fut
 
 /// Moves the topic. Whenever the target has written one of `cuts` bytes, it is paused until the link has ended.
 async fn move_topic(source: &Replica, target: &Replica, cuts: &[u64], deadline: Duration) {
-    let (from, to) = (status(source).await, status(target).await);
+    let (from, to) = (source.status().await.unwrap(), target.status().await.unwrap());
     let (from, to) = (&from["asked"]["node"], &to["asked"]["node"]);
     let path = format!("/cluster/topic/move?topic={TOPIC}&from={from}&to={to}");
     let asked = until("the move is accepted", DEADLINE, async || {
@@ -104,13 +99,13 @@ async fn move_topic(source: &Replica, target: &Replica, cuts: &[u64], deadline: 
             Ok(total(source, "nsquorum_link_up").await == 0)
         });
         ended.await.unwrap();
-        let learner = &status(source).await["topics"][0]["learners"][0];
+        let learner = &source.status().await.unwrap()["topics"][0]["learners"][0];
         assert_eq!(learner["node"], *to, "the status shows the copy");
         target.resume().unwrap();
     }
     let moved = until("the target leads", deadline, async || {
         looks.tick().await;
-        Ok(status(source).await["topics"][0]["leader"] == *to)
+        Ok(source.status().await.unwrap()["topics"][0]["leader"] == *to)
     });
     moved.await.unwrap();
 }
