@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use nsquorum_consensus::{OfflineMetadata, TopicRecord};
-use nsquorum_ids::GroupId;
+use nsquorum_ids::{FEATURE_LEVEL, FeatureLevel, GroupId};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::StorageError;
 use nsquorum_storage::inspect::{Database, GroupFindings, Place, StoppedNode, StoredGroup};
@@ -24,8 +24,8 @@ pub struct VerifyOptions {
 /// Checks the directory of a stopped node. Writes nothing, and needs as much memory as the write-ahead logs are long.
 ///
 /// # Errors
-/// If the directory is in use (trying again later may help), is not one of nsquorum's, or cannot be read. Damage is no
-/// error: it is in the report.
+/// If the directory is in use (trying again later may help), is not one of nsquorum's, is of a later release, or
+/// cannot be read. Damage is no error: it is in the report.
 pub fn verify(directory: &Path, options: VerifyOptions) -> Result<Report, StorageError> {
     let node = StoppedNode::hold(directory)?;
     let mut report = Report {
@@ -42,7 +42,7 @@ pub fn verify(directory: &Path, options: VerifyOptions) -> Result<Report, Storag
     report.findings.extend(files.findings);
     report.notes.extend(files.notes);
     match database {
-        Some(Ok(database)) => check_groups(&database, options, &mut report),
+        Some(Ok(database)) => check_groups(&database, options, &mut report)?,
         Some(Err(what)) => report.find(Place::Database, format!("cannot be opened: {what}")),
         None => {}
     }
@@ -52,7 +52,7 @@ pub fn verify(directory: &Path, options: VerifyOptions) -> Result<Report, Storag
 /// Topics by their groups, as the metadata group has them.
 type NamedTopics = BTreeMap<GroupId, (TopicName, TopicRecord)>;
 
-fn check_groups(database: &Database, options: VerifyOptions, report: &mut Report) {
+fn check_groups(database: &Database, options: VerifyOptions, report: &mut Report) -> Result<(), StorageError> {
     // Unknown until the metadata group has been replayed. It has the lowest number, so it comes first.
     let mut topics: Option<NamedTopics> = None;
     for group in database.groups(&mut report.findings) {
@@ -63,6 +63,7 @@ fn check_groups(database: &Database, options: VerifyOptions, report: &mut Report
             let replayed = run(database, &stored, &mut metadata, &mut findings);
             if replayed.has_state {
                 let state = metadata.state();
+                check_level(state.feature_level())?;
                 topics = Some(
                     state
                         .topics()
@@ -84,6 +85,21 @@ fn check_groups(database: &Database, options: VerifyOptions, report: &mut Report
         }
         report.findings.extend(findings.into_list());
     }
+    Ok(())
+}
+
+/// The topics of a later release would look damaged, and somebody might give them up.
+fn check_level(level: FeatureLevel) -> Result<(), StorageError> {
+    if level <= FEATURE_LEVEL {
+        return Ok(());
+    }
+    let (level, known) = (level.get(), FEATURE_LEVEL.get());
+    let what = format!("the feature level is {level}, and this release knows {known}: use the release that wrote them");
+    Err(StorageError::Unsupported {
+        group: None,
+        index: None,
+        what: what.into(),
+    })
 }
 
 fn check_topic(

@@ -87,6 +87,18 @@ impl Node {
         durably(|done| log.append(entries.collect(), done));
     }
 
+    /// All nodes announce this feature level, so the cluster has it.
+    pub(crate) fn raise_level(&self, level: u16) {
+        let log = self.store.open_group(GroupId::METADATA).unwrap();
+        for node in [self.id.get(), GONE[0], GONE[1]] {
+            let command = format!(r#"{{"announce_level":{{"node":{node},"level":{level}}}}}"#);
+            let payload = format!(r#"{{"version":2,"commands":[{command}]}}"#).into_bytes();
+            let index = log.state().last.unwrap().index.next();
+            let entry = Entry::copy_of(&payload, EntryKind::Metadata, GroupId::METADATA, Term::new(1), index);
+            durably(|done| log.append(vec![entry], done));
+        }
+    }
+
     /// A topic with a channel and no messages.
     pub(crate) fn topic(&self, group: GroupId) -> Topic {
         let log = self.store.open_group(group).unwrap();

@@ -7,7 +7,7 @@ mod directory;
 use std::path::Path;
 
 use nsquorum_consensus::{Machine as _, OfflineMetadata};
-use nsquorum_ids::{GroupId, NodeId, NodeIncarnation};
+use nsquorum_ids::{FEATURE_LEVEL, GroupId, NodeId, NodeIncarnation};
 use nsquorum_protocol::TopicName;
 use nsquorum_recovery::{Occasion, RecoveryError, Remains, Survey, begin_anew as start_anew};
 use nsquorum_storage::{
@@ -338,4 +338,18 @@ fn directories_of_different_clusters_are_refused() {
     let refused = recover(&[one.path(), other.path()], &[]).unwrap_err();
     assert!(matches!(refused, RecoveryError::DifferentClusters(..)), "{refused}");
     assert_ne!(Identity::read(one.path()).unwrap().node, NodeId::new(0));
+}
+
+#[test]
+fn data_of_a_later_release_are_refused_and_not_called_damaged() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::new(dir.path(), 1);
+    node.topic(ORDERS).publish("one");
+    node.raise_level(FEATURE_LEVEL.get() + 1);
+    node.stop();
+    let refused = recover(&[dir.path()], &[]);
+    assert!(
+        matches!(refused, Err(RecoveryError::Storage(StorageError::Unsupported { .. }))),
+        "{refused:?}"
+    );
 }
