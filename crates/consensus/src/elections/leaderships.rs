@@ -22,6 +22,8 @@ const LEAD_INTERVAL: Duration = Duration::from_millis(300);
 const ACTIVE_FOR: Duration = Duration::from_secs(3);
 /// Between two attempts to hand a leadership over.
 const HAND_OVER_RETRY: Duration = Duration::from_millis(500);
+/// Attempts before the leader steps down. Four reach every other voter in a group of five.
+const HAND_OVER_TRIES_MAX: usize = 4;
 /// How long this node leads with a wrong clock before it hands over. The log clock does not follow the wrong clock, so
 /// there is no hurry, and a clock that is corrected soon costs no election.
 const WRONG_CLOCK_MAX: Duration = Duration::from_secs(10);
@@ -99,7 +101,7 @@ impl Elections {
             }
             // There is no other replica any more that could take it. A term that was given up is never served again, so
             // this replica needs another one.
-            self.environment.spawn.spawn(handle.replica.step_down());
+            self.environment.spawn.spawn(handle.replica.step_down(leading.term));
             return Some(now + LEAD_INTERVAL);
         }
         let is_time = now.since(leading.looked) >= LEAD_INTERVAL;
@@ -301,33 +303,40 @@ impl Elections {
         (can_lead && !self.last_to_lead(handle).contains(&to)).then_some(heir)
     }
 
-    /// Another replica, and another term, take over: a term that was given up is never served again.
+    /// Asks another replica to lead, and steps down if none does: a term that was given up is never served again.
     fn hand_over(&self, handle: &GroupHandle, leading: &mut OwnLeadership, now: Monotonic) {
         let tries = match leading.handed_over {
             None => 0,
             Some((at, tries)) if now.since(at) >= HAND_OVER_RETRY => tries,
             Some(_) => return,
         };
-        if tries > 0 && !handle.membership().is_voter(handle.me) {
+        let is_voter = handle.membership().is_voter(handle.me);
+        if tries >= HAND_OVER_TRIES_MAX && is_voter && self.registry.faults().of(handle.group).is_none() {
+            // A damaged replica votes but never leads. Step down, so that this replica can be elected again.
+            leading.handed_over = Some((now, 0));
+            return self.environment.spawn.spawn(handle.replica.step_down(leading.term));
+        }
+        if tries > 0 && !is_voter {
             // The heir did not take the leadership. Or it did, and nobody told this replica, which has left the group.
             self.environment.spawn.spawn(handle.replica.leave());
         }
         let mut heirs = heirs(handle, &self.quorum, &self.last_to_lead(handle));
         heirs.sort_by_key(|heir| leading.heir != Some(*heir));
+        leading.handed_over = Some((now, tries + 1));
         if let Some(to) = heirs.into_iter().cycle().nth(tries) {
-            leading.handed_over = Some((now, tries + 1));
             self.environment.spawn.spawn(handle.replica.hand_over(to));
         }
     }
 
     /// The nodes that lead the group only if no other can: those that are hidden from lookups of its topic, those whose
-    /// clocks are wrong, and those whose disks are full.
+    /// clocks are wrong, those whose disks are full, and those whose replicas are known to be damaged.
     pub(super) fn last_to_lead(&self, handle: &GroupHandle) -> Vec<NodeId> {
         let nodes = handle.voting_nodes();
         let is_last = |node: &NodeId| {
             !self.spaces.has_space(*node)
                 || self.is_hidden(handle, &nodes, *node)
                 || self.has_wrong_clock(&nodes, *node)
+                || self.metadata.borrow().is_damaged_on(handle.group, *node)
         };
         nodes.iter().copied().filter(is_last).collect()
     }

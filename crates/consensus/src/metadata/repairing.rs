@@ -95,6 +95,11 @@ impl MetadataState {
             .then(|| self.nodes_of(group, &replicas))
     }
 
+    /// Whether the node's replica of the group is noted as damaged.
+    pub(crate) fn is_damaged_on(&self, group: GroupId, node: NodeId) -> bool {
+        self.nodes_with_damage(group.get()).contains(&node.get())
+    }
+
     /// Whether any replica is noted as damaged.
     pub(crate) fn has_damage(&self) -> bool {
         !self.placements.damaged.is_empty()

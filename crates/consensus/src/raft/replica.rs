@@ -26,6 +26,9 @@ use crate::replica_id::{ReplicaId, ReplicaNodes};
 /// How long an answer waits for the connection to whoever asked. A handshake takes less.
 const LINK_AWAITED_MAX: Duration = Duration::from_secs(5);
 
+/// Numbers of replicas begin at 1.
+const NO_REPLICA: u64 = 0;
+
 /// What a replica believes about the leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Leadership {
@@ -241,16 +244,16 @@ impl Replica {
         Box::pin(async move { drop(raft.trigger().transfer_leader(to.get()).await) })
     }
 
-    /// Ends this replica's term without a successor. It may be elected again at once.
-    pub(crate) fn step_down(&self) -> BoxFuture<'static, ()> {
+    /// Ends this replica's leadership of `term` without a successor. It may be elected again. Changes nothing if a
+    /// later term has begun.
+    pub(crate) fn step_down(&self, term: Term) -> BoxFuture<'static, ()> {
         let raft = self.raft.clone();
-        let vote = self.current_vote();
         Box::pin(async move {
-            // A vote for this replica in the next term, of which nobody else hears. It counts as part of a transfer,
-            // because a leader refuses any other while its lease holds.
+            // A vote in the next term, for no replica: openraft goes on leading after a vote for this one. It counts as
+            // part of a transfer, because a leader refuses any other while its lease holds.
             let next = LeaderId {
-                term: vote.leader_id().term + 1,
-                voted_for: vote.leader_id().voted_for,
+                term: term.get() + 1,
+                voted_for: NO_REPLICA,
             };
             let next = VoteOf::from_leader_id(next, false);
             let mut request = VoteRequest::new(next, raft.data_metrics().borrow_watched().last_log);

@@ -70,6 +70,29 @@ async fn a_leader_that_cannot_read_its_log_hands_over_and_never_leads_again() {
     ledger.settle(&mut cluster, group).await;
 }
 
+/// A leader that no majority answers gives its term up. The only replica that answers later cannot take over.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_last_intact_replica_leads_again_after_it_has_given_up() {
+    let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
+    let mut ledger = Ledger::default();
+    let group = cluster.create(node(1), "orders").await.group;
+    cluster.write(group, "before", &mut ledger).await;
+    let damaged = cluster.leader(group).await;
+    cluster.topic(damaged, group).unwrap().log.unreadable("a test says so");
+    let dead = leader_other_than(&cluster, group, &[damaged]).await;
+    cluster.write(group, "with two intact replicas", &mut ledger).await;
+    cluster.kill(dead);
+    let intact = leader_other_than(&cluster, group, &[damaged]).await;
+    cluster.write(group, "with one", &mut ledger).await;
+
+    let topic = cluster.topic(intact, group).unwrap();
+    cluster.mesh.isolate(intact);
+    until("it gives up", || topic.seen.lock().leading.is_none().then_some(())).await;
+    cluster.mesh.heal_all();
+    until("it leads again", || topic.seen.lock().leading).await;
+    cluster.write(group, "after", &mut ledger).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_cannot_send_its_log_is_replaced_by_one_that_can() {
     let mut cluster = TestCluster::<MemoryDisk>::start(3).await;

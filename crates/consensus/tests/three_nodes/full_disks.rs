@@ -56,6 +56,40 @@ async fn a_full_node_hands_its_leaderships_to_one_that_has_space() {
     ledger.settle(&mut cluster, group).await;
 }
 
+/// The third node is down, so the damaged replica is the only one that could take over.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_node_hands_nothing_to_a_damaged_replica() {
+    let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+    cluster.describe_all().await;
+    cluster.announce_addresses().await;
+    let mut ledger = Ledger::default();
+    let group = cluster.create(node(1), "orders").await.group;
+    let intact_group = cluster.create(node(1), "invoices").await.group;
+    cluster.write(group, "first", &mut ledger).await;
+    let full = cluster.leader(group).await;
+    let followers: Vec<NodeId> = cluster.ids().into_iter().filter(|id| *id != full).collect();
+    let (damaged, dead) = (followers[0], followers[1]);
+    cluster.kill(dead);
+    cluster.write(group, "second", &mut ledger).await;
+    cluster.damage(damaged, group);
+    cluster.cluster(damaged).scrub(Duration::from_millis(100));
+    until("the damage is noted", || {
+        (!cluster.cluster(full).metadata().borrow().is_settled()).then_some(())
+    })
+    .await;
+
+    cluster.set_space(full, SpaceState::RefusePublishes);
+    for given in [intact_group, GroupId::METADATA] {
+        until("the other groups are handed over", || {
+            cluster.location(full, given).filter(|leader| leader.node == damaged)
+        })
+        .await;
+    }
+    cluster.write(group, "third", &mut ledger).await;
+    assert_eq!(cluster.leader(group).await, full);
+    assert_eq!(cluster.topic(full, group).unwrap().seen.lock().deposed, 0);
+}
+
 /// The elections do not look at a leadership that rests until something happens.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_node_hands_over_topics_that_nobody_uses() {
