@@ -179,6 +179,7 @@ impl ClusterNode {
             quorum: Arc::clone(&quorum),
             clocks: Arc::clone(&clocks),
             spaces: Arc::clone(&spaces),
+            metadata: metadata.clone(),
             placement: Arc::new(metadata.clone()),
             peers: peers
                 .as_ref()

@@ -19,6 +19,11 @@ use tokio::sync::Notify;
 /// differ by as little.
 pub(crate) const TOLERANCE: Duration = Duration::from_secs(5);
 
+/// Two leaders may disagree about the median by this much before a deferred message comes early. A reading of another
+/// node's clock is as old as its heartbeat: 27 ms were seen on a busy machine. Each change of leader delays deferred
+/// messages by up to this much.
+pub(crate) const LEADER_START_MARGIN_MS: u16 = 250;
+
 /// A clock that another node repeats counts if it is newer by more than this. A smaller difference may be the time of
 /// travel, and two nodes would refresh an old value for each other for ever.
 const YOUNGER_BY: Duration = Duration::from_secs(1);

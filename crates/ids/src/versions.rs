@@ -16,6 +16,7 @@
 //! | 4 | metadata commands about nodes that join and leave, and about where topics are |
 //! | 5 | `delete_topic` bounds the names of deleted topics that the metadata keep |
 //! | 6 | the metadata commands `note_damage` and `forget_damage`; `place_topic` prefers intact replicas |
+//! | 7 | a leader start has a margin, which the log clock subtracts |
 
 use std::ops::RangeInclusive;
 
@@ -34,4 +35,4 @@ pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 2..=4;
 /// A new kind of entry, event or metadata command needs a new level, and so do a new field of a metadata command and
 /// another meaning of anything old. So does another encoding of a topic's state: releases with the same level compare
 /// digests of it.
-pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::new(6);
+pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::new(7);

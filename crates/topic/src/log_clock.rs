@@ -5,6 +5,9 @@
 //! remembers what they showed at a moment of the log clock, again after each time that they were set, and the next
 //! leader counts what they have gone on by since. Otherwise everything deferred would fall due when clocks are put
 //! forward, and nothing for a long time when they are put back.
+//!
+//! Two leaders never read the wall clocks quite alike. So the next one subtracts a margin, and what is deferred comes
+//! late rather than early.
 
 use crate::{LogTime, MedianTime};
 
@@ -46,9 +49,10 @@ impl LogClock {
         self.time = self.time.max(time);
     }
 
-    /// A leader began when the wall clocks showed `median`.
-    pub(crate) fn lead(&mut self, median: MedianTime) {
-        self.advance(self.shows_at(median));
+    /// A leader began when the wall clocks showed `median`. Of the time since the last entry, `margin_ms` do not count.
+    pub(crate) fn lead(&mut self, median: MedianTime, margin_ms: u16) {
+        let margin = u64::from(margin_ms) * 1_000_000;
+        self.advance(LogTime::new(self.shows_at(median).get().saturating_sub(margin)));
         self.compare(median);
     }
 
@@ -67,7 +71,7 @@ mod tests {
     /// A clock whose first leader began at 100 hours, and that shows 101 since.
     fn clock() -> LogClock {
         let mut clock = LogClock::default();
-        clock.lead(MedianTime::new(100 * HOUR));
+        clock.lead(MedianTime::new(100 * HOUR), 0);
         clock.advance(LogTime::new(101 * HOUR));
         clock
     }
@@ -75,7 +79,7 @@ mod tests {
     #[test]
     fn the_time_between_two_leaders_counts() {
         let mut clock = clock();
-        clock.lead(MedianTime::new(105 * HOUR));
+        clock.lead(MedianTime::new(105 * HOUR), 0);
         assert_eq!(clock.time(), LogTime::new(105 * HOUR));
     }
 
@@ -84,7 +88,7 @@ mod tests {
         for set_to in [10, 110, 9_000] {
             let mut clock = clock();
             clock.compare(MedianTime::new(set_to * HOUR));
-            clock.lead(MedianTime::new((set_to + 1) * HOUR));
+            clock.lead(MedianTime::new((set_to + 1) * HOUR), 0);
             assert_eq!(clock.time(), LogTime::new(102 * HOUR), "set to {set_to}");
         }
     }
@@ -92,9 +96,19 @@ mod tests {
     #[test]
     fn it_never_goes_back_and_goes_on_from_where_it_was() {
         let mut clock = clock();
-        clock.lead(MedianTime::new(50 * HOUR));
+        clock.lead(MedianTime::new(50 * HOUR), 0);
         assert_eq!(clock.time(), LogTime::new(101 * HOUR));
-        clock.lead(MedianTime::new(51 * HOUR));
+        clock.lead(MedianTime::new(51 * HOUR), 0);
         assert_eq!(clock.time(), LogTime::new(102 * HOUR));
+    }
+
+    #[test]
+    fn each_leader_subtracts_its_margin_and_never_sets_the_clock_back() {
+        const MS: u64 = 1_000_000;
+        let mut clock = clock();
+        for (passed_ms, counted_ms) in [(1_000, 750), (1_100, 750), (2_100, 1_500)] {
+            clock.lead(MedianTime::new(101 * HOUR + passed_ms * MS), 250);
+            assert_eq!(clock.time(), LogTime::new(101 * HOUR + counted_ms * MS), "{passed_ms}");
+        }
     }
 }

@@ -339,13 +339,14 @@ fn the_leader_start_format_is_pinned() {
         incarnation: NodeIncarnation::new(3),
         term: Term::new(4),
         median: MedianTime::new(5),
+        margin_ms: 6,
     };
     let encoded = start.encode(2);
     assert_eq!(
         hex(&encoded),
         concat!(
             "0000",
-            "0100000000000000",
+            "0100060000000000",
             "0200000000000000",
             "0300000000000000",
             "0400000000000000",
@@ -366,6 +367,7 @@ fn rich_state() -> TopicState {
         incarnation: NodeIncarnation::new(2),
         term: Term::new(5),
         median: MedianTime::new(10),
+        margin_ms: 0,
     };
     state.apply_leader_start(at(1, 5), &start).unwrap();
     let mut next = |index, events: &[Event], messages: &[NewMessage]| {

@@ -155,6 +155,7 @@ fn leader(term: u64, median: u64) -> LeaderStart {
         incarnation: NodeIncarnation::new(1),
         term: Term::new(term),
         median: MedianTime::new(median),
+        margin_ms: 0,
     }
 }
 

@@ -44,6 +44,7 @@ impl History {
             incarnation: NodeIncarnation::new(1),
             term: TERM,
             median: MedianTime::new(5),
+            margin_ms: 0,
         };
         let start = start.encode(ENTRY_HEADER_BYTES);
         history.push(Entry::seal(

@@ -13,6 +13,7 @@ use nsquorum_topic::{NewMessage, Seq};
 use parking_lot::Mutex;
 
 use crate::trace;
+use crate::world::TICK;
 
 /// What became of a publish, as its producer knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,9 +57,6 @@ pub(crate) struct History {
     are_clocks_in_doubt: Arc<AtomicBool>,
 }
 
-/// A deferred message may come so much too early: clocks are compared by messages that take time.
-const EARLY_MAX: Duration = Duration::from_millis(250);
-
 impl History {
     /// A publish is about to be sent. Returns its place, for the answer.
     pub(crate) fn sends(&self, topic: &TopicName, connection: u64, messages: &[NewMessage]) -> usize {
@@ -96,7 +94,8 @@ impl History {
             ));
         };
         let early = sent.not_before.saturating_sub(trace::now());
-        if early > EARLY_MAX && !self.are_clocks_in_doubt.load(Ordering::Relaxed) {
+        // The trace's time is exact only to one tick.
+        if early > TICK && !self.are_clocks_in_doubt.load(Ordering::Relaxed) {
             trace::fail(format_args!(
                 "{topic}/{channel}: delivered {early:?} too early: {delivery:?}"
             ));

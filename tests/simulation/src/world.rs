@@ -19,7 +19,7 @@ use crate::node::{Part, RunningNode, Start, identity};
 use crate::trace;
 
 /// Nodes take turns of this length. Shorter ones find nothing more, and take as much longer.
-const TICK: Duration = Duration::from_millis(4);
+pub(crate) const TICK: Duration = Duration::from_millis(4);
 /// No frame takes longer, unless its link is held.
 const FRAME_DELAY_MAX: Duration = Duration::from_millis(100);
 /// So many entries lie in one block of a disk, at most.

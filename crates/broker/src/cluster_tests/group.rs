@@ -116,6 +116,7 @@ impl Group {
             incarnation: NodeIncarnation::new(self.incarnations[&leader]),
             term: self.term,
             median,
+            margin_ms: 0,
         };
         self.append(EntryKind::LeaderStart, start.encode(ENTRY_HEADER_BYTES));
     }

@@ -7,13 +7,14 @@ use nsquorum_ids::GroupId;
 use nsquorum_links::Links;
 use nsquorum_storage::GroupStore;
 use openraft::{Config, SnapshotPolicy, StepDownPolicy};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use crate::channels::ChannelNames;
 use crate::disk_space::DiskSpaces;
 use crate::identity::NodeIdentity;
 use crate::liveness::{HeardLeaders, LeaderLiveness, QuorumClock};
 use crate::locations::LeaderLocations;
+use crate::metadata::MetadataState;
 use crate::raft::{CheckpointBudget, Peers};
 use crate::registry::GroupRegistry;
 use crate::replica_id::ReplicaPlacement;
@@ -42,6 +43,7 @@ pub(crate) struct GroupContext {
     pub(crate) quorum: Arc<QuorumClock>,
     pub(crate) clocks: Arc<WallClocks>,
     pub(crate) spaces: Arc<DiskSpaces>,
+    pub(crate) metadata: watch::Receiver<Arc<MetadataState>>,
     /// Which node holds which replica.
     pub(crate) placement: Arc<dyn ReplicaPlacement>,
     /// `None` in a cluster of one.

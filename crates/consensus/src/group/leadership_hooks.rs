@@ -7,14 +7,16 @@ use futures_util::future::BoxFuture;
 use nsquorum_ids::{GroupId, NodeId, Term};
 use nsquorum_storage::{ENTRY_HEADER_BYTES, EntryKind};
 use nsquorum_topic::{LeaderStart, MedianTime};
+use tokio::sync::watch;
 
 use super::events::TopicEvent;
 use super::leading::TopicLeading;
 use crate::identity::NodeIdentity;
 use crate::liveness::LeaderLiveness;
 use crate::locations::{LeaderLocation, LeaderLocations};
+use crate::metadata::MetadataState;
 use crate::raft::Proposal;
-use crate::wall_clocks::WallClocks;
+use crate::wall_clocks::{LEADER_START_MARGIN_MS, WallClocks};
 
 /// How long a new leader waits for the clocks of a majority.
 const CLOCKS_WAITED_FOR: Duration = Duration::from_millis(500);
@@ -70,6 +72,7 @@ impl LeadershipHooks for MetadataLeadershipHooks {
 pub(super) struct TopicLeadershipHooks {
     pub(super) me: NodeIdentity,
     pub(super) clocks: Arc<WallClocks>,
+    pub(super) metadata: watch::Receiver<Arc<MetadataState>>,
     pub(super) liveness: Arc<LeaderLiveness>,
     pub(super) leading: Arc<TopicLeading>,
 }
@@ -77,15 +80,18 @@ pub(super) struct TopicLeadershipHooks {
 impl LeadershipHooks for TopicLeadershipHooks {
     fn leader_start(&self, term: Term, voting_nodes: Vec<NodeId>) -> Option<BoxFuture<'static, Proposal>> {
         let (me, clocks, liveness) = (self.me, Arc::clone(&self.clocks), Arc::clone(&self.liveness));
+        let metadata = self.metadata.clone();
         Some(Box::pin(async move {
             // They are usually known already, because the nodes that voted for this one have sent heartbeats.
             drop(tokio::time::timeout(CLOCKS_WAITED_FOR, clocks.known(&voting_nodes)).await);
+            let all_read_margins = metadata.borrow().feature_level() >= LeaderStart::MARGIN_LEVEL;
             liveness.clocks_read();
             let start = LeaderStart {
                 node: me.node,
                 incarnation: me.incarnation,
                 term,
                 median: MedianTime::new(clocks.now(&voting_nodes).as_nanos()),
+                margin_ms: if all_read_margins { LEADER_START_MARGIN_MS } else { 0 },
             };
             Proposal {
                 kind: EntryKind::LeaderStart,

@@ -129,6 +129,7 @@ pub(crate) async fn open_topic(
     let hooks = TopicLeadershipHooks {
         me: context.identity,
         clocks: Arc::clone(&context.clocks),
+        metadata: context.metadata.clone(),
         liveness: Arc::clone(&liveness),
         leading,
     };

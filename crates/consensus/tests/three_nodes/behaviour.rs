@@ -9,6 +9,7 @@ use nsquorum_consensus::{Cluster as _, ConsensusError};
 use nsquorum_environment::Environment;
 use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
 use nsquorum_storage::NodeStore as _;
+use nsquorum_topic::LeaderStart;
 
 use crate::cluster::{PATIENCE, TestCluster, name, node, until, within};
 use crate::disk::{Disk, MemoryDisk, RocksDisk};
@@ -489,6 +490,28 @@ async fn leaders_write_at_a_new_feature_level_when_the_last_node_knows_it() {
     assert!(status.nodes.iter().all(|node| node.feature_level == Some(new)));
     let refused = within(cluster.cluster(node(2)).announce_level(old)).await;
     assert!(matches!(refused, Err(ConsensusError::OldRelease { .. })), "{refused:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_begins_with_a_margin_when_all_nodes_know_margins() {
+    let cluster = TestCluster::<MemoryDisk>::start(3).await;
+    let before = FeatureLevel::new(LeaderStart::MARGIN_LEVEL.get() - 1);
+    for (topic, level, margin_ms) in [("before", before, 0), ("after", LeaderStart::MARGIN_LEVEL, 250)] {
+        for id in cluster.ids() {
+            within(cluster.cluster(id).announce_level(level)).await.unwrap();
+        }
+        for id in cluster.ids() {
+            until("every node knows the level", || {
+                (cluster.cluster(id).metadata().borrow().feature_level() == level).then_some(())
+            })
+            .await;
+        }
+        let group = cluster.create(node(1), topic).await.group;
+        let led = cluster.topic(cluster.leader(group).await, group).unwrap();
+        let lag_ms = led.seen.lock().clock_lag.as_millis();
+        // Each leader adds a margin, so the lag may exceed 250 ms.
+        assert_eq!(lag_ms.min(250), margin_ms, "at level {level:?}");
+    }
 }
 
 /// One node goes back to its old release while the last one is upgraded, and does not know of that.

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use nsquorum_consensus::{Refusal, TopicEvent, TopicGroup, TopicHost, TopicLog};
@@ -36,6 +37,8 @@ pub(crate) struct Seen {
     /// LeaderStarted without Deposed.
     pub(crate) leading: Option<Term>,
     pub(crate) started: Vec<Term>,
+    /// How far the log clock was behind the wall clocks when the last term in `started` began.
+    pub(crate) clock_lag: Duration,
     pub(crate) deposed: usize,
     pub(crate) quarantined: bool,
 }
@@ -161,6 +164,8 @@ impl TopicLeader {
                 assert!(!seen.started.contains(&term), "a term began twice");
                 seen.leading = Some(term);
                 seen.started.push(term);
+                let median = state.leader().expect("it has begun").median;
+                seen.clock_lag = Duration::from_nanos(median.get().saturating_sub(state.time().get()));
                 self.leading = Some(Leading { term, state });
             }
             TopicEvent::Deposed => {

@@ -4,7 +4,7 @@ use bytes::{BufMut, BytesMut};
 
 use crate::MedianTime;
 use crate::format::{FormatError, Reader};
-use nsquorum_ids::{NodeId, NodeIncarnation, Term};
+use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation, Term};
 
 use super::extension::Fields;
 
@@ -23,15 +23,21 @@ pub struct LeaderStart {
     pub term: Term,
     /// What the wall clocks show when it starts. The log clock goes on by how far they have moved.
     pub median: MedianTime,
+    /// Subtracted from the time by which the log clock goes on, because leaders do not know the median exactly. It is 0
+    /// below [`MARGIN_LEVEL`](Self::MARGIN_LEVEL).
+    pub margin_ms: u16,
 }
 
 impl LeaderStart {
+    /// From this feature level on a leader start may have a margin.
+    pub const MARGIN_LEVEL: FeatureLevel = FeatureLevel::new(7);
+
     /// The payload, behind `header_room` zero bytes for the entry header.
     pub fn encode(&self, header_room: usize) -> BytesMut {
         let mut out = BytesMut::with_capacity(header_room + BYTES);
         out.put_bytes(0, header_room);
         out.put_u16_le(VERSION);
-        out.put_u16_le(0);
+        out.put_u16_le(self.margin_ms);
         out.put_u32_le(0);
         out.put_u64_le(self.node.get());
         out.put_u64_le(self.incarnation.get());
@@ -53,17 +59,14 @@ impl LeaderStart {
                 version,
             });
         }
-        if reader.u16("leader start reserve")? != 0 {
-            return Err(FormatError::Value {
-                what: "leader start reserve",
-            });
-        }
+        let margin_ms = reader.u16("leader start margin")?;
         let extension_bytes = reader.u32("leader start extension length")? as usize;
         let start = Self {
             node: NodeId::new(reader.u64("leader start")?),
             incarnation: NodeIncarnation::new(reader.u64("leader start")?),
             term: Term::new(reader.u64("leader start")?),
             median: MedianTime::new(reader.u64("leader start")?),
+            margin_ms,
         };
         Fields::read(reader.take(extension_bytes, "leader start extension")?)?;
         reader.end("leader start")?;

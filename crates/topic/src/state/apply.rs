@@ -50,8 +50,9 @@ impl TopicState {
             self.counters.void_batches = self.counters.void_batches.saturating_add(1);
             return Ok(());
         }
-        self.leader = Some(*start);
-        self.clock.lead(start.median);
+        self.clock.lead(start.median, start.margin_ms);
+        // The margin is not encoded. Without it, a decoded state equals this one.
+        self.leader = Some(LeaderStart { margin_ms: 0, ..*start });
         self.settle();
         Ok(())
     }

@@ -172,6 +172,7 @@ impl TopicState {
             incarnation: NodeIncarnation::new(incarnation),
             term: Term::new(term),
             median: MedianTime::new(median),
+            margin_ms: 0,
         });
         let (compared, median) = compared.unwrap_or_else(|| {
             let begun_at = state.leader.map_or(0, |leader| leader.median.get());

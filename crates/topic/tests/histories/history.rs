@@ -282,6 +282,7 @@ impl History {
             incarnation: NodeIncarnation::new(7),
             term: Term::new(self.term),
             median,
+            margin_ms: if self.dice.one_in(2) { 250 } else { 0 },
         };
         if self.dice.one_in(6) {
             let foreign = LeaderStart {
@@ -292,7 +293,7 @@ impl History {
             self.append(Payload::LeaderStart(foreign.encode(ROOM).split_off(ROOM).freeze()));
         }
         self.append(Payload::LeaderStart(start.encode(ROOM).split_off(ROOM).freeze()));
-        assert_eq!(self.state.leader(), Some(&start));
+        assert_eq!(self.state.leader(), Some(&LeaderStart { margin_ms: 0, ..start }));
         self.clock = self.state.time().get().saturating_sub(self.dice.below(1_000_000_000));
         self.planned = self.state.next_seq().get();
         self.is_disturbed = false;
@@ -318,7 +319,8 @@ impl History {
         if let Some(Payload::LeaderStart(bytes)) = self.log.last().map(|entry| &entry.payload) {
             let start = LeaderStart::decode(bytes).unwrap();
             if start.term.get() == self.term {
-                self.naive.leader_start(start.median.get());
+                self.naive
+                    .leader_start(start.median.get(), u64::from(start.margin_ms) * 1_000_000);
             } else {
                 self.naive.voided += 1;
             }

@@ -198,9 +198,9 @@ impl Naive {
         })
     }
 
-    pub(crate) fn leader_start(&mut self, median: u64) {
+    pub(crate) fn leader_start(&mut self, median: u64, margin: u64) {
         let (time, then) = self.compared;
-        self.time = self.time.max((time + median).saturating_sub(then));
+        self.time = self.time.max((time + median).saturating_sub(then + margin));
         self.compared = (self.time, median);
         self.forget();
     }

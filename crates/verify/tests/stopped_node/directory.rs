@@ -87,6 +87,7 @@ impl Topic {
             incarnation: NodeIncarnation::new(1),
             term: TERM,
             median: MedianTime::new(5),
+            margin_ms: 0,
         };
         topic.append(Entry::seal(
             start.encode(ENTRY_HEADER_BYTES),

@@ -50,6 +50,7 @@ fn state() -> TopicState {
         incarnation: session(1).incarnation,
         term: Term::new(1),
         median: MedianTime::new(1),
+        margin_ms: 0,
     };
     state.apply_leader_start(position(1), &start).unwrap();
     let mut batch = BatchBuilder::with_header_room(0);

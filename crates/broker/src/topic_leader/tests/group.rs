@@ -86,6 +86,8 @@ pub(super) struct FakeGroup {
     /// Whether events are told: this node's leader start was applied, and no other since.
     is_leading: bool,
     pub(super) incarnation: u64,
+    /// The margin of the next leader start.
+    pub(super) margin_ms: u16,
     /// Everything that apply ever accepted.
     pub(super) stored: BTreeMap<Seq, Stored>,
     pub(super) bodies: BTreeSet<Bytes>,
@@ -111,6 +113,7 @@ impl FakeGroup {
             events: VecDeque::new(),
             is_leading: false,
             incarnation: 1,
+            margin_ms: 0,
             stored: BTreeMap::new(),
             bodies: BTreeSet::new(),
             excused: BTreeSet::new(),
@@ -170,6 +173,7 @@ impl FakeGroup {
             incarnation,
             term: self.term,
             median,
+            margin_ms: self.margin_ms,
         };
         self.append(EntryKind::LeaderStart, start.encode(ENTRY_HEADER_BYTES));
     }

@@ -346,6 +346,33 @@ fn a_clock_that_is_heard_of_while_a_leadership_begins_brings_nothing_early() {
     assert!(waited >= 60_000, "{waited} ms");
 }
 
+/// The heartbeats from which the first leader knew the wall clocks were 27 ms old. The next one knows them exactly.
+#[test]
+fn the_margin_prevents_early_delivery_after_a_change_of_leader() {
+    let median = |now: Monotonic, lag_ms: u64| MedianTime::new(now.as_nanos() + (3_600_000 - lag_ms) * 1_000_000);
+    for (margin_ms, expected_ms) in [(0, 1_000 - 27), (250, 1_000 - 27 + 250)] {
+        let (mut history, _) = leading(LeaderLimits::default(), WINDOW, 1);
+        history.group.margin_ms = margin_ms;
+        let began = history.now;
+        history.group.elect(ME, median(began, 27), &mut Dice::new(0));
+        history.settle();
+        let publish = history.publishers.publish_of(1, 10, 1_000);
+        history.input(ClientRequest::Publish(publish));
+        history.settle();
+
+        history.now = began + Duration::from_millis(500);
+        history.group.elect(ME, median(history.now, 0), &mut Dice::new(0));
+        history.settle();
+        let id = subscribe(&mut history, "ledger", 1);
+        while take(&mut history, id).is_empty() {
+            history.now = history.leader.wake_at().expect("it is going to happen");
+            history.settle();
+        }
+        let waited_ms = history.now.since(began).as_millis();
+        assert_eq!(waited_ms, expected_ms, "with a margin of {margin_ms} ms");
+    }
+}
+
 #[test]
 fn a_returned_message_keeps_its_place_and_its_attempts() {
     let (mut history, id) = leading(LeaderLimits::default(), WINDOW, 2);
