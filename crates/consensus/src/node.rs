@@ -152,9 +152,8 @@ impl ClusterNode {
         let environment = options.environment;
         let me = options.identity.node;
         let founders = founders(me, peers.as_ref());
-        let clock = Arc::clone(&environment.clock);
-        let clocks = WallClocks::new(Arc::clone(&clock), me);
-        let quorum = QuorumClock::new(clock, me, founders.iter().copied());
+        let clocks = WallClocks::new(Arc::clone(&environment.clock), me);
+        let quorum = QuorumClock::new(Arc::clone(&environment.clock), me, founders.iter().copied());
         let spaces = DiskSpaces::with_store(me, Arc::clone(&options.store));
         let (locations, channels) = (LeaderLocations::default(), ChannelNames::default());
         let registry = GroupRegistry::default();

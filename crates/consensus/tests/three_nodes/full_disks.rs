@@ -70,13 +70,17 @@ async fn a_full_node_hands_nothing_to_a_damaged_replica() {
     let followers: Vec<NodeId> = cluster.ids().into_iter().filter(|id| *id != full).collect();
     let (damaged, dead) = (followers[0], followers[1]);
     cluster.kill(dead);
-    cluster.write(group, "second", &mut ledger).await;
+    cluster.write(group, &"x".repeat(2 << 20), &mut ledger).await;
+    // Damage in an entry that is not applied yet would stop the replica.
+    until("it has a checkpoint", || cluster.checkpoint(damaged, group)).await;
     cluster.damage(damaged, group);
     cluster.cluster(damaged).scrub(Duration::from_millis(100));
     until("the damage is noted", || {
         (!cluster.cluster(full).metadata().borrow().is_settled()).then_some(())
     })
     .await;
+    // The dead one looks like a better leader until its last answer is older than a lease, 0.9 s. Nothing shows that.
+    tokio::time::sleep(Duration::from_secs(2)).await;
 
     cluster.set_space(full, SpaceState::RefusePublishes);
     for given in [intact_group, GroupId::METADATA] {

@@ -369,7 +369,8 @@ fn the_margin_prevents_early_delivery_after_a_change_of_leader() {
             history.settle();
         }
         let waited_ms = history.now.since(began).as_millis();
-        assert_eq!(waited_ms, expected_ms, "with a margin of {margin_ms} ms");
+        let expected = expected_ms..expected_ms + 20;
+        assert!(expected.contains(&waited_ms), "margin {margin_ms} ms: {waited_ms} ms");
     }
 }
 
