@@ -22,6 +22,7 @@ pub fn topic_entries() -> Vec<Bytes> {
         incarnation: INCARNATION,
         term: TERM,
         median: MedianTime::new(1_000),
+        margin_ms: 250,
     };
     let finish = Event::Finish {
         channel,
