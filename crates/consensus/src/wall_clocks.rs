@@ -12,8 +12,11 @@ use std::time::Duration;
 
 use nsquorum_environment::{Clock, Monotonic, WallTime};
 use nsquorum_ids::NodeId;
+use nsquorum_links::PeerIdentity;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+
+use crate::liveness::{Arrival, TravelTimes};
 
 /// A clock that is off by more than this is wrong. Heartbeats travel for milliseconds, and clocks that are kept in time
 /// differ by as little.
@@ -51,9 +54,13 @@ struct HeardClock {
 impl HeardClock {
     /// A clock that is not heard any more is taken to have gone on.
     fn shows(self, now: Monotonic) -> WallTime {
-        let since = u64::try_from(now.since(self.at).as_nanos()).unwrap_or(u64::MAX);
-        WallTime::from_nanos(self.wall.as_nanos().saturating_add(since))
+        later_by(self.wall, now.since(self.at))
     }
+}
+
+fn later_by(wall: WallTime, time: Duration) -> WallTime {
+    let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
+    WallTime::from_nanos(wall.as_nanos().saturating_add(nanos))
 }
 
 /// The wall clocks of all nodes, as this one hears them.
@@ -61,6 +68,7 @@ pub(crate) struct WallClocks {
     clock: Arc<dyn Clock>,
     me: NodeId,
     heard: Mutex<BTreeMap<NodeId, HeardClock>>,
+    travel_times: Mutex<TravelTimes>,
     news: Notify,
 }
 
@@ -70,13 +78,24 @@ impl WallClocks {
             clock,
             me,
             heard: Mutex::default(),
+            travel_times: Mutex::default(),
             news: Notify::new(),
         })
     }
 
-    /// A peer has said what a wall clock shows: its own, or that of a third node.
-    pub(crate) fn hear(&self, peer: NodeId, clock: NodeClock) {
+    /// Notes the clocks in a heartbeat.
+    pub(crate) fn hear_heartbeat(&self, from: PeerIdentity, sent: Monotonic, clocks: &[NodeClock]) {
+        // Held to the end, so that no reading is replaced by one that was dated before it.
+        let mut travel_times = self.travel_times.lock();
         let at = self.clock.now();
+        let arrival = travel_times.note(from, sent, at);
+        for clock in clocks {
+            self.hear(from.node, *clock, at, arrival);
+        }
+    }
+
+    /// A peer has said what a wall clock shows: its own, or that of a third node.
+    fn hear(&self, peer: NodeId, clock: NodeClock, at: Monotonic, arrival: Arrival) {
         let said_at = at - clock.age;
         let mut heard = self.heard.lock();
         let known = heard.get(&clock.node);
@@ -86,7 +105,15 @@ impl WallClocks {
         if clock.node == self.me || !has_room || !(is_younger || peer == clock.node) {
             return;
         }
-        let wall = clock.wall;
+        // In a heartbeat that has waited, every clock seems to have been set back. So a known clock goes back only by
+        // what the wait cannot explain.
+        let wall = match (known.map(|known| known.shows(at)), arrival) {
+            (None, _) | (_, Arrival::OnTime) => clock.wall,
+            // The peer repeats the clocks of third nodes in its next heartbeat.
+            _ if peer != clock.node => return,
+            (Some(expected), Arrival::Late(waited)) => expected.clamp(clock.wall, later_by(clock.wall, waited)),
+            (Some(expected), Arrival::Unknown) => expected.max(clock.wall),
+        };
         heard.insert(clock.node, HeardClock { wall, at, said_at });
         if is_new {
             self.news.notify_waiters();
@@ -191,6 +218,7 @@ pub enum ClockError {
 #[cfg(test)]
 mod tests {
     use nsquorum_environment::ManualClock;
+    use nsquorum_ids::NodeIncarnation;
 
     use super::*;
 
@@ -211,12 +239,63 @@ mod tests {
         NodeClock { node, wall, age }
     }
 
+    fn hear(clocks: &WallClocks, peer: NodeId, clock: NodeClock) {
+        clocks.hear(peer, clock, clocks.clock.now(), Arrival::OnTime);
+    }
+
+    #[test]
+    fn heartbeats_that_waited_set_no_clock_back() {
+        let (clock, clocks) = clocks(1_000);
+        let all_send = |sent: u64, wall: u64| {
+            for node in [NODES[1], NODES[2]] {
+                let from = PeerIdentity {
+                    cluster: None,
+                    node,
+                    incarnation: NodeIncarnation::new(1),
+                };
+                let sent = Monotonic::START + Duration::from_secs(sent);
+                clocks.hear_heartbeat(from, sent, &[shown(NODES[1], wall), shown(NODES[2], wall)]);
+            }
+        };
+        all_send(0, 1_000);
+        clock.advance(Duration::from_secs(3));
+        all_send(1, 1_001);
+        assert_eq!(clocks.now(&NODES), secs(1_003));
+        all_send(3, 1_001);
+        assert_eq!(clocks.now(&NODES), secs(1_001), "these clocks were set back");
+        clock.advance(Duration::from_secs(3));
+        all_send(4, 2_000);
+        assert_eq!(
+            clocks.now(&NODES),
+            secs(2_000),
+            "a late heartbeat can put a clock forward"
+        );
+        all_send(5, 500);
+        let with_wait_and_jitter = later_by(secs(501), Duration::from_millis(50));
+        assert_eq!(clocks.now(&NODES), with_wait_and_jitter, "and back");
+    }
+
+    #[test]
+    fn what_a_late_heartbeat_says_of_a_third_node_counts_when_it_is_repeated() {
+        let (clock, clocks) = clocks(1_000);
+        hear(&clocks, NODES[2], shown(NODES[2], 9_000));
+        clock.advance(Duration::from_secs(2));
+        clocks.hear(NODES[1], shown(NODES[2], 1_001), clock.now(), Arrival::Unknown);
+        assert_eq!(clocks.shows(NODES[2]), Some(secs(9_002)));
+        hear(&clocks, NODES[1], shown(NODES[2], 1_002));
+        assert_eq!(clocks.shows(NODES[2]), Some(secs(1_002)));
+    }
+
     #[test]
     fn one_clock_of_three_decides_nothing() {
         for own_is_wrong in [true, false] {
             let (clock, clocks) = clocks(if own_is_wrong { 9_000_000 } else { 1_000 });
-            clocks.hear(NODES[1], shown(NODES[1], 1_000));
-            clocks.hear(NODES[2], shown(NODES[2], if own_is_wrong { 1_001 } else { 9_000_000 }));
+            hear(&clocks, NODES[1], shown(NODES[1], 1_000));
+            hear(
+                &clocks,
+                NODES[2],
+                shown(NODES[2], if own_is_wrong { 1_001 } else { 9_000_000 }),
+            );
             clock.advance(Duration::from_secs(10));
             let now = clocks.now(&NODES);
             assert!(now >= secs(1_010) && now <= secs(1_011), "{now:?}");
@@ -235,7 +314,7 @@ mod tests {
     #[test]
     fn of_two_clocks_the_earlier_counts() {
         let (_, clocks) = clocks(9_000);
-        clocks.hear(NODES[2], shown(NODES[2], 1_000));
+        hear(&clocks, NODES[2], shown(NODES[2], 1_000));
         assert_eq!(clocks.now(&NODES), secs(1_000));
         assert_eq!(clocks.now(&NODES[..1]), secs(9_000), "a lone node has its own only");
     }
@@ -243,14 +322,14 @@ mod tests {
     #[test]
     fn a_node_that_has_just_started_hears_of_the_clock_of_one_that_is_down() {
         let (clock, survivor) = clocks(1_000);
-        survivor.hear(NODES[2], shown(NODES[2], 1_000));
+        hear(&survivor, NODES[2], shown(NODES[2], 1_000));
         clock.advance(Duration::from_secs(60));
         let wrong = Arc::new(ManualClock::new(secs(10)));
         let started = WallClocks::new(wrong, NODES[1]);
         survivor
             .all()
             .into_iter()
-            .for_each(|clock| started.hear(NODES[0], clock));
+            .for_each(|clock| hear(&started, NODES[0], clock));
         assert_eq!(started.now(&NODES), secs(1_060));
     }
 
@@ -258,32 +337,32 @@ mod tests {
     fn what_two_nodes_repeat_to_each_other_does_not_fall_behind() {
         let (clock, first) = clocks(1_000);
         let second = WallClocks::new(Arc::clone(&clock) as Arc<dyn Clock>, NODES[1]);
-        first.hear(NODES[1], shown(NODES[2], 1_000));
+        hear(&first, NODES[1], shown(NODES[2], 1_000));
         for _ in 0..100 {
             for (from, to) in [(&first, &second), (&second, &first)] {
                 let said = from.all();
                 clock.advance(Duration::from_millis(100));
-                said.into_iter().for_each(|clock| to.hear(from.me, clock));
+                said.into_iter().for_each(|clock| hear(to, from.me, clock));
             }
         }
         assert_eq!(first.shows(NODES[2]), Some(secs(1_020)));
         assert_eq!(second.shows(NODES[2]), Some(WallTime::from_nanos(1_019_900_000_000)));
-        first.hear(NODES[2], shown(NODES[2], 500));
+        hear(&first, NODES[2], shown(NODES[2], 500));
         assert_eq!(first.shows(NODES[2]), Some(secs(500)), "a node's own word counts");
     }
 
     #[test]
     fn a_node_hears_from_others_that_the_clock_of_one_that_it_does_not_reach_was_set() {
         let (clock, clocks) = clocks(1_000);
-        clocks.hear(NODES[2], shown(NODES[2], 9_000));
+        hear(&clocks, NODES[2], shown(NODES[2], 9_000));
         clock.advance(Duration::from_secs(2));
-        clocks.hear(NODES[1], shown(NODES[2], 1_002));
+        hear(&clocks, NODES[1], shown(NODES[2], 1_002));
         assert_eq!(clocks.shows(NODES[2]), Some(secs(1_002)));
         let old = NodeClock {
             age: Duration::from_secs(2),
             ..shown(NODES[2], 9_002)
         };
-        clocks.hear(NODES[1], old);
+        hear(&clocks, NODES[1], old);
         assert_eq!(
             clocks.shows(NODES[2]),
             Some(secs(1_002)),
@@ -295,7 +374,7 @@ mod tests {
     fn more_clocks_than_a_heartbeat_can_carry_are_not_remembered() {
         let (_, clocks) = clocks(1_000);
         for node in 2..1_000 {
-            clocks.hear(NODES[1], shown(NodeId::new(node), 1_000));
+            hear(&clocks, NODES[1], shown(NodeId::new(node), 1_000));
         }
         assert_eq!(clocks.all().len(), CLOCKS_MAX);
     }
@@ -307,7 +386,7 @@ mod tests {
         let waiting = clocks.known(&NODES);
         tokio::pin!(waiting);
         assert!(futures_util::poll!(&mut waiting).is_pending());
-        clocks.hear(NODES[1], shown(NODES[1], 1));
+        hear(&clocks, NODES[1], shown(NODES[1], 1));
         waiting.await;
     }
 }

@@ -152,7 +152,6 @@ impl Faults {
                 world.pause(node);
                 let end = now + self.dice.millis(1, 4000);
                 for peer in nodes.into_iter().filter(|peer| *peer != node) {
-                    world.mesh.hold(peer, node, None);
                     self.plan(now + SILENCE_MAX, Consequence::GiveUp(peer, node));
                     self.plan(end, Consequence::Heal(peer, node));
                 }

@@ -342,6 +342,19 @@ impl World {
         if let (Some(since), Some(running)) = (machine.paused_since.take(), &machine.running) {
             running.wake_after(now.saturating_sub(since));
         }
+        for peer in self.machines.keys() {
+            self.mesh.release(*peer, node, None);
+        }
+    }
+
+    /// A paused node's clocks stand still here, so a frame would seem to arrive before it was sent. The end of another
+    /// fault may release the frames, so they are held anew at every tick.
+    fn hold_frames_for_paused(&self) {
+        for (node, _) in self.machines().filter(|(_, machine)| machine.paused_since.is_some()) {
+            for peer in self.machines.keys().filter(|peer| **peer != node) {
+                self.mesh.hold(*peer, node, None);
+            }
+        }
     }
 
     /// The node's wall clock jumps.
@@ -357,6 +370,7 @@ impl World {
     pub(crate) fn tick(&mut self) {
         self.now += TICK;
         trace::place(self.now, None);
+        self.hold_frames_for_paused();
         self.mesh.advance(TICK);
         while self.mesh.step() {}
         let mut order: Vec<_> = self.machines.keys().map(|node| (self.dice.next(), *node)).collect();

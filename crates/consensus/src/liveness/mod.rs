@@ -5,9 +5,11 @@ mod heard_leaders;
 mod leader_liveness;
 mod quorum_clock;
 mod timing;
+mod travel_times;
 
 pub(crate) use follower_progress::{Chase, Followers, Progress};
 pub(crate) use heard_leaders::{HeardLeaders, Said};
 pub(crate) use leader_liveness::LeaderLiveness;
 pub(crate) use quorum_clock::QuorumClock;
 pub(crate) use timing::{HEARTBEAT_INTERVAL, LEADER_LEASE};
+pub(crate) use travel_times::{Arrival, TravelTimes};

@@ -132,9 +132,7 @@ impl Receiver for NodeReceiver {
                 space,
             }) => {
                 self.spaces.hear(from.node, space);
-                for clock in clocks {
-                    self.clocks.hear(from.node, clock);
-                }
+                self.clocks.hear_heartbeat(from, sent, &clocks);
                 match led {
                     LedNews::All(led) => self.led(from, &led, Said::All),
                     LedNews::Changes { led, over } => self.led(from, &led, Said::Changes(&over)),
