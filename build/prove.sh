@@ -68,7 +68,7 @@ place() {
 }
 
 # Names of the lines, in the order in which they run: cheap ones first.
-lines=(check topic-histories leader-histories simulation simulated-growth storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions leader-kills leader-pauses rolling-restarts upgrade disasters membership large-topic deferred cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration docker kubernetes fuzz invoices bench cluster-bench fresh-debian)
+lines=(check topic-histories leader-histories simulation simulated-growth storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions leader-kills leader-pauses rolling-restarts upgrade disasters membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration docker kubernetes fuzz invoices bench cluster-bench fresh-debian)
 
 line_check() { ./dev check; }                                                                # acceptance 1 (part)
 line_nsqjs_suite() { tests/interop/nsqjs_suite/run; }                                        # all of NSQ 2
@@ -126,6 +126,7 @@ line_disasters() { NSQUORUM_DISASTERS=500 cluster_test disasters; }             
 line_membership() { NSQUORUM_RESIZES=100 NSQUORUM_LOST_DISKS=100 cluster_test membership; }   # a cluster grows, shrinks and loses disks
 line_large_topic() { NSQUORUM_TOPIC_MB=20000 cluster_test large_topic; }                       # a new replica of 20 GB
 line_deferred() { NSQUORUM_DEFERRED=1000000 cluster_test deferred; }                          # a million deferred messages
+line_retained() { NSQUORUM_FINISHED_MB=10000 cluster_test retained; }                         # 10 GB behind a deferred message
 line_cluster_clients() { tests/interop/run --cluster --count 300000 --kills 10; }            # three replicas 1, 2
 line_stock_lookup() { tests/stock/lookupd_differential; }                                       # all of NSQ 1 (nsqlookupd)
 line_stock_nsqd() { # all of NSQ 1 (HTTP, TCP, statsd)
