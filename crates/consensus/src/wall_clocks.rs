@@ -85,7 +85,7 @@ impl WallClocks {
 
     /// Notes the clocks in a heartbeat.
     pub(crate) fn hear_heartbeat(&self, from: PeerIdentity, sent: Monotonic, clocks: &[NodeClock]) {
-        // Held to the end, so that no reading is replaced by one that was dated before it.
+        // The lock is held to the end, so that an older reading cannot overwrite a newer one.
         let mut travel_times = self.travel_times.lock();
         let at = self.clock.now();
         let arrival = travel_times.note(from, sent, at);
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn heartbeats_that_waited_set_no_clock_back() {
+    fn a_delay_is_not_taken_for_a_change_of_clocks() {
         let (clock, clocks) = clocks(1_000);
         let all_send = |sent: u64, wall: u64| {
             for node in [NODES[1], NODES[2]] {

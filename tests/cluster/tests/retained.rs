@@ -1,6 +1,6 @@
-//! One deferred message does not keep on the disks what was published and finished after it.
+//! A deferred message does not stop later, finished messages from being deleted.
 //!
-//! `NSQUORUM_FINISHED_MB` sets how much that is.
+//! `NSQUORUM_FINISHED_MB` sets how many megabytes are published and finished.
 #![allow(
     clippy::unwrap_used,
     clippy::print_stdout,
@@ -18,12 +18,12 @@ use nsquorum_node_tests::{Disk, count, until};
 const BODY: [u8; 10_000] = [b'b'; 10_000];
 const BODIES_PER_MB: usize = 100;
 const HOUR_MS: u64 = 3_600_000;
-const TAKEN_MB_MAX: u64 = 1000;
+const DISK_USAGE_MB_MAX: u64 = 1000;
 /// For hanging, not for slowness.
 const DEADLINE: Duration = Duration::from_secs(120);
 
 /// What the node's directory takes. `du` counts a file with two names once, and skips those that vanish meanwhile.
-fn taken_mb(node: &Replica) -> u64 {
+fn disk_usage_mb(node: &Replica) -> u64 {
     let mut du = Command::new("du");
     let output = du.args(["-s", "--block-size=1000000"]).arg(node.disk().data()).output();
     let printed = String::from_utf8(output.unwrap().stdout).unwrap();
@@ -64,9 +64,9 @@ async fn what_is_finished_behind_a_deferred_message_gives_its_space_back() {
     tokio::join!(publishing, consuming);
     let took = began.elapsed();
 
-    let taken = || fleet.nodes.iter().map(taken_mb).max().unwrap();
-    let at_once = taken();
-    let is_back = until("the space is back", DEADLINE, async || Ok(taken() <= TAKEN_MB_MAX));
+    let usage = || fleet.nodes.iter().map(disk_usage_mb).max().unwrap();
+    let at_once = usage();
+    let is_back = until("the space is back", DEADLINE, async || Ok(usage() <= DISK_USAGE_MB_MAX));
     is_back.await.unwrap();
     println!(
         "figure: {megabytes} MB were published and finished behind a deferred message in {took:.1?}; the fullest disk \

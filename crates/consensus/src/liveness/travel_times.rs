@@ -41,8 +41,8 @@ pub(crate) enum Arrival {
     OnTime,
     /// It waited for this long at most.
     Late(Duration),
-    /// It is the first of an incarnation, or much faster than usual. It may have waited all the same: of heartbeats
-    /// that have piled up, each is much faster than the one before.
+    /// Its delay is unknown: it is the first of an incarnation, or much faster than usual. It may be part of a backlog,
+    /// in which each heartbeat has waited less than the one before.
     Unknown,
 }
 
