@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that every test that docs/nsq-compatibility.md names is in the tree, and counts what is shown and what is not.
+"""Checks that every test that docs/internals/nsq-conformance.md names is in the tree, and counts what is shown.
 
     check.py [--root DIR] [--missing]
 
@@ -25,7 +25,7 @@ import re
 import sys
 from dataclasses import dataclass, field
 
-TABLE = "docs/nsq-compatibility.md"
+TABLE = "docs/internals/nsq-conformance.md"
 # Section 10 of the list of behaviours has this many numbered traps; leaving one out must be noticed.
 TRAPS = 55
 FOLDERS = ["crates", "tests", "examples"]

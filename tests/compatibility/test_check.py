@@ -1,4 +1,4 @@
-"""The checker of docs/nsq-compatibility.md finds what it has to find."""
+"""The checker of docs/internals/nsq-conformance.md finds what it has to find."""
 
 import pathlib
 import tempfile

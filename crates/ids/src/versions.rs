@@ -10,7 +10,7 @@
 //!
 //! | feature level | what changed |
 //! |---|---|
-//! | 1 | the first: all entries and events that `docs/format.md` describes |
+//! | 1 | the first: all entries and events that `docs/internals/format.md` describes |
 //! | 2 | the metadata command `announce_topic_limit` |
 //! | 3 | the event `Retain`: unfinished messages are written into a topic's log again |
 //! | 4 | metadata commands about nodes that join and leave, and about where topics are |

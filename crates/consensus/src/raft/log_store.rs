@@ -1,6 +1,6 @@
 //! A group's log as openraft wants it.
 //!
-//! openraft's contract (its trait documentation, and `docs/architecture.md`): writes of one group reach the disk in
+//! openraft's contract (its trait documentation): writes of one group reach the disk in
 //! call order; `append` may return before the sync, but the entries are readable at once; votes are durable before
 //! `save_vote` returns. All of it follows from [`GroupLog`]'s first-in-first-out queue. What may touch the disk runs on
 //! blocking threads; what is in memory is answered inline.

@@ -1,7 +1,7 @@
 //! openraft behind this crate's own small interface: its types, its log storage, its state machine, its network.
 //!
 //! Nothing above this module names an openraft type, and nothing on disk or on the wire is openraft's encoding: the
-//! alpha may change either with any release (docs/decisions/0001-openraft-alpha.md).
+//! alpha may change either with any release (docs/internals/decisions/0001-openraft-alpha.md).
 
 mod calls;
 mod checkpoints;

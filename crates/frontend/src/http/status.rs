@@ -1,6 +1,6 @@
 //! GET /cluster/status: the cluster as this node sees it, and what is wrong with it.
 //!
-//! The shape is documented in docs/operating.md. Scripts read it: fields may be added, never renamed.
+//! The shape is documented in docs/reference/http.md. Scripts read it: fields may be added, never renamed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Who may do what over HTTP and at the lookup service: one policy for all ports of a node.
 //!
 //! What a client has to prove before it may publish over TCP, it has to prove here too. Administration is possible from
-//! the networks that an operator names. docs/security.md tells operators.
+//! the networks that an operator names. docs/operating/security.md tells operators.
 
 mod foreign_pages;
 mod networks;

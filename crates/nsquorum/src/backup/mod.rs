@@ -1,5 +1,5 @@
 //! `nsquorum backup`: a running node's data, as they are at one moment, go somewhere else. `nsquorum restore` makes a
-//! new cluster of them (docs/decisions/0036).
+//! new cluster of them (docs/internals/decisions/0036).
 //!
 //! A backup is a folder with the time in its name. In it is a data directory for each node that was asked. Last of all
 //! comes `backup.json`, which lists everything: without it the backup is not complete. Each backup is whole by itself.

@@ -3,7 +3,7 @@
 //! Freeing a large file stalls every other file's sync on common file systems (64 MiB: about 70 ms, 256 MiB: 150 to 270
 //! ms, chains longer than a leader's lease). The database deletes its files itself, whenever it likes. So each gets a
 //! second name here soon after it was made; the database's own deletion then frees nothing, and the file, down to one
-//! name, is shrunk in small steps. See docs/decisions/0002-slow-deletion.md.
+//! name, is shrunk in small steps. See docs/internals/decisions/0002-slow-deletion.md.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};

@@ -1,4 +1,4 @@
-//! Keys and values in the database. docs/format.md describes the same bytes.
+//! Keys and values in the database. docs/internals/format.md describes the same bytes.
 //!
 //! Three column families. `log` and `rows` have the same keys, group and index, big-endian, so that a group's log is
 //! one range in order. `state` has one-byte kinds in front, so that listing the groups is one short range.
