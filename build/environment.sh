@@ -41,6 +41,7 @@ missing_for_tests() {
     command -v git >/dev/null || echo git
     command -v ip >/dev/null || echo iproute2
     [ "$(id -u)" = 0 ] || command -v fusermount3 >/dev/null || echo fuse3
+    command -v shellcheck >/dev/null || command -v micromamba >/dev/null || echo shellcheck
 }
 
 check_rust() {
@@ -105,19 +106,45 @@ prepare() {
     prepare_rocksdb
 }
 
-# cargo-deny, built once into the cache. Without optimisation: it runs for seconds.
-prepare_deny() {
-    command -v cargo-deny >/dev/null && return 0
-    say "building cargo-deny once"
-    CARGO_TARGET_DIR="$cache/tools/target" CARGO_PROFILE_DEV_DEBUG=0 \
-        cargo install --debug --quiet --locked --root "$cache/tools" cargo-deny
-    rm -rf "$cache/tools/target"
+# Without conda-forge, the shell linter is the system's. Debian 12 has this version.
+declare -A tool_versions=([cargo-nextest]=0.9.132 [cargo-deny]=0.19.0 [shellcheck]=0.9.0)
+
+# prepare_tool NAME: puts the pinned version on PATH. conda-forge has it ready, which saves minutes of compiling.
+prepare_tool() {
+    local version="${tool_versions[$1]}"
+    local folder="$cache/tools/$1-$version"
+    mkdir -p "$cache/tools/bin"
+    if [ ! -x "$folder/bin/$1" ]; then
+        say "installing $1 $version once"
+        rm -rf "$folder"
+        if command -v micromamba >/dev/null &&
+            micromamba create --quiet --yes --prefix "$folder" --override-channels -c conda-forge "$1=$version"; then
+            :
+        elif [ "$1" = shellcheck ]; then
+            command -v shellcheck >/dev/null || install_packages shellcheck
+            return
+        else
+            # Without optimisation: the tools do little work themselves.
+            CARGO_TARGET_DIR="$cache/tools/target" CARGO_PROFILE_DEV_DEBUG=0 \
+                cargo install --debug --quiet --locked --root "$folder" --version "$version" "$1"
+            rm -rf "$cache/tools/target"
+        fi
+    fi
+    ln -sfn "$folder/bin/$1" "$cache/tools/bin/$1"
+}
+
+# Tells tests and scripts where the programs of the release build are.
+use_release() {
+    export NSQUORUM_BIN="$CARGO_TARGET_DIR/release/nsquorum"
+    export NSQUORUM_FAULTFS="$CARGO_TARGET_DIR/release/nsquorum-faultfs"
 }
 
 # build_release [-p PACKAGE]...: the server, the disk for tests, and what else is named
 build_release() {
     cargo build --locked --release -p nsquorum -p nsquorum-faults "$@"
-    export NSQUORUM_BIN="$CARGO_TARGET_DIR/release/nsquorum"
+    use_release
     build/strip.sh "$NSQUORUM_BIN"
-    export NSQUORUM_FAULTFS="$CARGO_TARGET_DIR/release/nsquorum-faultfs"
 }
+
+# Always the same packages, so that their dependencies have the same features and are built once.
+build_release_for_tests() { build_release -p nsquorum-simulation; }

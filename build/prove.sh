@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Every acceptance line with its full count. Resumable: a line that has passed is not run again while nothing that it runs has changed
-# (texts may change, and the example does not touch what other lines run). Writes a report with each line's command, result, time, figures and seeds.
+# The long runs, called lines, with their full counts. Resumable: a line that has passed is not run again while nothing
+# that it runs has changed (texts may change, and the example does not touch what other lines run). Writes a report with
+# each line's command, result, time, figures and seeds.
 #
 #   ./dev prove                 all lines
 #   ./dev prove LINE...         these lines
@@ -14,8 +15,13 @@ mkdir -p "$work"
 : "${NSQUORUM_SEED:=$(date +%s)}"
 export NSQUORUM_SEED
 
-cluster_test() { cargo test --locked --release -p nsquorum-cluster-tests --test "$1" -- --nocapture --test-threads 1 "${@:2}"; }
-node_test() { cargo test --locked --release -p nsquorum-node-tests --test "$1" -- --nocapture --test-threads 1 "${@:2}"; }
+# module_test PACKAGE MODULE WORD [FLAG]...: the tests of a module of the package's test program whose names contain the
+# word. nextest fails if there is none.
+module_test() {
+    cargo nextest run --locked --profile prove --no-capture -p "$1" --test integration -E "test(/^$2::.*$3/)" "${@:4}"
+}
+cluster_test() { module_test nsquorum-cluster-tests "$1" "${2:-}"; }
+node_test() { module_test nsquorum-node-tests "$1" "${2:-}"; }
 # The path of the pinned stock nsqd, built where it is not yet.
 stock_nsqd() (
     # shellcheck source=tests/interop/clients.sh
@@ -27,17 +33,10 @@ stock_nsqd() (
     echo "$stock_bin/nsqd"
 )
 
-# The program of the release before, with the formats from before the last change: built once, beside the other builds.
-# Every change of a format changes one file.
+# The program of the newest release in tests/releases: built once, beside the other builds.
 previous_release() (
     set -e
-    formats=crates/ids/src/versions.rs
-    # Releases whose links are not encrypted cannot speak to this one.
-    encrypted="$(git log --first-parent --diff-filter=A --format=%H -- crates/links/src/grpc/tls.rs)"
-    changes="$(git log --first-parent --format=%H -n2 "$encrypted^.." -- "$formats")"
-    # With a single change there is nothing before it that this release could speak to.
-    before="$(tail -n1 <<<"$changes")"
-    [ -n "$before" ] || { echo "no commit has $formats" >&2; exit 1; }
+    before="$(cat "$(printf '%s\n' tests/releases/format-*/commit | sort -V | tail -n1)")"
     program="$CARGO_TARGET_DIR/releases/$before/nsquorum"
     if [ ! -x "$program" ]; then
         tree="$(mktemp -d)"
@@ -54,8 +53,8 @@ previous_release() (
 # Where a line's log and result are: the name says what it ran on.
 place() {
     local inputs=(Cargo.toml Cargo.lock .cargo clippy.toml dev build/environment.sh build/packages.sh build/libclang.c build/rocksdb.sh build/bench.sh crates tests)
-    [ ! -d proto ] || inputs+=(proto)
-    [ ! -d vendored ] || inputs+=(vendored)
+    inputs+=(proto .config build/runner.sh build/stages.sh)
+    [ "$1" != check ] || inputs+=(build/lint)
     [ "$1" != invoices ] || inputs+=(examples)
     [ "$1" != fuzz ] || inputs+=(fuzz build/fuzz.sh)
     case "$1" in docker | kubernetes) inputs+=(deploy) ;; esac
@@ -70,77 +69,76 @@ place() {
 # Names of the lines, in the order in which they run: cheap ones first.
 lines=(check topic-histories leader-histories simulation simulated-growth storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions leader-kills leader-pauses rolling-restarts upgrade disasters membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration docker kubernetes fuzz invoices bench cluster-bench fresh-debian)
 
-line_check() { ./dev check; }                                                                # acceptance 1 (part)
-line_nsqjs_suite() { tests/interop/nsqjs_suite/run; }                                        # all of NSQ 2
-line_migration() { tests/stock/migration/run --count 100000 && tests/stock/migration/run --nodes 3 --count 100000; } # all of NSQ 3
-line_interop() { # acceptance 2
+line_check() { ./dev check; }
+line_nsqjs_suite() { tests/interop/nsqjs_suite/run; }
+line_migration() { tests/stock/migration/run --count 100000 && tests/stock/migration/run --nodes 3 --count 100000; }
+line_interop() {
     tests/interop/run --count 100000 && tests/interop/run --count 20000 --transport all --pairs all && tests/interop/run --nodes 3 --count 30000
 }
-line_docker() { tests/docker/run --build; }                                                    # Kubernetes 4
-line_kubernetes() { tests/kubernetes/run --rounds 10; }                                        # Kubernetes 1, 2
-line_fuzz() { build/fuzz.sh --runs 10000000; }                                                # all of NSQ 5
-line_invoices() { examples/invoices/run --count 5000; }                                      # acceptance 2
-line_power_cut() { NSQUORUM_KILLS=50 node_test power_cut; }                                  # acceptance 3
-line_topic_histories() {                                                                     # acceptance 4
+line_docker() { tests/docker/run --build; }
+line_kubernetes() { tests/kubernetes/run --rounds 10; }
+line_fuzz() { build/fuzz.sh --runs 10000000; }
+line_invoices() { examples/invoices/run --count 5000; }
+line_power_cut() { NSQUORUM_KILLS=50 node_test power_cut; }
+line_topic_histories() {
     NSQUORUM_HISTORIES=100000 cargo test --locked --release -p nsquorum-topic -- --nocapture
 }
-line_leader_histories() {                                                                    # acceptance 4
+line_leader_histories() {
     NSQUORUM_HISTORIES=20000 cargo test --locked --release -p nsquorum-broker --lib -- --nocapture
 }
 line_simulation() { # other seeds each time; the log names the first
-    build_release -p nsquorum-simulation
     "$CARGO_TARGET_DIR/release/nsquorum-simulation" \
         --seeds 100000 --jobs "$(nproc)" --seed "$((NSQUORUM_SEED * 100000))"
 }
 line_simulated_growth() { # nodes join, leave, are replaced and recovered
-    build_release -p nsquorum-simulation
     "$CARGO_TARGET_DIR/release/nsquorum-simulation" \
         --seeds 10000 --seconds 10 --joining 2 --jobs "$(nproc)" --seed "$((NSQUORUM_SEED * 100000))"
 }
-line_storage() { NSQUORUM_CASES=2000 NSQUORUM_FLIPS=1000 cargo test --locked --release -p nsquorum-storage -p nsquorum-verify -- --nocapture; } # acceptance 5
-line_power_steps() { NSQUORUM_FAILURES=100 cargo test --locked --release -p nsquorum-broker --test one_node -- --nocapture power_cut; } # acceptance 5
-line_disk_errors() { NSQUORUM_FAILURES=100 node_test disk_errors; }                          # acceptance 5
-line_damage() { NSQUORUM_FLIPS=1000 node_test damage; }                                      # acceptance 5
-line_bench() { build/bench.sh --runs 5 --json "$(place bench).json"; }                          # acceptance 6
-line_cluster_bench() {                                                                         # three replicas 8
+line_storage() { NSQUORUM_CASES=2000 NSQUORUM_FLIPS=1000 cargo test --locked --release -p nsquorum-storage -p nsquorum-verify -- --nocapture; }
+line_power_steps() { NSQUORUM_FAILURES=100 module_test nsquorum-broker one_node power_cut --release; }
+line_disk_errors() { NSQUORUM_FAILURES=100 node_test disk_errors; }
+line_damage() { NSQUORUM_FLIPS=1000 node_test damage; }
+line_bench() { build/bench.sh --runs 5 --json "$(place bench).json"; }
+line_cluster_bench() {
     build/bench.sh --nodes 3 --runs 5 --json "$(place cluster-bench).json"
     build/bench.sh --nodes 3 --runs 1 --seconds 60 --case mpub-consumed --json "$(place cluster-bench)-60s.json"
 }
-line_disk_full() { NSQUORUM_FULL_DISKS=20 node_test disk_full; }                                                 # acceptance 7
-line_memory() { NSQUORUM_BACKLOG=1000000 node_test memory; }                                 # acceptance 7
-line_connections() { # all of NSQ, 4
+line_disk_full() { NSQUORUM_FULL_DISKS=20 node_test disk_full; }
+line_memory() { NSQUORUM_BACKLOG=1000000 node_test memory; }
+line_connections() {
     NSQUORUM_STOCK_NSQD=$(stock_nsqd) NSQUORUM_CONNECTIONS=10000 NSQUORUM_BUSY_CONNECTIONS=1000 NSQUORUM_BUSY_MESSAGES=200 node_test connections
 }
-line_clusters() { cluster_test three_nodes; }                                                 # three replicas, 1 (small)
-line_quorum_loss() { cluster_test quorum_loss; }                                             # three replicas, 4
-line_many_topics() { NSQUORUM_TOPICS=5000 cluster_test many_topics; }                         # three replicas, 9
-line_power_loss() { NSQUORUM_KILLS=50 NSQUORUM_ROUNDS=30 cluster_test power_loss; }          # three replicas, 3
-line_partitions() { NSQUORUM_ROUNDS=10 cluster_test partitions; }                            # three replicas, 7 and 3 (cut off)
-line_leader_kills() { NSQUORUM_LEADER_KILLS=100 cluster_test leader_death killed; }           # three replicas 5
-line_leader_pauses() { NSQUORUM_LEADER_PAUSES=20 cluster_test leader_death paused; }         # three replicas 5
-line_rolling_restarts() { NSQUORUM_ROLLING_RESTARTS=20 cluster_test rolling; }               # three replicas 6
+line_clusters() { cluster_test three_nodes; }
+line_quorum_loss() { cluster_test quorum_loss; }
+line_many_topics() { NSQUORUM_TOPICS=5000 cluster_test many_topics; }
+line_power_loss() { NSQUORUM_KILLS=50 NSQUORUM_ROUNDS=30 cluster_test power_loss; }
+line_partitions() { NSQUORUM_ROUNDS=10 cluster_test partitions; }
+line_leader_kills() { NSQUORUM_LEADER_KILLS=100 cluster_test leader_death killed; }
+line_leader_pauses() { NSQUORUM_LEADER_PAUSES=20 cluster_test leader_death paused; }
+line_rolling_restarts() { NSQUORUM_ROLLING_RESTARTS=20 cluster_test rolling; }
 line_upgrade() { # two releases in one cluster
-    NSQUORUM_OTHER_BINARY=$(previous_release) cluster_test upgrade
+    # Two commands, so that a failed build fails the line.
+    other=$(previous_release) && NSQUORUM_OTHER_BINARY=$other cluster_test upgrade
 }
-line_disasters() { NSQUORUM_DISASTERS=500 cluster_test disasters; }                         # nothing answered OK may vanish, 3
+line_disasters() { NSQUORUM_DISASTERS=500 cluster_test disasters; }
 line_membership() { NSQUORUM_RESIZES=100 NSQUORUM_LOST_DISKS=100 cluster_test membership; }   # a cluster grows, shrinks and loses disks
 line_large_topic() { NSQUORUM_TOPIC_MB=20000 cluster_test large_topic; }                       # a new replica of 20 GB
 line_deferred() { NSQUORUM_DEFERRED=1000000 cluster_test deferred; }                          # a million deferred messages
 line_retained() { NSQUORUM_FINISHED_MB=10000 cluster_test retained; }                         # 10 GB behind a deferred message
-line_cluster_clients() { tests/interop/run --cluster --count 300000 --kills 10; }            # three replicas 1, 2
-line_stock_lookup() { tests/stock/lookupd_differential; }                                       # all of NSQ 1 (nsqlookupd)
-line_stock_nsqd() { # all of NSQ 1 (HTTP, TCP, statsd)
+line_cluster_clients() { tests/interop/run --cluster --count 300000 --kills 10; }
+line_stock_lookup() { tests/stock/lookupd_differential; }
+line_stock_nsqd() {
     for what in http tcp statsd; do
         tests/stock/run "$what" && tests/stock/run "$what" --nodes 3 || return
     done
 }
-line_stock_tools() { tests/stock/tools --count 5000 --rounds 5; }                             # all of NSQ 2 (nsqadmin, tools)
-line_starts() { NSQUORUM_STARTS=50 node_test starts; }                                         # all of NSQ 1
+line_stock_tools() { tests/stock/tools --count 5000 --rounds 5; }
+line_starts() { NSQUORUM_STARTS=50 node_test starts; }
 line_fresh_debian() { # both commands of the README
     tests/fresh-debian/run --until test minimal && tests/fresh-debian/run --finished-rocksdb partial-llvm ordinary-user
 }
 line_greedy_clients() { node_test greedy_clients && node_test few_files; }
-line_restart() { node_test restart; }                                                        # acceptance 1, 7
+line_restart() { node_test restart; }
 
 if [ "${1:-}" = --list ]; then
     printf '%s\n' "${lines[@]}"
@@ -162,7 +160,7 @@ for line in "${lines[@]}"; do
     status=$?
     set -e
     # A test that this machine has no right to run says so and ends well; that proves nothing.
-    if [ "$status" != 0 ]; then result=FAILED; elif grep -q '^NOT RUN' "$at.log"; then result="NOT RUN"; else result=passed; fi
+    if [ "$status" != 0 ]; then result=FAILED; elif grep -q 'NOT RUN' "$at.log"; then result="NOT RUN"; else result=passed; fi
     echo "$result in $(($(date +%s) - started)) s, seed $NSQUORUM_SEED, at $commit" | tee "$at.result" >&2
     [ "$result" != passed ] || touch "$at.passed"
 done

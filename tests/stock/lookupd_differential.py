@@ -439,7 +439,7 @@ def main():
             directory = pathlib.Path(directory)
             ours = start(os.path.abspath(options.binary), directory)
             if ours is None:
-                print("NOT RUN: the lookup service alone; this binary does not know the name nsqlookupd")
+                print("NOT RUN: the lookup service alone: this binary does not know the name nsqlookupd")
                 continue
             stock = start_stock(options.programs, directory)
             comparison = Comparison(stock, ours)

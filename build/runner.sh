@@ -1,0 +1,134 @@
+# shellcheck shell=bash
+# Sourced by ./dev: runs stages, keeps their output and times, and prints the closing summary.
+#
+# The stage NAME is the function stage_NAME, with underscores for hyphens. It runs in a process group of its own under
+# `set -e`, and its output goes to $logs/NAME.log. A failed stage does not end the run.
+
+declare -A running=() # process id -> stage
+stages_started=()
+
+begin_run() {
+    mkdir -p "$CARGO_TARGET_DIR/stages"
+    find "$CARGO_TARGET_DIR/stages" -mindepth 1 -maxdepth 1 -mtime +7 -exec rm -rf {} +
+    logs="$(mktemp -d "$CARGO_TARGET_DIR/stages/XXXXXX")"
+    # The terminal's Ctrl-C does not reach other process groups.
+    trap 'signal_stages INT; exit 130' INT
+    trap 'signal_stages TERM' EXIT
+}
+
+signal_stages() {
+    local pid
+    for pid in "${!running[@]}"; do kill "-$1" -- "-$pid" 2>/dev/null || true; done
+    running=()
+}
+
+duration() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
+
+# A stage without a result has not run, or was killed.
+result_of() { cat "$logs/$1.result" 2>/dev/null || echo "FAILED -"; }
+has_failed() { [[ "$(result_of "$1")" == FAILED* ]]; }
+
+# What tests have skipped. The form is `NOT RUN: what: why`.
+skips_in() { grep -aho 'NOT RUN.*' "$@" | sort -u || true; }
+
+# The skips that CI does not accept. Only a kernel feature or a route to the advisory database may be missing there.
+refused_skips_in() {
+    [ "${CI:-}" = true ] || return 0
+    skips_in "$@" |
+        grep -vE '^NOT RUN: .+: .*(needs kernel feature [^ ]|the advisory database cannot be reached)' || true
+}
+
+# Runs one stage and writes its result.
+execute() {
+    local log="$logs/$1.log" began=$SECONDS result=passed status
+    # Not as a condition: bash ignores `set -e` there, and only the stage's last command would count.
+    set +e
+    (set -e; "stage_${1//-/_}") </dev/null >>"$log" 2>&1
+    status=$?
+    [ -z "$(skips_in "$log")" ] || result=incomplete
+    [ "$status" = 0 ] && [ -z "$(refused_skips_in "$log")" ] || result=FAILED
+    echo "$result $(duration $((SECONDS - began)))" >"$logs/$1.result"
+}
+
+# start STAGE: in the background. Sets `started` to its process id.
+start() {
+    : >"$logs/$1.log"
+    stages_started+=("$1")
+    set -m
+    execute "$1" &
+    started=$!
+    set +m
+    running[$started]=$1
+}
+
+# finish PID: waits for a stage and prints its time.
+finish() {
+    local stage="${running[$1]}"
+    wait "$1" || true
+    unset "running[$1]"
+    say "$stage: $(result_of "$stage")"
+}
+
+# follow PID: shows a stage's output, from its beginning, until the stage ends.
+follow() {
+    say "${running[$1]}"
+    tail --lines=+1 --follow --sleep-interval=0.1 --pid="$1" "$logs/${running[$1]}.log"
+    finish "$1"
+}
+
+# one_by_one STAGE...
+one_by_one() {
+    local stage
+    for stage in "$@"; do
+        start "$stage"
+        follow "$started"
+    done
+}
+
+# two_at_a_time STAGE...: each stage's output is shown in one piece when the stage has ended.
+two_at_a_time() {
+    local pid pids=() remaining
+    while [ $# -gt 0 ] || [ ${#pids[@]} -gt 0 ]; do
+        if [ $# -gt 0 ] && [ ${#pids[@]} -lt 2 ]; then
+            say "starting $1"
+            start "$1"
+            pids+=("$started")
+            shift
+            continue
+        fi
+        sleep 0.2
+        remaining=()
+        for pid in "${pids[@]}"; do
+            if kill -0 "$pid" 2>/dev/null; then remaining+=("$pid"); else follow "$pid"; fi
+        done
+        pids=("${remaining[@]}")
+    done
+}
+
+# leave_out FAILED-STAGE STAGE...: names stages that cannot run without the failed one.
+leave_out() {
+    local stage
+    for stage in "${@:2}"; do
+        stages_started+=("$stage")
+        echo "NOT RUN: $stage: the stage $1 failed" >"$logs/$stage.log"
+        echo "skipped -" >"$logs/$stage.result"
+    done
+}
+
+# Fails if a stage has failed.
+summary() {
+    local stage result time status=0 skips
+    say "summary"
+    for stage in "${stages_started[@]}"; do
+        read -r result time <<<"$(result_of "$stage")"
+        printf '%-20s %6s  %s\n' "$stage" "$time" "$result"
+        [ "$result" != FAILED ] || status=1
+    done
+    printf '%-20s %6s\n\n' total "$(duration "$SECONDS")"
+    skips="$(skips_in "$logs"/*.log)"
+    echo "${skips:-Nothing was skipped.}"
+    [ -z "$(refused_skips_in "$logs"/*.log)" ] ||
+        echo "With CI=true a skip fails, unless a kernel feature or the advisory database is missing."
+    echo "The output of each stage is in $logs"
+    return "$status"
+}
