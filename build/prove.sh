@@ -36,7 +36,7 @@ stock_nsqd() (
 # The program of the newest release in tests/releases: built once, beside the other builds.
 previous_release() (
     set -e
-    before="$(cat "$(printf '%s\n' tests/releases/format-*/commit | sort -V | tail -n1)")"
+    before="$(cat "$(printf '%s\n' tests/releases/format-* | sort -V | tail -n1)/commit")"
     program="$CARGO_TARGET_DIR/releases/$before/nsquorum"
     if [ ! -x "$program" ]; then
         tree="$(mktemp -d)"

@@ -6,7 +6,7 @@ fast_test_stages=(fast-tests doc-tests)
 # These compile, so they end before any test of real processes begins.
 compiling_stages=(fuzz-parsers fuzz-node dependencies)
 process_stages=(nodes clusters)
-# Directories of earlier releases may keep their ports, so these run alone.
+# Without a network namespace these use fixed ports, which other scripts may pick. So they run alone.
 release_stages=(releases-data releases-interface)
 # These mostly wait, and run two at a time, the long ones first. Each needs ports and folders of its own, and
 # stage_install must install what it uses.
