@@ -5,7 +5,7 @@
 
 A row of its tables is `| number | behaviour | shown by |`. The last cell names tests in backquotes and may say in words what no test shows:
 
-    `tests/decoder.rs::commands_have_nsqs_bytes`   a Rust test
+    `decoder.rs::commands_have_nsqs_bytes`         a Rust test
     `http_cases.py::paths`                         a Python function that is used in its folder, or a test case's method
     `http_cases.py::"HTTP/1.0 without Host"`       a string in Python: the name of one case
     `interop/run::--transport`                     a word in a shell script
@@ -26,7 +26,7 @@ import sys
 from dataclasses import dataclass, field
 
 TABLE = "docs/internals/nsq-conformance.md"
-# Section 10 of the list of behaviours has this many numbered traps; leaving one out must be noticed.
+# Section 8 of the list of behaviours has this many numbered traps; leaving one out must be noticed.
 TRAPS = 55
 FOLDERS = ["crates", "tests", "examples"]
 
@@ -194,7 +194,7 @@ def check(rows, differences, tree):
             problems.append(f"{where} does not say what is missing or why it is not ours")
         problems += [f"{where}: {test}: {fault}" for test in row.tests if (fault := tree.fault(test))]
         problems += [f"{where}: there is no difference {name}" for name in row.differences if name not in differences]
-    problems += [f"trap 10.{trap} has no row" for trap in range(1, TRAPS + 1) if f"10.{trap}" not in seen]
+    problems += [f"trap 8.{trap} has no row" for trap in range(1, TRAPS + 1) if f"8.{trap}" not in seen]
     used = {name for row in rows for name in row.differences}
     problems += [f"no row differs by {name}" for name in differences if name not in used]
     return problems

@@ -83,7 +83,7 @@ class Names(unittest.TestCase):
 
 
 def table(*rows):
-    traps = [f"| 10.{trap} | b | missing |" for trap in range(1, check.TRAPS + 1)]
+    traps = [f"| 8.{trap} | b | missing |" for trap in range(1, check.TRAPS + 1)]
     return "\n".join(["| | behaviour | shown by |", "|---|---|---|", *rows, *traps])
 
 
@@ -118,7 +118,7 @@ class Rows(unittest.TestCase):
             table("| 1.1.1 | a | `x::y` |", "| 1.1.1 | b | `x::y` |"),
             table("| 1.1.1 | a | `x::y` differs: D1 |"),
             table() + "\n- **D1** nobody says so",
-            table().replace("| 10.7 | b | missing |\n", ""),
+            table().replace("| 8.7 | b | missing |\n", ""),
         ]:
             self.assertEqual(len(self.problems(text)), 1, text)
 
