@@ -1,0 +1,100 @@
+"""Clients for a node's TCP and HTTP ports on the loopback address."""
+
+import json
+import struct
+from contextlib import closing
+from http.client import HTTPConnection
+from typing import NamedTuple
+
+import nsq_tcp  # type: ignore[import-not-found,unused-ignore]  # of tests/stock, which `run` puts on the path
+
+from programs import DEADLINE_S, Fault
+
+HEARTBEAT_S = 60  # the longest interval that a node allows by default
+nsq_tcp.TIMEOUT_S = HEARTBEAT_S - 5  # or heartbeats would keep a wait for a missing message alive for ever
+Closed = nsq_tcp.Closed
+
+
+class Refused(Fault):
+    """The node answered with an error frame."""
+
+
+class Message(NamedTuple):
+    id: int
+    attempts: int
+    timestamp: int
+    body: bytes
+
+
+class Connection:
+    def __init__(self, port: int, **identify: object) -> None:
+        self.tcp = nsq_tcp.Client(port)
+        # The longest intervals: a slow run causes neither a disconnection nor a redelivery.
+        fields = {"feature_negotiation": True, "heartbeat_interval": HEARTBEAT_S * 1000, "msg_timeout": 900_000}
+        names = dict.fromkeys(("client_id", "hostname", "user_agent"), "releases")
+        self.features = json.loads(self.request("IDENTIFY", json.dumps(fields | names | identify).encode()))
+
+    def close(self) -> None:
+        self.tcp.close()
+
+    def send(self, line: str, body: bytes | None = None) -> None:
+        self.tcp.command(line.encode(), body)
+
+    def receive(self, expected_kind: int) -> bytes:
+        kind, data = self.tcp.frame()
+        if kind == nsq_tcp.ERROR:
+            raise Refused(data.decode())
+        if kind != expected_kind:
+            raise Fault(f"a frame of type {kind} came instead of type {expected_kind}")
+        return bytes(data)
+
+    def request(self, line: str, body: bytes | None = None) -> bytes:
+        self.send(line, body)
+        return self.receive(nsq_tcp.RESPONSE)
+
+    def subscribe(self, topic: str, channel: str, ready: int) -> None:
+        self.request(f"SUB {topic} {channel}")
+        self.send(f"RDY {ready}")
+
+    def message(self) -> Message:
+        data = self.receive(nsq_tcp.MESSAGE)
+        timestamp, attempts = struct.unpack(">qH", data[:10])
+        return Message(int(data[10:26], 16), attempts, timestamp, data[26:])
+
+    def finish(self, message: Message) -> None:
+        self.send(f"FIN {message.id:016x}")
+
+    def requeue(self, message: Message, delay_ms: int) -> None:
+        self.send(f"REQ {message.id:016x} {delay_ms}")
+
+
+def batch(bodies: list[bytes]) -> bytes:
+    """The body of MPUB."""
+    return struct.pack(">i", len(bodies)) + b"".join(struct.pack(">i", len(body)) + body for body in bodies)
+
+
+class Answer(NamedTuple):
+    status: int
+    content_type: str
+    body: bytes
+
+
+def ask(port: int, method: str, path: str, body: bytes | None = None) -> Answer:
+    with closing(HTTPConnection("127.0.0.1", port, timeout=DEADLINE_S)) as connection:
+        connection.request(method, path, body, {"Accept": "application/vnd.nsq; version=1.0"})
+        response = connection.getresponse()
+        return Answer(response.status, response.getheader("Content-Type", "").split(";")[0], response.read())
+
+
+def serves(port: int) -> bool:
+    return ask(port, "GET", "/ping").status == 200
+
+
+def metric(port: int, name: str) -> float:
+    """The value of a metric without labels, or 0 if the node does not show the metric."""
+    lines = ask(port, "GET", "/metrics").body.decode().splitlines()
+    return sum(float(line.split()[1]) for line in lines if line.startswith(name + " "))
+
+
+def port_of(address: str) -> int:
+    return int(address.rpartition(":")[2])

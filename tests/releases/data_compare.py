@@ -1,0 +1,115 @@
+"""Compares what running nodes hold and deliver with expected.json. The comparison consumes the messages."""
+
+import time
+import zlib
+from collections.abc import Callable, Mapping
+
+from client import Connection, Message
+from data_archive import Contents, Pending, Topic, empty_topic
+from data_cases import Nodes
+from programs import Fault, expect_equal, wait_for
+
+# The recording took a deferral's due time from its own clock, not from the node's clock.
+DUE_TOLERANCE_S = 2
+END_MARK = b"the end"
+
+
+class Reader:
+    """The consumer of one channel."""
+
+    def __init__(self, port: int, topic_name: str, channel: str, topic: Topic, pending: Pending) -> None:
+        self.key, self.topic, self.left = f"{topic_name}/{channel}", topic, dict(pending)
+        self.deliveries = 0
+        self.last_in_order = 0
+        self.connection = Connection(port)
+        self.connection.subscribe(topic_name, channel, 2500)
+
+    def take(self, awaited: str) -> Message:
+        try:
+            message = self.connection.message()
+        except TimeoutError:
+            raise Fault(f"{self.key}: {awaited} did not come") from None
+        self.connection.finish(message)
+        return message
+
+    def compare(self, message: Message) -> None:
+        what = f"{self.key}: message {message.id}"
+        if str(message.id) not in self.left:
+            raise Fault(f"{what} came twice, or was finished, emptied or never published")
+        fewest, most, due = self.left.pop(str(message.id))
+        length, crc, earliest, latest = self.topic["messages"][str(message.id)]
+        expect_equal(f"{what}: length and CRC", (len(message.body), zlib.crc32(message.body)), (length, crc))
+        if not fewest <= message.attempts <= most:
+            raise Fault(f"{what} has attempts {message.attempts}, expected {fewest} to {most}")
+        if not earliest <= message.timestamp <= latest:
+            raise Fault(f"{what} has the timestamp {message.timestamp}, expected {earliest} to {latest}")
+        if time.time() < due - DUE_TOLERANCE_S:
+            raise Fault(f"{what} came {due - time.time():.0f} s early")
+        if most == 1 and not due:
+            if message.id < self.last_in_order:
+                raise Fault(f"{what} came after {self.last_in_order}, and both are first deliveries")
+            self.last_in_order = message.id
+        self.deliveries += 1
+
+    def read_due(self) -> None:
+        now = time.time()
+        due = {number for number, (_, _, at) in self.left.items() if at < now - DUE_TOLERANCE_S}
+        while due:
+            message = self.take(f"message {min(due, key=int)} and {len(due) - 1} more")
+            self.compare(message)
+            due.discard(str(message.id))
+
+    def read_to_end_mark(self, ids_may_jump: bool) -> None:
+        """Only a message that has come due meanwhile may precede the mark, and the mark gets an unused id."""
+        while (message := self.take("a newly published message")).body != END_MARK:
+            self.compare(message)
+        last = self.topic["last"]
+        if message.id <= last or (message.id != last + 1 and not ids_may_jump):
+            raise Fault(f"{self.key}: the id after {last} is {message.id}")
+
+
+def wait_for_figures(what: str, read: Callable[[], Mapping[str, int]], expected: Mapping[str, int]) -> None:
+    """/stats follows the log with a delay."""
+    try:
+        wait_for(what, lambda: dict(read()) == expected)
+    except Fault as fault:
+        found = dict(read())
+        keys = sorted(key for key in {*found, *expected} if found.get(key) != expected.get(key))
+        differences = (f"{key}: found {found.get(key)}, expected {expected.get(key)}" for key in keys)
+        raise Fault("\n".join([str(fault), *differences])) from None
+
+
+def compare_stats(nodes: Nodes, contents: Contents) -> None:
+    paused = {}
+    for name, topic in contents["topics"].items():
+        paused[name] = topic["paused"]
+        paused |= {f"{name}/{channel}": channel in topic["paused_channels"] for channel in topic["channels"]}
+    wait_for_figures("the topics and channels, each paused or not", lambda: nodes.stats().paused, paused)
+    published = {name: topic["count"] for name, topic in contents["topics"].items()}
+    wait_for_figures("message_count", lambda: nodes.stats().published, published)
+
+
+def compare_messages(nodes: Nodes, contents: Contents, is_restored: bool) -> int:
+    """Returns the number of deliveries that were compared."""
+    topics = contents["topics"] | {name: empty_topic(last) for name, last in contents["deleted"].items()}
+    readers: list[tuple[str, Reader]] = []
+    for name, topic in topics.items():
+        for paused_channel in topic["paused_channels"]:
+            nodes.post("unpause", name, paused_channel)
+        if topic["paused"]:
+            nodes.post("unpause", name)
+        for channel, pending in (topic["channels"] or {"first": topic["waiting"]}).items():
+            reader = Reader(nodes.tcp[len(readers) % len(nodes.tcp)], name, channel, topic, pending)
+            reader.read_due()
+            readers.append((name, reader))
+    producer = Connection(nodes.tcp[0])
+    for name in topics:
+        producer.request(f"PUB {name}", END_MARK)
+    producer.close()
+    for name, reader in readers:
+        reader.read_to_end_mark(ids_may_jump=is_restored or name in contents["deleted"])
+    still_deferred = {reader.key: len(reader.left) for _, reader in readers}
+    wait_for_figures("the messages that are still deferred", lambda: nodes.stats().unfinished, still_deferred)
+    for _, reader in readers:
+        reader.connection.close()
+    return sum(reader.deliveries for _, reader in readers)

@@ -1,0 +1,29 @@
+"""A release's interface.txt: one fact a line, sorted."""
+
+from pathlib import Path
+
+from programs import Fault
+
+FILE = "interface.txt"
+MARK = "  # withdrawn:"
+
+
+def read(release: Path) -> dict[str, str]:
+    """Each fact with the reason why it was withdrawn. The reason is empty for a fact that must still hold."""
+    facts = {}
+    for line in (release / FILE).read_text().splitlines():
+        fact, mark, reason = line.partition(MARK)
+        if mark and not reason.strip():
+            raise Fault(f"{release / FILE}: `{fact}` is withdrawn without a reason")
+        facts[fact] = reason.strip()
+    if not facts:
+        raise Fault(f"{release / FILE} is empty")
+    return facts
+
+
+def write(release: Path, facts: set[str]) -> None:
+    (release / FILE).write_text("".join(fact + "\n" for fact in sorted(facts)))
+
+
+def up_port(kind: str, node: int, offset: int) -> str:
+    return f"port up {kind} of node {node}: --base-port + {offset}"

@@ -1,0 +1,80 @@
+"""`run interface`: what an earlier release offered is still offered."""
+
+import re
+from pathlib import Path
+
+import fact_list
+import network
+import survey_cluster
+import survey_commands
+import survey_node
+from programs import BINARY, Fault
+from survey import PORTS, Survey
+
+PARTS = [
+    survey_commands.help_pages,
+    survey_commands.nsq_help_pages,
+    survey_commands.exit_codes,
+    survey_commands.secret_modes,
+    survey_node.running_node,
+    survey_node.directory_commands,
+    survey_node.nsq_names,
+    survey_cluster.three_nodes,
+]
+
+
+def gather(releases: list[Path], scratch: Path) -> set[str]:
+    """Surveys the program."""
+    network.require_free(PORTS)
+    awaited = {fact for release in releases for fact, reason in fact_list.read(release).items() if not reason}
+    facts: set[str] = set()
+    for part in [*PARTS, survey_node.default_ports] if network.is_private() else PARTS:
+        with Survey(scratch / part.__name__, facts, awaited) as survey:
+            try:
+                part(survey)
+            except Exception as error:
+                raise Fault(f"the survey of {part.__name__}: {survey.explain(error)}") from error
+    return facts
+
+
+def awaits_first_event(fact: str, facts: set[str]) -> bool:
+    """A counter is shown from its first event on, and a survey cannot cause every event. Its name must still exist."""
+    counter = re.match(r"metric (\w+_total)\b", fact)
+    return counter is not None and counter[0] not in facts and counter[1].encode() in BINARY.read_bytes()
+
+
+def with_present_value(fact: str, facts: set[str]) -> str:
+    stem = re.match(r".*?(: | is )", fact)
+    values = sorted(other.removeprefix(stem[0]) for other in facts if other.startswith(stem[0])) if stem else []
+    return f"{fact}   (found: {', '.join(values)})" if values else fact
+
+
+def compare(release: Path, facts: set[str]) -> bool:
+    recorded = fact_list.read(release)
+    if not network.is_private():
+        recorded = {fact: reason for fact, reason in recorded.items() if not fact.startswith("default-port ")}
+    withdrawn = {fact for fact, reason in recorded.items() if reason}
+    absent = recorded.keys() - withdrawn - facts
+    unseen = {fact for fact in absent if awaits_first_event(fact, facts)}
+    for fact in sorted(unseen):
+        print(f"{release.name}: had no event in this run, but the program has the name: {fact}")
+    faults = [f"gone: {with_present_value(fact, facts)}" for fact in sorted(absent - unseen)]
+    faults += [f"marked as withdrawn, but holds: {fact}" for fact in sorted(withdrawn & facts)]
+    for fault in faults:
+        print(f"FAILED: {release.name}: {fault}")
+    print(f"{release.name}: {len(recorded)} facts, {len(withdrawn)} withdrawn, {len(absent - unseen)} gone")
+    return not faults
+
+
+def check(releases: list[Path], scratch: Path) -> bool:
+    if not network.is_private():
+        print("NOT RUN: the default ports of earlier releases: needs kernel feature network-namespaces")
+    facts = gather(releases, scratch)
+    return all([compare(release, facts) for release in releases])
+
+
+def record(release: Path, earlier: list[Path], scratch: Path) -> None:
+    # What only one of two surveys shows depends on timing, and is no promise.
+    facts = gather(earlier, scratch / "first") & gather(earlier, scratch / "second")
+    fact_list.write(release, facts)
+    print(f"{len(facts)} facts recorded")

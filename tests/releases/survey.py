@@ -1,0 +1,94 @@
+"""Turns what the program answers into facts: lines of text that can be compared between releases."""
+
+import json
+import re
+import signal
+from pathlib import Path
+
+from client import Connection, ask, batch, serves
+from programs import DEADLINE_S, Process, Programs
+
+PORTS = range(28000, 29000)
+JSON_TYPES = {bool: "boolean", int: "number", float: "number", str: "string", list: "array", dict: "object"}
+Route = tuple[str, str, bytes | None]  # method, path, body
+
+
+class Survey(Programs):
+    """One part of the survey, in a working directory of its own. All parts add to the same set of facts."""
+
+    def __init__(self, directory: Path, facts: set[str], awaited: set[str]) -> None:
+        super().__init__(directory)
+        self.facts = facts
+        self.awaited = awaited  # recorded facts; a part waits for those that appear only after a while
+        self.add = facts.add
+
+    def exit_code(self, what: str, *arguments: str, name: str = "nsquorum") -> str:
+        """Runs a command, notes its exit code, and returns its output."""
+        result = self.run(name, *arguments)
+        self.add(f"exit {what}: {result.returncode}")
+        return result.stdout
+
+    def serve(self, http_port: int, name: str, *arguments: str, cwd: Path | None = None) -> Process:
+        server = self.start(name, *arguments, cwd=cwd)
+        self.wait_while_running(server, f"/ping on port {http_port}", lambda: serves(http_port))
+        return server
+
+    def stop(self, what: str, server: Process, how: signal.Signals = signal.SIGTERM) -> None:
+        server.send_signal(how)
+        self.add(f"exit {what} on {how.name}: {server.wait(DEADLINE_S)}")
+
+    def json_fields(self, what: str, value: object, path: str = "") -> None:
+        if isinstance(value, dict):
+            for key, inner in value.items():
+                self.json_fields(what, inner, f"{path}.{key if key.isidentifier() else '*'}")
+        elif isinstance(value, list):
+            for inner in value:
+                self.json_fields(what, inner, path + "[]")
+        if path:
+            self.add(f"json {what} {path}")
+            if value is not None:
+                self.add(f"json {what} {path} is {JSON_TYPES[type(value)]}")
+
+    def routes(self, server: str, port: int, routes: list[Route]) -> None:
+        for method, path, body in routes:
+            status, content_type, answer = ask(port, method, path, body)
+            is_json = content_type == "application/json"
+            said = json.loads(answer).get("message", "") if status >= 400 and is_json else content_type
+            if said == "NOT_FOUND":
+                continue
+            self.add(f"route {server} {method} {path}: {status} {said}".rstrip())
+            if status == 200 and is_json:
+                self.json_fields(f"{server} {path.partition('?')[0]}", json.loads(answer))
+
+    def metrics(self, port: int) -> None:
+        names = set()
+        for line in ask(port, "GET", "/metrics").body.decode().splitlines():
+            if line.startswith("# TYPE"):
+                name, kind = line.split()[2:]
+                names.add(name)
+                self.facts |= {f"metric {name}", f"metric {name} is {kind}"}
+            elif sample := re.match(r"(\w+)\{(.*)\}", line):
+                name = sample[1] if sample[1] in names else sample[1].rpartition("_")[0]  # _bucket, _sum, _count
+                self.facts |= {f"metric {name} has label {label}" for label in re.findall(r'(\w+)="', sample[2])}
+
+    def traffic(self, producer_port: int, consumer_port: int) -> tuple[Connection, Connection]:
+        """Gives t/c a timeout, a FIN, a TOUCH, a REQ and a deferred message. Returns the open clients, for /stats."""
+        producer = Connection(producer_port)
+        self.json_fields("IDENTIFY", producer.features)
+        slow = Connection(consumer_port, msg_timeout=1000)
+        slow.subscribe("t", "c", 1)
+        producer.request("PUB t", b"a")
+        for _ in range(2):
+            slow.message()
+        slow.close()
+        consumer = Connection(consumer_port, topology_zone="z")
+        consumer.subscribe("t", "c", 3)
+        producer.request("MPUB t", batch([b"b", b"c"]))
+        finished, deferred, requeued = (consumer.message() for _ in range(3))
+        consumer.finish(finished)
+        consumer.send(f"TOUCH {deferred.id:016x}")
+        consumer.requeue(deferred, 1_800_000)
+        consumer.requeue(requeued, 0)
+        consumer.finish(consumer.message())
+        consumer.send("RDY 0")
+        return producer, consumer
