@@ -20,7 +20,7 @@ use nsquorum_frontend::tls::{ClientTls, ServerTls};
 use nsquorum_frontend::{ClientMemory, ConnectionRegistry, FrontendConfig, HttpFrontend, StatsdPusher, TcpServer};
 use nsquorum_http::{CommonRoom, Gate, Port, PortRoom, StopSignal, StopSource, TlsRequired};
 use nsquorum_lookup::{Announcer, Directory, LookupFrontend, LookupServer, ProducerDescription, QuestionTimeouts};
-use nsquorum_storage::DirectoryLock;
+use nsquorum_storage::{DirectoryLock, refuse_later_release};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -56,6 +56,8 @@ const PANIC_REPORT_TIME_MAX: Duration = Duration::from_secs(5);
 pub(crate) fn run(args: &ServeArgs, log_filter: LogFilter) -> Result<(), Stopped> {
     stop_on_panic();
     refuse_as_data_path(&args.data_path)?;
+    // Before the node may take the directory for damaged and put its data aside.
+    refuse_later_release(&args.data_path)?;
     // The process that has the directory usually has the ports, too, and what is wrong then is not the ports.
     DirectoryLock::refuse_held(&args.data_path)?;
     let shares = DescriptorShares::claim();

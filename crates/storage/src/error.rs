@@ -39,7 +39,7 @@ pub enum StorageError {
         what: Arc<str>,
     },
     /// Stored bytes are intact but written by a later release.
-    #[error("data of a later release{}: {what}", place(*group, *index))]
+    #[error("data{} written by a later release: {what}; use that release or a later one", place(*group, *index))]
     Unsupported {
         /// The group concerned, if known.
         group: Option<GroupId>,
@@ -154,6 +154,15 @@ impl StorageError {
             group: Some(group),
             index,
             what: what.into(),
+        }
+    }
+
+    /// A file or record states a version above the highest that this release reads.
+    pub(crate) fn later_version(name: impl std::fmt::Display, version: u64, known: u32) -> Self {
+        Self::Unsupported {
+            group: None,
+            index: None,
+            what: format!("{name} has version {version}, and this release reads up to {known}").into(),
         }
     }
 

@@ -16,6 +16,7 @@ mod free_space;
 mod frozen_files;
 pub mod inspect;
 mod janitor;
+mod json_version;
 pub mod log;
 mod log_id;
 pub mod memory;
@@ -25,12 +26,14 @@ pub mod rocks;
 pub use directory::{
     ClusterId, DirectoryLock, Founding, IDENTITY_FILE, Identity, Member, Neighbours, NodeDirectory, PeerIncarnations,
     UnusableDirectory, begin_anew, create_folder, delete_former_node, former_nodes, mark_unfinished, new_cluster,
-    note_damage, note_start, read_peer_incarnations, retire, write_peer_incarnations,
+    note_damage, note_start, read_peer_incarnations, refuse_later_release, replace_file, retire,
+    write_peer_incarnations,
 };
 pub use entry::{ENTRY_HEADER_BYTES, Entry, EntryError, EntryHeader, EntryKind};
 pub use error::{ErrorClass, StorageError};
 pub use frozen_files::{FrozenFile, FrozenFiles};
 pub use janitor::SyncedMark;
+pub use json_version::{refuse_later_version, stated_version};
 pub use log::{
     Checkpoint, CheckpointSlot, Completion, EntryRow, GroupLog, GroupStore, LogId, LogState, NodeStore, SpaceState,
     TableFile, Vote,

@@ -215,12 +215,13 @@ impl Channel {
         std::mem::replace(&mut self.is_paused, is_paused) != is_paused
     }
 
-    /// Consumers are done with a range at this time; returns how many of its numbers were unfinished.
-    pub(crate) fn finish(&mut self, range: SeqRange, time: LogTime) -> u64 {
+    /// Consumers are done with a range; returns how many of its numbers were unfinished. Late finishes are counted
+    /// only if there is a time for them.
+    pub(crate) fn finish(&mut self, range: SeqRange, time: Option<LogTime>) -> u64 {
         let came_back = self.exceptions.range(range.first()..=range.last());
         let late = came_back.filter(|(_, exception)| exception.attempts >= CLIENTS_ATTEMPTS_MAX);
         let late = late.count() as u64;
-        if late > 0 {
+        if let Some(time) = time.filter(|_| late > 0) {
             self.late_finishes = LateFinishes {
                 count: self.late_finishes.count.saturating_add(late),
                 last: time,
@@ -292,7 +293,7 @@ impl Channel {
     /// requeued, timed out, disconnected, finished late; u64 log time of the last late one; number set of finished; u32
     /// exceptions, each u64 number, u16 attempts, u8 1 if "not before" is set, u64 not before (0 if not set), u64
     /// behind`. `end` is [`crate::TopicState::readable_end`].
-    pub(crate) fn encode(&self, end: Seq, out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, end: Seq, has_late_finishes: bool, out: &mut Vec<u8>) {
         out.put_u64_le(self.incarnation.get());
         out.put_u8(u8::try_from(self.name.as_str().len()).expect("names have at most 64 bytes"));
         out.put_slice(self.name.as_str().as_bytes());
@@ -308,8 +309,10 @@ impl Channel {
         for counter in [self.message_count(end), finished, requeued, timed_out, disconnected] {
             out.put_u64_le(counter);
         }
-        out.put_u64_le(self.late_finishes.count);
-        out.put_u64_le(self.late_finishes.last.get());
+        if has_late_finishes {
+            out.put_u64_le(self.late_finishes.count);
+            out.put_u64_le(self.late_finishes.last.get());
+        }
         self.finished.encode(out);
         out.put_u32_le(
             u32::try_from(self.exceptions.len())
@@ -324,7 +327,7 @@ impl Channel {
         }
     }
 
-    pub(crate) fn decode(end: Seq, reader: &mut Reader<'_>) -> Result<Self, FormatError> {
+    pub(crate) fn decode(end: Seq, has_late_finishes: bool, reader: &mut Reader<'_>) -> Result<Self, FormatError> {
         let incarnation = ChannelIncarnation::new(reader.u64("channel incarnation")?);
         let name_bytes = usize::from(reader.u8("channel name")?);
         let name = read_name(reader, name_bytes)?;
@@ -338,10 +341,11 @@ impl Channel {
             timed_out: reader.u64("channel counter")?,
             disconnected: reader.u64("channel counter")?,
         };
-        let late_finishes = LateFinishes {
-            count: reader.u64("late finishes")?,
-            last: LogTime::new(reader.u64("late finishes")?),
-        };
+        let mut late_finishes = LateFinishes::default();
+        if has_late_finishes {
+            late_finishes.count = reader.u64("late finishes")?;
+            late_finishes.last = LogTime::new(reader.u64("late finishes")?);
+        }
         let finished = SeqSet::decode(reader)?;
         let mut exceptions = BTreeMap::new();
         for _ in 0..reader.u32("exceptions")? {

@@ -25,7 +25,7 @@ pub enum FormatError {
         what: &'static str,
     },
     /// A version that this program does not know.
-    #[error("{what}: unknown version {version}")]
+    #[error("{what}: unknown version {version}, written by a later release")]
     Version {
         /// The structure that carries the version.
         what: &'static str,

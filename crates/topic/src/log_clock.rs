@@ -56,6 +56,13 @@ impl LogClock {
         self.compare(median);
     }
 
+    /// A leader of directory format 1 began. Its log clock was its wall clock.
+    pub(crate) fn follow(&mut self, wall: MedianTime) {
+        let time = LogTime::new(wall.get());
+        self.advance(time);
+        self.compared = (time, wall);
+    }
+
     /// The wall clocks show `median` now.
     pub(crate) fn compare(&mut self, median: MedianTime) {
         self.compared = (self.time, median);

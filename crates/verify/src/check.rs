@@ -94,7 +94,7 @@ fn check_level(level: FeatureLevel) -> Result<(), StorageError> {
         return Ok(());
     }
     let (level, known) = (level.get(), FEATURE_LEVEL.get());
-    let what = format!("the feature level is {level}, and this release knows {known}: use the release that wrote them");
+    let what = format!("the feature level is {level}, and this release knows {known}");
     Err(StorageError::Unsupported {
         group: None,
         index: None,

@@ -10,7 +10,7 @@ use nsquorum_topic::{
 
 const TERM: Term = Term::new(1);
 const NODE: NodeId = NodeId::new(1);
-const INCARNATION: NodeIncarnation = NodeIncarnation::new(1);
+const INCARNATION: NodeIncarnation = NodeIncarnation::of_start(1, 0);
 
 /// The payloads of its entries: a leader starts, a channel is created, messages are published, and some of them are
 /// finished and requeued. All are of term 1 and count when they are applied in this order.

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_consensus::{Cluster, ClusterStatus, NodeDescription, QueueSender};
+use nsquorum_consensus::{Cluster, ClusterStatus, NodeDescription};
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_storage::SpaceState;
 use nsquorum_topic::MessageIds;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 use super::{ADMIN_TIMEOUT, Broker};
 use crate::hosted_topics::HostedTopics;
@@ -196,11 +196,11 @@ impl Broker {
 
 /// Asks all tasks at once; `timeout` is for all together.
 async fn stats_of(
-    tasks: Vec<QueueSender<TopicInput>>,
+    tasks: Vec<mpsc::UnboundedSender<TopicInput>>,
     channel: Option<&ChannelName>,
     timeout: Duration,
 ) -> Vec<TopicStats> {
-    let ask = |task: QueueSender<TopicInput>| {
+    let ask = |task: mpsc::UnboundedSender<TopicInput>| {
         let (answer, answered) = oneshot::channel();
         drop(task.send(TopicInput::Client(ClientRequest::Stats {
             channel: channel.cloned(),

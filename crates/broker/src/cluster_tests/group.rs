@@ -75,7 +75,10 @@ impl Group {
             entries: Vec::new(),
             committed_end: 1,
             replicas: nodes.iter().map(|node| (*node, replica())).collect(),
-            incarnations: nodes.iter().map(|node| (*node, 1)).collect(),
+            incarnations: nodes
+                .iter()
+                .map(|node| (*node, NodeIncarnation::of_start(1, 0).get()))
+                .collect(),
             stored: BTreeMap::new(),
             stored_in: BTreeMap::new(),
             bodies: BTreeSet::new(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nsquorum_ids::LogIndex;
-use nsquorum_storage::{Entry, EntryKind};
+use nsquorum_storage::{Entry, EntryKind, refuse_later_version};
 use tokio::sync::watch;
 
 use super::command::MetadataBatch;
@@ -29,6 +29,7 @@ impl MetadataMachine {
     }
 
     fn publish(&self) {
+        metrics::gauge!("nsquorum_replication_factor").set(self.state.usual_replicas() as f64);
         self.published.send_replace(Arc::new(self.state.clone()));
     }
 }
@@ -72,8 +73,11 @@ impl MetadataMachine {
             EntryKind::Metadata => {}
             other => return Err(Impossible(format!("an entry of kind {other:?} in the metadata group"))),
         }
+        refuse_later_version(&entry.payload(), MetadataBatch::VERSION, "a metadata entry")
+            .map_err(|error| Impossible(error.to_string()))?;
+        // The entry has passed its checksum, so what cannot be read is a command that this release does not know.
         let batch: MetadataBatch = serde_json::from_slice(&entry.payload())
-            .map_err(|error| Impossible(format!("a metadata entry that cannot be read: {error}")))?;
+            .map_err(|error| Impossible(format!("a metadata entry was written by a later release: {error}")))?;
         if batch.version != MetadataBatch::VERSION {
             return Err(Impossible(format!("a metadata entry of version {}", batch.version)));
         }

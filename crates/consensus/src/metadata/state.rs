@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use nsquorum_environment::WallTime;
 use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
 use nsquorum_protocol::TopicName;
+use nsquorum_storage::refuse_later_version;
 use nsquorum_topic::{MessageIds, Seq};
 use serde::{Deserialize, Serialize};
 
@@ -670,6 +671,8 @@ impl MetadataState {
 
     /// Reads an encoded state (a checkpoint of the metadata group). Offline tools use it to name groups.
     pub fn decode(bytes: &[u8]) -> Result<Self, String> {
+        let later = refuse_later_version(bytes, Self::VERSION_WITH_ID_STEPS, "the metadata's checkpoint");
+        later.map_err(|error| error.to_string())?;
         let state: Self = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         if ![Self::VERSION, Self::VERSION_WITH_ID_STEPS].contains(&state.version) {
             return Err(format!("metadata version {} is not known here", state.version));

@@ -3,7 +3,7 @@
 use std::path::{Component, Path};
 
 use anyhow::{Context as _, bail, ensure};
-use nsquorum_storage::Identity;
+use nsquorum_storage::{Identity, refuse_later_version};
 use serde::{Deserialize, Serialize};
 
 use super::node_files::ListedFile;
@@ -126,10 +126,11 @@ impl Manifest {
     }
 
     pub(super) fn decode(text: &[u8]) -> anyhow::Result<Self> {
+        refuse_later_version(text, FORMAT, MANIFEST_FILE)?;
         let manifest: Self = serde_json::from_slice(text).context("the list of a backup cannot be read")?;
         ensure!(
             manifest.format == FORMAT,
-            "a backup of format {} is of a later release",
+            "the list of a backup has the format {}",
             manifest.format
         );
         let mut names = manifest

@@ -8,7 +8,7 @@ use nsquorum_bench::MeasuredNode;
 use serde::{Deserialize, Serialize};
 
 use super::plan::{NODES, NodePlan, Plan};
-use super::ports::{self, BASE_PORT, Port};
+use super::ports::{BASE_PORT, Port, PortLayout};
 
 /// Where everything is if nothing else is said.
 pub(super) const DIRECTORY: &str = "nsquorum-data";
@@ -70,8 +70,11 @@ pub(crate) fn addresses(dir: Option<&Path>, interface: Interface) -> anyhow::Res
     };
     match dir {
         Some(dir) => listed(dir),
-        None => Ok(listed(Path::new(DIRECTORY))
-            .unwrap_or_else(|_| (0..NODES).map(|node| ports::address(BASE_PORT, node, port)).collect())),
+        None => Ok(listed(Path::new(DIRECTORY)).unwrap_or_else(|_| {
+            (0..NODES)
+                .map(|node| PortLayout::Spread.address(BASE_PORT, node, port))
+                .collect()
+        })),
     }
 }
 

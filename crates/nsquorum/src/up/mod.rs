@@ -7,6 +7,7 @@
 mod cluster_file;
 mod page;
 mod plan;
+mod plan_file;
 mod ports;
 mod process;
 mod shell;

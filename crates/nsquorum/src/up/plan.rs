@@ -9,25 +9,16 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use nsquorum_storage::IDENTITY_FILE;
-use serde::{Deserialize, Serialize};
 
-use super::ports::{self, BASE_PORT, Port};
-const PLAN_FILE: &str = "up.json";
+use super::plan_file::{PlanFile, node_name};
+use super::ports::{BASE_PORT, Port};
+
 /// What the nodes know and other users of the machine do not.
 const SECRET_FILE: &str = "secret";
 const SECRET_FLAG: &str = "--cluster-secret-file";
 
-/// More would not fit on one machine in any useful way.
-pub(super) const NODES_MAX: usize = 9;
 /// Nodes of a new cluster if nothing else is said: the fewest of which one may fail.
 pub(super) const NODES: usize = 3;
-
-/// What has to be the same on every start.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Kept {
-    nodes: usize,
-    base_port: u16,
-}
 
 /// Where a node is.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,7 +44,7 @@ pub(super) struct NodePlan {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Plan {
     pub(super) nodes: Vec<NodePlan>,
-    kept: Kept,
+    kept: PlanFile,
 }
 
 impl Plan {
@@ -64,11 +55,8 @@ impl Plan {
         base_port: Option<u16>,
         serve_flags: &[String],
     ) -> anyhow::Result<Self> {
-        let path = dir.join(PLAN_FILE);
-        let kept = match std::fs::read(&path) {
-            Ok(text) => {
-                let kept: Kept =
-                    serde_json::from_slice(&text).with_context(|| format!("cannot read {}", path.display()))?;
+        let kept = match PlanFile::read(dir)? {
+            Some(kept) => {
                 if nodes.is_some_and(|nodes| nodes != kept.nodes) {
                     bail!(
                         "{} holds a cluster of {} nodes; leave out --nodes",
@@ -85,23 +73,15 @@ impl Plan {
                 }
                 kept
             }
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            None => {
                 if dir.join(IDENTITY_FILE).exists() {
                     bail!(
                         "{} holds the data of one node: run `nsquorum serve --data-path` on it, or choose another DIR",
                         dir.display()
                     );
                 }
-                let kept = Kept {
-                    nodes: nodes.unwrap_or(NODES),
-                    base_port: base_port.unwrap_or(BASE_PORT),
-                };
-                if !(1..=NODES_MAX).contains(&kept.nodes) {
-                    bail!("--nodes must be from 1 to {NODES_MAX}");
-                }
-                kept
+                PlanFile::new(nodes.unwrap_or(NODES), base_port.unwrap_or(BASE_PORT))?
             }
-            Err(error) => return Err(error).with_context(|| format!("cannot read {}", path.display())),
         };
         let program = std::env::current_exe().context("cannot find this program's file")?;
         let program = program.into_os_string().into_string();
@@ -109,21 +89,21 @@ impl Plan {
         Self::of(kept, dir, &program, serve_flags)
     }
 
-    fn of(kept: Kept, dir: &Path, program: &str, serve_flags: &[String]) -> anyhow::Result<Self> {
-        if !ports::fit(kept.base_port, kept.nodes) {
+    fn of(kept: PlanFile, dir: &Path, program: &str, serve_flags: &[String]) -> anyhow::Result<Self> {
+        if !kept.ports.fit(kept.base_port, kept.nodes) {
             bail!(
                 "--base-port {} leaves no room for the ports of {} nodes",
                 kept.base_port,
                 kept.nodes
             );
         }
-        let address = |index: usize, port: Port| ports::address(kept.base_port, index, port);
+        let address = |index: usize, port: Port| kept.ports.address(kept.base_port, index, port);
         let seeds: Vec<String> = (0..kept.nodes).map(|index| address(index, Port::Peer)).collect();
         // The nodes share this machine. More threads than cores would hand every message back and forth between them.
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         let worker_threads = (cores / kept.nodes).max(1).to_string();
         let node = |index: usize| -> anyhow::Result<NodePlan> {
-            let name = format!("node-{}", index + 1);
+            let name = node_name(index);
             let data_dir = dir.join(&name);
             let [tcp, http, https, lookup_tcp, lookup_http, peer] = [
                 Port::Tcp,
@@ -197,9 +177,7 @@ impl Plan {
     /// Notes in the directory what must not change any more, and makes the nodes' secret.
     pub(super) fn keep(&self, dir: &Path) -> anyhow::Result<()> {
         make_secret(&dir.join(SECRET_FILE))?;
-        let path = dir.join(PLAN_FILE);
-        std::fs::write(&path, serde_json::to_vec(&self.kept)?)
-            .with_context(|| format!("cannot write {}", path.display()))
+        self.kept.write(dir)
     }
 
     /// Whether client commands find the nodes without being told where they are.

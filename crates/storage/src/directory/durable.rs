@@ -29,7 +29,10 @@ pub fn create_folder(path: &Path) -> Result<(), StorageError> {
 }
 
 /// Replaces a file: after `Ok` it has the new content, after any crash the old or the new.
-pub(crate) fn replace_file(folder: &Path, name: &str, content: &[u8]) -> Result<(), StorageError> {
+///
+/// # Errors
+/// If the system refuses a step.
+pub fn replace_file(folder: &Path, name: &str, content: &[u8]) -> Result<(), StorageError> {
     let (temporary, path) = (folder.join(temporary_name(name)), folder.join(name));
     let write = || {
         let mut file = OpenOptions::new()

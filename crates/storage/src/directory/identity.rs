@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::durable;
 use super::names::IDENTITY_FILE;
 use crate::error::StorageError;
+use crate::json_version::{refuse_later_version, stated_version};
 
 const PRODUCT: &str = "nsquorum";
 const FORMAT: u32 = 2;
@@ -111,11 +112,61 @@ impl Record {
         if let Some(unfinished) = unfinished {
             text.push_str(&format!("unfinished {unfinished}\n"));
         }
-        for Member { node, address } in members {
-            text.push_str(&format!("{node} {address}\n"));
-        }
-        format!("{:08x}", crc32c::crc32c(text.as_bytes()))
+        checksum(text, members)
     }
+}
+
+/// The record of format 1. It is only read: the next start of the node writes the present format.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct FirstRecord {
+    product: String,
+    format: u32,
+    cluster: String,
+    node: u64,
+    incarnation: u32,
+    #[serde(default)]
+    members: Vec<Member>,
+    crc32c: String,
+}
+
+impl FirstRecord {
+    /// The same as a record of the present format; `None` if its checksum does not match.
+    fn upgraded(self) -> Option<Record> {
+        let Self {
+            product,
+            format,
+            cluster,
+            node,
+            incarnation,
+            members,
+            crc32c,
+        } = self;
+        let text = format!("{product}\n{format}\n{cluster}\n{node}\n{incarnation}\n");
+        // A member's first start only looked for its cluster. Every other start has made or opened the database.
+        let has_database = !cluster.is_empty() && (members.is_empty() || incarnation > 1);
+        (checksum(text, &members) == crc32c).then_some(Record {
+            product,
+            format,
+            cluster,
+            node,
+            incarnation,
+            random: 0,
+            has_database,
+            retired: None,
+            unfinished: None,
+            members,
+            crc32c,
+        })
+    }
+}
+
+/// Of a record's other fields as text, followed by its members.
+fn checksum(mut text: String, members: &[Member]) -> String {
+    for Member { node, address } in members {
+        text.push_str(&format!("{node} {address}\n"));
+    }
+    format!("{:08x}", crc32c::crc32c(text.as_bytes()))
 }
 
 /// The incarnation that begins with this start of a directory.
@@ -181,16 +232,18 @@ impl Identity {
             index: None,
             what: format!("{}: {what}", path.display()).into(),
         };
-        let record: Record = serde_json::from_slice(text).map_err(|error| damaged(error.to_string()))?;
-        if record.checksum() != record.crc32c {
-            return Err(damaged("checksum does not match".into()));
-        }
-        if record.product != PRODUCT || record.format != FORMAT {
-            let what = format!("{}: {} format {}", path.display(), record.product, record.format);
-            return Err(StorageError::Unsupported {
-                group: None,
-                index: None,
-                what: what.into(),
+        refuse_later_version(text, FORMAT, path.display())?;
+        let intact = match stated_version(text) {
+            Some(1) => serde_json::from_slice(text).map(FirstRecord::upgraded),
+            _ => serde_json::from_slice(text)
+                .map(|record: Record| (record.checksum() == record.crc32c).then_some(record)),
+        };
+        let intact = intact.map_err(|error| damaged(error.to_string()))?;
+        let record = intact.ok_or_else(|| damaged("checksum does not match".into()))?;
+        if record.product != PRODUCT {
+            return Err(StorageError::Foreign {
+                path: path.into(),
+                what: format!("it names the product {:?}", record.product).into(),
             });
         }
         let cluster = match record.cluster.as_str() {

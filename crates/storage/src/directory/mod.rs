@@ -29,7 +29,7 @@ mod peer_incarnations;
 
 use std::path::{Path, PathBuf};
 
-pub use durable::create_folder;
+pub use durable::{create_folder, replace_file};
 pub use former::{UnusableDirectory, delete_former_node, former_nodes, note_damage};
 pub use identity::{Founding, Identity, Member, new_cluster};
 pub use lock::DirectoryLock;
@@ -48,6 +48,7 @@ pub(crate) use neighbours::{Found, refuse_foreign};
 
 use crate::error::StorageError;
 use crate::free_space::free_bytes;
+use crate::janitor::SyncedMark;
 use crate::options::StoreOptions;
 
 /// A directory that this process holds.
@@ -65,6 +66,7 @@ impl DataDirectory {
         let path = options.directory.clone();
         durable::create_folder(&path)?;
         let new = refuse_foreign(&path, options.neighbours)? == Found::Nothing;
+        refuse_later_release(&path)?;
         let lock = DirectoryLock::acquire(&path)?;
         // Between the look and the lock another process may have made it.
         let new = new && refuse_foreign(&path, options.neighbours)? == Found::Nothing;
@@ -112,6 +114,21 @@ impl DataDirectory {
         self.identity.has_database = true;
         self.identity.write(&self.path)
     }
+}
+
+/// Refuses a directory in which a later release has written a file. Touches nothing, so call it before anything else.
+///
+/// # Errors
+/// [`StorageError::Unsupported`]. Files that are missing or damaged are for their readers to find.
+pub fn refuse_later_release(path: &Path) -> Result<(), StorageError> {
+    let errors = [
+        Identity::read(path).err(),
+        Identity::read_as(path, names::SPARE_IDENTITY_FILE).err(),
+        read_peer_incarnations(path).err(),
+        SyncedMark::read(path).err(),
+    ];
+    let is_later = |error: &StorageError| matches!(error, StorageError::Unsupported { .. });
+    errors.into_iter().flatten().find(is_later).map_or(Ok(()), Err)
 }
 
 /// Refuses a directory that has lost data which its node had confirmed: it would vote, and acknowledge, as if it had

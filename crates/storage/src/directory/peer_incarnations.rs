@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::durable;
 use super::names::PEER_INCARNATIONS_FILE;
 use crate::error::StorageError;
+use crate::json_version::refuse_later_version;
 
 const FORMAT: u32 = 1;
 
@@ -48,7 +49,7 @@ impl Record {
 /// Reads what a directory knows of other nodes; nothing if it never met one.
 ///
 /// # Errors
-/// [`StorageError::Corrupt`] if the record is damaged.
+/// [`StorageError::Corrupt`] if the record is damaged, [`StorageError::Unsupported`] if it is of a later format.
 pub fn read_peer_incarnations(directory: &Path) -> Result<PeerIncarnations, StorageError> {
     let path = directory.join(PEER_INCARNATIONS_FILE);
     let text = match std::fs::read(&path) {
@@ -56,6 +57,7 @@ pub fn read_peer_incarnations(directory: &Path) -> Result<PeerIncarnations, Stor
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(PeerIncarnations::new()),
         Err(error) => return Err(StorageError::at("read", &path, &error)),
     };
+    refuse_later_version(&text, FORMAT, path.display())?;
     let record: Option<Record> = serde_json::from_slice(&text).ok();
     match record {
         Some(record) if record.format == FORMAT && record.checksum() == record.crc32c => {

@@ -417,3 +417,87 @@ fn a_member_whose_identity_is_damaged_still_knows_its_cluster() {
     fs::write(path.join(IDENTITY_FILE), "{").unwrap();
     assert!(take_damaged(path).is_none(), "it has left that cluster");
 }
+
+/// As a release with directory format 1 wrote it.
+const FIRST_IDENTITY: &str = r#"{
+  "product": "nsquorum", "format": 1, "cluster": "52fe2b41fd8fff2f36a3dc9d212a74e1",
+  "node": 5854360107, "incarnation": 2,
+  "members": [
+    {"node": 4607684350, "address": "127.0.0.1:27214"},
+    {"node": 5854360107, "address": "127.0.0.1:27204"},
+    {"node": 9191304078, "address": "127.0.0.1:27224"}
+  ],
+  "crc32c": "69c39f52"
+}"#;
+
+#[test]
+fn an_identity_of_format_1_is_read_and_written_in_the_present_format_by_the_next_start() {
+    let parent = tempfile::tempdir().unwrap();
+    let (path, file) = (parent.path(), parent.path().join(IDENTITY_FILE));
+    member(path);
+    fs::write(&file, FIRST_IDENTITY).unwrap();
+    // What a migration leaves behind that was cut off before its rename.
+    fs::write(path.join(durable::temporary_name(IDENTITY_FILE)), "{\"product\": \"nsq").unwrap();
+    let first = Identity::read(path).unwrap();
+    assert_eq!((first.node.get(), first.members.len()), (5_854_360_107, 3));
+    assert_eq!(fs::read_to_string(&file).unwrap(), FIRST_IDENTITY);
+
+    let started = DataDirectory::open(&options(path)).unwrap().identity().clone();
+    note_start(path, &started).unwrap();
+    assert_eq!(crate::stated_version(&fs::read(&file).unwrap()), Some(2));
+    let incarnation = Identity::read(path).unwrap().incarnation;
+    assert_eq!(incarnation.start(), 3);
+    assert_eq!(Identity::read(path).unwrap(), Identity { incarnation, ..first });
+}
+
+#[test]
+fn a_directory_of_format_1_that_is_damaged_or_has_lost_its_database_is_refused() {
+    let parent = tempfile::tempdir().unwrap();
+    let open = |identity: &str| {
+        fs::write(parent.path().join(IDENTITY_FILE), identity).unwrap();
+        DataDirectory::open(&options(parent.path())).unwrap_err()
+    };
+    assert!(matches!(open(FIRST_IDENTITY), StorageError::Lost { .. }));
+    assert!(matches!(
+        open(&FIRST_IDENTITY.replace("27214", "27215")),
+        StorageError::Corrupt { .. }
+    ));
+}
+
+#[test]
+fn a_file_of_a_later_release_is_not_taken_for_damage_and_nothing_is_changed() {
+    let json = br#"{"format": 3, "new": 1}"#.to_vec();
+    let mut mark = [b"NSQS\x02".as_slice(), &[0; 23]].concat();
+    mark.extend(crc32c::crc32c(&mark).to_le_bytes());
+    for (name, content) in [
+        (IDENTITY_FILE, &json),
+        (names::SPARE_IDENTITY_FILE, &json),
+        (PEER_INCARNATIONS_FILE, &json),
+        (SYNCED_FILE, &mark),
+    ] {
+        let parent = tempfile::tempdir().unwrap();
+        let path = parent.path();
+        note_start(path, &member(path)).unwrap();
+        fs::write(path.join(name), content).unwrap();
+        fs::remove_file(path.join(LOCK_FILE)).unwrap();
+        let files = || {
+            let paths = fs::read_dir(path).unwrap().map(|item| item.unwrap().path());
+            paths
+                .map(|path| (fs::read(&path).ok(), path))
+                .collect::<std::collections::BTreeSet<_>>()
+        };
+        let before = files();
+        assert!(take_damaged(path).is_none(), "{name}");
+        let errors = [
+            DataDirectory::open(&options(path)).unwrap_err(),
+            crate::inspect::StoppedNode::hold(path).unwrap_err(),
+        ];
+        for error in errors.map(|error| error.to_string()) {
+            assert!(
+                error.contains("written by a later release") && error.contains(name),
+                "{error}"
+            );
+        }
+        assert_eq!(files(), before, "{name}");
+    }
+}

@@ -85,7 +85,7 @@ impl Database {
                             (Some(value), StateKey::Marker(_)) => {
                                 marked.insert(group);
                                 if layout::decode_marker(value).is_none() {
-                                    found(Place::Group(group), "marker of a later release".to_owned());
+                                    found(Place::Group(group), "marker written by a later release".to_owned());
                                 }
                             }
                             (Some(_), _) => {}

@@ -10,7 +10,7 @@ use super::finding::{Finding, Place};
 use super::manifest::Version;
 use crate::directory::{
     DATABASE_FOLDER, DirectoryLock, Found, IDENTITY_FILE, Identity, LOCK_FILE, Neighbours, PEER_INCARNATIONS_FILE,
-    SYNCED_FILE, read_peer_incarnations, refuse_foreign,
+    SYNCED_FILE, read_peer_incarnations, refuse_foreign, refuse_later_release,
 };
 use crate::error::StorageError;
 use crate::janitor::SyncedMark;
@@ -204,7 +204,7 @@ pub(crate) fn mark_of(directory: &Path) -> Result<Option<DurableMark>, Finding> 
 
 fn refuse_strange(path: &Path) -> Result<(), StorageError> {
     match refuse_foreign(path, Neighbours::Refused)? {
-        Found::Ours => Ok(()),
+        Found::Ours => refuse_later_release(path),
         Found::Nothing => Err(StorageError::Foreign {
             path: path.into(),
             what: "it is empty".into(),

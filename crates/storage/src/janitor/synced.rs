@@ -33,11 +33,18 @@ impl SyncedMark {
     /// The mark of a data directory; `None` if there is none (or none that is intact): then nothing is known.
     ///
     /// # Errors
-    /// If the file cannot be read.
+    /// If the file cannot be read, or is of a later version.
     pub fn read(directory: &Path) -> Result<Option<Self>, StorageError> {
         let path = directory.join(SYNCED_FILE);
         match std::fs::read(&path) {
-            Ok(bytes) => Ok(bytes.chunks(RECORD_BYTES).filter_map(Self::decode).max()),
+            Ok(bytes) => match bytes.chunks(RECORD_BYTES).find_map(later_version) {
+                Some(version) => Err(StorageError::later_version(
+                    path.display(),
+                    version.into(),
+                    VERSION.into(),
+                )),
+                None => Ok(bytes.chunks(RECORD_BYTES).filter_map(Self::decode).max()),
+            },
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(StorageError::at("read", &path, &error)),
         }
@@ -63,6 +70,13 @@ impl SyncedMark {
         };
         (mark.encode() == *record).then_some(mark)
     }
+}
+
+/// The version of an intact record, if it is above [`VERSION`].
+fn later_version(record: &[u8]) -> Option<u8> {
+    let (content, crc) = record.split_last_chunk::<4>()?;
+    let version = *content.strip_prefix(&MAGIC)?.first()?;
+    (version > VERSION && crc32c::crc32c(content) == u32::from_le_bytes(*crc)).then_some(version)
 }
 
 pub(super) struct SyncedWriter {

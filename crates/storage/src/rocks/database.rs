@@ -401,12 +401,14 @@ impl Reader<'_> {
             let Some(StateKey::Marker(group)) = StateKey::parse(key) else {
                 return Err(damaged("a group marker has an odd key"));
             };
-            if layout::unseal(key, value).and_then(layout::decode_marker).is_none() {
-                return Err(StorageError::corrupt(
-                    group,
-                    None,
-                    "group marker is damaged or of a later release",
-                ));
+            let marker = layout::unseal(key, value);
+            let marker = marker.ok_or_else(|| StorageError::corrupt(group, None, "group marker is damaged"))?;
+            if layout::decode_marker(marker).is_none() {
+                return Err(StorageError::Unsupported {
+                    group: Some(group),
+                    index: None,
+                    what: "the group's marker names an unknown layout".into(),
+                });
             }
             groups.push(group);
             cursor.next();

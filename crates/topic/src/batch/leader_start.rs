@@ -32,6 +32,14 @@ impl LeaderStart {
     /// From this feature level on a leader start may have a margin.
     pub const MARGIN_LEVEL: FeatureLevel = FeatureLevel::new(7);
 
+    /// Whether a release with directory format 1 wrote it: only its incarnations have no count in their upper half.
+    ///
+    /// The entries of such a leader are applied as that release applied them. Its checkpoints lack what later releases
+    /// add to the state, and a replica that replays the entries must come to the same state as one that reads these.
+    pub(crate) const fn is_of_first_format(&self) -> bool {
+        self.incarnation.start() == 0
+    }
+
     /// The payload, behind `header_room` zero bytes for the entry header.
     pub fn encode(&self, header_room: usize) -> BytesMut {
         let mut out = BytesMut::with_capacity(header_room + BYTES);

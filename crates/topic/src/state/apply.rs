@@ -50,7 +50,11 @@ impl TopicState {
             self.counters.void_batches = self.counters.void_batches.saturating_add(1);
             return Ok(());
         }
-        self.clock.lead(start.median, start.margin_ms);
+        if start.is_of_first_format() {
+            self.clock.follow(start.median);
+        } else {
+            self.clock.lead(start.median, start.margin_ms);
+        }
         // The margin is not encoded. Without it, a decoded state equals this one.
         self.leader = Some(LeaderStart { margin_ms: 0, ..*start });
         self.settle();
@@ -208,7 +212,9 @@ impl TopicState {
 
     /// Numbers that have not reached the channel stay unfinished: skipping them would lose them at the release.
     fn finish(&mut self, channel: ChannelIncarnation, ranges: Vec<SeqRange>, effects: &mut Vec<Effect>) {
-        let (end, time) = (self.readable_end(), self.clock.time);
+        let end = self.readable_end();
+        let counts_late_finishes = !self.leader.is_some_and(|leader| leader.is_of_first_format());
+        let time = counts_late_finishes.then_some(self.clock.time);
         let reached = |range: &SeqRange| SeqRange::until(range.first(), range.last().next().min(end));
         let finish = |found: &mut Channel| -> u64 {
             let reached = ranges.iter().filter_map(reached);

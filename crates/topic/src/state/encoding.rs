@@ -23,8 +23,9 @@
 //!      version 3: where messages are that were written again (`retained`)
 //! ```
 //!
-//! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well. It had only
-//! the log time, which followed the wall clocks.
+//! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
+//! written. It has the term of the last accepted batch behind the flag "deleted", as a flag and a u64. It lacks the
+//! comparison of the clocks, and the channels' late finishes.
 
 use bytes::BufMut;
 
@@ -47,8 +48,16 @@ const MAGIC: u32 = u32::from_le_bytes(*b"NSQt");
 pub(super) const VERSION: u16 = 2;
 /// With messages that were written into the log again.
 pub(super) const VERSION_RETAINED: u16 = 3;
-/// Without a comparison of the log clock with the wall clocks.
-const VERSION_BEFORE: u16 = 1;
+/// Of releases with directory format 1.
+const VERSION_FIRST: u16 = 1;
+
+/// How a state is laid out.
+#[derive(Clone, Copy)]
+struct Layout {
+    version: u16,
+    /// Only in [`VERSION_FIRST`]. Nothing needs it but the check that an encoding is canonical.
+    last_term: Option<[u64; 1]>,
+}
 
 /// About how many bytes a state takes; meant for limits, so rather too high.
 pub(super) fn estimate(
@@ -80,18 +89,24 @@ pub(super) fn estimate(
 impl TopicState {
     /// The canonical encoding.
     pub fn encode(&self) -> Vec<u8> {
-        self.encode_as(self.version)
+        self.encode_as(Layout {
+            version: self.version,
+            last_term: None,
+        })
     }
 
-    fn encode_as(&self, version: u16) -> Vec<u8> {
+    fn encode_as(&self, Layout { version, last_term }: Layout) -> Vec<u8> {
         let mut out = Vec::with_capacity(256);
         out.put_u32_le(MAGIC);
         out.put_u16_le(version);
         out.put_u64_le(self.seq_base.get());
         out.put_u64_le(self.walk.next_seq.get());
         out.put_u8(u8::from(self.walk.is_deleted));
+        if version == VERSION_FIRST {
+            put_option(&mut out, last_term);
+        }
         out.put_u64_le(self.clock.time.get());
-        if version != VERSION_BEFORE {
+        if version != VERSION_FIRST {
             let (compared, median) = self.clock.compared;
             out.put_u64_le(compared.get());
             out.put_u64_le(median.get());
@@ -117,7 +132,7 @@ impl TopicState {
         out.put_u32_le(u32::try_from(self.channels.len()).expect("a topic has far fewer than 4 billion channels"));
         let end = self.readable_end();
         for channel in self.channels.iter() {
-            channel.encode(end, &mut out);
+            channel.encode(end, version != VERSION_FIRST, &mut out);
         }
         self.deferrals.encode(&mut out);
         self.points.encode(&mut out);
@@ -135,25 +150,25 @@ impl TopicState {
     /// again cannot help.
     pub fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
         let mut reader = Reader::new(bytes);
-        let (version, state) = Self::read(&mut reader)?;
+        let (layout, state) = Self::read(&mut reader)?;
         reader.end("state")?;
         if !state.is_consistent() {
             return Err(FormatError::Value {
                 what: "state contradicts itself",
             });
         }
-        if state.encode_as(version) != bytes {
+        if state.encode_as(layout) != bytes {
             return Err(FormatError::NotCanonical);
         }
         Ok(state)
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<(u16, Self), FormatError> {
+    fn read(reader: &mut Reader<'_>) -> Result<(Layout, Self), FormatError> {
         if reader.u32("state magic")? != MAGIC {
             return Err(FormatError::Value { what: "state magic" });
         }
         let version = reader.u16("state version")?;
-        if ![VERSION_BEFORE, VERSION, VERSION_RETAINED].contains(&version) {
+        if ![VERSION_FIRST, VERSION, VERSION_RETAINED].contains(&version) {
             return Err(FormatError::Version { what: "state", version });
         }
         let mut state = Self::new(Seq::default());
@@ -162,9 +177,13 @@ impl TopicState {
         let next_seq = Seq::new(reader.u64("next_seq")?);
         let is_deleted = reader.flag("deleted")?;
         state.walk = BatchWalk { next_seq, is_deleted };
+        let last_term = match version {
+            VERSION_FIRST => option(reader, "last term")?,
+            _ => None,
+        };
         let time = LogTime::new(reader.u64("time")?);
         let compared = match version {
-            VERSION_BEFORE => None,
+            VERSION_FIRST => None,
             _ => Some((reader.u64("time")?, reader.u64("median of the clocks")?)),
         };
         state.leader = option(reader, "leader")?.map(|[node, incarnation, term, median]| LeaderStart {
@@ -194,7 +213,9 @@ impl TopicState {
         // With a channel this is the readable end.
         let end = state.paused_at.unwrap_or(next_seq);
         for _ in 0..reader.u32("channels")? {
-            state.channels.insert(Channel::decode(end, reader)?);
+            state
+                .channels
+                .insert(Channel::decode(end, version != VERSION_FIRST, reader)?);
         }
         state.deferrals = Deferrals::decode(reader)?;
         state.points = IndexPoints::decode(reader)?;
@@ -202,7 +223,7 @@ impl TopicState {
         if version == VERSION_RETAINED {
             state.retained = Retained::decode(reader)?;
         }
-        Ok((version, state))
+        Ok((Layout { version, last_term }, state))
     }
 
     /// Whether the parts agree with each other. What every apply keeps true; what damaged bytes may not.

@@ -146,7 +146,7 @@ pub enum Impossible {
         last_term: Term,
     },
     /// The batch was made for a meaning of apply that this program does not know.
-    #[error("batch of feature level {found}, this program knows {known}")]
+    #[error("batch of feature level {found}, written by a later release: this program knows {known}")]
     FeatureLevel {
         /// Level of the batch.
         found: FeatureLevel,

@@ -112,7 +112,7 @@ impl FakeGroup {
             },
             events: VecDeque::new(),
             is_leading: false,
-            incarnation: 1,
+            incarnation: NodeIncarnation::of_start(1, 0).get(),
             margin_ms: 0,
             stored: BTreeMap::new(),
             bodies: BTreeSet::new(),

@@ -630,7 +630,7 @@ fn the_end_of_a_topic_is_reported_with_its_last_number() {
     // After a restart between this and the metadata's learning of it, it is reported again.
     history.deleted = None;
     history.group.restart();
-    assert_ne!(NodeIncarnation::new(history.group.incarnation), NodeIncarnation::new(1));
+    assert_ne!(history.group.incarnation, NodeIncarnation::of_start(1, 0).get());
     history.restart_leader();
     history.elect(ME);
     history.settle();
