@@ -36,7 +36,8 @@ const TCP: &str = "6";
 /// # Panics
 /// If the test fails in there, or has to run and cannot.
 pub fn in_own_network(test: &str, body: impl Future<Output = ()>) {
-    if std::env::var_os(INSIDE).is_some() {
+    if let Some(begun) = std::env::var_os(INSIDE) {
+        std::fs::write(begun, test).expect("a file that the caller has made");
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
@@ -47,7 +48,7 @@ pub fn in_own_network(test: &str, body: impl Future<Output = ()>) {
         // Not a print: those of tests that pass are shown to nobody.
         _ = writeln!(
             std::io::stderr(),
-            "\nNOT RUN: {test}: this machine makes no network namespaces: {why:#}"
+            "\nNOT RUN: {test}: needs kernel feature network-namespaces ({why:#})"
         );
         assert!(
             std::env::var_os(DEMANDED).is_none(),
@@ -55,14 +56,18 @@ pub fn in_own_network(test: &str, body: impl Future<Output = ()>) {
         );
         return;
     }
+    let begun = tempfile::NamedTempFile::new().expect("a temporary file");
     let status = Command::new("unshare")
         .arg("--net")
         .arg(std::env::current_exe().expect("a test is a program"))
         .args(["--exact", test, "--nocapture", "--test-threads", "1"])
-        .env(INSIDE, "1")
+        .env(INSIDE, begun.path())
         .status();
     let status = status.expect("unshare worked a moment ago");
     assert!(status.success(), "{test} failed in its own network: {status}");
+    // A test program also ends well if no test has the name.
+    let begun = std::fs::read_to_string(begun.path()).expect("a temporary file");
+    assert_eq!(begun, test, "no test has this name");
 }
 
 /// Tries everything that is needed, in a namespace that is thrown away.

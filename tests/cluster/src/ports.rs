@@ -27,8 +27,15 @@ pub(crate) fn free_base(nodes: u16) -> Result<u16> {
     let step = PER_NODE * nodes;
     let places = (LAST - FIRST) / step * INTERLEAVED;
     let start = u16::try_from(std::process::id() % u32::from(places))?;
+    // The ports of a stopped node look free. So tests that nextest runs side by side keep to places of their own.
+    let slot: Option<u16> = std::env::var("NEXTEST_TEST_GROUP_SLOT")
+        .ok()
+        .and_then(|slot| slot.parse().ok());
     for _ in 0..places {
         let place = (start + LOOKED.fetch_add(1, Ordering::Relaxed)) % places;
+        if slot.is_some_and(|slot| slot % INTERLEAVED != place % INTERLEAVED) {
+            continue;
+        }
         let base = FIRST + place / INTERLEAVED * step + place % INTERLEAVED * APART;
         let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
         if (0..nodes).all(|node| OF_NODE.iter().all(|port| is_free(base + PER_NODE * node + port))) {

@@ -95,6 +95,7 @@ impl Spawn for NodeSpawn {
 fn broker(environment: Environment, store: MemoryStore) -> Broker {
     Broker::new(BrokerConfig {
         new_topics_per_client: 0,
+        replicas_max: usize::MAX,
         set_aside_max: 1_000_000,
         retain_bytes_min: 64 << 10,
         environment,

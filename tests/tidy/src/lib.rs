@@ -3,6 +3,7 @@
 
 pub mod functions;
 pub mod imports;
+pub mod manifests;
 pub mod metrics;
 pub mod references;
 pub mod sources;

@@ -4,15 +4,14 @@ use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Folders that hold what tools or other projects made.
-const FOREIGN: [&str; 7] = [
+/// Folders that hold what tools made.
+const FOREIGN: [&str; 6] = [
     "target",
     "node_modules",
     "nsquorum-data",
     "corpus",
     "artifacts",
     "__pycache__",
-    "vendored",
 ];
 
 /// A file and what is in it.

@@ -176,21 +176,50 @@ mod tests {
         Cli::command().debug_assert();
     }
 
-    #[test]
-    fn the_manual_has_the_flags_of_serve() {
-        let command = Cli::command();
-        let serve = command.find_subcommand("serve").unwrap();
-        let flags: BTreeSet<&str> = serve.get_arguments().filter_map(|flag| flag.get_long()).collect();
+    fn reference_page(path: &str) -> String {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap();
-        let manual = std::fs::read_to_string(root.join("docs/operating.md")).unwrap();
-        let (_, section) = manual.split_once("\n## Flags of `serve`\n").unwrap();
-        let (section, _) = section.split_once("\n## ").unwrap();
+        std::fs::read_to_string(root.join(path)).unwrap()
+    }
+
+    fn assert_flags_are_described(command: &clap::Command, page: &str, heading: &str) {
+        let shown = command.get_arguments().filter(|flag| !flag.is_hide_set());
+        let flags: BTreeSet<&str> = shown.filter_map(|flag| flag.get_long()).collect();
+        let (_, section) = page.split_once(&format!("\n## {heading}\n")).expect(heading);
+        let section = section.split("\n## ").next().unwrap();
         let rows = section.lines().filter(|line| line.starts_with("| `--"));
         let names = rows
             .filter_map(|row| row.split('|').nth(1))
             .flat_map(|cell| cell.split('`'));
         let names = names.filter_map(|name| name.strip_prefix("--")?.split(' ').next());
-        assert_eq!(names.collect::<BTreeSet<_>>(), flags);
+        assert_eq!(names.collect::<BTreeSet<_>>(), flags, "{heading}");
+    }
+
+    #[test]
+    fn the_manual_has_every_command_with_its_flags() {
+        let (root, page) = (Cli::command(), reference_page("docs/reference/commands.md"));
+        let mut commands = vec![("nsquorum".to_owned(), &root)];
+        let mut headings = BTreeSet::new();
+        while let Some((name, command)) = commands.pop() {
+            if command.has_subcommands() {
+                commands.extend(
+                    command
+                        .get_subcommands()
+                        .map(|sub| (format!("{name} {}", sub.get_name()), sub)),
+                );
+                continue;
+            }
+            match command.get_name() {
+                "serve" => assert_flags_are_described(
+                    command,
+                    &reference_page("docs/reference/settings.md"),
+                    "Flags of `serve`",
+                ),
+                _ => assert_flags_are_described(command, &page, &format!("`{name}`")),
+            }
+            headings.insert(format!("## `{name}`"));
+        }
+        let described = page.lines().filter(|line| line.starts_with("## `nsquorum"));
+        assert_eq!(described.map(str::to_owned).collect::<BTreeSet<_>>(), headings);
     }
 
     #[test]

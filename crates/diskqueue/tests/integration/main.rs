@@ -1,0 +1,3 @@
+//! The crate's integration tests. They are one program, so that they are linked once.
+
+mod reading;

@@ -1,0 +1,5 @@
+//! The crate's integration tests. They are one program, so that they are linked once.
+
+mod clients;
+mod panics;
+mod requests;

@@ -1,0 +1,4 @@
+//! The crate's integration tests. They are one program, so that they are linked once.
+
+mod announcing;
+mod service;

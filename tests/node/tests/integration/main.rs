@@ -1,0 +1,16 @@
+//! The crate's integration tests. They are one program, so that they are linked once.
+
+mod as_nsqd;
+mod as_nsqlookupd;
+mod backup;
+mod connections;
+mod damage;
+mod disk_errors;
+mod disk_full;
+mod few_files;
+mod greedy_clients;
+mod memory;
+mod power_cut;
+mod privacy;
+mod restart;
+mod starts;
