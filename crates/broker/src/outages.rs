@@ -57,7 +57,10 @@ impl Outages {
             | PublishError::ChannelNotFound
             | PublishError::TopicPaused => return Duration::ZERO,
             // Not remembered: there are as many such names as somebody can think of.
-            PublishError::TopicNotFound | PublishError::TooManyTopics | PublishError::TooManyNewTopics => {
+            PublishError::TopicNotFound
+            | PublishError::TooManyTopics
+            | PublishError::TooManyNewTopics
+            | PublishError::NoMemoryForTopic => {
                 return NO_TOPIC_DELAY;
             }
             PublishError::DiskFull

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use nsquorum_consensus::{Cluster, QueueSender};
+use nsquorum_consensus::Cluster;
 use nsquorum_environment::Task;
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_links::{
@@ -13,6 +13,7 @@ use nsquorum_links::{
 };
 use nsquorum_topic::SessionId;
 use parking_lot::Mutex;
+use tokio::sync::mpsc;
 
 use crate::known_nodes::PeerLink;
 use crate::topic_input::TopicInput;
@@ -50,7 +51,7 @@ impl Seen {
 #[derive(Debug, Default)]
 struct State {
     /// The topics that are told about the other nodes.
-    topics: BTreeMap<GroupId, QueueSender<TopicInput>>,
+    topics: BTreeMap<GroupId, mpsc::UnboundedSender<TopicInput>>,
     /// Those that were told that they may have a leader that this node cannot reach.
     told_cut_off: BTreeSet<GroupId>,
     seen: BTreeMap<NodeId, Seen>,
@@ -78,7 +79,7 @@ impl Peers {
     }
 
     /// From now on tells the topic about the other nodes.
-    pub(crate) fn add(&self, group: GroupId, topic: QueueSender<TopicInput>) {
+    pub(crate) fn add(&self, group: GroupId, topic: mpsc::UnboundedSender<TopicInput>) {
         let mut state = self.state.lock();
         for (node, seen) in &state.seen {
             // The topic's task may have ended; ignore the error, here and below.

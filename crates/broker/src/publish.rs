@@ -38,6 +38,9 @@ pub enum PublishError {
     /// There is no such topic, and this client has created as many as it may for now; nothing was stored.
     #[error("too many new topics of this client")]
     TooManyNewTopics,
+    /// There is no such topic, and this node's memory cannot hold another; nothing was stored.
+    #[error("not enough memory for another topic")]
+    NoMemoryForTopic,
     /// No answer within `publish_timeout`; the messages may still be stored.
     #[error("timed out waiting for the replicas")]
     TimedOut,

@@ -1,8 +1,7 @@
 //! A consumer's end of a channel: deliveries one way, readiness and lease events the other.
 
-use nsquorum_consensus::QueueSender;
 use nsquorum_topic::{MessageIds, Seq};
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::leases::{LeaseEvent, OrphanedLeases};
 use crate::subscription::{DeliveryReceiver, SubscriptionId};
@@ -12,7 +11,7 @@ use crate::topic_input::{ClientRequest, TopicInput};
 #[derive(Clone, Debug)]
 pub struct SubscriptionHandle {
     pub(crate) id: SubscriptionId,
-    pub(crate) task: QueueSender<TopicInput>,
+    pub(crate) task: mpsc::UnboundedSender<TopicInput>,
 }
 
 impl SubscriptionHandle {

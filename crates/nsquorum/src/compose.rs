@@ -15,6 +15,7 @@ use nsquorum_storage::{Neighbours, NodeStore as _, RocksStore, StorageError, Sto
 use crate::cli::ServeArgs;
 use crate::cluster::{PeerSetup, Peering, refuse_member, retire_now};
 use crate::exit::Exit;
+use crate::memory_limit;
 use crate::rejoining::{DamageNotes, delete_former_nodes, rejoin_as_new_node};
 use crate::stopped::Stopped;
 
@@ -36,6 +37,7 @@ pub(crate) struct NodeSettings {
     replace_after: Duration,
     damage_notes: DamageNotes,
     new_topics_per_client: u32,
+    replicas_max: usize,
     known_channels: Arc<dyn ChannelSource>,
 }
 
@@ -60,6 +62,7 @@ impl NodeSettings {
             replace_after: args.replace_after,
             damage_notes: DamageNotes::of(args),
             new_topics_per_client: args.max_new_topics_per_client,
+            replicas_max: memory_limit::replicas_max(args.memory_budget),
             known_channels,
         }
     }
@@ -157,6 +160,7 @@ impl Node {
             ephemeral_depth_max: settings.ephemeral_depth_max,
             known_channels: Some(settings.known_channels),
             new_topics_per_client: settings.new_topics_per_client,
+            replicas_max: settings.replicas_max,
             set_aside_max: settings.memory_budget / BUDGET_BYTES_PER_SET_ASIDE,
             retain_bytes_min: RETAIN_BYTES_MIN,
         });

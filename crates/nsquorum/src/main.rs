@@ -13,6 +13,7 @@ mod descriptors;
 mod exit;
 mod import;
 mod log_output;
+mod memory_limit;
 mod nodes;
 mod peer_port;
 mod privacy;

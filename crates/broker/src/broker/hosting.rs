@@ -6,6 +6,7 @@ use std::time::Duration;
 use nsquorum_consensus::{TopicGroup, TopicHost};
 use nsquorum_ids::GroupId;
 use nsquorum_protocol::TopicName;
+use tokio::sync::mpsc::error::SendError;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::Broker;
@@ -87,7 +88,7 @@ impl Broker {
             return Some(topic);
         };
         match route.task.send(TopicInput::Replica(topic)) {
-            Err(TopicInput::Replica(topic)) => Some(topic),
+            Err(SendError(TopicInput::Replica(topic))) => Some(topic),
             _ => None,
         }
     }

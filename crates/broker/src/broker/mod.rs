@@ -79,6 +79,8 @@ pub struct BrokerConfig {
     /// How many topics each client may create within an hour by using them, at most: the more topics there are, the
     /// fewer. 0 for any number.
     pub new_topics_per_client: u32,
+    /// How many replicas of topics fit into this node's memory. With so many, clients create no topic by using it.
+    pub replicas_max: usize,
     /// Messages of all topics that are deferred, or came back and are remembered with their attempts: beyond it no more
     /// are deferred. Each takes about 300 bytes of memory. The same number separately limits the messages in flight in
     /// all topics that the node leads.

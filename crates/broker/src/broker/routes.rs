@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nsquorum_consensus::{MetadataState, QueueSender, queue};
+use nsquorum_consensus::MetadataState;
 use nsquorum_ids::GroupId;
 use nsquorum_protocol::TopicName;
+use tokio::sync::mpsc;
 
 use super::Broker;
 use crate::administration::AdminError;
@@ -28,7 +29,7 @@ pub enum CreateError {
 #[derive(Clone)]
 pub(super) struct Route {
     pub(super) group: Option<GroupId>,
-    pub(super) task: QueueSender<TopicInput>,
+    pub(super) task: mpsc::UnboundedSender<TopicInput>,
 }
 
 #[derive(Default)]
@@ -54,7 +55,7 @@ impl Drop for Creating<'_> {
 
 impl Routes {
     /// A route whose inbox fills until the topic's group runs.
-    fn add_unclaimed(&mut self, topic: &TopicName) -> QueueSender<TopicInput> {
+    fn add_unclaimed(&mut self, topic: &TopicName) -> mpsc::UnboundedSender<TopicInput> {
         let (task, inbox) = TopicInbox::new();
         self.by_name.insert(
             topic.clone(),
@@ -93,12 +94,12 @@ impl Routes {
 
 impl Broker {
     /// The way to a topic's task, if the topic has a route.
-    pub(super) fn task(&self, topic: &TopicName) -> Option<QueueSender<TopicInput>> {
+    pub(super) fn task(&self, topic: &TopicName) -> Option<mpsc::UnboundedSender<TopicInput>> {
         self.0.routes.read().by_name.get(topic).map(|route| route.task.clone())
     }
 
     /// The way to the task of an existing topic. If its group has not started yet, its task will find what waits there.
-    pub(super) fn existing(&self, topic: &TopicName) -> Option<QueueSender<TopicInput>> {
+    pub(super) fn existing(&self, topic: &TopicName) -> Option<mpsc::UnboundedSender<TopicInput>> {
         if let Some(task) = self.task(topic) {
             return Some(task);
         }
@@ -113,12 +114,12 @@ impl Broker {
     }
 
     /// Puts a request into the topic's inbox. Creates topic and inbox if there are none.
-    pub(super) fn send(&self, topic: &TopicName, input: ClientRequest) -> QueueSender<TopicInput> {
+    pub(super) fn send(&self, topic: &TopicName, input: ClientRequest) -> mpsc::UnboundedSender<TopicInput> {
         let input = TopicInput::Client(input);
         let input = match self.task(topic) {
             Some(task) => match task.send(input) {
                 Ok(()) => return task,
-                Err(input) => input,
+                Err(unsent) => unsent.0,
             },
             None => input,
         };
@@ -138,7 +139,7 @@ impl Broker {
                 request.refuse(why);
             }
             // Whoever asked has been told; nothing more will be sent there.
-            return queue().0;
+            return mpsc::unbounded_channel().0;
         }
         let task = routes.add_unclaimed(topic);
         drop(task.send(input));
@@ -162,10 +163,18 @@ impl Broker {
         let is_new = |name: &&TopicName| metadata.topic(name).is_none();
         let underway = || routes.unclaimed.keys().chain(&routes.creating).filter(is_new).count();
         let at_most = routes.unclaimed.len() + routes.creating.len();
+        // The cheap bound first: counting walks over all topics.
+        let replicas_max = self.0.config.replicas_max;
+        let has_memory = || {
+            metadata.topic_count() + at_most < replicas_max
+                || metadata.topic_count_on(cluster.identity().node) + underway() < replicas_max
+        };
         if metadata.topics_max() == Some(0) {
             Err(PublishError::TopicNotFound)
         } else if !metadata.has_room_for_topics(at_most) && !metadata.has_room_for_topics(underway()) {
             Err(PublishError::TooManyTopics)
+        } else if !has_memory() {
+            Err(PublishError::NoMemoryForTopic)
         } else if !self.has_allowance(&metadata, at_most) {
             Err(PublishError::TooManyNewTopics)
         } else {
@@ -187,6 +196,7 @@ impl Broker {
         let why = match error {
             PublishError::TopicNotFound => "off",
             PublishError::TooManyTopics => "cluster",
+            PublishError::NoMemoryForTopic => "memory",
             _ => "client",
         };
         metrics::counter!("nsquorum_topics_refused_total", "why" => why).increment(1);

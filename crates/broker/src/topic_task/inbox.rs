@@ -1,8 +1,7 @@
 //! The inputs of a topic that its task has not taken yet. The task may not run yet.
 
 use std::collections::VecDeque;
-
-use nsquorum_consensus::{QueueReceiver, QueueSender, queue};
+use tokio::sync::mpsc;
 
 use crate::topic_input::TopicInput;
 
@@ -11,13 +10,13 @@ use crate::topic_input::TopicInput;
 pub(crate) struct TopicInbox {
     /// What was set aside by [`TopicInbox::drop_given_up`]: it came before everything in `arriving`.
     kept: VecDeque<TopicInput>,
-    arriving: QueueReceiver<TopicInput>,
+    arriving: mpsc::UnboundedReceiver<TopicInput>,
 }
 
 impl TopicInbox {
     /// An empty inbox, and the way into it.
-    pub(crate) fn new() -> (QueueSender<TopicInput>, Self) {
-        let (sender, arriving) = queue();
+    pub(crate) fn new() -> (mpsc::UnboundedSender<TopicInput>, Self) {
+        let (sender, arriving) = mpsc::unbounded_channel();
         let kept = VecDeque::new();
         (sender, Self { kept, arriving })
     }

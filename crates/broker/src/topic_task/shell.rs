@@ -4,15 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use nsquorum_consensus::{
-    ChannelNames, Cluster, LeaderLocation, MetadataState, QueueSender, TopicEvent, TopicGroup, TopicLog, queue,
-};
+use nsquorum_consensus::{ChannelNames, Cluster, LeaderLocation, MetadataState, TopicEvent, TopicGroup, TopicLog};
 use nsquorum_environment::{Environment, Monotonic, run_long};
 use nsquorum_ids::{GroupId, Term};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_storage::{EntryKind, SpaceState};
 use nsquorum_topic::{MedianTime, Seq, SessionId};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::inbox::TopicInbox;
 use super::roles::{RoleOutput, TopicRoles};
@@ -111,8 +109,8 @@ impl TopicTask {
         let TopicGroup {
             mut log, mut events, ..
         } = topic;
-        let (reads, mut reads_done) = queue();
-        let (known, mut channels_known) = queue();
+        let (reads, mut reads_done) = mpsc::unbounded_channel();
+        let (known, mut channels_known) = mpsc::unbounded_channel();
         let mut inputs = Vec::new();
         let mut bundles = Bundles::default();
         let mut window_bytes = 0;
@@ -296,8 +294,8 @@ impl TopicTask {
         &self,
         output: LeaderOutput,
         log: &Arc<dyn TopicLog>,
-        reads: &QueueSender<ReaderDone>,
-        known: &QueueSender<(Term, Vec<ChannelName>)>,
+        reads: &mpsc::UnboundedSender<ReaderDone>,
+        known: &mpsc::UnboundedSender<(Term, Vec<ChannelName>)>,
         bundles: &mut Bundles,
     ) {
         match output {
@@ -335,7 +333,7 @@ impl TopicTask {
         }
     }
 
-    fn read(&self, job: ReaderJob, log: &Arc<dyn TopicLog>, reads: &QueueSender<ReaderDone>) {
+    fn read(&self, job: ReaderJob, log: &Arc<dyn TopicLog>, reads: &mpsc::UnboundedSender<ReaderDone>) {
         // The receiver is gone only when the task ends.
         if let Some(done) = job.run_from_memory(&**log) {
             drop(reads.send(done));
@@ -353,7 +351,7 @@ impl TopicTask {
         }));
     }
 
-    fn ask_for_channels(&self, term: Term, known: QueueSender<(Term, Vec<ChannelName>)>) {
+    fn ask_for_channels(&self, term: Term, known: mpsc::UnboundedSender<(Term, Vec<ChannelName>)>) {
         let Some(source) = &self.known_channels else { return };
         let channels = source.channels_of(&self.name);
         // The receiver is gone only when the task ends.

@@ -157,9 +157,12 @@ pub(super) const fn publish_result_to_wire(result: Result<(), PublishError>) -> 
         Err(PublishError::ChannelNotFound) => messages::PublishResult::ChannelNotFound,
         Err(PublishError::TopicPaused) => messages::PublishResult::TopicPaused,
         // Refused where the client is: no other node is asked.
-        Err(PublishError::TopicNotFound | PublishError::TooManyTopics | PublishError::TooManyNewTopics) => {
-            messages::PublishResult::TopicDeleted
-        }
+        Err(
+            PublishError::TopicNotFound
+            | PublishError::TooManyTopics
+            | PublishError::TooManyNewTopics
+            | PublishError::NoMemoryForTopic,
+        ) => messages::PublishResult::TopicDeleted,
     }
 }
 

@@ -15,7 +15,7 @@ use crate::identity::NodeIdentity;
 use crate::liveness::{HeardLeaders, LeaderLiveness, QuorumClock};
 use crate::locations::LeaderLocations;
 use crate::metadata::MetadataState;
-use crate::raft::{CheckpointBudget, Peers};
+use crate::raft::{CheckpointBudget, ELECTION_TIMEOUT_MIN_MS, Peers};
 use crate::registry::GroupRegistry;
 use crate::replica_id::ReplicaPlacement;
 use crate::reports::Led;
@@ -63,7 +63,7 @@ impl GroupContext {
         let config = Config {
             cluster_name: "nsquorum".into(),
             heartbeat_interval: 200,
-            election_timeout_min: 700,
+            election_timeout_min: ELECTION_TIMEOUT_MIN_MS,
             election_timeout_max: 900,
             enable_tick: false,
             enable_heartbeat: false,

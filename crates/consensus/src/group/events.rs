@@ -10,9 +10,9 @@ use nsquorum_ids::{GroupId, LogIndex, Term};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::{Entry, EntryKind, StorageError};
 use nsquorum_topic::{Applied, BatchView, TopicState};
+use tokio::sync::mpsc;
 
 use crate::error::Refusal;
-use crate::queue::QueueReceiver;
 
 /// What happened in a topic's group, in log order.
 #[derive(Debug)]
@@ -93,7 +93,7 @@ pub struct TopicGroup {
     /// The log.
     pub log: Arc<dyn TopicLog>,
     /// What happens in it.
-    pub events: QueueReceiver<TopicEvent>,
+    pub events: mpsc::UnboundedReceiver<TopicEvent>,
 }
 
 impl fmt::Debug for TopicGroup {

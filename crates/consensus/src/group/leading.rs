@@ -9,10 +9,10 @@ use std::sync::Arc;
 use nsquorum_ids::Term;
 use nsquorum_topic::TopicState;
 use parking_lot::Mutex;
+use tokio::sync::mpsc;
 
 use super::events::TopicEvent;
 use crate::liveness::LeaderLiveness;
-use crate::queue::QueueSender;
 
 #[derive(Default)]
 struct Inner {
@@ -23,13 +23,13 @@ struct Inner {
 
 /// A topic's leadership on this node.
 pub(crate) struct TopicLeading {
-    events: QueueSender<TopicEvent>,
+    events: mpsc::UnboundedSender<TopicEvent>,
     liveness: Arc<LeaderLiveness>,
     inner: Mutex<Inner>,
 }
 
 impl TopicLeading {
-    pub(crate) fn new(events: QueueSender<TopicEvent>, liveness: Arc<LeaderLiveness>) -> Arc<Self> {
+    pub(crate) fn new(events: mpsc::UnboundedSender<TopicEvent>, liveness: Arc<LeaderLiveness>) -> Arc<Self> {
         Arc::new(Self {
             events,
             liveness,
@@ -98,10 +98,9 @@ mod tests {
 
     use super::*;
     use crate::liveness::HeardLeaders;
-    use crate::queue::{QueueReceiver, queue};
 
-    fn leading() -> (Arc<TopicLeading>, QueueReceiver<TopicEvent>) {
-        let (sender, events) = queue();
+    fn leading() -> (Arc<TopicLeading>, mpsc::UnboundedReceiver<TopicEvent>) {
+        let (sender, events) = mpsc::unbounded_channel();
         let clock = Environment::system().clock;
         let liveness = LeaderLiveness::new(GroupId::new(7), Arc::clone(&clock), HeardLeaders::new(clock));
         (TopicLeading::new(sender, liveness), events)

@@ -9,7 +9,7 @@ use nsquorum_ids::{GroupId, LogIndex, NodeId, Term};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::{ENTRY_HEADER_BYTES, Entry, EntryKind, GroupLog, LogId, StorageError};
 use openraft::Raft;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::context::GroupContext;
 use super::events::TopicGroup;
@@ -25,7 +25,6 @@ use crate::faults::Condition;
 use crate::group_name::GroupName;
 use crate::liveness::{Followers, LeaderLiveness};
 use crate::metadata::{MetadataMachine, TopicRecord};
-use crate::queue::queue;
 use crate::raft::{
     GroupStateMachine, Machine, PeerNetworkFactory, Proposal, RaftAnswerSender, RaftLog, RaftMembership, RaftTypes,
     Replica, Serving, encode_membership,
@@ -120,7 +119,7 @@ pub(crate) async fn open_topic(
     record: TopicRecord,
     begins: bool,
 ) -> Result<(RunningGroup, TopicGroup), ConsensusError> {
-    let (sender, events) = queue();
+    let (sender, events) = mpsc::unbounded_channel();
     let me = (context.identity.node, context.identity.incarnation);
     let liveness = context.liveness(record.group);
     let leading = TopicLeading::new(sender.clone(), Arc::clone(&liveness));
@@ -221,7 +220,7 @@ async fn start(
     drop(raft.with_raft_state(|_| ()).await);
     let replica = Arc::new(Replica::new(raft.clone(), nodes.clone()));
     membership.send_replace(Arc::new(replica.membership()));
-    let (inbox, asked) = queue();
+    let (inbox, asked) = mpsc::unbounded_channel();
     let handle = Arc::new(GroupHandle {
         group,
         name,

@@ -8,12 +8,12 @@ use nsquorum_environment::Monotonic;
 use nsquorum_ids::{LogIndex, Term};
 use nsquorum_storage::{Entry, EntryKind, GroupLog, StorageError};
 use openraft::Raft;
+use tokio::sync::mpsc;
 
 use super::events::{TopicEvent, TopicLog};
 use super::proposing::{prepare, propose};
 use crate::faults::{Condition, ReplicaFault};
 use crate::liveness::QuorumClock;
-use crate::queue::QueueSender;
 use crate::raft::{GroupStateMachine, Proposal, RaftTypes};
 use crate::registry::GroupHandle;
 
@@ -23,7 +23,7 @@ pub(super) struct ReplicatedTopicLog {
     pub(super) handle: Arc<GroupHandle>,
     pub(super) quorum: Arc<QuorumClock>,
     pub(super) log: Arc<dyn GroupLog>,
-    pub(super) events: QueueSender<TopicEvent>,
+    pub(super) events: mpsc::UnboundedSender<TopicEvent>,
 }
 
 impl TopicLog for ReplicatedTopicLog {

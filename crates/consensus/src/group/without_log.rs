@@ -7,14 +7,14 @@ use futures_util::future::BoxFuture;
 use nsquorum_ids::{GroupId, LogIndex, Term};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::{Entry, EntryKind, StorageError};
+use tokio::sync::mpsc;
 
 use super::events::{TopicEvent, TopicGroup, TopicLog};
-use crate::queue::{QueueSender, queue};
 
 /// The log of a group that does not run. This node never leads it, so it is never read or written.
 struct NoLog {
     /// The topic's task listens until its topic is deleted.
-    _events: QueueSender<TopicEvent>,
+    _events: mpsc::UnboundedSender<TopicEvent>,
 }
 
 /// The group of a topic that cannot be opened.
@@ -28,7 +28,7 @@ pub(crate) fn topic_elsewhere(name: TopicName, group: GroupId) -> TopicGroup {
 }
 
 fn without_log(name: TopicName, group: GroupId, event: Option<TopicEvent>) -> TopicGroup {
-    let (sender, events) = queue();
+    let (sender, events) = mpsc::unbounded_channel();
     if let Some(event) = event {
         _ = sender.send(event);
     }

@@ -40,6 +40,7 @@ pub(crate) use membership::{RaftMembership, decode_membership, encode_membership
 pub(crate) use network::{PeerNetworkFactory, Peers};
 pub(crate) use replica::{IncomingRequest, Leadership, RaftAnswerSender, Replica};
 pub(crate) use responder::Callback;
+pub(crate) use runtime::ELECTION_TIMEOUT_MIN_MS;
 pub(crate) use serving::Serving;
 pub(crate) use state_machine::GroupStateMachine;
 pub(crate) use types::RaftTypes;

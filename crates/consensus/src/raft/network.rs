@@ -50,6 +50,7 @@ use super::copying::Copying;
 use super::full_disk::refuses;
 use super::log_entry::LogEntry;
 use super::log_holds::LogHolds;
+use super::runtime::VOTE_TIMEOUT;
 use super::snapshots::OutgoingSnapshot;
 use super::state_machine::SnapshotBytes;
 use super::types::RaftTypes;
@@ -242,9 +243,9 @@ impl PeerNetwork {
         })
     }
 
-    async fn ask(&self, request: RaftRequest, option: &RPCOption) -> Result<RaftAnswer, RPCError<RaftTypes>> {
+    async fn ask(&self, request: RaftRequest, timeout: Duration) -> Result<RaftAnswer, RPCError<RaftTypes>> {
         let call = self.call(Class::Control, request)?;
-        match tokio::time::timeout(option.hard_ttl(), call).await {
+        match tokio::time::timeout(timeout, call).await {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(error)) => Err(unreachable(&error).into()),
             Err(_) => Err(too_late().into()),
@@ -336,9 +337,9 @@ impl RaftNetworkV2<RaftTypes> for PeerNetwork {
     async fn vote(
         &mut self,
         rpc: VoteRequest<RaftTypes>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<RaftTypes>, RPCError<RaftTypes>> {
-        match self.ask(RaftRequest::Vote(rpc), &option).await? {
+        match self.ask(RaftRequest::Vote(rpc), VOTE_TIMEOUT).await? {
             RaftAnswer::Vote(answer) => Ok(answer),
             _ => Err(mismatch().into()),
         }
@@ -350,7 +351,7 @@ impl RaftNetworkV2<RaftTypes> for PeerNetwork {
         rpc: VoteRequest<RaftTypes>,
         option: RPCOption,
     ) -> Result<VoteResponse<RaftTypes>, RPCError<RaftTypes>> {
-        match self.ask(RaftRequest::PreVote(rpc), &option).await? {
+        match self.ask(RaftRequest::PreVote(rpc), option.hard_ttl()).await? {
             RaftAnswer::Vote(answer) => Ok(answer),
             _ => Err(mismatch().into()),
         }
@@ -374,7 +375,7 @@ impl RaftNetworkV2<RaftTypes> for PeerNetwork {
         req: TransferLeaderRequest<RaftTypes>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<RaftTypes>, RPCError<RaftTypes>> {
-        match self.ask(RaftRequest::Transfer(req), &option).await? {
+        match self.ask(RaftRequest::Transfer(req), option.hard_ttl()).await? {
             RaftAnswer::Transfer { accepted: true } => Ok(Ok(())),
             RaftAnswer::Transfer { accepted: false } => Ok(Err(TransferLeaderError::LogNotFlushed {
                 expected: None,

@@ -10,6 +10,7 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use nsquorum_ids::{GroupId, NodeId};
+use tokio::sync::mpsc;
 
 use super::full_disk::refuses;
 use super::replica::{IncomingRequest, RaftAnswerSender, Replica};
@@ -19,7 +20,6 @@ use super::wire::{self, NoReplica, RaftAnswer, RaftRequest, SnapshotPart, VoteOf
 use crate::disk_space::DiskSpaces;
 use crate::faults::Condition;
 use crate::liveness::LeaderLiveness;
-use crate::queue::QueueReceiver;
 use crate::replica_id::{ReplicaId, ReplicaNodes};
 
 /// One group's side of what peers ask.
@@ -37,7 +37,7 @@ pub(crate) struct Serving {
 
 impl Serving {
     /// Runs until the inbox closes.
-    pub(crate) async fn run(self, mut inbox: QueueReceiver<IncomingRequest>) {
+    pub(crate) async fn run(self, mut inbox: mpsc::UnboundedReceiver<IncomingRequest>) {
         let mut under_way: FuturesUnordered<BoxFuture<'static, ()>> = FuturesUnordered::new();
         let mut arriving = IncomingSnapshot::default();
         loop {

@@ -121,7 +121,7 @@ impl GroupRegistry {
     ) -> Result<(), IncomingRequest> {
         let mut inner = self.inner.lock();
         if let Some(handle) = inner.open.get(&group) {
-            return handle.inbox.send(asked);
+            return handle.inbox.send(asked).map_err(|unsent| unsent.0);
         }
         if self.faults.of(group) == Some(ReplicaFault::Stopped) {
             return Err(asked); // it will not run before the next start

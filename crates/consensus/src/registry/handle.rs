@@ -6,13 +6,12 @@ use std::sync::Arc;
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{GroupId, NodeId, Term};
 use nsquorum_storage::GroupLog;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use crate::attention::Attention;
 use crate::group_name::GroupName;
 use crate::liveness::{Followers, LeaderLiveness, QuorumClock};
 use crate::membership::Membership;
-use crate::queue::QueueSender;
 use crate::raft::{IncomingRequest, Replica};
 use crate::replica_id::{ReplicaId, ReplicaNodes};
 
@@ -30,7 +29,7 @@ pub(crate) struct GroupHandle {
     pub(crate) liveness: Arc<LeaderLiveness>,
     /// The group's replicas, while this node leads it.
     pub(crate) followers: Followers,
-    pub(crate) inbox: QueueSender<IncomingRequest>,
+    pub(crate) inbox: mpsc::UnboundedSender<IncomingRequest>,
     /// Calls the elections.
     pub(crate) attention: Attention,
     /// Whether this replica campaigns first: the group is new, and its record says so.

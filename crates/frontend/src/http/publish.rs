@@ -189,6 +189,7 @@ fn publish_error(error: PublishError) -> HttpError {
         PublishError::TopicNotFound => return HttpError::not_found("TOPIC_NOT_FOUND"),
         PublishError::TooManyTopics => "TOO_MANY_TOPICS",
         PublishError::TooManyNewTopics => "TOO_MANY_NEW_TOPICS",
+        PublishError::NoMemoryForTopic => "NO_MEMORY_FOR_TOPIC",
         PublishError::TopicPaused => "TOPIC_PAUSED",
         PublishError::TopicDeleted | PublishError::EndedHere => "EXITING",
         PublishError::DiskFull => "DISK_FULL",

@@ -129,7 +129,12 @@ impl Publishers {
                 }
                 Ok(Err(PublishError::EndedHere | PublishError::TimedOut)) => {}
                 Ok(Err(PublishError::Quarantined)) => panic!("the leader has given up on an intact log"),
-                Ok(Err(PublishError::TopicNotFound | PublishError::TooManyTopics | PublishError::TooManyNewTopics)) => {
+                Ok(Err(
+                    PublishError::TopicNotFound
+                    | PublishError::TooManyTopics
+                    | PublishError::TooManyNewTopics
+                    | PublishError::NoMemoryForTopic,
+                )) => {
                     panic!("the topic exists")
                 }
                 Err(TryRecvError::Empty) => still.push(waiting),

@@ -1,8 +1,4 @@
-//! The runtime under openraft: tokio's, but with channels that take little room while nothing happens. openraft has two
-//! dozen of them per group.
-
-mod bounded_queue;
-mod small_watch;
+//! The runtime under openraft: tokio's, but a candidate waits longer for votes.
 
 use std::future::Future;
 use std::time::Duration;
@@ -10,8 +6,12 @@ use std::time::Duration;
 use openraft::rt::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::TokioRuntime;
 
-use self::bounded_queue::BoundedQueue;
-use self::small_watch::SmallWatch;
+/// openraft's `election_timeout_min`. openraft also uses it as the time limit of votes, pre-votes and transfers of
+/// leadership, and of nothing else.
+pub(crate) const ELECTION_TIMEOUT_MIN_MS: u64 = 700;
+/// How long a candidate waits for a vote. The answer comes when the vote is on the voter's disk, which may take
+/// seconds. A longer `election_timeout_min` would also lengthen the leader's lease.
+pub(super) const VOTE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// See the module documentation.
 #[derive(Debug)]
@@ -25,8 +25,8 @@ impl AsyncRuntime for GroupRuntime {
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = <TokioRuntime as AsyncRuntime>::ThreadLocalRng;
-    type Mpsc = BoundedQueue;
-    type Watch = SmallWatch;
+    type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
+    type Watch = <TokioRuntime as AsyncRuntime>::Watch;
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
     type Mutex<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
 
@@ -47,7 +47,9 @@ impl AsyncRuntime for GroupRuntime {
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
-        TokioRuntime::timeout(duration, future)
+        // Pre-votes and transfers keep the short limit: the network applies it to them.
+        let is_election = duration == Duration::from_millis(ELECTION_TIMEOUT_MIN_MS);
+        TokioRuntime::timeout(if is_election { VOTE_TIMEOUT } else { duration }, future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: Self::Instant, future: F) -> Self::Timeout<R, F> {
