@@ -156,7 +156,10 @@ fn bury(folder: &Path, graveyard: &Path) -> std::io::Result<()> {
             bury(&path, graveyard)?;
         } else if found.nlink() == 1 && found.len() > MARK_BYTES_MAX {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            fs::rename(&path, graveyard.join(format!("{name}.{}", found.ino())))?;
+            // The janitor leaves a grave alone while the database has a file of its name. Such a file goes at once.
+            if !graveyard.with_file_name(DATABASE_FOLDER).join(&*name).exists() {
+                fs::rename(&path, graveyard.join(format!("{name}.{}", found.ino())))?;
+            }
         }
     }
     Ok(())

@@ -59,10 +59,18 @@ impl Graveyard {
     fn find_dead(&mut self) {
         for item in fs::read_dir(&self.graves).into_iter().flatten().flatten() {
             let Ok(found) = item.metadata() else { continue };
-            if found.is_file() && found.nlink() == 1 {
+            // Some file systems report one link for every file, and others a count that is out of date.
+            if found.is_file() && found.nlink() == 1 && !self.has_first_name(&item.path()) {
                 self.dead.entry(item.path()).or_insert(found.len());
             }
         }
+    }
+
+    /// Whether the database may still have the file of this grave. Inode numbers are not compared: a file system that
+    /// does not count links may give each name its own.
+    fn has_first_name(&self, grave: &Path) -> bool {
+        let first = self.database.join(grave.file_stem().unwrap_or_default());
+        first.try_exists().unwrap_or(true)
     }
 
     fn link_new(&mut self) {
@@ -83,7 +91,7 @@ impl Graveyard {
             }
             // The inode makes the name unique: the database may count its files from the start again.
             let name = format!("{}.{}", item.file_name().to_string_lossy(), found.ino());
-            match fs::hard_link(&path, self.graves.join(name)) {
+            match link_counted(&path, &self.graves.join(name)) {
                 Ok(()) => {}
                 Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::AlreadyExists) => {}
                 Err(error) => {
@@ -115,6 +123,16 @@ impl Graveyard {
             Swept::More
         }
     }
+}
+
+/// Gives a file a second name, and takes it back if the file system does not count it.
+fn link_counted(path: &Path, grave: &Path) -> std::io::Result<()> {
+    fs::hard_link(path, grave)?;
+    if fs::metadata(grave)?.nlink() == 1 && path.exists() {
+        fs::remove_file(grave)?;
+        return Err(std::io::Error::other("the file system does not count links"));
+    }
+    Ok(())
 }
 
 /// Cuts the end off; at the beginning, removes the file. Says how many bytes are left.
@@ -204,7 +222,27 @@ mod tests {
         graveyard.look();
         while graveyard.step() == Swept::More {}
         graveyard.look();
-        assert_eq!(graves(&graveyard).len(), 1);
         assert_eq!(fs::read(&path).unwrap(), b"new");
+        // Both graves wait until the name is free.
+        fs::remove_file(&path).unwrap();
+        graveyard.look();
+        while graveyard.step() == Swept::More {}
+        assert!(graves(&graveyard).is_empty());
+    }
+
+    /// On a file system that does not count links, a second name looks like this.
+    #[test]
+    fn a_grave_with_one_link_is_left_alone_while_the_database_has_its_file() {
+        let (_directory, mut graveyard) = setup();
+        let (living, grave) = (
+            graveyard.database.join("000004.log"),
+            graveyard.graves.join("000004.log.77"),
+        );
+        for path in [&living, &grave] {
+            fs::write(path, b"acknowledged").unwrap();
+        }
+        assert_eq!(graveyard.look(), Swept::Clean);
+        fs::remove_file(living).unwrap();
+        assert_eq!(graveyard.look(), Swept::More);
     }
 }
