@@ -88,11 +88,25 @@ fn families(memtable_bytes: u64) -> [(&'static str, u64); 4] {
     ]
 }
 
-/// Bytes of the write-ahead logs in a database's folder. Most of them would be written once more when it is opened.
-fn log_bytes(path: &Path) -> u64 {
+/// The write-ahead logs in a database's folder.
+fn log_files(path: &Path) -> impl Iterator<Item = std::fs::DirEntry> {
     let files = std::fs::read_dir(path).into_iter().flatten().flatten();
-    let logs = files.filter(|file| file.path().extension().is_some_and(|extension| extension == "log"));
-    logs.filter_map(|file| Some(file.metadata().ok()?.len())).sum()
+    files.filter(|file| file.path().extension().is_some_and(|extension| extension == "log"))
+}
+
+/// Bytes of the write-ahead logs. Most of them would be written once more when the database is opened.
+fn log_bytes(path: &Path) -> u64 {
+    log_files(path)
+        .filter_map(|file| Some(file.metadata().ok()?.len()))
+        .sum()
+}
+
+/// What a killed process has written may be in the page cache only. It counts as stored once it is replayed.
+fn sync_logs(path: &Path) -> Result<(), StorageError> {
+    log_files(path).try_for_each(|file| {
+        let synced = std::fs::File::open(file.path()).and_then(|log| log.sync_all());
+        synced.map_err(|error| StorageError::at("sync", &file.path(), &error))
+    })
 }
 
 /// A blob file ends with the entry that reaches so many bytes.
@@ -133,6 +147,7 @@ impl Database {
         let mut node = node_options(options);
         if has_large_memtables {
             tracing::warn!(path = %path.display(), logs, "no space for a flush: opening the database without one");
+            sync_logs(path)?;
             // There is no space to reserve for the next log either.
             let settings = "avoid_flush_during_recovery=true;allow_fallocate=false";
             node = node.get_options_from_string(settings).map_err(|error| failed(&error))?;
