@@ -63,6 +63,8 @@ pub fn begin_anew(survey: Survey, occasion: Occasion, environment: &Environment)
     } = survey;
     let first = survivors.remove(0);
     let intact = first.intact_groups();
+    let own = logs.iter().filter(|(_, log)| log.survivor == 0);
+    let own: Vec<_> = own.map(|(group, _)| (*group, first.last_entry(*group))).collect();
     let Survivor {
         path, identity, held, ..
     } = first;
@@ -75,8 +77,8 @@ pub fn begin_anew(survey: Survey, occasion: Occasion, environment: &Environment)
         ..StoreOptions::new(&path, environment.clone())
     };
     let store = RocksStore::open(options)?;
-    for (group, log) in logs.iter().filter(|(_, log)| log.survivor == 0) {
-        if store.open_group(*group)?.state().last != Some(log.last) {
+    for (group, last) in own {
+        if store.open_group(group)?.state().last != last {
             return Err(RecoveryError::Changed(path));
         }
     }

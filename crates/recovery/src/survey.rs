@@ -111,16 +111,26 @@ impl Survivor {
         self.report.groups.iter().find(|found| found.group == group)
     }
 
-    /// The end of a group's log, damaged or not.
+    /// The last entry of a group's log, whoever wrote it.
+    pub(crate) fn last_entry(&self, group: GroupId) -> Option<LogId> {
+        self.group(group)?.last
+    }
+
+    /// How far a group's log goes, damaged or not. The terms of a recovery that was cut off hold no message, and would
+    /// outrank every log of the old cluster.
     fn end_of(&self, group: GroupId) -> Option<LogId> {
-        self.group(group).and_then(|report| report.last)
+        let report = self.group(group)?;
+        match self.identity.unfinished {
+            Some(_) => report.last_before_recovery,
+            None => report.last,
+        }
     }
 
     /// The end of a group's log, if all of it can be read.
     fn intact_end(&self, report: &GroupReport) -> Option<LogId> {
         let has_state = report.group == GroupId::METADATA || report.topic.is_some();
         let is_intact = has_state && self.findings_of(report.group).next().is_none();
-        report.last.filter(|_| is_intact)
+        self.end_of(report.group).filter(|_| is_intact)
     }
 
     /// The end of a topic's log whose only fault is that it was still being copied.
@@ -128,16 +138,16 @@ impl Survivor {
         report.topic.as_ref()?.missing_count?;
         let mut findings = self.findings_of(report.group);
         let is_only_fault = findings.all(|finding| matches!(finding.place, Place::PurgedEntries(_)));
-        report.last.filter(|_| is_only_fault)
+        self.end_of(report.group).filter(|_| is_only_fault)
     }
 
-    /// The groups of whose logs all can be read.
+    /// The groups whose logs can be read completely, and to which no recovery has added.
     pub(crate) fn intact_groups(&self) -> BTreeSet<GroupId> {
         let intact = self
             .report
             .groups
             .iter()
-            .filter(|report| self.intact_end(report).is_some());
+            .filter(|report| self.intact_end(report).is_some_and(|end| report.last == Some(end)));
         intact.map(|report| report.group).collect()
     }
 }

@@ -5,7 +5,7 @@ use std::fmt;
 
 use nsquorum_ids::{GroupId, NodeId, NodeIncarnation};
 use nsquorum_storage::inspect::{FileCounts, Finding, Place, StoredGroup};
-use nsquorum_storage::{CheckpointSlot, Identity, LogId, Vote};
+use nsquorum_storage::{CheckpointSlot, EntryKind, EntryRow, Identity, LogId, Vote};
 use nsquorum_topic::{Attempts, ChannelIncarnation, Digest, LogTime, MedianTime, Seq, SeqRange, TopicState};
 
 use crate::replay::Replayed;
@@ -72,6 +72,8 @@ pub struct GroupReport {
     pub purged: Option<LogId>,
     /// The last entry; if there is none, the purge point.
     pub last: Option<LogId>,
+    /// The same without the terms that a recovery has added at the end.
+    pub last_before_recovery: Option<LogId>,
     /// How far the log is known to be committed.
     pub committed: Option<LogId>,
     /// Entries in the log.
@@ -99,6 +101,7 @@ impl GroupReport {
             vote: stored.vote,
             purged: stored.purged,
             last: replayed.last,
+            last_before_recovery: last_before_recovery(stored).min(replayed.last),
             committed: stored.committed,
             entries: replayed.entries,
             entry_bytes: replayed.entry_bytes,
@@ -106,6 +109,20 @@ impl GroupReport {
             topic: None,
         }
     }
+}
+
+/// A recovery begins its term with a membership. An elected leader begins with a blank entry, and term 0 is genesis.
+fn last_before_recovery(stored: &StoredGroup) -> Option<LogId> {
+    let mut terms = stored.rows.chunk_by(|one, next| one.term == next.term).rev();
+    let is_elected = |rows: &&[EntryRow]| {
+        let goes_on_after_purge = stored.purged.is_some_and(|purged| purged.term == rows[0].term);
+        rows[0].kind != EntryKind::Membership || rows[0].term.get() == 0 || goes_on_after_purge
+    };
+    terms
+        .find(is_elected)
+        .and_then(<[EntryRow]>::last)
+        .map(EntryRow::log_id)
+        .or(stored.purged)
 }
 
 /// A topic's state after the last entry of its log.

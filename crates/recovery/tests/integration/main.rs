@@ -128,6 +128,32 @@ fn of_each_topic_the_log_counts_that_goes_furthest() {
 }
 
 #[test]
+fn a_recovery_that_was_cut_off_does_not_make_a_stale_log_the_furthest() {
+    let (stale, better) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    for (path, seed, messages) in [
+        (stale.path(), 1, &["early"][..]),
+        (better.path(), 2, &["early", "late"]),
+    ] {
+        let node = Node::new(path, seed);
+        let mut orders = node.topic(ORDERS);
+        messages.iter().for_each(|body| orders.publish(body));
+        drop(orders);
+        node.stop();
+    }
+    // Twice, each time cut off before its last step.
+    let identity = Identity::read(stale.path()).unwrap();
+    for _ in 0..2 {
+        recover(&[stale.path()], &[]).unwrap();
+        mark_unfinished(stale.path(), identity.clone(), "nsquorum recover").unwrap();
+    }
+    recover(&[stale.path(), better.path()], &[]).unwrap();
+    check(stale.path());
+    let store = RocksStore::open(options(stale.path(), 3)).unwrap();
+    assert_eq!(bodies(&store, ORDERS), ["early", "late"]);
+    store.close().unwrap();
+}
+
+#[test]
 fn a_log_whose_beginning_is_gone_is_taken_over_with_its_checkpoints() {
     for is_second_time in [false, true] {
         take_over_a_purged_log(is_second_time);
