@@ -174,15 +174,18 @@ impl SeqSet {
         self.count = self.numbers.len();
     }
 
-    /// About how many bytes [`encode`](Self::encode) writes, at worst: a number of its own takes four, and those that
-    /// are dense a bit.
+    /// About how many bytes [`encode`](Self::encode) writes, at worst: a range takes four, and numbers that are
+    /// dense a bit each.
     pub(crate) fn encoded_bytes_max(&self) -> u64 {
         let (Some(first), Some(last)) = (self.first(), self.last()) else {
             return 0;
         };
         let blocks = (last.get() >> BLOCK_BITS) - (first.get() >> BLOCK_BITS) + 1;
         let bitmaps = blocks.saturating_mul(BITMAP_BYTES as u64);
-        self.count.saturating_mul(RANGE_BYTES as u64).min(bitmaps)
+        // A range ends only at a missing number or with its block.
+        let missing = (last.get() - first.get()).saturating_sub(self.count - 1);
+        let ranges = self.count.min(missing.saturating_add(blocks));
+        ranges.saturating_mul(RANGE_BYTES as u64).min(bitmaps)
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
@@ -356,12 +359,11 @@ mod tests {
         let mut set = SeqSet::default();
         assert_eq!(set.encoded_bytes_max(), 0);
         set.insert(range(1, 3));
-        assert_eq!(set.encoded_bytes_max(), 12);
-        set.insert(range(10, 1_000_000));
-        assert_eq!(set.encoded_bytes_max(), 16 * 8192);
+        assert_eq!(set.encoded_bytes_max(), 4);
         // The worst case: nothing is next to anything.
         let mut odd = SeqSet::default();
         (0..500_000).for_each(|i| _ = odd.add(Seq::new(2 * i + 1)));
+        assert_eq!(odd.encoded_bytes_max(), 16 * 8192);
         let encoded = encoded(&odd).len() as u64;
         assert!(encoded <= odd.encoded_bytes_max() + 16 * 9 + 4, "{encoded}");
     }
@@ -427,5 +429,14 @@ mod tests {
             (set.first(), set.last(), set.len()),
             (Some(Seq::new(20)), Some(Seq::new(24)), 5)
         );
+    }
+
+    #[test]
+    fn a_long_run_is_estimated_at_a_few_bytes_for_each_block() {
+        let mut set = SeqSet::default();
+        set.insert(SeqRange::new(Seq::new(2), Seq::new(1_000_000)).unwrap());
+        assert_eq!(set.encoded_bytes_max(), 16 * RANGE_BYTES as u64);
+        set.remove(Seq::new(500));
+        assert_eq!(set.encoded_bytes_max(), 17 * RANGE_BYTES as u64);
     }
 }

@@ -518,24 +518,24 @@ fn a_full_state_stops_new_messages_but_not_what_came_back() {
         state_bytes_max: 10,
         ..LeaderLimits::default()
     };
-    let (mut history, id) = leading(limits, WINDOW, 4);
-    publish(&mut history, 6);
-    assert_eq!(take(&mut history, id), [1, 2, 3, 4]);
-    // Numbers 2 to 4 out of order are more than 10 bytes.
-    for seq in [2, 3, 4] {
+    let (mut history, id) = leading(limits, WINDOW, 6);
+    publish(&mut history, 8);
+    assert_eq!(take(&mut history, id), [1, 2, 3, 4, 5, 6]);
+    // Three ranges are more than 10 bytes.
+    for seq in [2, 4, 6] {
         finish(&mut history, id, seq);
     }
     let before = take(&mut history, id);
-    assert_eq!(before.last(), Some(&6), "the bound was reached only now: {before:?}");
+    assert_eq!(before.last(), Some(&8), "the bound was reached only now: {before:?}");
     publish(&mut history, 2);
     assert_eq!(take(&mut history, id), before, "no room for new ones");
     requeue(&mut history, id, 1, 0);
     assert!(
         take(&mut history, id).contains(&1),
-        "although 7 and 8 are before it in the queue"
+        "although 9 and 10 are before it in the queue"
     );
     finish(&mut history, id, 1);
-    assert_eq!(take(&mut history, id), [5, 6, 7, 8]);
+    assert_eq!(take(&mut history, id), [3, 5, 7, 8, 9, 10]);
 }
 
 #[test]
