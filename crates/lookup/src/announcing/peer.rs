@@ -9,7 +9,7 @@ use serde::Serialize;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
 use super::difference::difference;
 use super::{Announcer, NodeTopics};
@@ -152,6 +152,9 @@ impl Peer {
     /// Says what the node holds until the connection is lost.
     async fn serve(&mut self, mut connection: TcpStream) -> Lost {
         let mut said = Arc::new(NodeTopics::new());
+        // One timer for the whole connection: no other command keeps the node listed.
+        let mut pings = interval_at(Instant::now() + PING_EVERY, PING_EVERY);
+        pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let held = Arc::clone(&self.held.borrow_and_update());
             for command in difference(&said, &held) {
@@ -172,7 +175,7 @@ impl Peer {
                     // The announcer ends, and this with it.
                     std::future::pending::<()>().await;
                 },
-                () = tokio::time::sleep(PING_EVERY) => if let Err(lost) = order(&mut connection, "PING\n").await {
+                _ = pings.tick() => if let Err(lost) = order(&mut connection, "PING\n").await {
                     return lost;
                 },
             }

@@ -170,11 +170,9 @@ async fn commands(listener: &TcpListener, count: usize) -> Option<Vec<(String, D
     Some(commands)
 }
 
-/// The clock runs by itself, but not so fast that the ends of a socket have no time for each other. If they have none
-/// all the same, the node takes the connection for lost and makes another.
-#[tokio::test]
-async fn a_registered_node_pings_every_fifteen_seconds() {
-    let broker = node().await;
+/// The first commands of a node. The clock runs by itself, but not so fast that the ends of a socket have no time for
+/// each other. If they have none all the same, the node takes the connection for lost and makes another.
+async fn heard_from(broker: &Broker, count: usize) -> Vec<(String, Duration)> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (_addresses, watched) = watch::channel(vec![listener.local_addr().unwrap().to_string()]);
     let (_stop, stopped) = StopSource::new();
@@ -188,15 +186,34 @@ async fn a_registered_node_pings_every_fifteen_seconds() {
     });
     let heard = tokio::time::timeout(10 * PATIENCE, async {
         loop {
-            if let Some(commands) = commands(&listener, 3).await {
+            if let Some(commands) = commands(&listener, count).await {
                 break commands;
             }
         }
     });
-    for (command, after) in heard.await.expect("a connection that lasts") {
+    heard.await.expect("a connection that lasts")
+}
+
+#[tokio::test]
+async fn a_registered_node_pings_every_fifteen_seconds() {
+    for (command, after) in heard_from(&node().await, 3).await {
         assert_eq!(command, "PING\n");
         assert!((14_900..15_900).contains(&after.as_millis()), "{after:?}");
     }
+}
+
+#[tokio::test]
+async fn a_node_whose_topics_keep_changing_pings_all_the_same() {
+    let broker = node().await;
+    let creating = broker.clone();
+    tokio::spawn(async move {
+        for number in 0..1_000 {
+            tokio::time::sleep(Duration::from_secs(4)).await;
+            creating.create_topic(&topic(&format!("topic-{number}"))).await.unwrap();
+        }
+    });
+    let heard = heard_from(&broker, 12).await;
+    assert!(heard.iter().any(|(command, _)| command == "PING\n"), "{heard:?}");
 }
 
 #[tokio::test]
