@@ -75,6 +75,7 @@ pub(crate) fn replicas_of(
 
 fn report(handle: &GroupHandle, term: Term, quorum: &QuorumClock, now: Monotonic) -> GroupReport {
     let (progress, membership) = (handle.replica.progress(), handle.membership());
+    handle.followers.look(now, term, &progress);
     let report = |replica: ReplicaId| {
         let (node, matched) = (handle.nodes.node_of(replica), progress.of(replica));
         let is_level = matched >= progress.last;

@@ -38,6 +38,10 @@ const LOOK_AGAIN: [Duration; 4] = [
     Duration::from_millis(500),
 ];
 
+/// So many of these pauses are also made for a replica that is not in sync although its node answers: the first entries
+/// of a term may be on their way to it.
+const LOOKS_FOR_REPLICAS: usize = 3;
+
 /// The cluster as one node sees it at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterStatus {
@@ -55,9 +59,26 @@ pub struct ClusterStatus {
     pub incomplete: usize,
     /// How many replicas a topic has, unless somebody has said otherwise.
     pub usual_replicas: usize,
+    /// The groups whose leader the asked node refuses, because it lacks entries that this node knows to be committed.
+    pub refused_leaders: Vec<GroupId>,
 }
 
 impl ClusterStatus {
+    fn groups(&self) -> impl Iterator<Item = &GroupStatus> {
+        self.topics.iter().map(|(_, group)| group).chain([&self.metadata])
+    }
+
+    fn waits_for_replica(&self) -> bool {
+        let answers = |node: NodeId| {
+            self.nodes
+                .iter()
+                .any(|known| known.node == node && known.liveness.is_alive())
+        };
+        let lags = |replica: &ReplicaStatus| replica.progress.is_some_and(|progress| !progress.in_sync);
+        let mut replicas = self.groups().flat_map(|group| &group.replicas);
+        replicas.any(|replica| lags(replica) && replica.fault.is_none() && answers(replica.node))
+    }
+
     /// Whether the cluster can do without this damaged node: the metadata and each of the node's topics have a majority
     /// of replicas in sync on intact nodes. A node that does not answer may be damaged too.
     pub(crate) fn can_spare(&self, node: NodeId, metadata: &MetadataState) -> bool {
@@ -265,11 +286,21 @@ impl StatusSources {
         of_quorum.unwrap_or(SpaceState::RefuseAll)
     }
 
+    fn refused_leaders(&self) -> Vec<GroupId> {
+        let refusing = self
+            .registry
+            .all()
+            .into_iter()
+            .filter(|handle| handle.lost_commits.is_found());
+        refusing.map(|handle| handle.group).collect()
+    }
+
     /// Asks the other nodes; takes two seconds at most.
     pub(crate) async fn gather(self) -> ClusterStatus {
         let mut status = self.ask().await;
-        for pause in LOOK_AGAIN {
-            if status.metadata.leader.is_some() && status.topics.iter().all(|(_, topic)| topic.leader.is_some()) {
+        for (asked, pause) in LOOK_AGAIN.into_iter().enumerate() {
+            let has_leaders = status.groups().all(|group| group.leader.is_some());
+            if has_leaders && (asked >= LOOKS_FOR_REPLICAS || !status.waits_for_replica()) {
                 break;
             }
             tokio::time::sleep(pause).await;
@@ -333,6 +364,7 @@ impl StatusSources {
                 .collect(),
             incomplete: state.incomplete_topics(),
             usual_replicas: state.usual_replicas(),
+            refused_leaders: self.refused_leaders(),
         }
     }
 }
@@ -496,6 +528,7 @@ mod tests {
             topics,
             incomplete: 0,
             usual_replicas: 3,
+            refused_leaders: Vec::new(),
         }
     }
 

@@ -142,7 +142,7 @@ impl Elections {
             return None;
         } else if is_time {
             self.probe(&handle, now);
-            if holds && handle.liveness.is_active(now, ACTIVE_FOR) {
+            if holds && (handle.liveness.is_active(now, ACTIVE_FOR) || handle.replica.awaits_confirmation()) {
                 self.environment.spawn.spawn(handle.replica.renew_lease());
             }
         }

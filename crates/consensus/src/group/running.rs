@@ -26,8 +26,8 @@ use crate::group_name::GroupName;
 use crate::liveness::{Followers, LeaderLiveness};
 use crate::metadata::{MetadataMachine, TopicRecord};
 use crate::raft::{
-    GroupStateMachine, Machine, PeerNetworkFactory, Proposal, RaftAnswerSender, RaftLog, RaftMembership, RaftTypes,
-    Replica, Serving, encode_membership,
+    Confirmations, GroupStateMachine, IncomingRequest, LostCommits, Machine, PeerNetworkFactory, Proposal,
+    RaftAnswerSender, RaftLog, RaftMembership, RaftTypes, Replica, Serving, encode_membership,
 };
 use crate::registry::{GroupHandle, GroupRegistry};
 use crate::replica_id::ReplicaNodes;
@@ -201,11 +201,14 @@ async fn start(
     let purging = Purging::new(machine.applied_bytes(), context);
     let is_new = begin_if_empty(&*log, &founders).await?;
     let (membership, known_membership) = watch::channel(Arc::default());
+    let peers = context.peers.as_ref().map(|peers| peers.network.clone());
+    let confirmations = Confirmations::new(peers.as_ref().map(|peers| Arc::clone(&peers.calls)));
     let network = PeerNetworkFactory {
         group,
         nodes: nodes.clone(),
         membership: known_membership.clone(),
-        peers: context.peers.as_ref().map(|peers| peers.network.clone()),
+        peers,
+        confirmations: confirmations.clone(),
         holds: purging.holds(),
         applied_bytes: machine.applied_bytes(),
     };
@@ -218,7 +221,7 @@ async fn start(
     // Once the core answers, it shows the membership in its log. One that has ended has nothing to show, and its
     // supervisor says why.
     drop(raft.with_raft_state(|_| ()).await);
-    let replica = Arc::new(Replica::new(raft.clone(), nodes.clone()));
+    let replica = Arc::new(Replica::new(raft.clone(), nodes.clone(), confirmations));
     membership.send_replace(Arc::new(replica.membership()));
     let (inbox, asked) = mpsc::unbounded_channel();
     let handle = Arc::new(GroupHandle {
@@ -226,33 +229,18 @@ async fn start(
         name,
         me,
         membership: known_membership,
-        nodes: nodes.clone(),
+        nodes,
+        lost_commits: Arc::new(LostCommits::new(Arc::clone(&stored))),
         log: stored,
         campaigns_first: is_new && first_leader == Some(context.identity.node),
-        replica: Arc::clone(&replica),
-        liveness: Arc::clone(&liveness),
+        replica,
+        liveness,
         followers: Followers::default(),
         inbox,
         attention: context.registry.attention().clone(),
         depose: depose(Arc::clone(&hooks)),
     });
-    let spawn = &context.environment.spawn;
-    if let Some(peers) = &context.peers {
-        let serving = Serving {
-            group,
-            me,
-            nodes,
-            replica,
-            answers: RaftAnswerSender {
-                links: Arc::clone(&peers.links),
-                group,
-            },
-            liveness,
-            condition: condition.clone(),
-            spaces: Arc::clone(&context.spaces),
-        };
-        spawn.spawn(Box::pin(serving.run(asked)));
-    }
+    serve_peers(context, &handle, condition.clone(), asked);
     context.registry.open(Arc::clone(&handle));
     let (stop, stopped) = watch::channel(false);
     let supervisor = GroupSupervisor {
@@ -269,13 +257,41 @@ async fn start(
         purging,
         progress: Progress::default(),
     };
-    spawn.spawn(Box::pin(supervisor.run(reclaimed, stopped)));
+    context
+        .environment
+        .spawn
+        .spawn(Box::pin(supervisor.run(reclaimed, stopped)));
     Ok(RunningGroup {
         raft,
         registry: context.registry.clone(),
         handle,
         stop,
     })
+}
+
+/// Answers what peers ask of the group's replica, if the node has any.
+fn serve_peers(
+    context: &GroupContext,
+    handle: &GroupHandle,
+    condition: Condition,
+    asked: mpsc::UnboundedReceiver<IncomingRequest>,
+) {
+    let Some(peers) = &context.peers else { return };
+    let serving = Serving {
+        group: handle.group,
+        me: handle.me,
+        nodes: handle.nodes.clone(),
+        replica: Arc::clone(&handle.replica),
+        answers: RaftAnswerSender {
+            links: Arc::clone(&peers.links),
+            group: handle.group,
+        },
+        liveness: Arc::clone(&handle.liveness),
+        condition,
+        spaces: Arc::clone(&context.spaces),
+        lost_commits: Arc::clone(&handle.lost_commits),
+    };
+    context.environment.spawn.spawn(Box::pin(serving.run(asked)));
 }
 
 /// Opens a group's log, and the machine as far as its last checkpoint goes.

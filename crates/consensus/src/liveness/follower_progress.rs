@@ -17,10 +17,6 @@ use crate::replica_id::ReplicaId;
 /// A replica that was level with the leader within this time is in sync: losing any other one costs nothing.
 pub(crate) const IN_SYNC_WITHIN: Duration = Duration::from_secs(10);
 
-/// For so long a new leader takes a replica that it has not yet seen level for one that is in sync. The first entries
-/// of a new topic are on their way to it.
-const JUDGED_AFTER: Duration = Duration::from_millis(500);
-
 /// A replica and the mark that it has to reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Chase {
@@ -49,6 +45,9 @@ impl Chase {
 
     /// The leader's log ends at `last`, the replica's at `at`, as far as is known.
     pub(crate) fn look(&mut self, now: Monotonic, last: u64, at: Option<u64>) {
+        if at.is_none() {
+            self.level = None;
+        }
         if at >= Some(self.mark) {
             self.level = self.level.max(Some(self.mark_set));
             self.mark = last;
@@ -125,17 +124,13 @@ impl Followers {
         }
     }
 
-    /// Whether the replica was level with the leader of this term lately, or the term is too young to tell.
+    /// Whether the replica was seen level with the leader of this term lately.
     pub(crate) fn is_in_sync(&self, now: Monotonic, term: Term, replica: ReplicaId) -> bool {
         let watched = self.0.lock();
-        if watched.term != term {
-            return watched.term < term;
-        }
-        let chase = watched.replicas.get(&replica);
-        chase.is_some_and(|chase| match chase.behind(now) {
-            Some(behind) => behind < IN_SYNC_WITHIN,
-            None => now.since(chase.mark_set) < JUDGED_AFTER,
-        })
+        let chase = watched.replicas.get(&replica).filter(|_| watched.term == term);
+        chase
+            .and_then(|chase| chase.behind(now))
+            .is_some_and(|behind| behind < IN_SYNC_WITHIN)
     }
 }
 
@@ -175,17 +170,25 @@ mod tests {
         assert!(!followers.is_in_sync(now, Term::new(3), REPLICAS[1]), "another term");
     }
 
-    /// `nsquorum status` called a cluster degraded right after the first message of a new topic.
     #[test]
-    fn a_replica_that_still_gets_the_first_entries_is_in_sync() {
+    fn a_replica_is_in_sync_only_when_it_was_seen_level_since_it_last_confirmed_nothing() {
         let followers = Followers::default();
         assert!(
-            followers.is_in_sync(at(0), TERM, REPLICAS[2]),
+            !followers.is_in_sync(at(0), TERM, REPLICAS[2]),
             "before the first sample"
         );
-        for ms in (0..=1_000).step_by(100) {
-            followers.look(at(ms), TERM, &progress(8, [Some(8), Some(8), Some(7)]));
-            assert_eq!(followers.is_in_sync(at(ms), TERM, REPLICAS[2]), ms < 500, "at {ms} ms");
+        for (ms, matched, is_in_sync) in [
+            (0, Some(2), false),
+            (1, Some(8), true),
+            (2, None, false),
+            (3, Some(2), false),
+        ] {
+            followers.look(at(ms), TERM, &progress(8, [Some(8), Some(8), matched]));
+            assert_eq!(
+                followers.is_in_sync(at(ms), TERM, REPLICAS[2]),
+                is_in_sync,
+                "at {ms} ms"
+            );
         }
     }
 

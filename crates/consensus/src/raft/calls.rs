@@ -71,7 +71,7 @@ impl Calls {
         matches!(self.links.peers().borrow().get(&to), Some(PeerState::Up { version, .. }) if *version >= since)
     }
 
-    fn link(&self, to: NodeId) -> Option<LinkEpoch> {
+    pub(super) fn link(&self, to: NodeId) -> Option<LinkEpoch> {
         self.links.peers().borrow().get(&to).and_then(|peer| peer.epoch())
     }
 

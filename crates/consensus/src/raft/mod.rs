@@ -5,6 +5,7 @@
 
 mod calls;
 mod checkpoints;
+mod confirmations;
 mod copy_budget;
 mod copying;
 mod digests;
@@ -12,6 +13,7 @@ mod full_disk;
 mod log_entry;
 mod log_holds;
 mod log_store;
+mod lost_commits;
 mod machine;
 mod membership;
 mod membership_change;
@@ -29,12 +31,14 @@ mod wire;
 
 pub(crate) use calls::Calls;
 pub(crate) use checkpoints::CheckpointBudget;
+pub(crate) use confirmations::Confirmations;
 pub(crate) use copy_budget::CopyBudget;
 pub use copy_budget::CopyRate;
 pub(crate) use digests::{DigestAnswer, DigestRequest, ENTRY_AWAITED_MAX};
 pub(crate) use log_entry::Proposal;
 pub(crate) use log_holds::LogHolds;
 pub(crate) use log_store::RaftLog;
+pub(crate) use lost_commits::LostCommits;
 pub use machine::{Impossible, Machine};
 pub(crate) use membership::{RaftMembership, decode_membership, encode_membership};
 pub(crate) use network::{PeerNetworkFactory, Peers};

@@ -30,7 +30,7 @@ use bytes::Bytes;
 use futures_util::{FutureExt, Stream, StreamExt};
 use nsquorum_environment::{Clock, Monotonic};
 use nsquorum_ids::{GroupId, NodeId};
-use nsquorum_links::Class;
+use nsquorum_links::{Class, LinkEpoch};
 use nsquorum_storage::Entry;
 use openraft::entry::RaftEntry;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -45,6 +45,7 @@ use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::Sleep;
 
 use super::calls::{Call, Calls};
+use super::confirmations::Confirmations;
 use super::copy_budget::{Allowance, CopyBudget};
 use super::copying::Copying;
 use super::full_disk::refuses;
@@ -97,6 +98,7 @@ pub(crate) struct PeerNetworkFactory {
     /// Who votes in the group.
     pub(crate) membership: watch::Receiver<Arc<Membership>>,
     pub(crate) peers: Option<Peers>,
+    pub(crate) confirmations: Confirmations,
     pub(crate) holds: LogHolds,
     /// Bytes of entries that this replica has applied: how fast the log grows.
     pub(crate) applied_bytes: Arc<AtomicU64>,
@@ -112,6 +114,7 @@ impl PeerNetworkFactory {
             append_class,
             peers: self.peers.clone(),
             confirmed: None,
+            confirmations: self.confirmations.clone(),
             copying: Copying::default(),
             allowance: Allowance::default(),
             holds: self.holds.clone(),
@@ -143,6 +146,7 @@ pub(crate) struct PeerNetwork {
     /// The last entry that the peer has confirmed to this leader. openraft makes a new client for each term in which
     /// this node leads.
     confirmed: Option<RaftLogId>,
+    confirmations: Confirmations,
     copying: Copying,
     allowance: Allowance,
     holds: LogHolds,
@@ -181,10 +185,17 @@ fn entry_bytes(request: &AppendEntriesRequest<RaftTypes>) -> usize {
 
 impl PeerNetwork {
     /// Takes in what the peer confirms, and notices if it refuses what it had.
-    fn compare_with_confirmed(&mut self, result: &StreamAppendResult<RaftTypes>) {
+    fn compare_with_confirmed(&mut self, result: &StreamAppendResult<RaftTypes>, link: Option<LinkEpoch>) {
+        // A heartbeat names the last entry that the peer has confirmed to any client of this leader.
+        let is_heartbeat = self.append_class == Class::Control;
         match result {
-            Ok(matching) => self.confirmed = self.confirmed.max(*matching),
-            Err(StreamAppendError::Conflict(missing)) if self.confirmed >= Some(*missing) => {
+            Ok(matching) => {
+                self.confirmed = self.confirmed.max(*matching);
+                if let Some(link) = link {
+                    self.confirmations.confirm(self.nodes.node_of(self.target), link);
+                }
+            }
+            Err(StreamAppendError::Conflict(missing)) if is_heartbeat || self.confirmed >= Some(*missing) => {
                 if let Some(peers) = &self.peers {
                     (peers.data_lost)(self.nodes.node_of(self.target), self.group);
                 }
@@ -398,6 +409,8 @@ struct UnderWay {
     call: Call,
     previous: Option<RaftLogId>,
     last: Option<RaftLogId>,
+    /// The link to the peer just before the call.
+    link: Option<LinkEpoch>,
 }
 
 /// The answers to a stream of appends. Polling it drives the requests.
@@ -516,8 +529,17 @@ where
             let (applied, now) = (self.network.applied_bytes(), self.network.now());
             self.network.copying.send(entry_bytes(&request), applied, now);
         }
+        let link = self
+            .network
+            .confirmations
+            .link(self.network.nodes.node_of(self.network.target));
         match self.network.call(class, RaftRequest::Append(request)) {
-            Ok(call) => self.under_way.push_back(UnderWay { call, previous, last }),
+            Ok(call) => self.under_way.push_back(UnderWay {
+                call,
+                previous,
+                last,
+                link,
+            }),
             Err(_) => self.input = None,
         }
     }
@@ -557,7 +579,7 @@ where
         let item = match answer {
             Ok(RaftAnswer::Append(answer)) => {
                 let result = answer.into_stream_result(under_way.previous, under_way.last);
-                this.network.compare_with_confirmed(&result);
+                this.network.compare_with_confirmed(&result, under_way.link);
                 Ok(result)
             }
             Ok(_) => Err(mismatch().into()),

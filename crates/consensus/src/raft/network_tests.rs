@@ -168,6 +168,7 @@ async fn pair(group: GroupId) -> (Pair, PeerNetwork) {
         group,
         nodes: ReplicaNodes::new(group, Arc::new(NumbersOfNodes)),
         membership: membership.subscribe(),
+        confirmations: super::Confirmations::new(Some(Arc::clone(&calls))),
         holds: super::LogHolds::default(),
         applied_bytes: Arc::clone(&applied_bytes),
         peers: Some(Peers {

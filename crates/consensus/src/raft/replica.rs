@@ -13,6 +13,7 @@ use openraft::vote::RaftVote;
 use openraft::vote::leader_id_std::LeaderId;
 use openraft::{Raft, ReadPolicy, ServerState};
 
+use super::confirmations::Confirmations;
 use super::digests::{DigestAnswer, DigestRequest};
 use super::membership::membership_of;
 use super::membership_change::change_membership;
@@ -48,6 +49,7 @@ pub(crate) struct Leadership {
 pub(crate) struct Replica {
     raft: Raft<RaftTypes, GroupStateMachine>,
     nodes: ReplicaNodes,
+    confirmations: Confirmations,
     /// Campaigns whose own vote is not on the disk yet. The core stands still until it is, and shows nothing of it.
     begun: Arc<AtomicUsize>,
 }
@@ -69,9 +71,18 @@ impl Drop for Begun {
 }
 
 impl Replica {
-    pub(crate) fn new(raft: Raft<RaftTypes, GroupStateMachine>, nodes: ReplicaNodes) -> Self {
+    pub(crate) fn new(
+        raft: Raft<RaftTypes, GroupStateMachine>,
+        nodes: ReplicaNodes,
+        confirmations: Confirmations,
+    ) -> Self {
         let begun = Arc::default();
-        Self { raft, nodes, begun }
+        Self {
+            raft,
+            nodes,
+            confirmations,
+            begun,
+        }
     }
 
     pub(crate) fn leadership(&self) -> Leadership {
@@ -118,8 +129,28 @@ impl Replica {
         Box::pin(async move { raft.get_read_log_id(ReadPolicy::ReadIndex).await.is_ok() })
     }
 
-    /// How far each replica has the leader's log, if this one leads.
+    /// How far each replica has the leader's log, if this one leads. Nothing is known of a replica that has not
+    /// confirmed its log since it was linked.
     pub(crate) fn progress(&self) -> Progress {
+        let mut progress = self.remembered_progress();
+        for (replica, matched) in &mut progress.matched {
+            matched.take_if(|_| self.is_unconfirmed(*replica));
+        }
+        progress
+    }
+
+    /// Whether a replica has yet to confirm the log that it had before it was linked again. Only a heartbeat asks it
+    /// while nothing is written.
+    pub(crate) fn awaits_confirmation(&self) -> bool {
+        let mut matched = self.remembered_progress().matched.into_iter();
+        matched.any(|(replica, matched)| matched.is_some() && self.is_unconfirmed(replica))
+    }
+
+    fn is_unconfirmed(&self, replica: ReplicaId) -> bool {
+        self.confirmations.is_unconfirmed(self.nodes.node_of(replica))
+    }
+
+    fn remembered_progress(&self) -> Progress {
         let metrics = self.raft.data_metrics();
         let metrics = metrics.borrow_watched();
         let matched = metrics.replication.iter().flatten();

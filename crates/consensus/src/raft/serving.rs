@@ -13,6 +13,7 @@ use nsquorum_ids::{GroupId, NodeId};
 use tokio::sync::mpsc;
 
 use super::full_disk::refuses;
+use super::lost_commits::LostCommits;
 use super::replica::{IncomingRequest, RaftAnswerSender, Replica};
 use super::snapshots::IncomingSnapshot;
 use super::state_machine::SnapshotBytes;
@@ -33,6 +34,7 @@ pub(crate) struct Serving {
     pub(crate) liveness: Arc<LeaderLiveness>,
     pub(crate) condition: Condition,
     pub(crate) spaces: Arc<DiskSpaces>,
+    pub(crate) lost_commits: Arc<LostCommits>,
 }
 
 impl Serving {
@@ -97,7 +99,15 @@ impl Serving {
         request: RaftRequest,
         arriving: &mut IncomingSnapshot,
     ) -> BoxFuture<'static, RaftAnswer> {
+        let term = request.term();
+        if let RaftRequest::Append(append) = &request {
+            self.lost_commits.check(term, append);
+        }
         match request {
+            RaftRequest::Append(_) | RaftRequest::Snapshot(_) if self.lost_commits.refuses(term) => {
+                metrics::counter!("nsquorum_peer_frames_refused_total", "why" => "lost_commits").increment(1);
+                Box::pin(std::future::ready(RaftAnswer::Refused(NoReplica::Stopped)))
+            }
             RaftRequest::Append(request) if refuses(&self.spaces, self.nodes.node_of(self.me), &request) => {
                 metrics::counter!("nsquorum_peer_frames_refused_total", "why" => "no_space").increment(1);
                 Box::pin(std::future::ready(RaftAnswer::Refused(NoReplica::Stopped)))

@@ -97,6 +97,10 @@ impl TestCluster<MemoryDisk> {
         self.nodes[&id].store.as_ref().unwrap().set_space(space);
     }
 
+    pub(crate) fn disk(&mut self, id: NodeId) -> &mut MemoryDisk {
+        &mut self.nodes.get_mut(&id).unwrap().disk
+    }
+
     /// From now on each sync of this node takes so long.
     pub(crate) fn slow_down_disk(&self, id: NodeId, sync_ms: u64) {
         self.nodes[&id].disk.sync_ms.store(sync_ms, Ordering::Relaxed);
@@ -114,6 +118,8 @@ pub(crate) struct TestCluster<D: Disk> {
     checkpoint_bytes: u64,
     /// When a silent node is given up, from its next start on; zero: never.
     pub(crate) replace_after: Duration,
+    /// Nodes that were told that they lack entries which they had confirmed. Without it that fails the test.
+    pub(crate) told_of_loss: Option<Arc<parking_lot::Mutex<BTreeSet<NodeId>>>>,
     nodes: BTreeMap<NodeId, Slot<D>>,
 }
 
@@ -154,6 +160,7 @@ impl<D: Disk> TestCluster<D> {
             mesh,
             checkpoint_bytes,
             replace_after: Duration::ZERO,
+            told_of_loss: None,
             nodes: (1..=count).map(|id| (node(id), slot())).collect(),
         };
         for id in cluster.ids() {
@@ -234,11 +241,15 @@ impl<D: Disk> TestCluster<D> {
             checkpoint_bytes: self.checkpoint_bytes,
             replace_after: self.replace_after,
         };
+        let told_of_loss = self.told_of_loss.clone();
         let peers = ClusterPeers {
             links: Arc::clone(&links) as Arc<dyn nsquorum_links::Links>,
             members,
             copy_rate: CopyRate::UNLIMITED,
-            data_lost: Arc::new(|by, group| panic!("node {by} misses confirmed entries of group {group}")),
+            data_lost: Arc::new(move |by, group| match &told_of_loss {
+                Some(told) => _ = told.lock().insert(id),
+                None => panic!("node {by} misses confirmed entries of group {group}"),
+            }),
         };
         let shared = Arc::new(host.clone());
         let started = runtime.spawn(async move {

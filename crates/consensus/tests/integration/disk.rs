@@ -31,6 +31,16 @@ pub(crate) struct MemoryDisk {
 }
 
 impl MemoryDisk {
+    /// What is durable at this moment, as a snapshot of the machine has it.
+    pub(crate) fn snapshot(&self) -> MemoryStore {
+        self.store.copy(Durability::Stepped)
+    }
+
+    /// The machine is set back. Its node must not run.
+    pub(crate) fn set_back(&mut self, snapshot: MemoryStore) {
+        self.store = snapshot;
+    }
+
     fn stop(&mut self) {
         if let Some((stop, thread)) = self.spinning.take() {
             stop.store(true, Ordering::Relaxed);

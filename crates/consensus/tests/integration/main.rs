@@ -16,4 +16,5 @@ mod histories;
 mod joining;
 mod ledger;
 mod memberships;
+mod set_back;
 mod writer;

@@ -258,6 +258,9 @@ fn assess(status: &ClusterStatus, health: &str) -> (State, Vec<String>) {
             format!("{count} without a leader, publishes fail: {names}"),
         );
     }
+    if !status.refused_leaders.is_empty() {
+        problem(State::Unavailable, lost_commits(status));
+    }
     if health != "OK" {
         problem(
             State::Degraded,
@@ -330,6 +333,20 @@ fn assess(status: &ClusterStatus, health: &str) -> (State, Vec<String>) {
         );
     }
     (state, problems)
+}
+
+fn lost_commits(status: &ClusterStatus) -> String {
+    let metadata = std::iter::once(("(metadata)", &status.metadata));
+    let topics = status.topics.iter().map(|(name, group)| (name.as_str(), group));
+    let refused = metadata
+        .chain(topics)
+        .filter(|(_, group)| status.refused_leaders.contains(&group.group));
+    let (count, names) = counted(&refused.map(|(name, _)| name).collect::<Vec<_>>());
+    format!(
+        "node {} has acknowledged messages of {count} that the leader lacks: {names}; another node runs on an older \
+         copy of its data. Stop all nodes, and keep this node's directory",
+        status.asked.node
+    )
 }
 
 fn seconds(time: Duration) -> String {
@@ -443,6 +460,7 @@ mod tests {
                 .collect(),
             incomplete: 0,
             usual_replicas: 3,
+            refused_leaders: Vec::new(),
         }
     }
 
