@@ -12,6 +12,7 @@ mod channels;
 mod cluster;
 mod command_proposals;
 mod command_submission;
+mod creating;
 mod disk_space;
 mod elections;
 mod error;

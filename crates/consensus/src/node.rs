@@ -17,6 +17,7 @@ use crate::channels::ChannelNames;
 use crate::cluster::{Cluster, NodeChange, PlacementChange};
 use crate::command_proposals::propose_commands;
 use crate::command_submission::{Commands, LeaderLink};
+use crate::creating::create_topic;
 use crate::disk_space::DiskSpaces;
 use crate::elections::{Elections, Knowledge};
 use crate::error::ConsensusError;
@@ -458,15 +459,7 @@ impl ClusterNode {
 
 impl Cluster for ClusterNode {
     fn create_topic(&self, name: TopicName) -> BoxFuture<'static, Result<(), ConsensusError>> {
-        let metadata = Arc::clone(&self.metadata.borrow());
-        let is_good = |node: &NodeId| self.status.quorum.answers(*node) && self.status.spaces.has_space(*node);
-        let avoid = metadata.members().filter(|node| !is_good(node)).map(NodeId::get);
-        let may_avoid = metadata.feature_level() >= MetadataCommand::MOVING_SINCE;
-        self.command(MetadataCommand::CreateTopic {
-            name: name.as_str().to_owned(),
-            at: Some(self.identity.node.get()),
-            avoid: if may_avoid { avoid.collect() } else { BTreeSet::new() },
-        })
+        Box::pin(create_topic(name, self.status.clone(), self.commands.clone()))
     }
 
     fn delete_topic(
@@ -502,11 +495,23 @@ impl Cluster for ClusterNode {
             node: node.get(),
             drains,
         };
-        self.command(match change {
-            NodeChange::Drain(node) => drain(node, true),
-            NodeChange::Undrain(node) => drain(node, false),
-            NodeChange::Remove(node) => MetadataCommand::RemoveNode { node: node.get() },
-        })
+        match change {
+            NodeChange::Drain(node) => self.command(drain(node, true)),
+            NodeChange::Remove(node) => self.command(MetadataCommand::RemoveNode { node: node.get() }),
+            NodeChange::Undrain(node) => {
+                let was_draining = self.metadata.borrow().is_draining(node);
+                let undrained = self.command(drain(node, false));
+                let (commands, metadata) = (self.commands.clone(), self.metadata.clone());
+                Box::pin(async move {
+                    undrained.await?;
+                    let moves = metadata.borrow().moves_away_from(node);
+                    for place in moves.into_iter().filter(|_| was_draining) {
+                        commands.clone().submit(MetadataCommand::place(place)).await?;
+                    }
+                    Ok(())
+                })
+            }
+        }
     }
 
     fn place_topic(

@@ -5,10 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::TopicName;
 
+use super::command::MetadataCommand;
 use super::state::{MetadataState, TopicRecord};
 
 /// A topic whose replicas should be on these nodes.
 pub(crate) type BetterPlace = (TopicName, GroupId, BTreeSet<u64>);
+
+impl MetadataCommand {
+    /// The command that puts a topic in its better place.
+    pub(crate) fn place((name, group, nodes): BetterPlace) -> Self {
+        tracing::info!(topic = %name, group = group.get(), ?nodes, "the topic is to be on these nodes");
+        Self::PlaceTopic {
+            name: name.as_str().to_owned(),
+            group: group.get(),
+            nodes,
+            is_by_hand: false,
+        }
+    }
+}
 
 /// Whether a replica should move from a node with `from` replicas to one with `to`. Small differences are left alone.
 /// Each move makes the difference smaller, so moves end.
@@ -17,22 +31,24 @@ const fn is_worth_moving(from: usize, to: usize) -> bool {
 }
 
 impl MetadataState {
-    /// Topics whose replicas should be on other nodes than now, with these nodes: at most `count` of them. `usable`
-    /// nodes can take new ones.
+    /// Topics whose replicas should be on other nodes than now, with these nodes. At most `count` of them begin
+    /// to move; moves that are under way may always get another end. `usable` nodes can take new replicas.
     pub(crate) fn misplaced_topics(&self, usable: &BTreeSet<NodeId>, count: usize) -> Vec<BetterPlace> {
-        if count == 0 {
+        if count == 0 && !self.members().any(|node| self.is_draining(node)) {
             return Vec::new();
         }
         let is_wanted = |node: &u64| !self.is_unwanted(*node);
         let possible = self.nodes_for_replicas();
         let usable: BTreeSet<u64> = usable.iter().map(|node| node.get()).filter(is_wanted).collect();
         let mut replicas = self.replicas_by_node();
-        let mut misplaced = Vec::new();
+        let (mut misplaced, mut begun) = (Vec::new(), 0);
         for (name, record) in self.topics() {
-            if misplaced.len() >= count {
-                break;
+            let begins = self.moving(record.group).is_none();
+            if begins && begun >= count {
+                continue;
             }
             if let Some(nodes) = self.better_nodes(&record, (possible, &usable), &replicas) {
+                begun += usize::from(begins);
                 for node in &nodes {
                     *replicas.entry(*node).or_insert(0) += 1;
                 }
@@ -121,10 +137,12 @@ impl MetadataState {
                 .groups
                 .get(&group)
                 .is_some_and(|placement| placement.is_by_hand);
-            if lacks_some || was_moved_by_hand {
+            // A move would give up a living replica and keep one that may be dead.
+            let has_unusable_node = !present.is_subset(usable);
+            if lacks_some || was_moved_by_hand || has_unusable_node {
                 continue;
             }
-            let Some(from) = present.intersection(usable).copied().max_by_key(load) else {
+            let Some(from) = present.iter().copied().max_by_key(load) else {
                 continue;
             };
             let mut nodes = present.clone();
@@ -138,6 +156,48 @@ impl MetadataState {
             }
         }
         moves
+    }
+
+    /// The topics that are on their way off the node, with the nodes that they are on if that is called off.
+    pub(crate) fn moves_away_from(&self, node: NodeId) -> Vec<BetterPlace> {
+        let called_off = |(name, record): (TopicName, TopicRecord)| {
+            let group = record.group.get();
+            let placement = self
+                .placements
+                .groups
+                .get(&group)
+                .filter(|placement| placement.is_moving)?;
+            let leaves = self.nodes_of(group, &placement.leaving).contains(&node.get());
+            if !leaves || self.is_damaged_on(record.group, node) {
+                return None;
+            }
+            let mut replicas = placement.wanted.clone();
+            if replicas.len() >= self.replica_target(group) {
+                // The newest replica was to take the place of the node's.
+                replicas.pop_last();
+            }
+            let mut nodes = self.nodes_of(group, &replicas);
+            nodes.insert(node.get());
+            Some((name, record.group, nodes))
+        };
+        self.topics().filter_map(called_off).collect()
+    }
+
+    /// Nodes that are being removed because another one took their address, and that have it back: they answer, and the
+    /// node to which their topics are moving there is silent. It was a start without the volume.
+    pub(crate) fn returned_nodes(&self, answers: impl Fn(NodeId) -> bool, displaced: &[NodeId]) -> Vec<NodeId> {
+        let takes_over = |old: NodeId, new: NodeId| {
+            let mut placements = self.placements.groups.iter();
+            self.address_of(old) == self.address_of(new)
+                && placements.any(|(group, placement)| {
+                    self.nodes_of(*group, &placement.leaving).contains(&old.get())
+                        && self.nodes_of(*group, &placement.wanted).contains(&new.get())
+                })
+        };
+        let leaving = self.members().filter(|node| self.is_leaving(*node) && answers(*node));
+        leaving
+            .filter(|old| displaced.iter().any(|new| takes_over(*old, *new)))
+            .collect()
     }
 
     /// How many replicas a topic has, unless somebody has said otherwise.
@@ -171,7 +231,6 @@ impl MetadataState {
 
 #[cfg(test)]
 mod tests {
-    use super::super::command::MetadataCommand;
     use super::super::moving::Moving;
     use super::*;
 
@@ -301,5 +360,94 @@ mod tests {
         settle(&mut state, 5);
         assert_eq!(state.topic_count_on(NodeId::new(2)), 0);
         assert_eq!(settle(&mut state, 5), 0);
+    }
+
+    /// Three nodes that vote with so many topics, and further nodes without any.
+    fn with_topics(topics: usize, nodes: u64) -> MetadataState {
+        let mut state = MetadataState::default();
+        state.set_members(BTreeSet::from([1, 2, 3]));
+        for number in 0..topics {
+            let (name, avoid) = (format!("t{number}"), BTreeSet::new());
+            state
+                .apply(&MetadataCommand::CreateTopic { name, at: None, avoid })
+                .expect("valid");
+        }
+        (1..=nodes).for_each(|node| admit(&mut state, node));
+        state
+    }
+
+    fn ids(nodes: &[u64]) -> BTreeSet<NodeId> {
+        nodes.iter().copied().map(NodeId::new).collect()
+    }
+
+    fn drain(state: &mut MetadataState, node: u64, drains: bool) {
+        state
+            .apply(&MetadataCommand::DrainNode { node, drains })
+            .expect("valid");
+    }
+
+    fn begin_moves(state: &mut MetadataState, usable: &[u64]) {
+        for (name, group, nodes) in state.misplaced_topics(&ids(usable), 8) {
+            state.place(name.as_str(), group.get(), &nodes, false);
+        }
+    }
+
+    #[test]
+    fn a_spare_node_takes_no_living_replica_of_a_topic_that_has_a_dead_one() {
+        let state = with_topics(12, 4);
+        assert!(!state.misplaced_topics(&ids(&[1, 2, 3, 4]), 8).is_empty());
+        assert_eq!(state.misplaced_topics(&ids(&[1, 2, 4]), 8), []);
+    }
+
+    #[test]
+    fn moves_to_a_drained_node_are_called_off_without_room_for_further_moves() {
+        let mut state = with_topics(12, 4);
+        begin_moves(&mut state, &[1, 2, 3, 4]);
+        let moving = state.moving_groups().count();
+        drain(&mut state, 4, true);
+        let places = state.misplaced_topics(&ids(&[1, 2, 3, 4]), 0).into_iter();
+        assert_eq!(
+            places.map(|(_, _, nodes)| nodes).collect::<Vec<_>>(),
+            vec![BTreeSet::from([1, 2, 3]); moving]
+        );
+        assert_eq!(moving, 8);
+    }
+
+    #[test]
+    fn a_drain_that_is_taken_back_leaves_topics_where_they_were() {
+        for nodes in [3, 4] {
+            let mut state = with_topics(1, nodes);
+            // A topic that was once moved by hand keeps that mark.
+            let (name, record) = state.topics().next().expect("created");
+            state.place(name.as_str(), record.group.get(), &BTreeSet::from([1, 2]), true);
+            state.place(name.as_str(), record.group.get(), &BTreeSet::from([1, 2, 3]), true);
+            drain(&mut state, 1, true);
+            begin_moves(&mut state, &[1, 2, 3, 4][..nodes as usize]);
+            drain(&mut state, 1, false);
+            let back = state.moves_away_from(NodeId::new(1)).into_iter();
+            assert_eq!(
+                back.map(|(_, _, nodes)| nodes).collect::<Vec<_>>(),
+                [BTreeSet::from([1, 2, 3])]
+            );
+            assert_eq!(state.moves_away_from(NodeId::new(2)), []);
+        }
+    }
+
+    #[test]
+    fn a_node_that_returns_to_its_address_is_told_from_one_that_an_operator_removes() {
+        let (old, new) = (NodeId::new(3), NodeId::new(4));
+        let mut state = with_topics(1, 3);
+        state
+            .apply(&MetadataCommand::admit(4, "node3:4170".to_owned(), 4))
+            .expect("valid");
+        let mut removed_by_hand = state.clone();
+        removed_by_hand
+            .apply(&MetadataCommand::RemoveNode { node: 4 })
+            .expect("valid");
+        assert_eq!(removed_by_hand.returned_nodes(|node| node != old, &[old]), []);
+
+        state.apply(&MetadataCommand::RemoveNode { node: 3 }).expect("valid");
+        begin_moves(&mut state, &[1, 2, 4]);
+        assert_eq!(state.returned_nodes(|node| node != new, &[new]), [old]);
     }
 }

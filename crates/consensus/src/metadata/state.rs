@@ -588,7 +588,7 @@ impl MetadataState {
 
     /// The nodes on which a new topic begins: on all, or, if there are more than it needs, where it is used and on
     /// those that have the fewest replicas, in as many zones as possible.
-    fn first_nodes(&self, at: Option<u64>, avoid: &BTreeSet<u64>) -> BTreeSet<u64> {
+    pub(crate) fn first_nodes(&self, at: Option<u64>, avoid: &BTreeSet<u64>) -> BTreeSet<u64> {
         if self.feature_level() < MetadataCommand::MOVING_SINCE {
             return self.members.clone();
         }

@@ -8,7 +8,6 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use nsquorum_environment::{Clock, Monotonic, run_long};
 use nsquorum_ids::{GroupId, NodeId, Term};
-use nsquorum_protocol::TopicName;
 use tokio::sync::watch;
 
 use super::plan::{Wanted, metadata_replicas, next_step};
@@ -325,6 +324,17 @@ impl Mover {
         if let Some(node) = lost {
             tracing::warn!(node = node.get(), after = ?self.replace_after, "removing a node that does not answer");
         }
+        let keep = |node: NodeId| {
+            tracing::info!(
+                node = node.get(),
+                "a node that was being replaced is back at its address: it stays"
+            );
+            MetadataCommand::DrainNode {
+                node: node.get(),
+                drains: false,
+            }
+        };
+        let returned = metadata.returned_nodes(answers, &displaced).into_iter().map(keep);
         let remove = |node: NodeId| MetadataCommand::RemoveNode { node: node.get() };
         let forget = |node: NodeId| {
             tracing::info!(
@@ -332,15 +342,6 @@ impl Mover {
                 "nothing is kept on the node any more: it leaves the cluster"
             );
             MetadataCommand::ForgetNode { node: node.get() }
-        };
-        let place = |(name, group, nodes): (TopicName, GroupId, BTreeSet<u64>)| {
-            tracing::info!(topic = %name, group = group.get(), ?nodes, "the topic is to be on these nodes");
-            MetadataCommand::PlaceTopic {
-                name: name.as_str().to_owned(),
-                group: group.get(),
-                nodes,
-                is_by_hand: false,
-            }
         };
         let gone = displaced.into_iter().chain(lost).map(remove);
         let left = metadata
@@ -350,8 +351,8 @@ impl Mover {
             .map(forget);
         let has_many = metadata.topic_count() > MANY_TOPICS;
         let misplaced = run_long(has_many, || metadata.misplaced_topics(&usable, count));
-        let misplaced = misplaced.into_iter().map(place);
-        let commands: Vec<MetadataCommand> = gone.chain(left).chain(misplaced).collect();
+        let misplaced = misplaced.into_iter().map(MetadataCommand::place);
+        let commands: Vec<MetadataCommand> = returned.chain(gone).chain(left).chain(misplaced).collect();
         if !commands.is_empty() {
             let step = self.steps.submit(PLACING, commands);
             self.begin(PLACING, step);

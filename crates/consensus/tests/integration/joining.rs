@@ -388,3 +388,20 @@ async fn the_status_names_a_dead_node_that_has_the_only_copy_and_is_to_give_it_a
     let status = cluster.cluster(other).status().await;
     assert!(status.topics[0].1.replicas.iter().any(|replica| replica.node == holder));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_topic_is_created_on_a_living_and_a_dead_node_while_the_third_drains() {
+    let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+    cluster.kill(node(3));
+    let asked = cluster.cluster(node(2));
+    until("the node is missed", || {
+        (asked.silent_for(node(3)) > Duration::from_secs(1)).then_some(())
+    })
+    .await;
+    let change = async |change| while asked.change_node(change).await.is_err() {};
+    within(change(NodeChange::Drain(node(1)))).await;
+    assert!(within(asked.create_topic(name("orders"))).await.is_err());
+    within(change(NodeChange::Undrain(node(1)))).await;
+    let group = cluster.create(node(2), "orders").await.group;
+    cluster.write(group, "served", &mut Ledger::default()).await;
+}

@@ -1,0 +1,57 @@
+//! A topic is created only on nodes of which a majority answers. Otherwise it could neither elect a leader nor move.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nsquorum_ids::NodeId;
+use nsquorum_protocol::TopicName;
+
+use crate::command_submission::Commands;
+use crate::error::ConsensusError;
+use crate::metadata::MetadataCommand;
+use crate::status::StatusSources;
+
+/// Nodes that have just been linked answer their first heartbeat within a few looks.
+const LOOKS_MAX: usize = 30;
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// Creates the topic unless it exists.
+pub(crate) async fn create_topic(
+    name: TopicName,
+    sources: StatusSources,
+    commands: Commands,
+) -> Result<(), ConsensusError> {
+    for _ in 0..LOOKS_MAX {
+        if let Some(command) = command_for(&name, &sources) {
+            return commands.submit(command).await;
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+    Err(ConsensusError::NoLeader)
+}
+
+/// `None` if the topic would have no majority.
+fn command_for(name: &TopicName, sources: &StatusSources) -> Option<MetadataCommand> {
+    let metadata = Arc::clone(&sources.metadata.borrow());
+    let answers = |node: NodeId| sources.quorum.answers(node);
+    let mut avoid = BTreeSet::new();
+    if metadata.feature_level() >= MetadataCommand::MOVING_SINCE {
+        let unfit = metadata
+            .members()
+            .filter(|node| !answers(*node) || !sources.spaces.has_space(*node));
+        avoid.extend(unfit.map(NodeId::get));
+    }
+    let at = Some(sources.identity.node.get());
+    let has_majority = || {
+        let nodes = metadata.first_nodes(at, &avoid);
+        nodes.iter().filter(|node| answers(NodeId::new(**node))).count() * 2 > nodes.len()
+    };
+    // Choosing the nodes walks over all topics, so it is left to the cases in which it can matter.
+    let may_create = metadata.members().all(answers) || metadata.topic(name).is_some() || has_majority();
+    may_create.then(|| MetadataCommand::CreateTopic {
+        name: name.as_str().to_owned(),
+        at,
+        avoid,
+    })
+}
