@@ -121,4 +121,11 @@ pub trait Cluster: Send + Sync {
     /// The cluster as this node sees it: who answers, who leads, where replicas are. Asks the other nodes, and takes
     /// two seconds at most.
     fn status(&self) -> BoxFuture<'static, ClusterStatus>;
+
+    /// Whether the replicas that this node had at its start, or replaces, vote and are in sync; else what it waits for.
+    /// Once that was so it stays so. Asks the other nodes until then.
+    fn readiness(&self) -> BoxFuture<'static, Result<(), String>>;
+
+    /// Whether there are topics, and none of them has had a leader for some seconds.
+    fn is_leaderless(&self) -> bool;
 }

@@ -24,6 +24,7 @@ mod hand_over;
 #[cfg(any(test, fuzzing))]
 pub mod hostile;
 mod identity;
+mod leaderless;
 mod liveness;
 mod locations;
 mod membership;
@@ -32,6 +33,7 @@ mod mover;
 mod node;
 mod peers;
 mod raft;
+mod readiness;
 mod registry;
 mod replica_id;
 mod reports;

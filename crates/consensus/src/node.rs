@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -24,6 +25,7 @@ use crate::error::ConsensusError;
 use crate::formation::{Addresses, Admission, ClusterDoor, Founded};
 use crate::group::{GroupContext, PeerContext, TopicHost, open_metadata};
 use crate::identity::NodeIdentity;
+use crate::leaderless::watch_leaderless;
 use crate::liveness::{HeardLeaders, QuorumClock};
 use crate::locations::{LeaderLocation, LeaderLocations};
 use crate::membership::{Membership, MembershipChange, MembershipError};
@@ -31,7 +33,8 @@ use crate::metadata::{MetadataCommand, MetadataMachine, MetadataState, NodeDescr
 use crate::mover::Mover;
 use crate::peers::{CommandOutcome, NodeCalls, NodeFrame, NodeReceiver, RaftReceiver, Reporters};
 use crate::raft::{Calls, CheckpointBudget, CopyBudget, CopyRate, Peers};
-use crate::registry::GroupRegistry;
+use crate::readiness::Readiness;
+use crate::registry::{GroupHandle, GroupRegistry};
 use crate::reports::{Led, NodeReport};
 use crate::scrub::{Comparing, Scrub};
 use crate::status::{ClusterStatus, StatusSources};
@@ -93,6 +96,8 @@ pub struct ClusterNode {
     status: StatusSources,
     commands: Commands,
     calls: Option<Arc<Calls>>,
+    readiness: Arc<Readiness>,
+    is_leaderless: Arc<AtomicBool>,
     stop: watch::Sender<bool>,
     stopped: watch::Receiver<bool>,
 }
@@ -157,7 +162,6 @@ impl ClusterNode {
         let quorum = QuorumClock::new(Arc::clone(&environment.clock), me, founders.iter().copied());
         let spaces = DiskSpaces::with_store(me, Arc::clone(&options.store));
         let (locations, channels) = (LeaderLocations::default(), ChannelNames::default());
-        let registry = GroupRegistry::default();
         let (published, metadata) = watch::channel(Arc::new(MetadataState::default()));
         let (applied_sender, applied) = watch::channel(LogIndex::default());
         let (here, asked) = mpsc::channel(COMMANDS_WAITING_MAX);
@@ -174,10 +178,10 @@ impl ClusterNode {
             locations: locations.clone(),
             channels: channels.clone(),
             checkpoints: CheckpointBudget::new(options.checkpoint_bytes, Arc::clone(&spaces)),
-            registry: registry.clone(),
+            registry: GroupRegistry::default(),
             leaders: HeardLeaders::new(Arc::clone(&environment.clock)),
-            quorum: Arc::clone(&quorum),
-            clocks: Arc::clone(&clocks),
+            quorum,
+            clocks,
             spaces: Arc::clone(&spaces),
             metadata: metadata.clone(),
             placement: Arc::new(metadata.clone()),
@@ -199,17 +203,8 @@ impl ClusterNode {
             let elections = follow_groups(&context, &peers.links, calls, metadata.clone(), announcements);
             environment.spawn.spawn(Box::pin(elections.run(elections_stop.1)));
         }
-        let status = StatusSources {
-            identity: options.identity,
-            clock: Arc::clone(&context.environment.clock),
-            metadata: metadata.clone(),
-            metadata_group: group.handle(),
-            registry,
-            quorum,
-            clocks,
-            spaces,
-            reporters: peers.as_ref().map(|peers| Reporters::new(&peers.links, report_calls)),
-        };
+        let reporters = peers.as_ref().map(|peers| Reporters::new(&peers.links, report_calls));
+        let status = status_sources(&context, group.handle(), reporters);
         let commands = Commands {
             me,
             here,
@@ -221,6 +216,7 @@ impl ClusterNode {
             applied,
         };
         move_replicas(&context, &commands, &metadata, &stop_signal, options.replace_after);
+        let is_leaderless = watch_leaderless(&context, stop_signal.clone());
         let groups = TopicGroups::new(
             context,
             host,
@@ -241,6 +237,8 @@ impl ClusterNode {
             status,
             commands,
             calls,
+            readiness: Arc::default(),
+            is_leaderless,
             stop,
             stopped,
         })
@@ -599,6 +597,46 @@ impl Cluster for ClusterNode {
 
     fn status(&self) -> BoxFuture<'static, ClusterStatus> {
         Box::pin(self.status.clone().gather())
+    }
+
+    fn readiness(&self) -> BoxFuture<'static, Result<(), String>> {
+        let (readiness, sources, commands) = (Arc::clone(&self.readiness), self.status.clone(), self.commands.clone());
+        Box::pin(async move {
+            if readiness.is_reached() {
+                return Ok(());
+            }
+            // Older metadata might not name all that this node is to have.
+            commands
+                .submit(MetadataCommand::Barrier)
+                .await
+                .map_err(|error| error.to_string())?;
+            let status = sources.clone().gather().await;
+            let metadata = Arc::clone(&sources.metadata.borrow());
+            readiness.judge(&status, &metadata)
+        })
+    }
+
+    fn is_leaderless(&self) -> bool {
+        // A node that is alone says what is wrong with each topic, and a restart by a probe would mend nothing.
+        self.is_leaderless.load(Ordering::Relaxed) && !self.metadata.borrow().is_alone(self.identity.node)
+    }
+}
+
+fn status_sources(
+    context: &GroupContext,
+    metadata_group: Arc<GroupHandle>,
+    reporters: Option<Reporters>,
+) -> StatusSources {
+    StatusSources {
+        identity: context.identity,
+        clock: Arc::clone(&context.environment.clock),
+        metadata: context.metadata.clone(),
+        metadata_group,
+        registry: context.registry.clone(),
+        quorum: Arc::clone(&context.quorum),
+        clocks: Arc::clone(&context.clocks),
+        spaces: Arc::clone(&context.spaces),
+        reporters,
     }
 }
 

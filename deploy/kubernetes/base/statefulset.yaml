@@ -50,9 +50,10 @@ spec:
         - {name: http, containerPort: 4151}
         - {name: lookup, containerPort: 4161}
         - {name: peers, containerPort: 4170}
-        readinessProbe: # not while it starts, while its disk is full, or without a majority
-          httpGet: {path: /ping, port: http}
+        readinessProbe: # not before its replicas are in sync, and not without a majority
+          httpGet: {path: /ready, port: http}
           periodSeconds: 2
+          timeoutSeconds: 5 # until it is ready, the node asks the others
         livenessProbe: # the port alone: a restart helps against none of these
           tcpSocket: {port: http}
         lifecycle:

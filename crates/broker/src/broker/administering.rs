@@ -123,6 +123,24 @@ impl Broker {
         Err(result)
     }
 
+    /// Deletes a topic, also one that has no leader. The number of its last message is unknown then, so the next topic
+    /// of the name counts on from the clock's microseconds, as after a recovery.
+    pub async fn force_delete_topic(&self, topic: &TopicName) -> Result<(), AdminError> {
+        let cluster = self.0.cluster.get().ok_or(AdminError::TopicNotFound)?;
+        self.catch_up().await?;
+        // Before the attempt: a topic of this name that is created meanwhile must stay.
+        let record = cluster.metadata().borrow().topic(topic);
+        match (self.delete_topic(topic).await, record) {
+            (Err(AdminError::Unavailable(cause)), Some(record)) => {
+                tracing::warn!(%topic, cause, "deleting a topic without its leader, on request");
+                let last_seq = record.seq_base.plus(cluster.wall_time().as_nanos() / 1000);
+                let deleted = cluster.delete_topic(topic.clone(), record.group, last_seq).await;
+                deleted.map_err(|error| AdminError::Unavailable(error.to_string()))
+            }
+            (outcome, _) => outcome,
+        }
+    }
+
     /// Hides a node from those who look the topic up, on all nodes, for `lifetime`. Until then, deleting the topic
     /// *through that node* does nothing: nsqadmin's tombstone asks one node to let go of the topic, not for the
     /// messages to be deleted.

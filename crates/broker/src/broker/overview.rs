@@ -23,6 +23,8 @@ const LED_STATS_TIMEOUT: Duration = Duration::from_millis(500);
 /// every listed node and share their messages in flight among them. Longer than a restart takes.
 const UNLISTED_AFTER: Duration = Duration::from_secs(5);
 
+const NO_MAJORITY: &str = "no majority of the cluster's nodes answers";
+
 /// Another storage node that answers.
 #[derive(Clone, Debug)]
 pub struct OtherNode {
@@ -186,10 +188,23 @@ impl Broker {
             Health::NotOk("disk space is below the watermark".into())
         } else if !is_alone && cluster.space(GroupId::METADATA) != SpaceState::Ok {
             Health::NotOk("disk space is below the watermark on too many nodes".into())
-        } else if self.is_among_majority() {
-            Health::Ok
+        } else if !self.is_among_majority() {
+            Health::NotOk(NO_MAJORITY.into())
+        } else if cluster.is_leaderless() {
+            Health::NotOk("no topic has a leader".into())
         } else {
-            Health::NotOk("no majority of the cluster's nodes answers".into())
+            Health::Ok
+        }
+    }
+
+    /// Whether this node carries its share of the replicas, so that the next node may be stopped.
+    pub async fn readiness(&self) -> Health {
+        match self.0.cluster.get() {
+            Some(cluster) if self.is_among_majority() => {
+                cluster.readiness().await.map_or_else(Health::NotOk, |()| Health::Ok)
+            }
+            Some(_) => Health::NotOk(NO_MAJORITY.into()),
+            None => Health::NotOk("recovering".into()),
         }
     }
 }

@@ -15,7 +15,8 @@ use super::steps::{Step, Steps, is_settled};
 use crate::command_submission::Commands;
 use crate::disk_space::DiskSpaces;
 use crate::group::GroupContext;
-use crate::liveness::{Chase, HeardLeaders, LEADER_LEASE, QuorumClock};
+use crate::leaderless::has_leader;
+use crate::liveness::{Chase, HeardLeaders, QuorumClock};
 use crate::metadata::{MetadataCommand, MetadataState, Moving};
 use crate::registry::{GroupHandle, GroupRegistry};
 use crate::replica_id::ReplicaId;
@@ -200,13 +201,10 @@ impl Mover {
 
     /// Whether a move can end: the group has a leader, and all nodes that it is to be on can take it.
     fn goes_on(&self, metadata: &MetadataState, moving: &Moving) -> bool {
-        let leads = |handle: Arc<GroupHandle>| handle.replica.leadership().leading;
-        let heard = self.leaders.of(moving.group);
-        let has_leader = self.registry.get(moving.group).is_some_and(leads)
-            || heard.is_some_and(|heard| heard.goes_on && self.clock.now().since(heard.at) < LEADER_LEASE);
         let replicas = moving.replicas.iter();
         let mut nodes = replicas.map(|replica| metadata.node_of(moving.group, *replica));
-        has_leader && nodes.all(|node| self.quorum.answers(node) && self.spaces.has_space(node))
+        has_leader(&self.registry, &self.leaders, moving.group, self.clock.now())
+            && nodes.all(|node| self.quorum.answers(node) && self.spaces.has_space(node))
     }
 
     /// Takes the next step of the metadata group, if there is one. Returns whether this node leads it.

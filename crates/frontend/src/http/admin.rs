@@ -28,6 +28,10 @@ impl HttpFrontend {
             .get("topic")
             .ok_or(HttpError::bad_request("MISSING_ARG_TOPIC"))?;
         let topic = TopicName::try_from(name).map_err(|_| HttpError::not_found("TOPIC_NOT_FOUND"))?;
+        if action == AdminAction::DeleteTopic && matches!(arguments.get("force"), Some(b"true" | b"1")) {
+            self.broker.force_delete_topic(&topic).await.map_err(admin_error)?;
+            return Ok(Reply::Empty);
+        }
         self.administer(&topic, action).await
     }
 

@@ -96,6 +96,7 @@ impl HttpFrontend {
         };
         match endpoint {
             Endpoint::Ping => Ok(self.ping()),
+            Endpoint::Ready => Ok(self.ready().await),
             Endpoint::Info => self.info(),
             Endpoint::Stats => self.stats(&query(request)?).await,
             Endpoint::Metrics => self.metrics_text().await,
@@ -129,6 +130,14 @@ impl HttpFrontend {
         match self.broker.health() {
             Health::Ok => Reply::Plain(StatusCode::OK, "OK".to_owned()),
             Health::NotOk(cause) => Reply::Plain(StatusCode::INTERNAL_SERVER_ERROR, format!("NOK - {cause}")),
+        }
+    }
+
+    /// 200 once the node's replicas vote and are in sync, as long as it reaches a majority.
+    async fn ready(&self) -> Reply {
+        match self.broker.readiness().await {
+            Health::Ok => Reply::Plain(StatusCode::OK, "OK".to_owned()),
+            Health::NotOk(cause) => Reply::Plain(StatusCode::SERVICE_UNAVAILABLE, format!("NOK - {cause}")),
         }
     }
 

@@ -6,6 +6,7 @@ use nsquorum_http::{Action, Method, Router};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Endpoint {
     Ping,
+    Ready,
     Info,
     Stats,
     Metrics,
@@ -32,6 +33,7 @@ impl Endpoint {
     pub(super) const fn action(self) -> Action {
         match self {
             Self::Ping
+            | Self::Ready
             | Self::Info
             | Self::Stats
             | Self::Metrics
@@ -103,6 +105,7 @@ pub(super) enum ChannelAction {
 
 pub(super) const ROUTER: Router<Endpoint> = Router::new(&[
     (Method::GET, "/ping", Endpoint::Ping),
+    (Method::GET, "/ready", Endpoint::Ready),
     (Method::GET, "/info", Endpoint::Info),
     (Method::GET, "/stats", Endpoint::Stats),
     (Method::GET, "/metrics", Endpoint::Metrics),

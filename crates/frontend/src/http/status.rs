@@ -307,37 +307,46 @@ fn assess(status: &ClusterStatus, health: &str) -> (State, Vec<String>) {
         let what = "warning: the cluster works only while both of its nodes do: add a third one";
         problem(State::Ok, what.to_owned());
     }
+    if status.nodes.len() == 2 && status.usual_replicas == 1 {
+        let what = "warning: two nodes keep one copy of each topic, which is lost with its disk: add a third node";
+        problem(State::Ok, what.to_owned());
+    }
     for (how_bad, what) in damage(status) {
         problem(how_bad, what);
     }
+    for what in short_of_replicas(status) {
+        problem(State::Degraded, what);
+    }
+    (state, problems)
+}
+
+/// The groups that have a leader and lack a replica in sync.
+fn short_of_replicas(status: &ClusterStatus) -> impl Iterator<Item = String> {
     // By how much is left, the least first.
     let mut short: BTreeMap<(usize, usize), Vec<&str>> = BTreeMap::new();
-    let metadata = std::iter::once(("(metadata)", &status.metadata));
-    let topics = status.topics.iter().map(|(name, group)| (name.as_str(), group));
-    for (name, group) in metadata.chain(topics) {
+    for (name, group) in named_groups(status) {
         if group.leader.is_some() && group.is_under_replicated() {
             let of = (group.in_sync(), group.replicas.len());
             short.entry(of).or_default().push(name);
         }
     }
-    for ((in_sync, replicas), names) in short {
+    short.into_iter().map(|((in_sync, replicas), names)| {
         let (count, names) = counted(&names);
-        let spare = in_sync.saturating_sub(replicas / 2 + 1);
-        let risk = match spare {
+        let risk = match in_sync.saturating_sub(replicas / 2 + 1) {
             0 => "none of which may be lost".to_owned(),
             spare => format!("{spare} of which may be lost"),
         };
-        problem(
-            State::Degraded,
-            format!("{count} with {in_sync} of {replicas} replicas in sync, {risk}: {names}"),
-        );
-    }
-    (state, problems)
+        format!("{count} with {in_sync} of {replicas} replicas in sync, {risk}: {names}")
+    })
+}
+
+/// The metadata and the topics, with their names.
+fn named_groups(status: &ClusterStatus) -> impl Iterator<Item = (&str, &GroupStatus)> {
+    let topics = status.topics.iter().map(|(name, group)| (name.as_str(), group));
+    std::iter::once(("(metadata)", &status.metadata)).chain(topics)
 }
 
 fn lost_commits(status: &ClusterStatus) -> String {
-    let metadata = std::iter::once(("(metadata)", &status.metadata));
-    let topics = status.topics.iter().map(|(name, group)| (name.as_str(), group));
     let refused = metadata
         .chain(topics)
         .filter(|(_, group)| status.refused_leaders.contains(&group.group));
@@ -588,5 +597,18 @@ mod tests {
                 ],
             })
         );
+    }
+
+    #[test]
+    fn two_nodes_with_one_copy_of_each_topic_are_warned_of() {
+        let mut status = status(
+            [Liveness::Here, Liveness::Up, Liveness::Up],
+            group(0, Some(1), [true; 3]),
+            Vec::new(),
+        );
+        status.nodes.pop();
+        status.usual_replicas = 1;
+        let (state, problems) = assess(&status, "OK");
+        assert!(state == State::Ok && problems[0].contains("one copy"), "{problems:?}");
     }
 }

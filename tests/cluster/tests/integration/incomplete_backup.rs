@@ -21,7 +21,7 @@ fn run(arguments: &[&str]) -> (Option<i32>, bool) {
 }
 
 /// Reduces the topic to one replica. Returns which node has it.
-async fn keep_one_replica(fleet: &Fleet) -> usize {
+pub(crate) async fn keep_one_replica(fleet: &Fleet) -> usize {
     let path = format!("/cluster/topic/replicas?topic={TOPIC}&replicas=1");
     let accepted = until("the change is accepted", DEADLINE, async || {
         Ok(post(&fleet.nodes[0].place().http(), &path, b"").await?.status == 200)

@@ -15,6 +15,7 @@ mod membership;
 mod newcomer;
 mod partitions;
 mod power_loss;
+mod probes;
 mod quorum_loss;
 mod repair;
 mod retained;

@@ -1,0 +1,153 @@
+//! Whether a node that has started carries its share again, so that the next one may be stopped.
+
+use std::collections::BTreeSet;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use nsquorum_ids::{GroupId, NodeId};
+
+use crate::metadata::{MetadataState, TopicRecord};
+use crate::status::{ClusterStatus, GroupStatus};
+
+/// The readiness of this node since its start.
+#[derive(Default)]
+pub(crate) struct Readiness {
+    /// The topics that the node had, or whose replicas it replaces, when it was first asked.
+    awaited: OnceLock<BTreeSet<GroupId>>,
+    /// Stays set: later moves must not take a node out of service.
+    is_reached: AtomicBool,
+}
+
+/// The other nodes at this node's address: those whose disk it replaces.
+fn predecessors(metadata: &MetadataState, me: NodeId) -> Vec<NodeId> {
+    let own_address = metadata.address_of(me).map(String::as_str);
+    let at_address = metadata
+        .addresses()
+        .filter(|(node, address)| *node != me && Some(*address) == own_address);
+    at_address.map(|(node, _)| node).collect()
+}
+
+/// Why the group does not count on this node yet. `must_vote`: whether it is to have a voter here.
+fn obstacle(group: &GroupStatus, me: NodeId, predecessors: &[NodeId], must_vote: bool) -> Option<&'static str> {
+    let own = group.replicas.iter().find(|replica| replica.node == me);
+    if group.leader.is_none() {
+        Some("has no leader")
+    } else if group
+        .replicas
+        .iter()
+        .any(|replica| predecessors.contains(&replica.node))
+    {
+        Some("still counts on the node that this one replaces")
+    } else if own.is_none() && must_vote {
+        Some("is still being copied to this node")
+    } else if own.is_some_and(|own| own.progress.is_none_or(|progress| !progress.in_sync)) {
+        Some("is not in sync on this node")
+    } else {
+        None
+    }
+}
+
+impl Readiness {
+    pub(crate) fn is_reached(&self) -> bool {
+        self.is_reached.load(Ordering::Relaxed)
+    }
+
+    /// Judges by a status that was gathered after the node had caught up with the metadata. The error says what the
+    /// node waits for.
+    pub(crate) fn judge(&self, status: &ClusterStatus, metadata: &MetadataState) -> Result<(), String> {
+        let me = status.asked.node;
+        let predecessors = predecessors(metadata, me);
+        let awaited = self.awaited.get_or_init(|| {
+            let has = |record: &TopicRecord, node: &NodeId| metadata.replica_to_run(record, *node).is_some();
+            let records = metadata.topics().map(|(_, record)| record);
+            let own = records.filter(|record| predecessors.iter().chain([&me]).any(|node| has(record, node)));
+            own.map(|record| record.group).collect()
+        });
+        // An even number of voters lacks one, and every node may become that one.
+        let lacks_voter = status.metadata.replicas.len().is_multiple_of(2) && !metadata.is_draining(me);
+        if let Some(why) = obstacle(&status.metadata, me, &predecessors, lacks_voter) {
+            return Err(format!("the metadata group {why}"));
+        }
+        for (name, group) in status.topics.iter().filter(|(_, group)| awaited.contains(&group.group)) {
+            let wanted = metadata.topic(name).map(|record| metadata.wanted_nodes(&record));
+            let must_vote = wanted.is_some_and(|nodes| nodes.contains(&me));
+            if let Some(why) = obstacle(group, me, &predecessors, must_vote) {
+                return Err(format!("the topic {name} {why}"));
+            }
+        }
+        self.is_reached.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nsquorum_ids::{FeatureLevel, NodeIncarnation, Term};
+
+    use super::*;
+    use crate::identity::NodeIdentity;
+    use crate::locations::LeaderLocation;
+    use crate::metadata::MetadataCommand;
+    use crate::status::{ReplicaProgress, ReplicaStatus};
+
+    /// A group whose voters are in sync, except that on node `behind`.
+    fn group(group: GroupId, voters: &[u64], behind: u64) -> GroupStatus {
+        let replica = |node: &u64| ReplicaStatus {
+            node: NodeId::new(*node),
+            progress: Some(ReplicaProgress {
+                lag_entries: None,
+                in_sync: *node != behind,
+            }),
+            fault: None,
+        };
+        GroupStatus {
+            group,
+            leader: Some(LeaderLocation {
+                term: Term::new(1),
+                node: NodeId::new(1),
+            }),
+            last: None,
+            replicas: voters.iter().map(replica).collect(),
+            learners: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn a_node_with_a_new_disk_is_ready_when_it_votes_and_is_in_sync_wherever_the_old_one_was() {
+        let mut metadata = MetadataState::default();
+        metadata.set_members(BTreeSet::from([1, 2, 3]));
+        let (name, avoid) = ("orders".to_owned(), BTreeSet::new());
+        metadata
+            .apply(&MetadataCommand::CreateTopic { name, at: None, avoid })
+            .expect("valid");
+        for (node, at) in [(1, 1), (2, 2), (3, 3), (4, 3)] {
+            metadata
+                .apply(&MetadataCommand::admit(node, format!("node{at}:4170"), 4))
+                .expect("valid");
+        }
+        let (name, record) = metadata.topics().next().expect("created");
+        let readiness = Readiness::default();
+        let judge = |of_metadata: &[u64], of_topic: &[u64], behind| {
+            let status = ClusterStatus {
+                asked: NodeIdentity {
+                    node: NodeId::new(4),
+                    incarnation: NodeIncarnation::default(),
+                },
+                feature_level: FeatureLevel::FIRST,
+                nodes: Vec::new(),
+                metadata: group(GroupId::METADATA, of_metadata, 0),
+                topics: vec![(name.clone(), group(record.group, of_topic, behind))],
+                incomplete: 0,
+                usual_replicas: 3,
+                refused_leaders: Vec::new(),
+            };
+            readiness.judge(&status, &metadata).is_ok()
+        };
+        assert!(!judge(&[1, 2, 3], &[1, 2, 4], 0));
+        assert!(!judge(&[1, 2], &[1, 2, 4], 0));
+        assert!(!judge(&[1, 2, 4], &[1, 2, 3], 0));
+        assert!(!judge(&[1, 2, 4], &[1, 2, 4], 4));
+        assert!(!readiness.is_reached());
+        assert!(judge(&[1, 2, 4], &[1, 2, 4], 0) && readiness.is_reached());
+    }
+}
