@@ -81,6 +81,8 @@ pub struct PeerPlace {
     pub address: String,
     /// Where other nodes were when this one was told last.
     pub known: Vec<Member>,
+    /// Where the command line says that other nodes are.
+    pub named: BTreeSet<String>,
     /// The cluster's founding, if this node took part in it.
     pub founded: Option<Founded>,
 }
@@ -328,12 +330,13 @@ impl ClusterNode {
         let PeerPlace {
             address,
             known,
+            named,
             founded,
         } = place;
         let reporters = self.status.reporters.as_ref();
         let links = &reporters.expect("a node that meets others has links").links;
         let clock = Arc::clone(&self.environment.clock);
-        let addresses = Addresses::new(Arc::clone(links), clock, address.clone(), &known);
+        let addresses = Addresses::new(Arc::clone(links), clock, address.clone(), &known, named);
         let status = self.status.clone();
         let door = ClusterDoor {
             commands: self.commands.clone(),
@@ -380,12 +383,17 @@ impl ClusterNode {
             .ok()
             .and_then(|found| found.clone());
         loop {
-            let status = self.status.clone().gather().await;
-            if status.can_spare(self.identity.node, &self.metadata.borrow()) {
+            if self.can_spare(self.identity.node).await {
                 return found.expect("this node holds the sender");
             }
             tokio::time::sleep(ASK_EVERY).await;
         }
+    }
+
+    /// Whether the metadata and each topic of a damaged or dead node have a majority in sync on intact nodes.
+    pub async fn can_spare(&self, node: NodeId) -> bool {
+        let status = self.status.clone().gather().await;
+        status.can_spare(node, &self.metadata.borrow())
     }
 
     fn knows_cluster_level(&self, own: FeatureLevel) -> Result<(), ConsensusError> {

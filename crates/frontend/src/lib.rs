@@ -27,7 +27,7 @@ pub use auth::hostile;
 pub use auth::{AuthMethod, AuthSettings, HttpAuthority};
 pub use client_memory::ClientMemory;
 pub use config::{Corruption, CorruptionHook, FrontendConfig};
-pub use http::{Freeze, HttpFrontend};
+pub use http::{Freeze, HttpFrontend, NodeWarnings};
 pub use registry::{ConnectionRecord, ConnectionRegistry, ConnectionView, Identity};
 pub use settings::{EffectiveSettings, LogLevel, Setting, SettingError};
 pub use statsd::{StatsdPusher, StatsdSettings};

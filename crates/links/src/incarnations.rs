@@ -69,7 +69,7 @@ impl KnownIncarnations {
     }
 
     /// To be awaited before this node says to anybody who it is. Says whether it may.
-    pub(crate) async fn begin(&self) -> bool {
+    pub async fn begin(&self) -> bool {
         let begun = self.0.begun.get_or_try_init(|| async {
             let known = self.clone();
             let written =

@@ -8,17 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::Context as _;
 use nsquorum_consensus::{FoundCluster, Founded, Newcomer, PeerPlace, find_cluster, join_cluster};
-use nsquorum_environment::Environment;
+use nsquorum_environment::{Environment, Spawn};
 use nsquorum_ids::{ClusterId, FEATURE_LEVEL, NodeId, NodeIncarnation};
 use nsquorum_links::{
     ClusterSecret, GrpcLinks, GrpcOptions, IncarnationRecord, KnownIncarnations, Links, PeerAddress, PeerIdentity,
 };
 use nsquorum_storage::{
-    Founding, Identity, Member, NodeDirectory, StorageError, StoreOptions, note_start, read_peer_incarnations, retire,
+    Founding, Identity, Member, NodeDirectory, StoreOptions, note_start, read_peer_incarnations,
     write_peer_incarnations,
 };
 use tokio::net::TcpListener;
@@ -28,10 +27,8 @@ use crate::descriptors::DescriptorShares;
 use crate::exit::Exit;
 use crate::peer_port;
 use crate::privacy::read_cluster_secret;
+use crate::retiring::{Metadata, retire_when_outdated, retire_when_outgrown, retire_when_sought};
 use crate::stopped::Stopped;
-
-/// How long a new cluster of one may still turn out to be a mistake. Other nodes dial every second.
-const NEW_FOR: Duration = Duration::from_secs(30);
 
 /// Where a node with an empty directory gets its cluster from. One that has a cluster needs this no more.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -229,9 +226,7 @@ impl PeerSetup {
             }
             // Right for the first node of a cluster, which others have joined.
             Beginning::Member(_) if identity.members.is_empty() => {
-                tracing::info!(
-                    "the data directory has a cluster, in which this node was the first: --join is not used"
-                );
+                tracing::info!("the data directory has a cluster, in which this node was the first: it stays there");
                 return Ok(());
             }
             // It would wait for the others for ever, since these do not find it.
@@ -265,16 +260,18 @@ impl PeerSetup {
             },
         };
         let incarnations = KnownIncarnations::kept(read_peer_incarnations(directory)?, record);
-        let links = self.links(identity_of(identity), incarnations);
+        let links = self.links(identity_of(identity), incarnations.clone());
         self.environment
             .spawn
             .spawn(Box::pin(retire_when_outdated(Arc::clone(&links), directory.to_owned())));
-        if identity.members.is_empty() && identity.incarnation.start() == 1 {
-            let ending = retire_when_sought(Arc::clone(&links), directory.to_owned());
-            self.environment.spawn.spawn(Box::pin(ending));
-        }
         Ok(Peering {
             links,
+            incarnations,
+            directory: directory.to_owned(),
+            named: match &self.beginning {
+                Beginning::Member(addresses) => addresses.clone(),
+                Beginning::Alone | Beginning::Seeds(_) => BTreeSet::new(),
+            },
             address: self.address.clone(),
             known: members.clone(),
             founded: is_founder.then_some(Founded { cluster, members }),
@@ -313,45 +310,6 @@ impl IncarnationRecord for LinkedDirectory {
     }
 }
 
-/// Ends the process when a peer proves that this directory is an older copy.
-async fn retire_when_outdated(links: Arc<GrpcLinks>, directory: PathBuf) {
-    let by = links.outdated().await;
-    let why = format!(
-        "node {} has seen a later start of it, so this is an older copy of its directory",
-        by.node
-    );
-    retire_now(&directory, why);
-}
-
-/// Ends the process of a new cluster of one if members of another cluster expect one of theirs here: that one has lost
-/// its disk. Its clients would not notice that they talk to a cluster that knows none of their messages. Only at the
-/// very beginning: a cluster that has served for longer must not end because another one has a wrong address.
-async fn retire_when_sought(links: Arc<GrpcLinks>, directory: PathBuf) {
-    let Ok(by) = tokio::time::timeout(NEW_FOR, links.sought()).await else {
-        return;
-    };
-    let why = format!(
-        "it is new, and node {} of another cluster expects a member of that here; to take its place, start with an \
-         empty directory and --join",
-        by.node
-    );
-    retire_now(&directory, why);
-}
-
-/// Ends the process, and keeps the directory from being started as this node again: it lacks what this node had
-/// promised to keep.
-pub(crate) fn retire_now(directory: &Path, why: String) -> ! {
-    let error = StorageError::Lost {
-        path: directory.to_owned(),
-        what: why.as_str().into(),
-    };
-    tracing::error!("{error}");
-    if let Err(error) = retire(directory, why) {
-        tracing::error!(%error, "that could not be noted in the directory: do not start the node with it again");
-    }
-    Exit::DataLost.now()
-}
-
 fn identity_of(identity: &Identity) -> PeerIdentity {
     PeerIdentity {
         cluster: identity.cluster,
@@ -363,6 +321,10 @@ fn identity_of(identity: &Identity) -> PeerIdentity {
 /// A node's place in its cluster.
 pub(crate) struct Peering {
     links: Arc<GrpcLinks>,
+    incarnations: KnownIncarnations,
+    directory: PathBuf,
+    /// The addresses of `--join`.
+    named: BTreeSet<String>,
     address: String,
     known: Vec<Member>,
     founded: Option<Founded>,
@@ -391,6 +353,7 @@ impl Peering {
         PeerPlace {
             address: self.address.clone(),
             known: self.known.clone(),
+            named: self.named.clone(),
             founded: self.founded.clone(),
         }
     }
@@ -406,6 +369,20 @@ impl Peering {
         if let Some(listener) = self.listener.lock().take() {
             self.links.start(listener);
         }
+    }
+
+    /// To be called when the metadata are up to date, before the node serves. Notes this start, which clients will see
+    /// even if no peer does, and from then on ends the node if it only takes itself for a cluster of one.
+    pub(crate) async fn confirm(&self, metadata: Metadata, spawn: &dyn Spawn) {
+        // A failure is logged, and keeps the node from linking.
+        self.incarnations.begin().await;
+        let (links, directory) = (Arc::clone(&self.links), self.directory.clone());
+        spawn.spawn(Box::pin(retire_when_sought(
+            Arc::clone(&links),
+            metadata.clone(),
+            directory.clone(),
+        )));
+        spawn.spawn(Box::pin(retire_when_outgrown(links, metadata, directory)));
     }
 
     /// Ends the links in good order.

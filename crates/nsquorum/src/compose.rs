@@ -13,10 +13,11 @@ use nsquorum_ids::FEATURE_LEVEL;
 use nsquorum_storage::{Neighbours, NodeStore as _, RocksStore, StorageError, StoreOptions};
 
 use crate::cli::ServeArgs;
-use crate::cluster::{PeerSetup, Peering, refuse_member, retire_now};
+use crate::cluster::{PeerSetup, Peering, refuse_member};
 use crate::exit::Exit;
 use crate::memory_limit;
 use crate::rejoining::{DamageNotes, delete_former_nodes, rejoin_as_new_node};
+use crate::retiring::retire_now;
 use crate::stopped::Stopped;
 
 /// What a node is made from.
@@ -65,6 +66,24 @@ impl NodeSettings {
             replicas_max: memory_limit::replicas_max(args.memory_budget),
             known_channels,
         }
+    }
+
+    fn broker(&self, store: &RocksStore, environment: &Environment) -> Broker {
+        let memory = usize::try_from(self.memory_budget).unwrap_or(usize::MAX);
+        let space = store.clone();
+        Broker::new(BrokerConfig {
+            environment: environment.clone(),
+            publish_bytes_max: memory / 4,
+            window_bytes_max: memory / 8,
+            space: Arc::new(move || space.space()),
+            latency: self.latency.clone(),
+            ephemeral_depth_max: self.ephemeral_depth_max,
+            known_channels: Some(Arc::clone(&self.known_channels)),
+            new_topics_per_client: self.new_topics_per_client,
+            replicas_max: self.replicas_max,
+            set_aside_max: self.memory_budget / BUDGET_BYTES_PER_SET_ASIDE,
+            retain_bytes_min: RETAIN_BYTES_MIN,
+        })
     }
 
     /// Half of the memory for storage, a quarter for unanswered publishes, an eighth for what lagging channels read.
@@ -149,21 +168,7 @@ impl Node {
             node: store.identity().node,
             incarnation: store.identity().incarnation,
         };
-        let memory = usize::try_from(settings.memory_budget).unwrap_or(usize::MAX);
-        let space = store.clone();
-        let broker = Broker::new(BrokerConfig {
-            environment: environment.clone(),
-            publish_bytes_max: memory / 4,
-            window_bytes_max: memory / 8,
-            space: Arc::new(move || space.space()),
-            latency: settings.latency,
-            ephemeral_depth_max: settings.ephemeral_depth_max,
-            known_channels: Some(settings.known_channels),
-            new_topics_per_client: settings.new_topics_per_client,
-            replicas_max: settings.replicas_max,
-            set_aside_max: settings.memory_budget / BUDGET_BYTES_PER_SET_ASIDE,
-            retain_bytes_min: RETAIN_BYTES_MIN,
-        });
+        let broker = settings.broker(&store, &environment);
         let consensus = ConsensusOptions {
             store: Arc::new(store.clone()),
             environment: environment.clone(),
@@ -204,10 +209,11 @@ impl Node {
                 announced = cluster.announce(description) => announced?,
                 () = removed(&cluster, peering) => return Err(was_removed()),
             }
+            peering.confirm(cluster.metadata(), environment.spawn.as_ref()).await;
         }
         cluster.announce_level(FEATURE_LEVEL).await?;
         cluster.scrub(settings.scrub_interval);
-        delete_former_nodes(store.path().to_owned(), cluster.metadata(), environment.spawn.as_ref()).await;
+        delete_former_nodes(&store, &cluster, environment.spawn.as_ref()).await;
         let (announcing, topics_max) = (Arc::clone(&cluster), settings.topics_max);
         let replication_factor = settings.replication_factor;
         let address = peering.as_ref().map(|peering| peering.place().address);

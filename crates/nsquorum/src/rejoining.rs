@@ -6,12 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use nsquorum_consensus::{ConsensusError, FormerNode, MetadataState, Newcomer, join_cluster};
+use nsquorum_consensus::{Cluster as _, ClusterNode, ConsensusError, FormerNode, Newcomer, join_cluster};
 use nsquorum_environment::Spawn;
 use nsquorum_ids::{FEATURE_LEVEL, NodeId};
 use nsquorum_links::Links;
-use nsquorum_storage::{Identity, StorageError, UnusableDirectory, delete_former_node, former_nodes, note_damage};
-use tokio::sync::watch;
+use nsquorum_storage::{
+    Identity, NodeStore as _, RocksStore, SpaceState, StorageError, UnusableDirectory, delete_former_node,
+    former_nodes, note_damage,
+};
 
 use crate::cli::ServeArgs;
 use crate::cluster::PeerSetup;
@@ -20,13 +22,16 @@ use crate::stopped::Stopped;
 /// How long the node asks to join. Then it tries to start with its old data.
 const ASKED_FOR: Duration = Duration::from_secs(30);
 
+/// Between two looks at whether the data of a former node can go.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
 /// Notes damage for the next start. Does nothing on a node that is alone or may not be replaced.
 #[derive(Clone)]
 pub(crate) struct DamageNotes(Option<PathBuf>);
 
 impl DamageNotes {
     pub(crate) fn of(args: &ServeArgs) -> Self {
-        let knows_others = || Identity::read(&args.data_path).is_ok_and(|identity| !identity.is_alone());
+        let knows_others = || Identity::read(&args.data_path).is_ok_and(|identity| !identity.lists_no_others());
         let has_peer_port = args.peer_address.as_deref() != Some("");
         let is_replaceable = has_peer_port && !args.replace_after.is_zero() && (args.has_company() || knows_others());
         Self(is_replaceable.then(|| args.data_path.clone()))
@@ -70,7 +75,7 @@ pub(crate) async fn rejoin_as_new_node(
     replace_after: Duration,
 ) -> Result<(), Stopped> {
     let known = peers.named_addresses();
-    let knows_nobody = known.is_empty() && Identity::read(&directory).is_ok_and(|identity| identity.is_alone());
+    let knows_nobody = known.is_empty() && Identity::read(&directory).is_ok_and(|identity| identity.lists_no_others());
     if replace_after.is_zero() || knows_nobody {
         return Ok(());
     }
@@ -128,28 +133,26 @@ pub(crate) async fn rejoin_as_new_node(
 }
 
 /// Deletes what the directory has of the nodes that it was before, as soon as the cluster does without them.
-pub(crate) async fn delete_former_nodes(
-    directory: PathBuf,
-    metadata: watch::Receiver<Arc<MetadataState>>,
-    spawn: &dyn Spawn,
-) {
-    let path = directory.clone();
+pub(crate) async fn delete_former_nodes(store: &RocksStore, cluster: &Arc<ClusterNode>, spawn: &dyn Spawn) {
+    let path = store.path().to_owned();
     let nodes = tokio::task::spawn_blocking(move || former_nodes(&path)).await;
     match nodes.unwrap_or_else(|_| Ok(Vec::new())) {
         Ok(nodes) => {
             for node in nodes {
-                let (directory, metadata) = (directory.clone(), metadata.clone());
-                spawn.spawn(Box::pin(delete_when_removed(directory, node, metadata)));
+                spawn.spawn(Box::pin(delete_when_spared(store.clone(), Arc::clone(cluster), node)));
             }
         }
         Err(error) => tracing::warn!(%error, "cannot look for the data of former nodes"),
     }
 }
 
-async fn delete_when_removed(directory: PathBuf, node: NodeId, mut metadata: watch::Receiver<Arc<MetadataState>>) {
-    if metadata.wait_for(|metadata| metadata.is_removed(node)).await.is_err() {
-        return; // the node stops
+async fn delete_when_spared(store: RocksStore, cluster: Arc<ClusterNode>, node: NodeId) {
+    // The node is removed when its topics are copied, and on a disk that is half full they never are while it stays.
+    let is_in_the_way = async || store.space() != SpaceState::Ok && cluster.can_spare(node).await;
+    while !cluster.metadata().borrow().is_removed(node) && !is_in_the_way().await {
+        tokio::time::sleep(LOOK_EVERY).await;
     }
+    let directory = store.path().to_owned();
     let deleted = tokio::task::spawn_blocking(move || delete_former_node(&directory, node)).await;
     match deleted {
         Ok(Ok(())) => tracing::info!(%node, "deleted the data of a former node of this directory"),

@@ -31,6 +31,7 @@ use crate::cluster::PeerSetup;
 use crate::compose::{Node, NodeSettings, was_removed};
 use crate::descriptors::DescriptorShares;
 use crate::exit::Exit;
+use crate::node_warnings;
 use crate::peer_port;
 use crate::privacy::{warn_of_open_key, write_for_owner_only};
 use crate::rejoining::DamageNotes;
@@ -157,7 +158,9 @@ async fn serve(args: &ServeArgs, shares: DescriptorShares, log_filter: LogFilter
         Some(prometheus.clone()),
         ports,
     );
-    gates.http.open(http.with_backups(node.freeze()));
+    gates
+        .http
+        .open(http.with_backups(node.freeze()).with_warnings(node_warnings::of(args)));
     if let Some(statsd) = args
         .metrics
         .statsd(&description.broadcast_address, description.http_port)

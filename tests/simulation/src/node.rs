@@ -175,6 +175,7 @@ impl RunningNode {
                         cluster.meet_peers(PeerPlace {
                             address: address.clone(),
                             known: Vec::new(),
+                            named: BTreeSet::new(),
                             founded: None,
                         });
                     }

@@ -46,13 +46,21 @@ pub(crate) struct Addresses {
     clock: Arc<dyn Clock>,
     /// This node's own.
     own: String,
+    /// Where the command line says that members are.
+    named: BTreeSet<String>,
     known: Mutex<Known>,
     news: Notify,
 }
 
 impl Addresses {
     /// `own` is where peers reach this node, `hints` where others were once.
-    pub(crate) fn new(links: Arc<dyn Links>, clock: Arc<dyn Clock>, own: String, hints: &[Member]) -> Arc<Self> {
+    pub(crate) fn new(
+        links: Arc<dyn Links>,
+        clock: Arc<dyn Clock>,
+        own: String,
+        hints: &[Member],
+        named: BTreeSet<String>,
+    ) -> Arc<Self> {
         let hints = hints
             .iter()
             .map(|member| (NodeId::new(member.node), member.address.clone()));
@@ -64,6 +72,7 @@ impl Addresses {
             links,
             clock,
             own,
+            named,
             known: Mutex::new(known),
             news: Notify::new(),
         })
@@ -105,12 +114,16 @@ impl Addresses {
         nodes.extend(metadata.addresses().map(|(node, address)| (node, address.to_owned())));
         nodes.extend(known.told.clone());
         nodes.retain(|node, _| *node != me && !metadata.is_removed(*node));
+        let may_have_moved = nodes.keys().any(|node| !known.told.contains_key(node));
         let mut at: BTreeMap<String, Option<NodeId>> = BTreeMap::new();
         for (node, address) in nodes {
             // A node whose disk was lost may have come back as another one: then whoever answers is the peer.
             at.entry(address)
                 .and_modify(|expected| *expected = None)
                 .or_insert(Some(node));
+        }
+        for address in self.named.iter().filter(|_| may_have_moved) {
+            at.entry(address.clone()).or_insert(None);
         }
         for (node, guest) in &known.guests {
             // Either whoever was there before has lost its disk, or the guest was started with a wrong address. A link
@@ -213,7 +226,7 @@ mod tests {
         let clock = Arc::new(ManualClock::new(WallTime::from_nanos(0)));
         let shared = Arc::clone(&clock) as Arc<dyn Clock>;
         let hints = [member(1, "a"), member(2, "b"), member(3, "c")];
-        let addresses = Addresses::new(links, shared, "a".into(), &hints);
+        let addresses = Addresses::new(links, shared, "a".into(), &hints, BTreeSet::new());
         let at = |node: u64, address: &str| PeerAddress::of(NodeId::new(node), address);
         assert_eq!(addresses.peers(&metadata(&[])), [at(2, "b"), at(3, "c")]);
         let state = metadata(&[(2, "b2"), (4, "d")]);

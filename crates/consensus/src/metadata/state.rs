@@ -272,6 +272,11 @@ impl MetadataState {
             .any(|nodes| nodes.contains(&node))
     }
 
+    /// Whether the cluster began with this node alone, and never had another one. A recovered cluster had others.
+    pub fn has_only_had(&self, node: NodeId) -> bool {
+        self.is_alone(node) && self.removed.is_empty() && self.version != Self::VERSION_WITH_ID_STEPS
+    }
+
     /// Whether no other node belongs to the cluster. Cheap.
     pub fn is_alone(&self, node: NodeId) -> bool {
         let is_it = |other: &u64| *other == node.get();

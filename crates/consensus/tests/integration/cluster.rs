@@ -257,6 +257,7 @@ impl<D: Disk> TestCluster<D> {
             node.meet_peers(PeerPlace {
                 address: address(id),
                 known: Vec::new(),
+                named: BTreeSet::new(),
                 founded: None,
             });
             node

@@ -22,7 +22,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use metrics_exporter_prometheus::PrometheusHandle;
-use nsquorum_broker::{Broker, Health};
+use nsquorum_broker::{Broker, ClusterStatus, Health};
 use nsquorum_http::{
     HttpError, Query, RemoteClient, Reply, Request, Resolution, Response, RoutedReply, Service, StatusCode,
 };
@@ -42,6 +42,9 @@ type HttpResult = Result<Reply, HttpError>;
 /// Answers about everything that are made at the same time: each needs memory for all topics.
 const REPORTS_MAX: usize = 4;
 
+/// Further lines for the problems of `/cluster/status`. Called on a thread that may wait.
+pub type NodeWarnings = Arc<dyn Fn(&ClusterStatus) -> Vec<String> + Send + Sync>;
+
 /// Answers nsqd's HTTP requests.
 pub struct HttpFrontend {
     broker: Broker,
@@ -54,6 +57,7 @@ pub struct HttpFrontend {
     metrics: FrontendMetrics,
     reports: Semaphore,
     backups: Option<Backups>,
+    warnings: NodeWarnings,
 }
 
 impl HttpFrontend {
@@ -78,12 +82,19 @@ impl HttpFrontend {
             metrics: FrontendMetrics::new(),
             reports: Semaphore::new(REPORTS_MAX),
             backups: None,
+            warnings: Arc::new(|_| Vec::new()),
         }
     }
 
     /// Lets the node be backed up.
     pub fn with_backups(mut self, freeze: Freeze) -> Self {
         self.backups = Some(Backups::new(freeze, self.broker.environment().clone()));
+        self
+    }
+
+    /// Adds what only this node knows to its status.
+    pub fn with_warnings(mut self, warnings: NodeWarnings) -> Self {
+        self.warnings = warnings;
         self
     }
 

@@ -116,10 +116,11 @@ impl HttpFrontend {
             Health::Ok => "OK".to_owned(),
             Health::NotOk(cause) => cause,
         };
-        let late = self.broker.late_channels();
+        let (late, warnings) = (self.broker.late_channels(), self.warnings.clone());
         let report = move || {
             let mut json = status_json(&status, &health);
             json.problems.extend(late_finishes::warning(&late));
+            json.problems.extend(warnings(&status));
             to_json(&json)
         };
         self.broker.environment().run_blocking(report).await

@@ -146,6 +146,12 @@ impl UnusableDirectory {
     }
 }
 
+pub(super) const DATABASE_GONE: &str = "its database is gone";
+
+pub(super) fn has_lost_database(path: &Path, identity: &Identity) -> bool {
+    identity.has_database && !path.join(DATABASE_FOLDER).join("CURRENT").exists()
+}
+
 fn folder_of(path: &Path, node: NodeId) -> PathBuf {
     path.join(FORMER_FOLDER).join(node.to_string())
 }
@@ -166,16 +172,20 @@ fn reason(
         Err(error) if error.kind() == ErrorKind::NotFound => {}
         Err(error) => return Err(StorageError::at("read", &damage, &error)),
     }
-    let Some(why) = &identity.retired else {
-        return Ok(None);
+    let why = match &identity.retired {
+        Some(why) => why,
+        None if !has_lost_database(path, identity) => return Ok(None),
+        None if path.join(DATABASE_FOLDER).exists() => return Ok(Some(DATABASE_GONE.to_owned())),
+        // The whole folder may be on a volume that somebody is about to mount.
+        None => DATABASE_GONE,
     };
-    // Nothing writes it any more once it is retired.
+    // No start writes it any more in either case.
     let record = path.join(IDENTITY_FILE);
     let written = fs::metadata(&record).and_then(|found| found.modified());
     let written = written.map_err(|error| StorageError::at("read", &record, &error))?;
     let now = UNIX_EPOCH + Duration::from_nanos(environment.clock.wall().as_nanos());
     let age = now.duration_since(written).unwrap_or_default();
-    Ok((age >= retired_for).then(|| why.clone()))
+    Ok((age >= retired_for).then(|| why.to_owned()))
 }
 
 /// The nodes that the directory has been before, and whose data it still has.

@@ -194,8 +194,8 @@ impl Identity {
         }
     }
 
-    /// Whether it knows of no other node: nobody can hear of its starts.
-    pub fn is_alone(&self) -> bool {
+    /// Whether it has the address of no other node. That also holds for the first node of a cluster.
+    pub fn lists_no_others(&self) -> bool {
         self.members.iter().all(|member| member.node == self.node.get())
     }
 

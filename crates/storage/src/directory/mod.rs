@@ -82,7 +82,7 @@ impl DataDirectory {
             identity.raised(random)
         };
         // Among several only starts count that another node may have seen: `note_start` writes them.
-        if identity.is_alone() {
+        if has_no_peers(&path, &identity) {
             identity.write(&path)?;
         }
         durable::create_folder(&path.join(DATABASE_FOLDER))?;
@@ -116,6 +116,12 @@ impl DataDirectory {
     }
 }
 
+/// Whether no other node can know of this one. The first node of a cluster lists only itself in its identity, so the
+/// record of its peers has to tell. A damaged record once had peers.
+pub fn has_no_peers(path: &Path, identity: &Identity) -> bool {
+    identity.lists_no_others() && read_peer_incarnations(path).is_ok_and(|peers| peers.is_empty())
+}
+
 /// Refuses a directory in which a later release has written a file. Touches nothing, so call it before anything else.
 ///
 /// # Errors
@@ -142,8 +148,8 @@ fn refuse_lost(path: &Path, identity: &Identity, begins_anew: bool) -> Result<()
     }
     let what = if let Some(why) = identity.retired.as_ref().filter(|_| !begins_anew) {
         why.as_str()
-    } else if identity.has_database && !path.join(DATABASE_FOLDER).join("CURRENT").exists() {
-        "its database is gone"
+    } else if former::has_lost_database(path, identity) {
+        former::DATABASE_GONE
     } else {
         return Ok(());
     };

@@ -501,3 +501,25 @@ fn a_file_of_a_later_release_is_not_taken_for_damage_and_nothing_is_changed() {
         assert_eq!(files(), before, "{name}");
     }
 }
+
+#[test]
+fn starts_that_no_peer_has_seen_do_not_count_once_the_first_node_has_had_a_peer() {
+    let parent = tempfile::tempdir().unwrap();
+    let starts_on_disk = || member(parent.path()).incarnation.start();
+    assert_eq!([starts_on_disk(), starts_on_disk()], [1, 2]);
+    let peers = PeerIncarnations::from([(NodeId::new(2), NodeIncarnation::of_start(1, 0))]);
+    write_peer_incarnations(parent.path(), &peers).unwrap();
+    assert_eq!([starts_on_disk(), starts_on_disk()], [2, 2]);
+}
+
+#[test]
+fn a_member_whose_database_cannot_be_found_in_its_folder_may_join_as_a_new_node() {
+    let parent = tempfile::tempdir().unwrap();
+    let database = parent.path().join(DATABASE_FOLDER);
+    member(parent.path());
+    fs::remove_file(database.join("CURRENT")).unwrap();
+    take_damaged(parent.path()).unwrap().keep().unwrap();
+    fs::remove_dir_all(database).unwrap();
+    assert!(take_damaged(parent.path()).is_none(), "the folder may come back");
+    assert!(take(parent.path(), Duration::ZERO, WallTime::default()).is_some());
+}

@@ -197,3 +197,57 @@ async fn a_node_without_its_database_does_not_begin_anew_under_its_old_name() {
     publish(&fleet.nodes[1], "with it").await;
     fleet.end_equal(&["t"]).await.unwrap();
 }
+
+/// A first node that two others have joined. `before_others` is done to it while it is stopped and still alone.
+async fn grown(before_others: impl FnOnce(&Replica)) -> Fleet {
+    let mut fleet = Fleet::begin_alone(Fleet::local_places(3).unwrap(), Disk::plain, &[])
+        .await
+        .unwrap();
+    fleet.create("t", &["c"]).await.unwrap();
+    fleet.nodes[0].kill().unwrap();
+    before_others(&fleet.nodes[0]);
+    fleet.start_all().unwrap();
+    fleet.until_serving().await.unwrap();
+    let is_grown = async || {
+        let status = fleet.nodes[0].status().await?;
+        Ok(status["topics"][0]["in_sync"] == 3 && status["metadata"]["in_sync"] == 3)
+    };
+    until("three nodes have everything", DEADLINE, is_grown).await.unwrap();
+    fleet
+}
+
+/// Starts the first node several times while the others are down. It must end when they are back.
+async fn ends_when_the_others_return(fleet: &mut Fleet, why: &str) {
+    for _ in 0..4 {
+        fleet.nodes[0].kill().unwrap();
+        fleet.nodes[0].start().unwrap();
+        fleet.nodes[0].until_serving().await.unwrap();
+    }
+    fleet.start_all().unwrap();
+    let first = &mut fleet.nodes[0];
+    until(
+        "the node ends",
+        DEADLINE,
+        async || Ok(first.ended()? == Some(DATA_LOST)),
+    )
+    .await
+    .unwrap();
+    assert!(first.log().contains(why), "{}", first.log());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_first_node_is_told_to_add_join_and_ends_with_an_empty_disk_whenever_its_cluster_returns() {
+    let mut fleet = grown(|_| {}).await;
+    until_named(&fleet.nodes[0], "add --join").await;
+    fleet.kill_all().unwrap();
+    fleet.nodes[0].replace_disk().unwrap();
+    ends_when_the_others_return(&mut fleet, "of another cluster expects a member here").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_from_the_time_when_the_first_node_was_alone_ends_when_its_cluster_returns() {
+    let mut fleet = grown(|first| first.back_up().unwrap()).await;
+    fleet.kill_all().unwrap();
+    fleet.nodes[0].roll_back().unwrap();
+    ends_when_the_others_return(&mut fleet, "joined this cluster after this copy").await;
+}
