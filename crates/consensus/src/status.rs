@@ -129,6 +129,8 @@ pub struct NodeStatus {
     pub is_damaged: bool,
     /// Whether it should have no replicas of topics.
     pub is_draining: bool,
+    /// If so: how many topics still have a replica there, or are to get one.
+    pub topics_left: Option<usize>,
     /// Whether it leaves the cluster as soon as it has none.
     pub is_leaving: bool,
 }
@@ -343,6 +345,7 @@ impl StatusSources {
                 is_short_of_space: !self.spaces.has_space(*node),
                 is_damaged: faults.contains_key(&(GroupId::METADATA, *node)),
                 is_draining: state.is_draining(*node),
+                topics_left: state.is_draining(*node).then(|| state.topic_count_on(*node)),
                 is_leaving: state.is_leaving(*node),
             }
         });
@@ -511,6 +514,7 @@ mod tests {
             is_short_of_space: false,
             is_damaged,
             is_draining: false,
+            topics_left: None,
             is_leaving: false,
         }
     }

@@ -72,6 +72,9 @@ struct NodeJson<'a> {
     /// Whether it should have no replicas of topics. Only if so.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     draining: bool,
+    /// Topics that it still has, or is to get. Only while it drains.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    topics_left: Option<usize>,
     /// Whether it leaves the cluster as soon as it has none. Only if so.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     leaving: bool,
@@ -209,6 +212,7 @@ fn node_json(node: &NodeStatus, leads: usize) -> NodeJson<'_> {
         }),
         disk_full: node.is_short_of_space,
         draining: node.is_draining,
+        topics_left: node.topics_left,
         leaving: node.is_leaving,
     }
 }
@@ -348,9 +352,7 @@ fn named_groups(status: &ClusterStatus) -> impl Iterator<Item = (&str, &GroupSta
 }
 
 fn lost_commits(status: &ClusterStatus) -> String {
-    let refused = metadata
-        .chain(topics)
-        .filter(|(_, group)| status.refused_leaders.contains(&group.group));
+    let refused = named_groups(status).filter(|(_, group)| status.refused_leaders.contains(&group.group));
     let (count, names) = counted(&refused.map(|(name, _)| name).collect::<Vec<_>>());
     format!(
         "node {} has acknowledged messages of {count} that the leader lacks: {names}; another node runs on an older \
@@ -454,6 +456,7 @@ mod tests {
             is_short_of_space: false,
             is_damaged: false,
             is_draining: false,
+            topics_left: None,
             is_leaving: false,
         };
         ClusterStatus {

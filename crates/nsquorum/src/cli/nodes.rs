@@ -1,7 +1,7 @@
 //! `nsquorum node`: which nodes belong to the cluster.
 
 use std::io::Write as _;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
@@ -9,10 +9,7 @@ use clap::{Args, Subcommand};
 use super::copy_progress::CopyProgress;
 use crate::complaint::complain;
 use crate::exit::Exit;
-use crate::status::{AskedArgs, Names, Node, Report, Topic, change, report};
-
-/// Between two looks at how far the cluster is.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+use crate::status::{AskedArgs, Names, Node, Polling, Report, Topic, change, report};
 
 /// Flags of `node`.
 #[derive(Debug, Args)]
@@ -106,9 +103,10 @@ pub(crate) async fn run(commands: NodeCommands) -> anyhow::Result<Exit> {
         NodeCommand::List(common) => list(&common).await?,
         NodeCommand::Drain { node, undo, common } => drain(&common, &node, undo).await?,
         NodeCommand::Remove { node, common } => {
-            let id = find(&report(&common.asked).await?, &node)?.id;
+            let first = report(&common.asked).await?;
+            let id = find(&first, &node)?.id;
             change(&common.asked, &format!("/cluster/node/remove?node={id}")).await?;
-            until_empty(&common, &node, id, true).await?;
+            until_empty(&common, &first, &node, id, true).await?;
         }
     }
     Ok(Exit::Ok)
@@ -149,41 +147,71 @@ async fn drain(common: &Common, wanted: &str, undo: bool) -> anyhow::Result<()> 
             &serde_json::json!({"id": id}),
         );
     }
-    until_empty(common, wanted, id, false).await
+    until_empty(common, &first, wanted, id, false).await
 }
 
 /// Says how many topics the node still keeps, until it keeps none, or does not belong to the cluster any more.
-async fn until_empty(common: &Common, wanted: &str, id: u64, leaves: bool) -> anyhow::Result<()> {
+async fn until_empty(common: &Common, first: &Report, wanted: &str, id: u64, leaves: bool) -> anyhow::Result<()> {
+    /// Another node than the one that took the change may answer, and not know of it for so long.
+    const UNKNOWN_MAX: Duration = Duration::from_secs(10);
+    let (mut polling, begun) = (Polling::new(&common.asked, first)?, Instant::now());
     let (mut said, mut missing, mut copies) = (None, Vec::new(), CopyProgress::default());
     loop {
-        // The node that was asked may be restarting.
-        match report(&common.asked).await {
-            Ok(report) => {
-                let (topics, is_there) = (topics_on(&report, id), report.nodes.iter().any(|node| node.id == id));
-                let is_done = !is_there || topics == 0 && !leaves;
-                if said != Some(topics) || is_done {
-                    said = Some(topics);
-                    let text = match topics {
-                        _ if !is_there => {
-                            format!("{wanted} does not belong to the cluster any more; turn its service off")
-                        }
-                        0 => format!("{wanted} keeps no topics any more"),
-                        1 => "1 topic left to move".to_owned(),
-                        topics => format!("{topics} topics left to move"),
-                    };
-                    common.say(
-                        &text,
-                        &serde_json::json!({"id": id, "topics": topics, "removed": !is_there}),
-                    )?;
-                }
-                if is_done {
-                    return Ok(());
-                }
-                report_silent_nodes(&report, &mut missing);
-                copies.print_if_due(&report, |topic| is_on(topic, id));
-            }
-            Err(error) => complain(&format!("{error:#}")),
+        let report = polling.next().await?;
+        let left = match topics_left(&report, id) {
+            Err(_) if begun.elapsed() < UNKNOWN_MAX && said.is_none() => continue,
+            left => left.with_context(|| format!("{wanted} does not drain any more"))?,
+        };
+        let (topics, is_there) = (left.unwrap_or(0), left.is_some());
+        let is_done = !is_there || topics == 0 && !leaves;
+        if said != Some(topics) || is_done {
+            said = Some(topics);
+            let text = match topics {
+                _ if !is_there => format!("{wanted} does not belong to the cluster any more; turn its service off"),
+                0 => format!("{wanted} keeps no topics any more"),
+                1 => "1 topic left to move".to_owned(),
+                topics => format!("{topics} topics left to move"),
+            };
+            common.say(
+                &text,
+                &serde_json::json!({"id": id, "topics": topics, "removed": !is_there}),
+            )?;
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        if is_done {
+            return Ok(());
+        }
+        report_silent_nodes(&report, &mut missing);
+        copies.print_if_due(&report, |topic| is_on(topic, id));
+    }
+}
+
+/// How many topics a draining node has or is to get; `None` if it has left the cluster.
+fn topics_left(report: &Report, id: u64) -> anyhow::Result<Option<usize>> {
+    let Some(node) = report.nodes.iter().find(|node| node.id == id) else {
+        return Ok(None);
+    };
+    anyhow::ensure!(node.draining, "somebody has taken that back");
+    Ok(Some(topics_on(report, id).max(node.topics_left.unwrap_or(0))))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_drain_waits_for_topics_on_their_way_to_the_node_and_fails_when_it_is_taken_back() {
+        let nodes = json!([
+            {"id": 1, "alive": true, "state": "up"},
+            {"id": 2, "alive": true, "state": "up", "draining": true, "topics_left": 8},
+        ]);
+        let metadata = json!({"replication_factor": 1, "in_sync": 1, "under_replicated": false, "replicas": []});
+        let report = json!({
+            "state": "ok", "problems": [], "replication_factor": 3, "nodes": nodes, "metadata": metadata, "topics": [],
+        });
+        let report = serde_json::from_value(report).expect("as a node answers");
+        assert!(topics_left(&report, 1).is_err());
+        assert_eq!([2, 3].map(|id| topics_left(&report, id).unwrap()), [Some(8), None]);
     }
 }

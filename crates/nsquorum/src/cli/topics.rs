@@ -1,7 +1,5 @@
 //! `nsquorum topic`: where topics are kept.
 
-use std::time::Duration;
-
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nsquorum_protocol::TopicName;
@@ -10,10 +8,7 @@ use super::copy_progress::{CopyProgress, describe_copies};
 use super::nodes::{Common, find, report_silent_nodes};
 use crate::complaint::complain;
 use crate::exit::Exit;
-use crate::status::{Names, Report, Topic, change, report};
-
-/// Between two looks at how far the cluster is.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+use crate::status::{Names, Polling, Report, Topic, change, report};
 
 /// Flags of `topic`.
 #[derive(Debug, Args)]
@@ -96,7 +91,7 @@ pub(crate) async fn run(commands: TopicCommands) -> anyhow::Result<Exit> {
                 &format!("/cluster/topic/move?topic={}&from={from}&to={to}", in_query(&topic)),
             )
             .await?;
-            until_moved(&common, &topic, from, to).await?;
+            until_moved(&common, &first, &topic, from, to).await?;
         }
     }
     Ok(Exit::Ok)
@@ -129,22 +124,20 @@ fn is_moved(report: &Report, topic: &TopicName, from: u64, to: u64) -> anyhow::R
     Ok(nodes.contains(&to) && !nodes.contains(&from))
 }
 
-async fn until_moved(common: &Common, topic: &TopicName, from: u64, to: u64) -> anyhow::Result<()> {
+async fn until_moved(common: &Common, first: &Report, topic: &TopicName, from: u64, to: u64) -> anyhow::Result<()> {
     complain("moving; Ctrl-C ends this command, and the move goes on");
+    let mut polling = Polling::new(&common.asked, first)?;
     let (mut missing, mut copies) = (Vec::new(), CopyProgress::default());
     loop {
-        match report(&common.asked).await {
-            Ok(report) if is_moved(&report, topic, from, to)? => {
-                let json = serde_json::json!({"topic": topic.as_str(), "from": from, "to": to});
-                let name = Names::of(&report.nodes).of_node(to);
-                return common.say(&format!("{topic} is on {name}"), &json);
-            }
-            Ok(report) => {
-                report_silent_nodes(&report, &mut missing);
-                copies.print_if_due(&report, |found| found.name == topic.as_str());
-            }
-            Err(error) => complain(&format!("{error:#}")),
+        let report = polling.next().await?;
+        if is_moved(&report, topic, from, to)? {
+            let json = serde_json::json!({"topic": topic.as_str(), "from": from, "to": to});
+            let name = Names::of(&report.nodes).of_node(to);
+            return common.say(&format!("{topic} is on {name}"), &json);
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        let may_get_it = report.nodes.iter().any(|node| node.id == to && !node.draining);
+        anyhow::ensure!(may_get_it, "the move is called off: node {to} was drained or removed");
+        report_silent_nodes(&report, &mut missing);
+        copies.print_if_due(&report, |found| found.name == topic.as_str());
     }
 }

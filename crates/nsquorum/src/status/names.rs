@@ -62,6 +62,7 @@ mod tests {
             http_port: None,
             draining: false,
             leaving: false,
+            topics_left: None,
         };
         let nodes: Vec<Node> = hosts.iter().enumerate().map(node).collect();
         let names = Names::of(&nodes);

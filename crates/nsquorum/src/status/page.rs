@@ -193,6 +193,7 @@ mod tests {
             http_port: Some(41_510),
             draining: false,
             leaving: false,
+            topics_left: None,
         };
         Report {
             state: State::Degraded,

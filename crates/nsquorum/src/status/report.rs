@@ -1,5 +1,6 @@
 //! A node's answer, as far as it is shown. Fields that a later release adds are passed over.
 
+use nsquorum_protocol::join_host_port;
 use serde::Deserialize;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -33,6 +34,14 @@ pub(crate) struct Node {
     pub(crate) draining: bool,
     #[serde(default)]
     pub(crate) leaving: bool,
+    pub(crate) topics_left: Option<usize>,
+}
+
+impl Node {
+    /// Where it says that clients reach it over HTTP.
+    pub(crate) fn http_address(&self) -> Option<String> {
+        Some(join_host_port(self.address.as_ref()?, self.http_port?))
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
