@@ -130,6 +130,11 @@ name!(
     ChannelName
 );
 
+/// What the ephemeral channels of `nsquorum tail` begin with. Such a channel only looks, so it is never created where
+/// it
+/// would take the backlog of a topic without channels.
+pub const LOOKING_CHANNEL_PREFIX: &str = "nsquorum-tail";
+
 #[cfg(test)]
 mod tests {
     use super::*;

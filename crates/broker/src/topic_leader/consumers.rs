@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_protocol::ChannelName;
+use nsquorum_protocol::{ChannelName, LOOKING_CHANNEL_PREFIX};
 use nsquorum_topic::{ChannelIncarnation, Event, LogTime, RequeueCause};
 
 use super::leader::{Attaching, Orphans, TopicLeader};
@@ -30,7 +30,7 @@ impl TopicLeader {
         if let Some(channel) = existing {
             return self.attach(consumer, channel);
         }
-        let refusal = self.channel_refusal(name);
+        let refusal = self.backlog_refusal(name).or_else(|| self.channel_refusal(name));
         if let Some(why) = refusal.or_else(|| self.client_refusal(name, options.client.ip(), now)) {
             return self.refuse(consumer, SubscribeError::Unavailable(why));
         }
@@ -41,6 +41,17 @@ impl TopicLeader {
         if is_first {
             self.pipeline.command(Event::CreateChannel { name }, None);
         }
+    }
+
+    /// Why a channel that only looks cannot be created: a topic's first channel takes all messages that wait.
+    fn backlog_refusal(&self, name: &ChannelName) -> Option<String> {
+        let state = &self.topic.state;
+        let only_looks = name.is_ephemeral() && name.as_str().starts_with(LOOKING_CHANNEL_PREFIX);
+        let has_backlog = state.channels().len() == 0 && state.readable_end() < state.next_seq();
+        (only_looks && has_backlog).then(|| {
+            "it has messages and no channel, and this would consume them; name a channel with --channel to do that"
+                .to_owned()
+        })
     }
 
     /// Why there cannot be a channel of this name, if it is not there yet.

@@ -322,6 +322,20 @@ async fn clients_make_no_topics_that_the_memory_cannot_hold() {
 }
 
 #[tokio::test]
+async fn a_channel_that_only_looks_never_takes_the_backlog_of_a_topic() {
+    let node = TestNode::with(Settings::default()).await;
+    assert_eq!(request(&node, "POST", "/pub?topic=t", b"x").await.status, 200);
+    let is_taken = async |channel: &str| {
+        let mut client = Client::open(&node).await;
+        client.send(format!("SUB t {channel}\n").as_bytes()).await;
+        client.frame().await == Some(ok())
+    };
+    assert!(!is_taken("nsquorum-tail1#ephemeral").await);
+    assert!(is_taken("billing").await);
+    assert!(is_taken("nsquorum-tail1#ephemeral").await);
+}
+
+#[tokio::test]
 async fn clients_make_no_topics_beyond_the_clusters_limit() {
     let node = TestNode::start().await;
     within(node.cluster.announce_level(FEATURE_LEVEL))

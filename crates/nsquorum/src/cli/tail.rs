@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use clap::Args;
 use nsquorum_client::{ClientError, Connection, Consumer, Event, IdentifyOptions};
 use nsquorum_environment::Environment;
-use nsquorum_protocol::{ChannelName, TopicName};
+use nsquorum_protocol::{ChannelName, LOOKING_CHANNEL_PREFIX, TopicName};
 
 use super::complain;
 use crate::nodes::{NodeArgs, Unreached, why};
@@ -27,7 +27,8 @@ pub(crate) struct TailArgs {
     /// The topic; created if absent.
     topic: TopicName,
     /// The channel: it keeps what was not printed yet, also while nobody reads. Without it an own one that goes away
-    /// with the connection: it gets the messages published from now on.
+    /// with the connection: it gets the messages published from now on, and is refused if the topic has messages
+    /// and no channel.
     #[arg(long)]
     channel: Option<ChannelName>,
     /// End after so many messages.
@@ -44,7 +45,7 @@ pub(crate) async fn run(args: TailArgs) -> anyhow::Result<()> {
         Some(channel) => channel,
         None => {
             let number = Environment::system().random.below(1_000_000);
-            format!("tail{number:06}#ephemeral")
+            format!("{LOOKING_CHANNEL_PREFIX}{number:06}#ephemeral")
                 .parse()
                 .context("the channel's name is not valid")?
         }
