@@ -2,54 +2,65 @@
 
 use std::collections::BTreeSet;
 
-use crate::status::{Node, Report, Topic};
+use crate::status::Report;
 
 /// What the backup does not have yet.
 #[derive(Debug)]
 pub(super) struct Coverage {
-    nodes: Vec<Node>,
-    missing: Vec<Topic>,
+    missing: BTreeSet<String>,
     /// Nodes that were taken, or asked for in vain.
     taken: BTreeSet<u64>,
 }
 
-fn is_complete_on(topic: &Topic, node: u64) -> bool {
-    let mut replicas = topic.group.replicas.iter();
-    replicas.any(|replica| replica.node == node && replica.in_sync == Some(true))
+fn topics_of(report: &Report) -> impl Iterator<Item = String> {
+    report.topics.iter().map(|topic| topic.name.clone())
+}
+
+fn in_sync_on(report: &Report, node: u64) -> BTreeSet<&str> {
+    let topics = report.topics.iter().filter(|topic| {
+        let mut replicas = topic.group.replicas.iter();
+        replicas.any(|replica| replica.node == node && replica.in_sync == Some(true))
+    });
+    topics.map(|topic| topic.name.as_str()).collect()
 }
 
 impl Coverage {
-    pub(super) fn new(report: Report) -> Self {
+    pub(super) fn new(report: &Report) -> Self {
         Self {
-            nodes: report.nodes,
-            missing: report.topics,
+            missing: topics_of(report).collect(),
             taken: BTreeSet::new(),
         }
     }
 
-    /// The node's data are in the backup.
-    pub(super) fn take(&mut self, node: u64) {
+    /// The node's files are in the backup. They were frozen between the two reports, while topics may have moved.
+    pub(super) fn take(&mut self, node: u64, before: &Report, after: &Report) {
+        if self.taken.is_empty() {
+            // The first node's metadata says which topics a restored cluster has.
+            let existing: BTreeSet<String> = topics_of(after).collect();
+            self.missing.retain(|topic| existing.contains(topic));
+        }
         self.taken.insert(node);
-        self.missing.retain(|topic| !is_complete_on(topic, node));
+        for topic in in_sync_on(before, node).intersection(&in_sync_on(after, node)) {
+            self.missing.remove(*topic);
+        }
     }
 
     /// The HTTP address of the node that has the most of what is missing.
-    pub(super) fn next(&mut self) -> Option<String> {
-        let count = |node: u64| self.missing.iter().filter(|topic| is_complete_on(topic, node)).count();
-        let others = self.nodes.iter().filter(|node| !self.taken.contains(&node.id));
+    pub(super) fn next(&mut self, report: &Report) -> Option<String> {
+        let others = report.nodes.iter().filter(|node| !self.taken.contains(&node.id));
         let useful = others.filter_map(|node| {
-            let address = format!("{}:{}", node.address.as_ref()?, node.http_port?);
-            let count = Some(count(node.id)).filter(|count| *count > 0 && node.state == "up")?;
-            Some((count, node.id, address))
+            let topics = in_sync_on(report, node.id).into_iter();
+            let count = topics.filter(|topic| self.missing.contains(*topic)).count();
+            (count > 0 && node.alive).then_some((count, node.id, node.http_address()?))
         });
         let (_, node, address) = useful.max()?;
         self.taken.insert(node);
         Some(address)
     }
 
-    /// Topics that no node has completely of those that answer.
-    pub(super) fn missing(&self) -> Vec<&str> {
-        self.missing.iter().map(|topic| topic.name.as_str()).collect()
+    /// Topics of which no replica that was in sync is in the backup.
+    pub(super) fn missing(&self) -> Vec<String> {
+        self.missing.iter().cloned().collect()
     }
 }
 
@@ -89,9 +100,10 @@ mod tests {
     #[test]
     fn one_node_is_enough_if_it_has_all() {
         let topics: [(&str, &[(u64, bool)]); 2] = [("a", &[(1, true), (2, true)]), ("b", &[(1, true), (3, true)])];
-        let mut coverage = Coverage::new(report(&topics));
-        coverage.take(1);
-        assert_eq!((coverage.next(), coverage.missing().len()), (None, 0));
+        let report = report(&topics);
+        let mut coverage = Coverage::new(&report);
+        coverage.take(1, &report, &report);
+        assert_eq!((coverage.next(&report), coverage.missing().len()), (None, 0));
     }
 
     #[test]
@@ -103,12 +115,34 @@ mod tests {
             ("c", &[(4, true), (5, true)]),
             ("down", &[(5, true)]),
         ];
-        let mut coverage = Coverage::new(report(&topics));
-        coverage.take(1);
-        assert_eq!(coverage.next().as_deref(), Some("queue4:4151"));
-        coverage.take(4);
-        assert_eq!(coverage.next().as_deref(), Some("queue2:4151"));
-        coverage.take(2);
-        assert_eq!((coverage.next(), coverage.missing()), (None, vec!["down"]));
+        let report = report(&topics);
+        let mut coverage = Coverage::new(&report);
+        coverage.take(1, &report, &report);
+        assert_eq!(coverage.next(&report).as_deref(), Some("queue4:4151"));
+        coverage.take(4, &report, &report);
+        assert_eq!(coverage.next(&report).as_deref(), Some("queue2:4151"));
+        coverage.take(2, &report, &report);
+        assert_eq!(
+            (coverage.next(&report), coverage.missing()),
+            (None, vec!["down".to_owned()])
+        );
+    }
+
+    #[test]
+    fn a_topic_that_moves_while_a_node_is_frozen_is_taken_from_another() {
+        let before = report(&[("leaves", &[(1, true), (2, true)]), ("comes", &[(1, false), (2, true)])]);
+        let after = report(&[("leaves", &[(2, true)]), ("comes", &[(1, true), (2, true)])]);
+        let mut coverage = Coverage::new(&before);
+        coverage.take(1, &before, &after);
+        assert_eq!(coverage.missing(), ["comes", "leaves"]);
+        assert_eq!(coverage.next(&after).as_deref(), Some("queue2:4151"));
+    }
+
+    #[test]
+    fn topics_that_are_made_or_deleted_meanwhile_are_not_missing() {
+        let (before, after) = (report(&[("deleted", &[(1, true)])]), report(&[("new", &[(1, true)])]));
+        let mut coverage = Coverage::new(&before);
+        coverage.take(1, &before, &after);
+        assert!(coverage.missing().is_empty());
     }
 }

@@ -65,7 +65,7 @@ fn cluster_of(identity: &Identity) -> String {
     identity.cluster.map_or_else(String::new, |cluster| cluster.to_string())
 }
 
-/// The newest complete backup: its name and what it has.
+/// A backup: its name and what it has.
 pub(super) type Before = (String, Manifest);
 
 /// A whole backup.
@@ -75,7 +75,7 @@ pub(super) struct Manifest {
     /// When it was begun.
     pub(super) taken_at: String,
     pub(super) nodes: Vec<NodeEntry>,
-    /// Topics of which no node that answered had all messages.
+    /// Topics of which it may lack messages.
     #[serde(default)]
     pub(super) incomplete_topics: Vec<String>,
 }
@@ -110,13 +110,28 @@ impl Manifest {
         self.nodes.iter().any(|node| node.node.to_string() == folder)
     }
 
+    pub(super) fn cluster(&self) -> Option<&str> {
+        self.nodes.first().map(|node| node.cluster.as_str())
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.incomplete_topics.is_empty()
+    }
+
+    /// Notes that it may lack messages of these topics, too.
+    pub(super) fn lacks(&mut self, topics: impl IntoIterator<Item = String>) {
+        self.incomplete_topics.extend(topics);
+        self.incomplete_topics.sort();
+        self.incomplete_topics.dedup();
+    }
+
     /// For the operator, if topics are incomplete.
     pub(super) fn warning(&self) -> Option<String> {
         let topics = self.incomplete_topics.join(", ");
         (!topics.is_empty()).then(|| {
             format!(
-                "the backup is incomplete, and an older one may have more. No node that answered had these topics in \
-                 full, so messages may be missing: {topics}"
+                "the backup is incomplete, and an older one may have more. It has no intact copy of these topics that \
+                 was in sync, so messages may be missing: {topics}"
             )
         })
     }

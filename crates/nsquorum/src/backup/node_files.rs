@@ -1,5 +1,6 @@
 //! The frozen files of a running node, over HTTP.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -14,6 +15,10 @@ const READ_TIME_MAX: Duration = Duration::from_secs(60);
 /// How often a part is asked for.
 const READS_MAX: usize = 5;
 const READ_AGAIN_AFTER: Duration = Duration::from_secs(1);
+/// Behind a load balancer each request may reach another node, which does not know the backup.
+const OTHER_NODES_MAX: usize = 500;
+/// A node that hears nothing for a minute lets its files go.
+const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(15);
 
 /// A file as the node lists it.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -29,6 +34,7 @@ struct Listing {
     files: Vec<ListedFile>,
 }
 
+const NOT_FOUND: &str = "BACKUP_NOT_FOUND";
 /// What to do about the answers of a node, by their codes.
 const REFUSALS: [(&str, &str); 5] = [
     (
@@ -36,7 +42,7 @@ const REFUSALS: [(&str, &str); 5] = [
         "another backup of this node is being made; if that was cut off, wait for a minute",
     ),
     (
-        "BACKUP_NOT_FOUND",
+        NOT_FOUND,
         "the node was started again, or has heard nothing of this backup for a minute; run it again",
     ),
     (
@@ -96,22 +102,43 @@ impl NodeFiles {
     /// A part of a file, from `offset` on; empty at its end.
     pub(super) async fn read(&self, file: &ListedFile, offset: u64) -> anyhow::Result<Bytes> {
         let path = format!("/cluster/backup/{}?file={}&offset={offset}", self.listing.id, file.name);
-        let mut reads = 1;
+        self.ask(Method::GET, &path).await
+    }
+
+    /// Keeps the files frozen while the caller waits for a slow bucket.
+    pub(super) async fn keep_alive(&self) -> Infallible {
         loop {
-            match ask_node_within(READ_TIME_MAX, &self.address, Method::GET, &path, Bytes::new()).await {
-                Ok(part) => return Ok(part),
-                Err(error) if matches!(error.cause, NodeErrorCause::Refused { .. }) || reads == READS_MAX => {
-                    return Err(explained(error));
-                }
-                Err(_) => reads += 1,
+            tokio::time::sleep(KEEP_ALIVE_EVERY).await;
+            if let Some(file) = self.listing.files.first() {
+                // The caller's next read meets the same error.
+                drop(self.read(file, file.bytes).await);
             }
-            tokio::time::sleep(READ_AGAIN_AFTER).await;
         }
     }
 
     pub(super) async fn end(&self) -> anyhow::Result<()> {
         let path = format!("/cluster/backup/{}", self.listing.id);
-        ask_node_within(READ_TIME_MAX, &self.address, Method::DELETE, &path, Bytes::new()).await?;
-        Ok(())
+        self.ask(Method::DELETE, &path).await.map(drop)
+    }
+
+    async fn ask(&self, method: Method, path: &str) -> anyhow::Result<Bytes> {
+        let (mut reads, mut other_nodes) = (1, 0);
+        loop {
+            let error = match ask_node_within(READ_TIME_MAX, &self.address, method.clone(), path, Bytes::new()).await {
+                Ok(answer) => return Ok(answer),
+                Err(error) => error,
+            };
+            match &error.cause {
+                NodeErrorCause::Refused { text, .. } if text.contains(NOT_FOUND) && other_nodes < OTHER_NODES_MAX => {
+                    other_nodes += 1;
+                }
+                NodeErrorCause::Refused { .. } => return Err(explained(error)),
+                _ if reads == READS_MAX => return Err(explained(error)),
+                _ => {
+                    reads += 1;
+                    tokio::time::sleep(READ_AGAIN_AFTER).await;
+                }
+            }
+        }
     }
 }

@@ -3,7 +3,7 @@
 use std::io::{self, Write as _};
 use std::time::{Duration, Instant};
 
-/// A node that hears nothing for a minute gives the backup up.
+/// Deleted files keep their space on the node while a backup runs.
 const RATE_MIN: u64 = 1 << 20;
 /// How often it is said how far the backup is.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);

@@ -11,8 +11,9 @@ use nsquorum_environment::Environment;
 use nsquorum_recovery::{Occasion, RESTORE, Survey, TopicRemains, begin_anew};
 use nsquorum_storage::{DirectoryLock, IDENTITY_FILE, Identity, create_folder, mark_unfinished};
 
-use super::manifest::{FileEntry, MANIFEST_FILE, Manifest};
-use super::place::{BUCKET_SCHEME, Bucket, newest_in};
+use super::catalog::Choice;
+use super::manifest::{FileEntry, MANIFEST_FILE};
+use super::place::{BUCKET_SCHEME, Bucket, catalog_of};
 use super::progress::say;
 use crate::complaint::{complain, explain};
 use crate::exit::Exit;
@@ -21,7 +22,8 @@ use crate::privacy::{is_root, refuse_other_owner, write_for_owner_only};
 /// Flags of `restore`.
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
-    /// A backup, or the folder in which backups are: then the newest. Either may be in a bucket: s3://BUCKET/…
+    /// A backup, or the folder in which backups are: then the newest complete one. Either may be in a bucket:
+    /// s3://BUCKET/…
     #[arg(long, value_name = "DIR")]
     from: String,
     /// The new node's data directory: missing or empty.
@@ -53,7 +55,9 @@ pub(crate) fn restore(args: &RestoreArgs) -> Exit {
 
 fn restored(args: &RestoreArgs) -> anyhow::Result<()> {
     let Some(path) = args.from.strip_prefix(BUCKET_SCHEME) else {
-        return restored_from(Path::new(&args.from), args);
+        let from = Path::new(&args.from);
+        let choice = find(from)?;
+        return restored_from(&from.join(&choice.name), choice, args);
     };
     make_room(&args.data_path, 0)?;
     // Download into the data directory: in a container it may be the only place with enough space.
@@ -62,19 +66,19 @@ fn restored(args: &RestoreArgs) -> anyhow::Result<()> {
         fs::remove_dir_all(&folder).with_context(|| format!("cannot remove {}", folder.display()))?;
     }
     create_folder(&folder)?;
-    let restored = download(path, &folder).and_then(|()| restored_from(&folder, args));
+    let restored = download(path, &folder).and_then(|choice| restored_from(&folder, choice, args));
     let removed = fs::remove_dir_all(&folder).with_context(|| format!("cannot remove {}", folder.display()));
     restored.and(removed)
 }
 
 /// Copies a backup from a bucket into an empty folder. `address` is what follows `s3://`.
-pub(super) fn download(address: &str, to: &Path) -> anyhow::Result<()> {
+pub(super) fn download(address: &str, to: &Path) -> anyhow::Result<Choice> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(Bucket::open(address)?.download(to))
+    runtime.block_on(Bucket::open(address, false)?.download(to))
 }
 
-fn restored_from(from: &Path, args: &RestoreArgs) -> anyhow::Result<()> {
-    let (backup, manifest) = find(from)?;
+fn restored_from(backup: &Path, choice: Choice, args: &RestoreArgs) -> anyhow::Result<()> {
+    let manifest = choice.manifest;
     let (first, others) = manifest.nodes.split_first().context("the backup has no node")?;
     let folder = |node: u64| backup.join(node.to_string());
     say(&format!(
@@ -90,10 +94,13 @@ fn restored_from(from: &Path, args: &RestoreArgs) -> anyhow::Result<()> {
     directories.extend(others.iter().map(|node| folder(node.node)));
     let survey = Survey::of(&directories, &args.without)?;
     let warnings = survey.topics().iter().flat_map(TopicRemains::warnings);
-    for warning in warnings.chain(manifest.warning()) {
+    for warning in warnings.chain(manifest.warning()).chain(choice.passed_over) {
         complain(&warning);
     }
-    let topics = survey.topics().len();
+    let topics = match survey.topics().len() {
+        1 => "1 topic".to_owned(),
+        count => format!("{count} topics"),
+    };
     let address = args.peer_broadcast_address.clone();
     let new = begin_anew(survey, Occasion::Restore { address }, &Environment::system())?;
     let path = args.data_path.display();
@@ -107,7 +114,7 @@ fn restored_from(from: &Path, args: &RestoreArgs) -> anyhow::Result<()> {
         None => "without --cluster-seeds".to_owned(),
     };
     say(&format!(
-        "Done: {topics} topics in the new cluster {}. Start its node, {start}:\n  \
+        "Done: {topics} in the new cluster {}. Start its node, {start}:\n  \
          nsquorum serve --data-path {path} …{owner}\n\
          Do not restore on other nodes: each would be a cluster of its own. They join with empty directories.",
         new.cluster
@@ -115,20 +122,16 @@ fn restored_from(from: &Path, args: &RestoreArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The backup, and what it has.
-pub(super) fn find(from: &Path) -> anyhow::Result<(PathBuf, Manifest)> {
+/// The backup that the path names, whose name is then empty, or the one to restore of those in it.
+pub(super) fn find(from: &Path) -> anyhow::Result<Choice> {
     let cannot = || format!("cannot read {}", from.display());
-    let (path, text) = match fs::read(from.join(MANIFEST_FILE)) {
-        Ok(text) => (from.to_owned(), text),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            let newest = newest_in(from).with_context(cannot)?;
-            let (name, text) = newest.with_context(|| format!("there is no complete backup in {}", from.display()))?;
-            (from.join(name), text)
-        }
-        Err(error) => return Err(error).with_context(cannot),
-    };
-    let manifest = Manifest::decode(&text).with_context(|| path.display().to_string())?;
-    Ok((path, manifest))
+    match fs::read(from.join(MANIFEST_FILE)) {
+        Ok(text) => Choice::named(&text).with_context(|| from.display().to_string()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => catalog_of(from)
+            .with_context(cannot)?
+            .choose(&from.display().to_string()),
+        Err(error) => Err(error).with_context(cannot),
+    }
 }
 
 /// Makes the directory, or empties one in which a restore was cut off. Any other that is not empty is refused, and a

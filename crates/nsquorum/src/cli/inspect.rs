@@ -17,7 +17,7 @@ use crate::exit::Exit;
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArgs {
     /// A data directory that no node is using, or a backup. Of several backups in a folder or in s3://BUCKET/PREFIX the
-    /// newest is checked.
+    /// newest complete one is checked.
     directory: PathBuf,
     /// Print the whole report as one JSON object; for a backup one for each node.
     #[arg(long)]
@@ -60,7 +60,7 @@ fn verify_backup(args: &VerifyArgs, options: VerifyOptions) -> Exit {
     for file in &checked.changed_files {
         complain(&format!("damaged: {file} is missing, or has changed since the backup"));
     }
-    if let Some(warning) = &checked.warning {
+    for warning in &checked.warnings {
         complain(warning);
         exits.push(Exit::Degraded);
     }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use nsquorum_client::{Connection, Consumer, Event, IdentifyOptions};
 use nsquorum_faults::damage::{Damage, files_below};
 use nsquorum_node_tests::{Node, NodeFlags, nsquorum_program, post, until, verify};
+use tokio::net::{TcpListener, TcpStream};
 
 /// For hanging, not for slowness.
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -110,7 +111,7 @@ async fn a_backup_under_load_is_a_whole_node_whose_consumers_go_on() {
     let new = tempfile::tempdir().unwrap();
     let from = ["restore", "--from", backups.path().to_str().unwrap()].map(str::to_owned);
     let said = succeeds(from.to_vec(), "--data-path", new.path().to_owned()).await;
-    assert!(said.contains("1 topics"), "{said}");
+    assert!(said.contains("1 topic in"), "{said}");
     let again = run(
         &["restore", "--from", second.to_str().unwrap()],
         ("--data-path", new.path()),
@@ -177,4 +178,39 @@ async fn damage_is_found_when_a_backup_is_made_and_later() {
     let _damage = Damage::flip_bit(&blob, length - 1000, 0).unwrap();
     let made = run(&["backup", "--http-address", node.http()], ("--to", backups.path()));
     assert_eq!(made.status.code(), Some(72), "{made:?}");
+    let said = String::from_utf8(run(&[], ("verify", backups.path())).stderr).unwrap();
+    assert!(
+        said.contains("passed over"),
+        "the damaged one counts as complete: {said}"
+    );
+}
+
+/// A load balancer that leads to the two nodes in turn.
+async fn balance(listener: TcpListener, nodes: [String; 2]) {
+    for node in nodes.iter().cycle() {
+        let (mut near, _) = listener.accept().await.unwrap();
+        let mut far = TcpStream::connect(node).await.unwrap();
+        tokio::spawn(async move { tokio::io::copy_bidirectional(&mut near, &mut far).await });
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backups_get_past_a_load_balancer_and_lost_found_and_keep_deletes_the_older() {
+    let [one, other, backups] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let one = Node::start(one.path(), &NodeFlags::default()).await.unwrap();
+    let other = Node::start(other.path(), &NodeFlags::default()).await.unwrap();
+    // Cannot be read as a manifest, even by root.
+    std::fs::create_dir_all(backups.path().join("lost+found/backup.json")).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let balancer = listener.local_addr().unwrap().to_string();
+    tokio::spawn(balance(listener, [other.http().to_owned(), one.http().to_owned()]));
+    let arguments = ["backup", "--http-address", &balancer].map(str::to_owned);
+    succeeds(arguments.to_vec(), "--to", backups.path().to_owned()).await;
+
+    let older = back_up(&one, backups.path()).await;
+    let arguments = ["backup", "--keep", "1", "--http-address", one.http()].map(str::to_owned);
+    succeeds(arguments.to_vec(), "--to", backups.path().to_owned()).await;
+    assert!(!older.exists());
+    assert_eq!(std::fs::read_dir(backups.path()).unwrap().count(), 2);
+    succeeds(Vec::new(), "verify", backups.path().to_owned()).await;
 }

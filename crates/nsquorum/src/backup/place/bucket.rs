@@ -8,20 +8,44 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bytes::Bytes;
-use futures_util::TryStreamExt as _;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use nsquorum_environment::{Clock as _, SystemClock};
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::buffered::BufWriter;
-use object_store::path::Path;
-use object_store::{Error, ObjectStore, ObjectStoreExt as _, PutPayload};
+use object_store::path::{Path, PathPart};
+use object_store::{BackoffConfig, ClientConfigKey, Error, ObjectStore, ObjectStoreExt as _, PutPayload, RetryConfig};
 use tokio::io::AsyncWriteExt as _;
 
+use super::super::catalog::{Catalog, Choice};
 use super::super::manifest::{Before, MANIFEST_FILE, Manifest};
 use super::BUCKET_SCHEME;
 use crate::complaint::complain;
+
+/// For one request: two parts of 10 MiB at once get through 300 kbit/s. `AWS_TIMEOUT` replaces it.
+const REQUEST_TIME_MAX: &str = "10m";
+/// Outlasts about a minute of errors.
+const RETRIES: RetryConfig = RetryConfig {
+    backoff: BackoffConfig {
+        init_backoff: Duration::from_millis(500),
+        max_backoff: Duration::from_secs(4),
+        base: 4.0,
+    },
+    max_retries: 20,
+    retry_timeout: Duration::from_secs(180),
+};
+const MANIFESTS_AT_ONCE: usize = 8;
+
+/// The key of what is so named below `root`. `Path::join` would percent-encode characters that S3 allows.
+fn below(root: Path, name: &str) -> Path {
+    let parts = name.split('/').filter(|part| !part.is_empty());
+    parts.fold(root, |path, part| {
+        path.join(PathPart::parse(part).unwrap_or_else(|_| part.into()))
+    })
+}
 
 /// See [`Place`](super::Place).
 #[derive(Clone, Debug)]
@@ -33,8 +57,8 @@ pub(in crate::backup) struct Bucket {
 }
 
 impl Bucket {
-    /// `path` is `BUCKET` or `BUCKET/PREFIX`.
-    pub(in crate::backup) fn open(path: &str) -> anyhow::Result<Self> {
+    /// `path` is `BUCKET` or `BUCKET/PREFIX`. Object Lock needs uploads `with_checksums`; some servers refuse them.
+    pub(in crate::backup) fn open(path: &str, with_checksums: bool) -> anyhow::Result<Self> {
         // The HTTP client needs a default for the process. An error means that there is one.
         drop(rustls::crypto::ring::default_provider().install_default());
         let path = path.trim_end_matches('/');
@@ -48,18 +72,23 @@ impl Bucket {
             endpoint.is_empty() || endpoint.contains("://"),
             "AWS_ENDPOINT_URL is {endpoint}, and has to begin with http:// or https://"
         );
-        let builder = AmazonS3Builder::from_env().with_bucket_name(bucket);
+        let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(RETRIES);
+        if std::env::var_os("AWS_TIMEOUT").is_none() {
+            builder = builder.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), REQUEST_TIME_MAX);
+        }
+        if with_checksums {
+            builder = builder.with_checksum_algorithm(Checksum::SHA256);
+        }
         let store = builder.with_allow_http(endpoint.starts_with("http://")).build();
         Ok(Self {
             store: Arc::new(store.with_context(|| format!("cannot use the bucket {bucket}"))?),
-            root: Path::from(prefix),
+            root: below(Path::default(), prefix),
             address: format!("{BUCKET_SCHEME}{path}"),
         })
     }
 
     fn path(&self, name: &str) -> Path {
-        let names = name.split('/').filter(|part| !part.is_empty());
-        names.fold(self.root.clone(), |path, part| path.join(part))
+        below(self.root.clone(), name)
     }
 
     pub(super) fn path_of(&self, name: &str) -> String {
@@ -91,32 +120,27 @@ impl Bucket {
         Ok(named.collect())
     }
 
-    async fn manifest(&self, name: &str) -> anyhow::Result<Option<Manifest>> {
+    /// The text of a backup's manifest. The inner error is for one that is archived or locked away.
+    async fn manifest(&self, name: &str) -> anyhow::Result<Option<anyhow::Result<Vec<u8>>>> {
         let file = format!("{name}/{MANIFEST_FILE}");
+        let reading = || format!("cannot read {}", self.path_of(&file));
         let found = match self.store.get(&self.path(&file)).await {
             Err(Error::NotFound { .. }) => return Ok(None),
-            Ok(found) => found.bytes().await,
-            Err(error) => Err(error),
+            Err(error @ Error::PermissionDenied { .. }) => return Ok(Some(Err(error).with_context(reading))),
+            found => found.with_context(reading)?,
         };
-        let text = found.with_context(|| format!("cannot read {}", self.path_of(&file)))?;
-        Manifest::decode(&text).with_context(|| self.path_of(name)).map(Some)
+        Ok(Some(Ok(found.bytes().await.with_context(reading)?.into())))
     }
 
-    /// Names begin with the time, so the last one is the newest.
-    async fn newest_complete(&self) -> anyhow::Result<Option<Before>> {
-        for name in self.names().await?.into_iter().rev() {
-            if let Some(manifest) = self.manifest(&name).await? {
-                return Ok(Some((name, manifest)));
-            }
-        }
-        Ok(None)
+    pub(super) async fn catalog(&self) -> anyhow::Result<Catalog> {
+        let read = async |name: String| anyhow::Ok(self.manifest(&name).await?.map(|text| (name, text)));
+        let listed = stream::iter(self.names().await?).map(read).buffered(MANIFESTS_AT_ONCE);
+        let listed: Vec<_> = listed.try_collect().await?;
+        Ok(Catalog::new(listed.into_iter().flatten().collect()))
     }
 
-    pub(super) async fn newest(&self) -> anyhow::Result<Option<Before>> {
-        // One that cannot be read is of no use for the next one, and no reason not to make it.
-        let Ok(Some((name, mut manifest))) = self.newest_complete().await else {
-            return Ok(None);
-        };
+    /// The same without files that are missing by now.
+    pub(super) async fn intact(&self, (name, mut manifest): Before) -> anyhow::Result<Before> {
         // The server keeps checksums of its own, but somebody may have deleted files.
         let files = self.files(&name).await?;
         for node in &mut manifest.nodes {
@@ -124,21 +148,21 @@ impl Bucket {
             node.files
                 .retain(|file| files.get(&format!("{of_node}/{}", file.name)) == Some(&file.bytes));
         }
-        Ok(Some((name, manifest)))
+        Ok((name, manifest))
     }
 
     /// Not every server can reserve a name. So the name gets the clock's nanoseconds: two backups that begin in the
     /// same second would otherwise remove each other's files.
-    pub(super) async fn begin(&self, name: &str) -> anyhow::Result<String> {
+    pub(super) fn begin(name: &str) -> String {
         let nanos = SystemClock::new().wall().as_nanos() % 1_000_000_000;
-        // Wrong credentials show here, before a node is asked for its files.
-        self.names().await?;
-        Ok(format!("{name}-{nanos:09}"))
+        format!("{name}-{nanos:09}")
     }
 
-    /// Removes the files of a backup that are in such folders.
+    /// Removes the files of a backup that are in such folders, or have such a name; the manifest first.
     pub(super) async fn remove(&self, name: &str, folder: impl Fn(&str) -> bool) -> anyhow::Result<()> {
-        for file in self.files(name).await?.into_keys() {
+        let mut files: Vec<String> = self.files(name).await?.into_keys().collect();
+        files.sort_by_key(|file| file != MANIFEST_FILE);
+        for file in files {
             if folder(file.split('/').next().unwrap_or_default()) {
                 let file = format!("{name}/{file}");
                 let removed = self.store.delete(&self.path(&file)).await;
@@ -155,7 +179,7 @@ impl Bucket {
 
     pub(super) fn create(&self, name: &str) -> Writing {
         Writing {
-            // Each part has 30 s. More of them at once would not get through a slow line in time.
+            // More parts at once would not get through a slow line in time.
             writer: BufWriter::new(Arc::clone(&self.store), self.path(name)).with_max_concurrency(2),
             address: self.path_of(name),
         }
@@ -171,24 +195,30 @@ impl Bucket {
         Ok(())
     }
 
-    /// Copies the whole backup that the bucket's address names, or the newest that is there, into this folder.
-    pub(in crate::backup) async fn download(&self, to: &std::path::Path) -> anyhow::Result<()> {
-        let (name, manifest) = match self.manifest("").await? {
-            Some(manifest) => (String::new(), manifest),
-            None => {
-                let newest = self.newest_complete().await?;
-                newest.with_context(|| format!("there is no complete backup in {}", self.address))?
-            }
-        };
-        complain(&format!("copying {}", self.path_of(&name)));
+    async fn choose(&self) -> anyhow::Result<Choice> {
+        match self.manifest("").await? {
+            Some(text) => Choice::named(&text?).with_context(|| self.address.clone()),
+            None => self.catalog().await?.choose(&self.address),
+        }
+    }
+
+    /// Copies the backup that the bucket's address names, or the one to restore of those there, into this folder.
+    pub(in crate::backup) async fn download(mut self, to: &std::path::Path) -> anyhow::Result<Choice> {
+        // Earlier releases wrote below the percent-encoded prefix.
+        let encoded = Path::from(self.root.as_ref());
+        if encoded != self.root && self.names().await?.is_empty() {
+            self.root = encoded;
+        }
+        let choice = self.choose().await?;
+        let Choice { name, manifest, .. } = &choice;
+        complain(&format!("copying {}", self.path_of(name)));
         for node in &manifest.nodes {
             for file in &node.files {
                 let file = format!("{}/{}", node.node, file.name);
                 self.read(&format!("{name}/{file}"), to.join(&file)).await?;
             }
         }
-        let list = to.join(MANIFEST_FILE);
-        fs::write(&list, manifest.encode()?).with_context(|| format!("cannot write {}", list.display()))
+        Ok(choice)
     }
 
     async fn read(&self, name: &str, to: PathBuf) -> anyhow::Result<()> {
@@ -218,9 +248,17 @@ pub(in crate::backup) struct Writing {
 
 impl Writing {
     pub(super) async fn write(mut self, part: Bytes) -> anyhow::Result<Self> {
-        let written = self.writer.put(part).await;
-        written.with_context(|| format!("cannot write {}", self.address))?;
-        Ok(self)
+        let Err(error) = self.writer.put(part).await else {
+            return Ok(self);
+        };
+        let what = format!("cannot write {}", self.address);
+        self.abandon().await;
+        Err(error).context(what)
+    }
+
+    pub(super) async fn abandon(mut self) {
+        // The error that led here says more than this one would.
+        drop(self.writer.abort().await);
     }
 
     pub(super) async fn finish(mut self) -> anyhow::Result<()> {
@@ -233,13 +271,26 @@ impl Writing {
 mod tests {
     use super::*;
 
+    #[test]
+    fn backups_of_the_same_second_have_different_names() {
+        assert_ne!(Bucket::begin("now"), Bucket::begin("now"));
+    }
+
     #[tokio::test]
-    async fn backups_of_the_same_second_have_different_names() {
+    async fn a_prefix_is_used_as_it_is_written_and_read_in_its_encoded_form_too() {
+        let prefix = "B\u{fc}ro/~100%";
         let bucket = Bucket {
             store: Arc::new(object_store::memory::InMemory::new()),
-            root: Path::default(),
+            root: below(Path::default(), prefix),
             address: String::new(),
         };
-        assert_ne!(bucket.begin("now").await.unwrap(), bucket.begin("now").await.unwrap());
+        assert_eq!(bucket.path("\u{e4}").as_ref(), format!("{prefix}/\u{e4}"));
+        let mut earlier = bucket.clone();
+        earlier.root = Path::from(prefix);
+        let to = tempfile::tempdir().unwrap();
+        for (writer, name) in [(&earlier, "old"), (&bucket, "new")] {
+            writer.finish(name, &Manifest::new(String::new())).await.unwrap();
+            assert_eq!(bucket.clone().download(to.path()).await.unwrap().name, name);
+        }
     }
 }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 
+use super::super::catalog::Catalog;
 use super::super::manifest::{Before, FileEntry, MANIFEST_FILE, Manifest};
 
 const READ_BYTES: usize = 1 << 20;
@@ -44,19 +45,13 @@ impl Folder {
         Ok(Self { root })
     }
 
-    /// The newest backup that is complete, without files that are damaged by now: they are sent again. One that cannot
-    /// be read is of no use for the next one, and no reason not to make it.
-    pub(super) async fn newest(&self) -> anyhow::Result<Option<Before>> {
+    pub(super) async fn catalog(&self) -> anyhow::Result<Catalog> {
         let root = self.root.clone();
-        let found = on_disk(
+        on_disk(
             || format!("cannot read {}", self.root.display()),
-            move || newest_in(&root),
+            move || catalog_of(&root),
         )
-        .await?;
-        match found.and_then(|(name, text)| Some((name, Manifest::decode(&text).ok()?))) {
-            Some(newest) => Ok(Some(self.intact(newest).await?)),
-            None => Ok(None),
-        }
+        .await
     }
 
     /// Makes the folder of a new backup.
@@ -75,11 +70,17 @@ impl Folder {
         on_disk(|| format!("cannot write to {}", self.root.display()), begin).await
     }
 
-    /// Removes a backup that is not complete.
     pub(super) async fn remove(&self, name: &str) -> anyhow::Result<()> {
         let folder = self.root.join(name);
         let what = format!("cannot remove {}", folder.display());
-        on_disk(|| what, move || fs::remove_dir_all(folder)).await
+        let remove = move || {
+            match fs::remove_file(folder.join(MANIFEST_FILE)) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => sync_folder(&folder)?,
+            }
+            fs::remove_dir_all(folder)
+        };
+        on_disk(|| what, remove).await
     }
 
     /// Removes what is there of nodes that could not be backed up.
@@ -104,7 +105,7 @@ impl Folder {
     }
 
     /// The same without files that are damaged or missing by now.
-    async fn intact(&self, (name, mut manifest): Before) -> anyhow::Result<Before> {
+    pub(super) async fn intact(&self, (name, mut manifest): Before) -> anyhow::Result<Before> {
         let folder = self.root.join(&name);
         let what = format!("cannot read {}", folder.display());
         let look = move || {
@@ -202,22 +203,19 @@ fn sync_folders(folder: &Path) -> io::Result<()> {
     sync_folder(folder)
 }
 
-/// The newest complete backup in a folder: its name and its list.
-pub(in crate::backup) fn newest_in(root: &Path) -> io::Result<Option<(String, Vec<u8>)>> {
-    let mut newest: Option<(String, String, Vec<u8>)> = None;
+/// The backups in a folder.
+pub(in crate::backup) fn catalog_of(root: &Path) -> io::Result<Catalog> {
+    let mut listed = Vec::new();
     for item in fs::read_dir(root)? {
         let name = item?.file_name().to_string_lossy().into_owned();
-        let text = match fs::read(root.join(&name).join(MANIFEST_FILE)) {
-            Ok(text) => text,
-            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => continue,
-            Err(error) => return Err(error),
-        };
-        // Folders may have been renamed.
-        let list: serde_json::Value = serde_json::from_slice(&text).unwrap_or_default();
-        let taken_at = list["taken_at"].as_str().unwrap_or_default().to_owned();
-        newest = newest.max(Some((taken_at, name, text)));
+        match fs::read(root.join(&name).join(MANIFEST_FILE)) {
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {}
+            // At the top of a volume; only root may look into it.
+            Err(_) if name == "lost+found" => {}
+            text => listed.push((name, text.context("its list cannot be read"))),
+        }
     }
-    Ok(newest.map(|(_, name, text)| (name, text)))
+    Ok(Catalog::new(listed))
 }
 
 /// A file that is being written.

@@ -6,10 +6,11 @@ mod folder;
 use anyhow::ensure;
 use bytes::Bytes;
 
+use super::catalog::Catalog;
 use super::manifest::{Before, Manifest};
 pub(super) use bucket::Bucket;
 use folder::Folder;
-pub(super) use folder::{is_intact, newest_in};
+pub(super) use folder::{catalog_of, is_intact};
 
 /// What the address of a bucket begins with.
 pub(super) const BUCKET_SCHEME: &str = "s3://";
@@ -29,10 +30,10 @@ pub(super) enum Writing {
 }
 
 impl Place {
-    /// A folder is made if it is missing.
-    pub(super) async fn open(address: &str) -> anyhow::Result<Self> {
+    /// A folder is made if it is missing. For `with_checksums` see [`Bucket::open`].
+    pub(super) async fn open(address: &str, with_checksums: bool) -> anyhow::Result<Self> {
         match address.strip_prefix(BUCKET_SCHEME) {
-            Some(path) => Bucket::open(path).map(Self::Bucket),
+            Some(path) => Bucket::open(path, with_checksums).map(Self::Bucket),
             None => {
                 ensure!(
                     !address.starts_with("s3:"),
@@ -43,11 +44,19 @@ impl Place {
         }
     }
 
-    /// The newest backup that is complete, without files that are damaged or missing by now: they are sent again.
-    pub(super) async fn newest(&self) -> anyhow::Result<Option<Before>> {
+    pub(super) async fn catalog(&self) -> anyhow::Result<Catalog> {
         match self {
-            Self::Folder(folder) => folder.newest().await,
-            Self::Bucket(bucket) => bucket.newest().await,
+            Self::Folder(folder) => folder.catalog().await,
+            Self::Bucket(bucket) => bucket.catalog().await,
+        }
+    }
+
+    /// The newest backup, without files that are damaged or missing by now: they are sent again.
+    pub(super) async fn newest(&self) -> anyhow::Result<Option<Before>> {
+        match (self, self.catalog().await?.newest()) {
+            (_, None) => Ok(None),
+            (Self::Folder(folder), Some(newest)) => folder.intact(newest).await.map(Some),
+            (Self::Bucket(bucket), Some(newest)) => bucket.intact(newest).await.map(Some),
         }
     }
 
@@ -55,11 +64,11 @@ impl Place {
     pub(super) async fn begin(&self, name: &str) -> anyhow::Result<String> {
         match self {
             Self::Folder(folder) => folder.begin(name).await,
-            Self::Bucket(bucket) => bucket.begin(name).await,
+            Self::Bucket(_) => Ok(Bucket::begin(name)),
         }
     }
 
-    /// Removes a backup that is not complete.
+    /// Removes a backup. Its manifest goes first, so that what an interruption leaves is not taken for a backup.
     pub(super) async fn remove(&self, name: &str) -> anyhow::Result<()> {
         match self {
             Self::Folder(folder) => folder.remove(name).await,
@@ -116,6 +125,13 @@ impl Writing {
                 let file = file.write(part).await?;
                 Ok(Self::ToBucket(Box::new(file)))
             }
+        }
+    }
+
+    /// A bucket would keep the parts of an open upload, unseen and billed.
+    pub(super) async fn abandon(self) {
+        if let Self::ToBucket(file) = self {
+            file.abandon().await;
         }
     }
 
