@@ -211,11 +211,16 @@ impl<'a> Pass<'a> {
     }
 
     fn visit(&mut self, slot: CheckpointSlot, checkpoint: &Checkpoint) {
-        if self.stand != Stand::Unknown && self.machine.encode() != checkpoint.state[..] {
+        let replayed = (self.stand != Stand::Unknown).then(|| self.machine.encode());
+        let restored = self.machine.restore(&checkpoint.state, position(checkpoint));
+        // A checkpoint of an earlier release has other bytes for the same state.
+        let is_same =
+            |bytes: bytes::Bytes| bytes == checkpoint.state[..] || restored.is_ok() && bytes == self.machine.encode();
+        if !replayed.is_none_or(is_same) {
             let what = format!("is not what the log adds up to there ({slot})");
             self.findings.checkpoint(slot, what);
         }
-        match self.machine.restore(&checkpoint.state, position(checkpoint)) {
+        match restored {
             Ok(()) => self.stand = Stand::After(position(checkpoint)),
             Err(what) => {
                 self.findings.checkpoint(slot, format!("cannot be read: {what}"));
