@@ -609,6 +609,7 @@ impl Cluster for ClusterNode {
 
     fn readiness(&self) -> BoxFuture<'static, Result<(), String>> {
         let (readiness, sources, commands) = (Arc::clone(&self.readiness), self.status.clone(), self.commands.clone());
+        let clock = Arc::clone(&self.environment.clock);
         Box::pin(async move {
             if readiness.is_reached() {
                 return Ok(());
@@ -620,7 +621,7 @@ impl Cluster for ClusterNode {
                 .map_err(|error| error.to_string())?;
             let status = sources.clone().gather().await;
             let metadata = Arc::clone(&sources.metadata.borrow());
-            readiness.judge(&status, &metadata)
+            readiness.judge(&status, &metadata, clock.now())
         })
     }
 

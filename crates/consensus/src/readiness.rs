@@ -3,17 +3,23 @@
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
+use nsquorum_environment::Monotonic;
 use nsquorum_ids::{GroupId, NodeId};
 
 use crate::metadata::{MetadataState, TopicRecord};
 use crate::status::{ClusterStatus, GroupStatus};
 
+/// How long a node waits for a topic that has no leader, or whose only replica is damaged. One such topic must not keep
+/// all others out of service after a restart.
+const BROKEN_TOPIC_WAIT_MAX: Duration = Duration::from_secs(60);
+
 /// The readiness of this node since its start.
 #[derive(Default)]
 pub(crate) struct Readiness {
-    /// The topics that the node had, or whose replicas it replaces, when it was first asked.
-    awaited: OnceLock<BTreeSet<GroupId>>,
+    /// The topics that the node had, or whose replicas it replaces, when it was first asked; and when that was.
+    awaited: OnceLock<(BTreeSet<GroupId>, Monotonic)>,
     /// Stays set: later moves must not take a node out of service.
     is_reached: AtomicBool,
 }
@@ -47,6 +53,14 @@ fn obstacle(group: &GroupStatus, me: NodeId, predecessors: &[NodeId], must_vote:
     }
 }
 
+/// Whether waiting will not help the topic. One that has lost a replica with this node's old disk is waited for in any
+/// case: the next disk may hold its last copy.
+fn is_broken(group: &GroupStatus, predecessors: &[NodeId]) -> bool {
+    let mut replicas = group.replicas.iter();
+    let is_only_one_damaged = matches!(group.replicas[..], [only] if only.fault.is_some());
+    (group.leader.is_none() || is_only_one_damaged) && !replicas.any(|replica| predecessors.contains(&replica.node))
+}
+
 impl Readiness {
     pub(crate) fn is_reached(&self) -> bool {
         self.is_reached.load(Ordering::Relaxed)
@@ -54,14 +68,14 @@ impl Readiness {
 
     /// Judges by a status that was gathered after the node had caught up with the metadata. The error says what the
     /// node waits for.
-    pub(crate) fn judge(&self, status: &ClusterStatus, metadata: &MetadataState) -> Result<(), String> {
+    pub(crate) fn judge(&self, status: &ClusterStatus, metadata: &MetadataState, now: Monotonic) -> Result<(), String> {
         let me = status.asked.node;
         let predecessors = predecessors(metadata, me);
-        let awaited = self.awaited.get_or_init(|| {
+        let (awaited, since) = self.awaited.get_or_init(|| {
             let has = |record: &TopicRecord, node: &NodeId| metadata.replica_to_run(record, *node).is_some();
             let records = metadata.topics().map(|(_, record)| record);
             let own = records.filter(|record| predecessors.iter().chain([&me]).any(|node| has(record, node)));
-            own.map(|record| record.group).collect()
+            (own.map(|record| record.group).collect(), now)
         });
         // An even number of voters lacks one, and every node may become that one.
         let lacks_voter = status.metadata.replicas.len().is_multiple_of(2) && !metadata.is_draining(me);
@@ -69,6 +83,9 @@ impl Readiness {
             return Err(format!("the metadata group {why}"));
         }
         for (name, group) in status.topics.iter().filter(|(_, group)| awaited.contains(&group.group)) {
+            if now.since(*since) >= BROKEN_TOPIC_WAIT_MAX && is_broken(group, &predecessors) {
+                continue;
+            }
             let wanted = metadata.topic(name).map(|record| metadata.wanted_nodes(&record));
             let must_vote = wanted.is_some_and(|nodes| nodes.contains(&me));
             if let Some(why) = obstacle(group, me, &predecessors, must_vote) {
@@ -127,27 +144,37 @@ mod tests {
         }
         let (name, record) = metadata.topics().next().expect("created");
         let readiness = Readiness::default();
+        let status = |of_metadata: &[u64], of_topic: &[u64], behind| ClusterStatus {
+            asked: NodeIdentity {
+                node: NodeId::new(4),
+                incarnation: NodeIncarnation::default(),
+            },
+            feature_level: FeatureLevel::FIRST,
+            nodes: Vec::new(),
+            metadata: group(GroupId::METADATA, of_metadata, 0),
+            topics: vec![(name.clone(), group(record.group, of_topic, behind))],
+            incomplete: 0,
+            usual_replicas: 3,
+            refused_leaders: Vec::new(),
+        };
         let judge = |of_metadata: &[u64], of_topic: &[u64], behind| {
-            let status = ClusterStatus {
-                asked: NodeIdentity {
-                    node: NodeId::new(4),
-                    incarnation: NodeIncarnation::default(),
-                },
-                feature_level: FeatureLevel::FIRST,
-                nodes: Vec::new(),
-                metadata: group(GroupId::METADATA, of_metadata, 0),
-                topics: vec![(name.clone(), group(record.group, of_topic, behind))],
-                incomplete: 0,
-                usual_replicas: 3,
-                refused_leaders: Vec::new(),
-            };
-            readiness.judge(&status, &metadata).is_ok()
+            let status = status(of_metadata, of_topic, behind);
+            readiness.judge(&status, &metadata, Monotonic::START).is_ok()
         };
         assert!(!judge(&[1, 2, 3], &[1, 2, 4], 0));
         assert!(!judge(&[1, 2], &[1, 2, 4], 0));
         assert!(!judge(&[1, 2, 4], &[1, 2, 3], 0));
         assert!(!judge(&[1, 2, 4], &[1, 2, 4], 4));
         assert!(!readiness.is_reached());
+        let without_leader = |of_topic: &[u64], waited: Duration| {
+            let mut status = status(&[1, 2, 4], of_topic, 0);
+            status.topics[0].1.leader = None;
+            let readiness = Readiness::default();
+            assert!(readiness.judge(&status, &metadata, Monotonic::START).is_err());
+            readiness.judge(&status, &metadata, Monotonic::START + waited).is_ok()
+        };
+        assert!(without_leader(&[1, 2, 4], BROKEN_TOPIC_WAIT_MAX));
+        assert!(!without_leader(&[1, 2, 3], BROKEN_TOPIC_WAIT_MAX));
         assert!(judge(&[1, 2, 4], &[1, 2, 4], 0) && readiness.is_reached());
     }
 }

@@ -9,8 +9,8 @@ spec:
   - {name: tcp, port: 4150}
   - {name: http, port: 4151}
 ---
-# For consumers and nsqadmin, in the place of nsqlookupd. Nodes whose disks are full are not ready, and then new
-# consumers are needed most: so DNS lists all nodes, and clients try them in turn.
+# For consumers and nsqadmin, in the place of nsqlookupd. A node that is not ready can still answer lookups,
+# so DNS lists all nodes, and clients try them in turn.
 apiVersion: v1
 kind: Service
 metadata:
