@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use nsquorum_ids::GroupId;
 use nsquorum_storage::{ErrorClass, StorageError};
@@ -15,7 +16,7 @@ use tokio::sync::watch;
 use crate::attention::Attention;
 use crate::group_name::GroupName;
 
-/// What is wrong with a replica, until it is replaced.
+/// What is wrong with a replica, until it is replaced or [gets another start](Faults::forgive).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ReplicaFault {
     /// Part of its log cannot be read, or its state differs from the majority's. It stores entries and votes, and never
@@ -49,6 +50,10 @@ pub(crate) struct Faults {
     found: Arc<Mutex<BTreeMap<GroupId, ReplicaFault>>>,
     /// What the scrub has found last.
     scrubbed: Arc<Mutex<BTreeMap<GroupId, Integrity>>>,
+    /// Replicas whose state differs from the majority's.
+    diverged: Arc<Mutex<BTreeSet<GroupId>>>,
+    /// The scrub is reading replicas with a fault, and has not judged all of them yet.
+    is_examined: Arc<AtomicBool>,
     /// Damage in the metadata, or in a file that all groups share.
     node_damage: watch::Sender<Option<StorageError>>,
     attention: Attention,
@@ -79,6 +84,30 @@ impl Faults {
     pub(crate) fn forget(&self, group: GroupId) {
         self.found.lock().remove(&group);
         self.scrubbed.lock().remove(&group);
+        self.diverged.lock().remove(&group);
+    }
+
+    /// Lets the replica try again, as a restart of its node would, and returns the fault that it had. What the scrub
+    /// has found stays. So does the fault of a diverged replica: as a leader it would not notice that it is wrong.
+    pub(crate) fn forgive(&self, group: GroupId) -> Option<ReplicaFault> {
+        // Without its fault, and before the scrub's verdict, it would count as an intact copy.
+        if self.is_examined.load(Ordering::SeqCst) {
+            return None;
+        }
+        let diverged = self.diverged.lock();
+        let fault = (!diverged.contains(&group)).then(|| self.found.lock().remove(&group));
+        self.attention.call(group);
+        fault.flatten()
+    }
+
+    pub(crate) fn set_examined(&self, is_examined: bool) {
+        self.is_examined.store(is_examined, Ordering::SeqCst);
+    }
+
+    /// The replica's state differs from the majority's. Call it before its fault is reported.
+    pub(crate) fn set_diverged(&self, group: GroupId) {
+        self.diverged.lock().insert(group);
+        self.set_damaged(group);
     }
 
     /// The replica should be replaced: its data are damaged. It goes on as it is until then, and who reads the damaged
@@ -202,5 +231,28 @@ mod tests {
         faults.set_damaged(group);
         faults.set_intact(group);
         assert_eq!(faults.integrity(group), Integrity::Damaged);
+    }
+
+    #[test]
+    fn a_replica_keeps_its_fault_while_the_scrub_reads_it() {
+        let (faults, group) = (Faults::default(), GroupId::new(7));
+        Condition::new(faults.clone(), group, GroupName::METADATA).found(ReplicaFault::Unreadable, &"a test");
+        faults.set_examined(true);
+        assert_eq!(faults.forgive(group), None);
+        faults.set_examined(false);
+        assert_eq!(faults.forgive(group), Some(ReplicaFault::Unreadable));
+    }
+
+    #[test]
+    fn a_diverged_replica_gets_no_other_start() {
+        let (faults, groups) = (Faults::default(), [7, 8].map(GroupId::new));
+        faults.set_damaged(groups[0]);
+        faults.set_diverged(groups[1]);
+        for group in groups {
+            Condition::new(faults.clone(), group, GroupName::METADATA).found(ReplicaFault::Unreadable, &"a test");
+            faults.forgive(group);
+        }
+        assert_eq!(faults.all(), [(groups[1], ReplicaFault::Unreadable)]);
+        assert_eq!(faults.damaged(), groups.into());
     }
 }

@@ -24,6 +24,8 @@ const OPENING_ASIDE_MAX: usize = 2;
 /// How long topics wait for the metadata at a start. Without metadata the node cannot serve, and thousands of groups
 /// that begin at the same moment would delay it. Without a majority the topics begin all the same.
 const METADATA_FIRST_MAX: Duration = Duration::from_secs(3);
+/// A replica that has had a fault for so long gets another start. Most are replaced sooner.
+const FAULT_RETRY_AFTER: Duration = Duration::from_secs(15);
 
 /// A topic, as this node serves it.
 struct Topic {
@@ -68,6 +70,8 @@ pub(crate) struct TopicGroups {
     placed: Option<u64>,
     /// Replicas that have left their groups and whose data is being deleted.
     leaving: BTreeSet<(GroupId, ReplicaId)>,
+    /// Replicas that had a fault at the last look.
+    faulty: BTreeSet<GroupId>,
 }
 
 impl TopicGroups {
@@ -93,6 +97,7 @@ impl TopicGroups {
             burying: BTreeSet::new(),
             placed: None,
             leaving: BTreeSet::new(),
+            faulty: BTreeSet::new(),
         }
     }
 
@@ -103,6 +108,8 @@ impl TopicGroups {
             _ = tokio::time::timeout(METADATA_FIRST_MAX, metadata) => {}
         }
         self.metadata.mark_changed();
+        let mut retry = tokio::time::interval(FAULT_RETRY_AFTER);
+        retry.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 () = signalled(&mut stop) => break,
@@ -112,6 +119,7 @@ impl TopicGroups {
                     }
                     self.follow_metadata().await;
                 }
+                _ = retry.tick() => self.retry_faulty().await,
                 Some(opened) = self.opening.join_next() => {
                     if let Ok((group, opened)) = opened {
                         self.opened(group, opened);
@@ -161,6 +169,39 @@ impl TopicGroups {
         self.burying.retain(|group| tombstones.contains(group));
         for group in tombstones {
             self.bury(group).await;
+        }
+    }
+
+    /// Does for replicas with a lasting fault what a restart of the node would do. One that still votes is not opened
+    /// again: that might fail, and cost its group the majority.
+    async fn retry_faulty(&mut self) {
+        let faults = self.context.registry.faults().clone();
+        let now: BTreeSet<GroupId> = faults.all().into_iter().map(|(group, _)| group).collect();
+        let before = std::mem::replace(&mut self.faulty, now.clone());
+        let state = Arc::clone(&self.metadata.borrow());
+        for group in now.intersection(&before).copied() {
+            let Some(topic) = self.topics.get_mut(&group) else {
+                continue;
+            };
+            let record = state.topic(&topic.name).filter(|record| record.group == group);
+            // An only replica serves what it can in spite of its fault, and nobody could take its place.
+            let Some(record) = record.filter(|record| state.wanted_nodes(record).len() > 1) else {
+                continue;
+            };
+            let is_wanted = state.replica_to_run(&record, self.context.identity.node).is_some();
+            if !is_wanted || !matches!(topic.stage, Stage::Runs(_) | Stage::Lost) {
+                continue;
+            }
+            let Some(fault) = faults.forgive(group) else { continue };
+            self.faulty.remove(&group);
+            tracing::info!(topic = %topic.name, group = group.get(), ?fault, "this node's replica gets another start");
+            if fault == ReplicaFault::Stopped {
+                self.host.topic_started(topic_elsewhere(topic.name.clone(), group));
+                if let Stage::Runs(raft) = std::mem::replace(&mut topic.stage, Stage::Waiting) {
+                    raft.stop().await;
+                }
+                self.waiting.insert(group, record);
+            }
         }
     }
 

@@ -124,7 +124,7 @@ impl GroupRegistry {
             return handle.inbox.send(asked).map_err(|unsent| unsent.0);
         }
         if self.faults.of(group) == Some(ReplicaFault::Stopped) {
-            return Err(asked); // it will not run before the next start
+            return Err(asked); // it will not run soon
         }
         let bytes = asked.frame.len() + WAITING_FRAME_BYTES;
         if inner.waiting_bytes + bytes > WAITING_BYTES_MAX {

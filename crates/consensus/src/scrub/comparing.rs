@@ -104,8 +104,8 @@ impl Comparing {
             Verdict::Diverged => {
                 let cause = format!("its state after entry {at} differs from that of the majority");
                 let faults = self.registry.faults();
+                faults.set_diverged(group);
                 Condition::new(faults.clone(), group, name.into()).found(ReplicaFault::Unreadable, &cause);
-                faults.set_damaged(group);
                 "diverged"
             }
             Verdict::Disputed => {

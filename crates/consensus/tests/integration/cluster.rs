@@ -92,6 +92,10 @@ impl TestCluster<MemoryDisk> {
         self.nodes[&id].store.as_ref().unwrap().damage(group, last);
     }
 
+    pub(crate) fn mend(&self, id: NodeId) {
+        self.nodes[&id].store.as_ref().unwrap().mend();
+    }
+
     /// What this node's disk has left from now on.
     pub(crate) fn set_space(&self, id: NodeId, space: SpaceState) {
         self.nodes[&id].store.as_ref().unwrap().set_space(space);

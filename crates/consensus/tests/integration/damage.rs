@@ -40,7 +40,7 @@ async fn until_all_say(cluster: &TestCluster<MemoryDisk>, group: GroupId, replic
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_cannot_read_its_log_hands_over_and_never_leads_again() {
+async fn a_leader_that_cannot_read_its_log_hands_over_and_leaves_leading_to_the_others() {
     let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
     let mut ledger = Ledger::default();
     let group = cluster.create(node(1), "orders").await.group;
@@ -189,4 +189,56 @@ async fn leadership_leaves_a_replica_that_is_hidden_from_clients() {
             .await;
     }
     assert_eq!(cluster.location(last, group), before);
+}
+
+/// Longer than a replica waits for another start.
+const RETRY_MAX: Duration = Duration::from_secs(90);
+
+async fn until_it_leads(cluster: &TestCluster<MemoryDisk>, group: GroupId, among: &[NodeId]) {
+    let leads = async {
+        while cluster
+            .leader_among(group, among)
+            .is_none_or(|leader| !among.contains(&leader))
+        {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(RETRY_MAX, leads).await.expect("one of them leads");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_that_failed_a_read_or_could_not_be_opened_try_again_by_themselves() {
+    let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
+    let mut ledger = Ledger::default();
+    let group = cluster.create(node(1), "orders").await.group;
+    cluster.write(group, "before", &mut ledger).await;
+    let unreadable = cluster.leader(group).await;
+    cluster
+        .topic(unreadable, group)
+        .unwrap()
+        .log
+        .unreadable("a test says so");
+    let dead = leader_other_than(&cluster, group, &[unreadable]).await;
+    let stopped = cluster
+        .ids()
+        .into_iter()
+        .find(|id| ![unreadable, dead].contains(id))
+        .unwrap();
+    cluster.write(group, "with all", &mut ledger).await;
+    let is_level = || cluster.progress(stopped, group).1 == cluster.progress(dead, group).0;
+    until("it has the message", || is_level().then_some(())).await;
+    cluster.damage(stopped, group);
+    cluster.stop(stopped).await;
+    cluster.boot(stopped).await;
+    until_all_say(&cluster, group, stopped, ReplicaFault::Stopped).await;
+    cluster.write(group, "what the stopped one lacks", &mut ledger).await;
+
+    // Only the unreadable replica has everything, and it needs the stopped one's vote.
+    cluster.mend(stopped);
+    cluster.kill(dead);
+    until_it_leads(&cluster, group, &[unreadable, stopped]).await;
+    cluster.write(group, "after", &mut ledger).await;
+    cluster.boot(dead).await;
+    until("the group runs again", || cluster.topic(dead, group)).await;
+    ledger.settle(&mut cluster, group).await;
 }

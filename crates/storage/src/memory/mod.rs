@@ -160,6 +160,11 @@ impl MemoryStore {
         inner.damaged.iter().any(|(group, index)| is_there(group, index))
     }
 
+    /// Everything can be read again.
+    pub fn mend(&self) {
+        self.shared.inner.lock().damaged.clear();
+    }
+
     /// Sets what [`NodeStore::space`] answers.
     pub fn set_space(&self, space: SpaceState) {
         self.shared.inner.lock().space = Some(space);
