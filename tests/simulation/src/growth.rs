@@ -74,6 +74,10 @@ impl Growth {
                 let change = NodeChange::Remove(node);
                 drop(world.ask(through, |broker| async move { broker.change_node(change).await }));
             }
+        } else if self.dice.percent(20) {
+            let change = *self.dice.pick(&[NodeChange::Drain(node), NodeChange::Undrain(node)]);
+            trace::line(format_args!("{change:?}, says {through}"));
+            drop(world.ask(through, |broker| async move { broker.change_node(change).await }));
         } else {
             let topic = self.dice.pick(topics).clone();
             trace::line(format_args!("{topic} moves from {node} to {to}, says {through}"));
@@ -115,7 +119,7 @@ impl Growth {
             clusters.all(|cluster| {
                 let metadata = cluster.metadata();
                 let metadata = metadata.borrow();
-                !metadata.is_leaving(*node) && !metadata.is_removed(*node)
+                !metadata.is_draining(*node) && !metadata.is_leaving(*node) && !metadata.is_removed(*node)
             })
         };
         let is_done = world.nodes().iter().all(stays);

@@ -53,7 +53,7 @@ struct Arguments {
     #[arg(long)]
     nodes: Option<u64>,
     /// So many nodes more join the cluster while it serves, and replicas move between all of them. In a quarter of
-    /// these runs the majority is lost once, and one node is recovered.
+    /// these runs the majority is lost once, and one node is recovered. Each ends with one action of an operator.
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     joining: u64,
     /// Virtual seconds with faults.

@@ -15,7 +15,7 @@ use nsquorum_consensus::{
     join_cluster,
 };
 use nsquorum_environment::{Environment, SeededRandom, Spawn, Task, TokioClock, WallTime};
-use nsquorum_ids::{ClusterId, FEATURE_LEVEL, NodeId, NodeIncarnation};
+use nsquorum_ids::{ClusterId, FEATURE_LEVEL, GroupId, NodeId, NodeIncarnation};
 use nsquorum_links::{Links, MemoryMesh, PeerIdentity};
 use nsquorum_storage::{MemoryStore, NodeStore as _};
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -56,6 +56,8 @@ pub(crate) struct Start<'a> {
     pub(crate) founders: BTreeSet<NodeId>,
     /// Whether others may join the cluster.
     pub(crate) grows: bool,
+    /// Whether it may lack what it has confirmed.
+    pub(crate) is_set_back: bool,
     pub(crate) mesh: &'a MemoryMesh,
     pub(crate) store: MemoryStore,
     pub(crate) wall: WallTime,
@@ -70,6 +72,7 @@ pub(crate) struct RunningNode {
     cluster: Arc<OnceLock<Arc<ClusterNode>>>,
     links: Arc<NodeLinks>,
     was_let_in: Arc<AtomicBool>,
+    has_lost_data: Arc<AtomicBool>,
 }
 
 /// Tokio's tasks. Work that may wait for a disk runs in one piece after a while.
@@ -106,6 +109,16 @@ fn broker(environment: Environment, store: MemoryStore) -> Broker {
         ephemeral_depth_max: 10_000,
         known_channels: None,
     })
+}
+
+/// What a node does when a peer misses entries that it had confirmed.
+fn on_loss(is_expected: bool, is_told: Arc<AtomicBool>) -> impl Fn(NodeId, GroupId) {
+    move |by, group| {
+        is_told.store(true, Ordering::Relaxed);
+        if !is_expected {
+            trace::fail(format_args!("node {by} misses confirmed entries of group {group}"));
+        }
+    }
 }
 
 impl RunningNode {
@@ -146,11 +159,9 @@ impl RunningNode {
         let serving = (Arc::clone(&served), Arc::clone(&joined));
         let was_let_in = Arc::new(AtomicBool::new(false));
         let (is_in, part, grows) = (Arc::clone(&was_let_in), start.part, start.grows);
-        let members = if part == Part::Founder {
-            start.founders
-        } else {
-            BTreeSet::new()
-        };
+        let members = Some(start.founders).filter(|_| part == Part::Founder);
+        let has_lost_data = Arc::new(AtomicBool::new(false));
+        let data_lost = on_loss(start.is_set_back, Arc::clone(&has_lost_data));
         drop(entered);
         drop(runtime.spawn(async move {
             if part == Part::Asks {
@@ -161,11 +172,9 @@ impl RunningNode {
             broker.link(Arc::clone(&shared), PUBLISH_TIMEOUT);
             let peers = ClusterPeers {
                 links: shared,
-                members,
+                members: members.unwrap_or_default(),
                 copy_rate: CopyRate::UNLIMITED,
-                data_lost: Arc::new(|by, group| {
-                    trace::fail(format_args!("node {by} misses confirmed entries of group {group}"));
-                }),
+                data_lost: Arc::new(data_lost),
             };
             match ClusterNode::join(options, peers, Arc::new(broker.clone())).await {
                 Ok(cluster) => {
@@ -201,12 +210,18 @@ impl RunningNode {
             cluster: joined,
             links: node_links,
             was_let_in,
+            has_lost_data,
         }
     }
 
     /// Whether the cluster has answered. The node starts again then, as a member.
     pub(crate) fn was_let_in(&self) -> bool {
         self.was_let_in.load(Ordering::Relaxed)
+    }
+
+    /// Whether a peer has told it so. A real node ends then.
+    pub(crate) fn has_lost_data(&self) -> bool {
+        self.has_lost_data.load(Ordering::Relaxed)
     }
 
     /// Lets the node work for this long.

@@ -13,6 +13,8 @@ use crate::trace;
 
 pub(crate) struct ReplicatedLog {
     group: GroupId,
+    /// The topic's numbers begin above it.
+    pub(crate) seq_base: Seq,
     /// The bytes of each committed entry, from whichever replica had it first.
     entries: BTreeMap<LogIndex, Entry>,
     state: TopicState,
@@ -26,11 +28,12 @@ pub(crate) struct ReplicatedLog {
 }
 
 impl ReplicatedLog {
-    pub(crate) fn new(group: GroupId) -> Self {
+    pub(crate) fn new(group: GroupId, seq_base: Seq) -> Self {
         Self {
             group,
             entries: BTreeMap::new(),
-            state: TopicState::new(Seq::default()),
+            seq_base,
+            state: TopicState::new(seq_base),
             followed: BTreeMap::new(),
             messages: BTreeMap::new(),
             retained: 0,
@@ -65,7 +68,7 @@ impl ReplicatedLog {
                     .read(**index, index.next(), usize::MAX)
                     .is_ok_and(|read| read[0].log_id() == entry.log_id())
         };
-        let mut kept = Self::new(self.group);
+        let mut kept = Self::new(self.group, self.seq_base);
         for (_, entry) in self.entries.range(..=last).take_while(is_kept) {
             kept.compare(node, entry.clone());
         }

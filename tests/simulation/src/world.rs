@@ -42,6 +42,8 @@ pub(crate) struct Machine {
     backup: Option<Directory>,
     /// The node's directory, while it runs on a copy.
     original: Option<Directory>,
+    /// It went back to a snapshot, so its peers may miss what it had confirmed.
+    is_set_back: bool,
     /// Part of its data cannot be read any more.
     is_damaged: bool,
     /// Since when the process stands still.
@@ -73,6 +75,7 @@ impl Machine {
             running: None,
             backup: None,
             original: None,
+            is_set_back: false,
             is_damaged: false,
             paused_since: None,
         }
@@ -160,21 +163,34 @@ impl World {
             .filter_map(|machine| machine.running.as_ref()?.cluster())
     }
 
-    /// A node's disk is lost. A new one takes its place, and asks to be let into the cluster.
-    pub(crate) fn replace(&mut self, node: NodeId) {
+    /// A node's disk is lost. A new one takes its place, and asks to be let into the cluster. Returns the new
+    /// node and the lost machine.
+    pub(crate) fn replace(&mut self, node: NodeId) -> (NodeId, Machine) {
         self.kill(node);
-        let Some(lost) = self.machines.remove(&node) else {
-            return;
-        };
+        let lost = self.machines.remove(&node).expect("a machine for every node");
         self.next_node += 1;
         let new = self.next_node;
         trace::line(format_args!("the disk of {node} is lost, and {new} takes its place"));
         let machine = Machine {
-            address: lost.address,
+            address: lost.address.clone(),
             ..Machine::new(self.seed, new, Part::Asks)
         };
         self.machines.insert(NodeId::new(new), machine);
         self.start(NodeId::new(new));
+        (NodeId::new(new), lost)
+    }
+
+    /// A disk that was taken for lost is there again.
+    pub(crate) fn bring_back(&mut self, node: NodeId, machine: Machine) {
+        self.machines.insert(node, machine);
+        self.start(node);
+    }
+
+    /// A machine that is off goes back to a snapshot.
+    pub(crate) fn set_back(&mut self, node: NodeId, snapshot: Directory) {
+        let machine = self.machine(node);
+        machine.disk.exchange(snapshot);
+        machine.is_set_back = true;
     }
 
     /// All machines but one are lost, and as many new ones are there to join it. All are switched off.
@@ -236,6 +252,7 @@ impl World {
             address: machine.address.clone(),
             founders,
             grows,
+            is_set_back: machine.is_set_back,
             mesh: &self.mesh,
             store: machine.disk.store(),
             wall: WallTime::from_nanos(wall.saturating_add_signed(machine.wall_error)),

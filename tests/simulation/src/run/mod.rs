@@ -1,5 +1,7 @@
 //! One run: a cluster, clients and faults; then peace, and the reckoning.
 
+mod operator;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::sync::Arc;
@@ -96,6 +98,10 @@ pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
     if !trace::has_failed() {
         run.recover();
     }
+    if !trace::has_failed() && run.world.grows() {
+        run.operate(&Dice::new(seed, "operator"));
+        run.until_all_are_finished();
+    }
     if !trace::has_failed() {
         run.restart_all();
     }
@@ -144,23 +150,29 @@ impl Run {
         }
         let first = self.world.nodes()[0];
         for (topic, channel) in self.channels.clone() {
-            self.until("the topics are created", |run| {
-                let (topic, channel) = (topic.clone(), channel.clone());
-                let created = run.ask(first, |broker| async move {
-                    broker.create_topic(&topic).await?;
-                    broker.administer(&topic, AdminAction::CreateChannel(channel)).await
-                });
-                matches!(created, Some(Ok(())))
-            });
-            let cluster = self.world.running(first).and_then(|running| running.cluster());
-            let record = cluster.and_then(|cluster| cluster.metadata().borrow().topic(&topic));
-            if let Some(record) = record {
-                self.logs
-                    .entry(topic)
-                    .or_insert_with(|| ReplicatedLog::new(record.group));
-            }
+            self.create(first, topic, Some(&channel));
         }
         trace::line(format_args!("the cluster serves"));
+    }
+
+    fn create(&mut self, through: NodeId, topic: TopicName, channel: Option<&ChannelName>) {
+        self.until("the topic is created", |run| {
+            let (topic, channel) = (topic.clone(), channel.cloned());
+            let created = run.ask(through, |broker| async move {
+                broker.create_topic(&topic).await?;
+                match channel {
+                    Some(channel) => broker.administer(&topic, AdminAction::CreateChannel(channel)).await,
+                    None => Ok(()),
+                }
+            });
+            matches!(created, Some(Ok(())))
+        });
+        let cluster = self.world.running(through).and_then(|running| running.cluster());
+        if let Some(record) = cluster.and_then(|cluster| cluster.metadata().borrow().topic(&topic)) {
+            self.logs
+                .entry(topic)
+                .or_insert_with(|| ReplicatedLog::new(record.group, record.seq_base));
+        }
     }
 
     fn tick(&mut self) {
@@ -170,6 +182,13 @@ impl Run {
             self.history.doubt_clocks();
         }
         self.compare();
+    }
+
+    fn pass(&mut self, time: Duration) {
+        let end = self.world.now() + time;
+        while self.world.now() < end {
+            self.tick();
+        }
     }
 
     /// Lets a node do something for a client; `None` if it has no answer in time, or does not run.
@@ -220,14 +239,18 @@ impl Run {
             self.until("every node takes publishes", |run| run.publish(node));
         }
         self.clients.finish_all();
+        self.until_all_are_finished();
+        self.until("all replicas are complete, and where they should be", |run| {
+            is_whole(&run.world, &run.logs)
+        });
+    }
+
+    fn until_all_are_finished(&mut self) {
         self.until("all messages are finished", |run| {
             run.logs.values().all(|log| {
                 let (state, end) = (log.state(), log.state().next_seq());
                 state.channels().all(|channel| channel.unfinished_below(end) == 0)
             })
-        });
-        self.until("all replicas are complete, and where they should be", |run| {
-            is_whole(&run.world, &run.logs)
         });
     }
 
@@ -265,10 +288,7 @@ impl Run {
         for node in self.world.nodes() {
             self.world.start(node);
         }
-        let end = self.world.now() + Duration::from_secs(5);
-        while self.world.now() < end {
-            self.tick();
-        }
+        self.pass(Duration::from_secs(5));
         if count(self) != before {
             trace::fail(format_args!("messages that were finished came back after a restart"));
         }
@@ -384,7 +404,7 @@ fn check_topic(topic: &TopicName, history: &TopicHistory, log: &ReplicatedLog) {
 /// Numbers are dense, every publish is stored once and whole, and those of a connection in their order.
 fn check_stored(topic: &TopicName, history: &TopicHistory, log: &ReplicatedLog) {
     let mut places: BTreeMap<usize, Vec<Seq>> = BTreeMap::new();
-    for (expected, (seq, body)) in (1..).map(Seq::new).zip(&log.messages) {
+    for (expected, (seq, body)) in (log.seq_base.get() + 1..).map(Seq::new).zip(&log.messages) {
         if *seq != expected {
             return trace::fail(format_args!("{topic}: number {expected} is missing"));
         }
