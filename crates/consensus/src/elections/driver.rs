@@ -111,9 +111,13 @@ impl Elections {
                     self.next_heartbeat = self.environment.clock.now();
                     // As the replica itself sees it: this loop may not have looked at a new leadership yet.
                     let leads = |watched: &&WatchedGroup| watched.handle.replica.leadership().leading;
+                    let mut led = Vec::new();
                     for watched in self.watched.values().filter(leads) {
                         self.environment.spawn.spawn(watched.handle.replica.peer_is_back(*peer));
+                        led.push(watched.handle.group);
                     }
+                    // Also those that rest: the peer's replica is asked until it answers.
+                    self.look_soon(led);
                 }
                 None => drop(self.epochs.remove(peer)),
             }

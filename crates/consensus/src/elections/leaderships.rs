@@ -97,7 +97,12 @@ impl Elections {
         if handle.decides_alone() {
             handle.liveness.set_yielding(leading.given_up);
             if !leading.given_up {
-                return None;
+                if !handle.replica.awaits_confirmation() {
+                    return None;
+                }
+                // A learner has not answered over its present link.
+                self.environment.spawn.spawn(handle.replica.renew_lease());
+                return Some(now + LEAD_INTERVAL);
             }
             // There is no other replica any more that could take it. A term that was given up is never served again, so
             // this replica needs another one.

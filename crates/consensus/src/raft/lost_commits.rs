@@ -34,7 +34,12 @@ impl LostCommits {
     /// Looks at an append of the leader of `term`. That leader is refused from now on if the append gives it away.
     pub(super) fn check(&self, term: u64, request: &AppendEntriesRequest<RaftTypes>) {
         // A leader of an earlier term may lack the entry, and hears from openraft that it leads no more.
-        let Some(committed) = self.log.committed().filter(|committed| committed.term.get() <= term) else {
+        let is_current = self.log.vote().is_none_or(|vote| vote.term.get() <= term);
+        let Some(committed) = self
+            .log
+            .committed()
+            .filter(|committed| is_current && committed.term.get() <= term)
+        else {
             return;
         };
         let mut named = request

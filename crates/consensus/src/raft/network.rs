@@ -184,8 +184,13 @@ fn entry_bytes(request: &AppendEntriesRequest<RaftTypes>) -> usize {
 }
 
 impl PeerNetwork {
-    /// Takes in what the peer confirms, and notices if it refuses what it had.
-    fn compare_with_confirmed(&mut self, result: &StreamAppendResult<RaftTypes>, link: Option<LinkEpoch>) {
+    /// Takes in what the peer confirms, and notices if it refuses what it had. That is an error: openraft takes it for
+    /// impossible, and must not see it.
+    fn compare_with_confirmed(
+        &mut self,
+        result: &StreamAppendResult<RaftTypes>,
+        link: Option<LinkEpoch>,
+    ) -> Result<(), RPCError<RaftTypes>> {
         // A heartbeat names the last entry that the peer has confirmed to any client of this leader.
         let is_heartbeat = self.append_class == Class::Control;
         match result {
@@ -199,9 +204,11 @@ impl PeerNetwork {
                 if let Some(peers) = &self.peers {
                     (peers.data_lost)(self.nodes.node_of(self.target), self.group);
                 }
+                return Err(unreachable(&io::Error::other("the peer has lost entries")).into());
             }
             Err(StreamAppendError::Conflict(_) | StreamAppendError::HigherVote(_)) => {}
         }
+        Ok(())
     }
 
     fn now(&self) -> Monotonic {
@@ -579,8 +586,9 @@ where
         let item = match answer {
             Ok(RaftAnswer::Append(answer)) => {
                 let result = answer.into_stream_result(under_way.previous, under_way.last);
-                this.network.compare_with_confirmed(&result, under_way.link);
-                Ok(result)
+                this.network
+                    .compare_with_confirmed(&result, under_way.link)
+                    .map(|()| result)
             }
             Ok(_) => Err(mismatch().into()),
             Err(error) => Err(unreachable(&error).into()),

@@ -266,7 +266,10 @@ async fn a_peer_that_lacks_what_it_confirmed_has_lost_data() {
     pair.has_lost_its_log.store(true, Ordering::SeqCst);
     let (sender, mut answers) = appending(&mut network).await;
     sender.send(append(None, 6, 6)).unwrap();
-    assert!(matches!(answers.next().await, Some(Ok(Err(_)))));
+    assert!(
+        matches!(answers.next().await, Some(Err(_))),
+        "openraft sees no conflict"
+    );
     assert_eq!(pair.lost.try_recv(), Ok((NodeId::new(2), TOPIC)));
 }
 
