@@ -119,7 +119,7 @@ impl Membership {
     }
 
     /// Whether the replica decides alone.
-    pub(crate) fn is_only_voter(&self, replica: ReplicaId) -> bool {
+    pub fn is_only_voter(&self, replica: ReplicaId) -> bool {
         self.halves().all(|half| half.len() == 1 && half.contains(&replica))
     }
 }

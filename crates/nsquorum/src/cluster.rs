@@ -10,14 +10,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use nsquorum_consensus::{FoundCluster, Founded, Newcomer, PeerPlace, find_cluster, join_cluster};
+use nsquorum_consensus::{
+    Cluster as _, ClusterNode, FoundCluster, Founded, Newcomer, PeerPlace, find_cluster, join_cluster,
+};
 use nsquorum_environment::{Environment, Spawn};
-use nsquorum_ids::{ClusterId, FEATURE_LEVEL, NodeId, NodeIncarnation};
+use nsquorum_ids::{ClusterId, FEATURE_LEVEL, GroupId, NodeId, NodeIncarnation};
 use nsquorum_links::{
     ClusterSecret, GrpcLinks, GrpcOptions, IncarnationRecord, KnownIncarnations, Links, PeerAddress, PeerIdentity,
 };
 use nsquorum_storage::{
-    Founding, Identity, Member, NodeDirectory, StoreOptions, note_start, read_peer_incarnations,
+    Founding, Identity, Member, NodeDirectory, StoreOptions, has_no_peers, note_start, read_peer_incarnations,
     write_peer_incarnations,
 };
 use tokio::net::TcpListener;
@@ -27,7 +29,7 @@ use crate::descriptors::DescriptorShares;
 use crate::exit::Exit;
 use crate::peer_port;
 use crate::privacy::read_cluster_secret;
-use crate::retiring::{Metadata, retire_when_outdated, retire_when_outgrown, retire_when_sought};
+use crate::retiring::{retire_when_outdated, retire_when_outgrown, retire_when_sought};
 use crate::stopped::Stopped;
 
 /// Where a node with an empty directory gets its cluster from. One that has a cluster needs this no more.
@@ -268,6 +270,7 @@ impl PeerSetup {
             links,
             incarnations,
             directory: directory.to_owned(),
+            has_no_peers: has_no_peers(directory, identity),
             named: match &self.beginning {
                 Beginning::Member(addresses) => addresses.clone(),
                 Beginning::Alone | Beginning::Seeds(_) => BTreeSet::new(),
@@ -323,6 +326,7 @@ pub(crate) struct Peering {
     links: Arc<GrpcLinks>,
     incarnations: KnownIncarnations,
     directory: PathBuf,
+    has_no_peers: bool,
     /// The addresses of `--join`.
     named: BTreeSet<String>,
     address: String,
@@ -373,16 +377,22 @@ impl Peering {
 
     /// To be called when the metadata are up to date, before the node serves. Notes this start, which clients will see
     /// even if no peer does, and from then on ends the node if it only takes itself for a cluster of one.
-    pub(crate) async fn confirm(&self, metadata: Metadata, spawn: &dyn Spawn) {
-        // A failure is logged, and keeps the node from linking.
-        self.incarnations.begin().await;
+    pub(crate) async fn confirm(&self, cluster: &ClusterNode, spawn: &dyn Spawn) {
+        // Opening the directory has noted the start of a node without peers, which stays no member until it has one.
+        if !self.has_no_peers {
+            // A failure is logged, and keeps the node from linking.
+            self.incarnations.begin().await;
+        }
+        let metadata = cluster.metadata();
         let (links, directory) = (Arc::clone(&self.links), self.directory.clone());
         spawn.spawn(Box::pin(retire_when_sought(
             Arc::clone(&links),
             metadata.clone(),
             directory.clone(),
         )));
-        spawn.spawn(Box::pin(retire_when_outgrown(links, metadata, directory)));
+        if let Some(membership) = cluster.membership(GroupId::METADATA) {
+            spawn.spawn(Box::pin(retire_when_outgrown(links, metadata, membership, directory)));
+        }
     }
 
     /// Ends the links in good order.

@@ -209,7 +209,7 @@ impl Node {
                 announced = cluster.announce(description) => announced?,
                 () = removed(&cluster, peering) => return Err(was_removed()),
             }
-            peering.confirm(cluster.metadata(), environment.spawn.as_ref()).await;
+            peering.confirm(&cluster, environment.spawn.as_ref()).await;
         }
         cluster.announce_level(FEATURE_LEVEL).await?;
         cluster.scrub(settings.scrub_interval);

@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use nsquorum_consensus::MetadataState;
+use nsquorum_consensus::{Membership, MetadataState, ReplicaId};
+use nsquorum_ids::NodeId;
 use nsquorum_links::{GrpcLinks, Links as _, PeerState, Peers};
 use nsquorum_storage::{StorageError, retire};
 use tokio::sync::watch;
@@ -11,7 +12,7 @@ use tokio::sync::watch;
 use crate::exit::Exit;
 
 /// The metadata as this node has applied them.
-pub(crate) type Metadata = watch::Receiver<Arc<MetadataState>>;
+type Metadata = watch::Receiver<Arc<MetadataState>>;
 
 /// Ends the process when a peer proves that this directory is an older copy.
 pub(crate) async fn retire_when_outdated(links: Arc<GrpcLinks>, directory: PathBuf) {
@@ -30,16 +31,26 @@ pub(crate) async fn retire_when_sought(links: Arc<GrpcLinks>, metadata: Metadata
     if metadata.borrow().has_only_had(links.local().node) {
         let why = format!(
             "it is a cluster of one, and node {} of another cluster expects a member here; to take that member's place, \
-             start with an empty directory and --join; to keep this cluster, run `nsquorum recover`",
+             start with an empty directory and --join; to keep this cluster, correct that node's addresses",
             by.node
         );
-        retire_now(&directory, why);
+        // A directory with a past may be a cluster of its own for good, which a wrong address must not retire.
+        if links.local().incarnation.start() > 1 {
+            tracing::error!("this node ends: {why}");
+            Exit::DataLost.now();
+        }
+        retire_now(&directory, format!("{why} and run `nsquorum recover`"));
     }
 }
 
 /// Ends the process when a member of this very cluster is linked of which the metadata know nothing, although this node
 /// decides alone: the directory is a copy from the time before others joined.
-pub(crate) async fn retire_when_outgrown(links: Arc<GrpcLinks>, metadata: Metadata, directory: PathBuf) {
+pub(crate) async fn retire_when_outgrown(
+    links: Arc<GrpcLinks>,
+    metadata: Metadata,
+    membership: watch::Receiver<Arc<Membership>>,
+    directory: PathBuf,
+) {
     let stranger = |peers: &Peers| {
         let metadata = metadata.borrow();
         let is_member =
@@ -48,7 +59,11 @@ pub(crate) async fn retire_when_outgrown(links: Arc<GrpcLinks>, metadata: Metada
             .iter()
             .filter(|(_, state)| is_member(state))
             .map(|(node, _)| *node);
-        members.find(|node| metadata.is_alone(links.local().node) && !metadata.is_removed(*node))
+        let decides_alone = membership
+            .borrow()
+            .is_only_voter(ReplicaId::new(links.local().node.get()));
+        let is_known = |node: NodeId| metadata.is_removed(node) || metadata.members().any(|member| member == node);
+        members.find(|node| decides_alone && !is_known(*node))
     };
     let mut peers = links.peers();
     loop {

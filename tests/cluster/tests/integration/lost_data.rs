@@ -198,12 +198,17 @@ async fn a_node_without_its_database_does_not_begin_anew_under_its_old_name() {
     fleet.end_equal(&["t"]).await.unwrap();
 }
 
-/// A first node that two others have joined. `before_others` is done to it while it is stopped and still alone.
-async fn grown(before_others: impl FnOnce(&Replica)) -> Fleet {
+/// A first node that two others have joined. `before_others` is done to it while it is stopped and the cluster has only
+/// `early` nodes.
+async fn grown(early: usize, before_others: impl FnOnce(&Replica)) -> Fleet {
     let mut fleet = Fleet::begin_alone(Fleet::local_places(3).unwrap(), Disk::plain, &[])
         .await
         .unwrap();
     fleet.create("t", &["c"]).await.unwrap();
+    for at in 1..early {
+        fleet.nodes[at].start().unwrap();
+        fleet.nodes[at].until_serving().await.unwrap();
+    }
     fleet.nodes[0].kill().unwrap();
     before_others(&fleet.nodes[0]);
     fleet.start_all().unwrap();
@@ -237,7 +242,7 @@ async fn ends_when_the_others_return(fleet: &mut Fleet, why: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_first_node_is_told_to_add_join_and_ends_with_an_empty_disk_whenever_its_cluster_returns() {
-    let mut fleet = grown(|_| {}).await;
+    let mut fleet = grown(1, |_| {}).await;
     until_named(&fleet.nodes[0], "add --join").await;
     fleet.kill_all().unwrap();
     fleet.nodes[0].replace_disk().unwrap();
@@ -245,9 +250,21 @@ async fn a_first_node_is_told_to_add_join_and_ends_with_an_empty_disk_whenever_i
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_from_the_time_when_the_first_node_was_alone_ends_when_its_cluster_returns() {
-    let mut fleet = grown(|first| first.back_up().unwrap()).await;
-    fleet.kill_all().unwrap();
-    fleet.nodes[0].roll_back().unwrap();
-    ends_when_the_others_return(&mut fleet, "joined this cluster after this copy").await;
+async fn a_copy_from_the_time_when_the_first_node_decided_alone_ends_when_its_cluster_returns() {
+    for early in [1, 2] {
+        let mut fleet = grown(early, |first| first.back_up().unwrap()).await;
+        fleet.kill_all().unwrap();
+        fleet.nodes[0].roll_back().unwrap();
+        ends_when_the_others_return(&mut fleet, "joined this cluster after this copy").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_first_node_is_no_member_of_a_cluster_until_it_has_a_peer() {
+    let fleet = Fleet::begin_alone(Fleet::local_places(3).unwrap(), Disk::plain, &[])
+        .await
+        .unwrap();
+    let identity = std::fs::read(fleet.nodes[0].disk().data().join("nsquorum.json")).unwrap();
+    let identity: serde_json::Value = serde_json::from_slice(&identity).unwrap();
+    assert!(identity["members"].as_array().is_none_or(Vec::is_empty), "{identity}");
 }
