@@ -128,7 +128,11 @@ pub fn has_no_peers(path: &Path, identity: &Identity) -> bool {
 /// [`StorageError::Unsupported`]. Files that are missing or damaged are for their readers to find.
 pub fn refuse_later_release(path: &Path) -> Result<(), StorageError> {
     let errors = [
-        Identity::read(path).err(),
+        // This runs before the ports are open, and anything but a file might block.
+        path.join(IDENTITY_FILE)
+            .is_file()
+            .then(|| Identity::read(path).err())
+            .flatten(),
         Identity::read_as(path, names::SPARE_IDENTITY_FILE).err(),
         read_peer_incarnations(path).err(),
         SyncedMark::read(path).err(),
