@@ -56,6 +56,8 @@ pub(crate) fn why(error: &ClientError) -> String {
 pub(crate) struct Unreached {
     /// Reasons in the order in which they came, each with the addresses that it is true of.
     reasons: Vec<(String, Vec<String>)>,
+    /// A node has answered, with a refusal.
+    pub(crate) was_refused: bool,
 }
 
 impl Unreached {
@@ -69,7 +71,10 @@ impl Unreached {
 
 impl fmt::Display for Unreached {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("no node answers; is one running?")?;
+        f.write_str(match self.was_refused {
+            true => "refused:",
+            false => "no node answers; is one running?",
+        })?;
         for (number, (reason, addresses)) in self.reasons.iter().enumerate() {
             let separator = if number == 0 { " " } else { "; " };
             write!(f, "{separator}{}: {reason}", addresses.join(", "))?;

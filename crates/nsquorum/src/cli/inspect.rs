@@ -111,7 +111,8 @@ fn refused(command: &str, directory: &Path, error: &StorageError) -> Exit {
     };
     match nodes.first() {
         Some(first) => complain(&format!(
-            "{} holds the directories of {} nodes; name one of them: nsquorum {command} {}",
+            "{} is a backup that was cut off, or holds the directories of {} nodes; name one of them: \
+             nsquorum {command} {}",
             directory.display(),
             nodes.len(),
             first.display()

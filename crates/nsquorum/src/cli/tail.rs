@@ -127,7 +127,10 @@ impl Tail {
             let address = &self.addresses[0];
             match tokio::time::timeout(SUBSCRIBE_TIMEOUT, self.subscribe_at(address)).await {
                 Ok(Ok(consumer)) => return Ok(consumer),
-                Ok(Err(error)) => unreached.add(address, why(&error)),
+                Ok(Err(error)) => {
+                    unreached.was_refused |= matches!(error, ClientError::Server(_) | ClientError::EndedByServer(_));
+                    unreached.add(address, why(&error));
+                }
                 Err(_) => unreached.add(address, format!("no answer to SUB within {SUBSCRIBE_TIMEOUT:?}")),
             }
             self.addresses.rotate_left(1);

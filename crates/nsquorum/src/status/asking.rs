@@ -97,7 +97,10 @@ pub(super) async fn ask(addresses: &[String]) -> Result<(String, String), Unreac
     for address in addresses {
         match ask_node(address, Method::GET, PATH, Bytes::new()).await {
             Ok(text) => return Ok((address.clone(), text)),
-            Err(error) => unreached.add(address, error.cause.to_string()),
+            Err(error) => {
+                unreached.was_refused |= matches!(error.cause, NodeErrorCause::Refused { .. });
+                unreached.add(address, error.cause.to_string());
+            }
         }
     }
     Err(unreached)
