@@ -1,0 +1,92 @@
+"""Buckets with Object Lock, archived objects and outages: started by `run`."""
+
+import logging
+import os
+import pathlib
+import sys
+import tempfile
+import threading
+
+import boto3
+from moto.server import DomainDispatcherApplication, create_backend_app
+from werkzeug.serving import make_server
+from werkzeug.wrappers import Request, Response
+
+from driver import BUCKET, PLACE, Failed, OurNode, Process, back_up, check, publish, run
+
+# One more than the S3 library's own ten retries.
+BUSY_ANSWERS = 11
+
+
+class StrictFront:
+    """Refuses what S3 refuses and moto lets pass."""
+
+    def __init__(self):
+        self.moto = DomainDispatcherApplication(create_backend_app)
+        self.busy_answers = 0
+        self.is_archived = False
+        self.refused = set()
+
+    def refusal(self, request):
+        if request.method != "PUT" or request.path == f"/{BUCKET}":
+            return None
+        if "x-amz-copy-source" in request.headers:
+            return (403, "InvalidObjectState", "the object is archived") if self.is_archived else None
+        if not any(name.lower().startswith(("x-amz-checksum-", "content-md5")) for name, _ in request.headers):
+            return 400, "InvalidRequest", "Object Lock needs Content-MD5 or an x-amz-checksum- header"
+        if self.busy_answers:
+            self.busy_answers -= 1
+            return 503, "SlowDown", "try again"
+        return None
+
+    def __call__(self, environ, respond):
+        request = Request(environ)
+        refusal = self.refusal(request)
+        if refusal is None:
+            return self.moto(environ, respond)
+        status, code, message = refusal
+        self.refused.add(code)
+        request.get_data()
+        body = f"<Error><Code>{code}</Code><Message>{message}</Message></Error>"
+        return Response(body, status)(environ, respond)
+
+
+def test(binary, front, bucket, folder):
+    (folder / "data").mkdir()
+    node = OurNode(binary, folder, folder / "data")
+    node.serves()
+    publish(node, 20)
+    front.busy_answers = BUSY_ANSWERS
+    back_up(binary, node)
+    front.is_archived = True
+    _, known = back_up(binary, node)
+    check(known == 0, "archived objects count as copied")
+    check(front.refused == {"InvalidRequest", "SlowDown", "InvalidObjectState"}, f"refused only: {front.refused}")
+    run(binary, "backup", "--to", PLACE, "--http-address", node.http, "--keep", 1)
+    node.stop()
+    names = {file.key.split("/")[2] for file in bucket.objects.all()}
+    check(len(names) == 1, f"--keep 1 has left {names}")
+    run(binary, "verify", PLACE)
+
+
+def main():
+    logging.getLogger("werkzeug").setLevel(logging.ERROR)
+    front = StrictFront()
+    server = make_server("127.0.0.1", 0, front, threaded=True)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    os.environ.update(AWS_ACCESS_KEY_ID="somebody", AWS_SECRET_ACCESS_KEY="secret", AWS_REGION="us-east-1")
+    os.environ.update(AWS_ENDPOINT_URL=f"http://127.0.0.1:{server.port}", AWS_DEFAULT_REGION="us-east-1")
+    bucket = boto3.resource("s3").create_bucket(Bucket=BUCKET)
+    try:
+        with tempfile.TemporaryDirectory() as folder:
+            test(sys.argv[1], front, bucket, pathlib.Path(folder))
+    except Failed as failed:
+        sys.exit(f"FAILED: {failed}")
+    finally:
+        Process.kill_all()
+        server.shutdown()
+    print("backups in strict buckets: ok")
+
+
+if __name__ == "__main__":
+    main()
