@@ -94,7 +94,8 @@ impl MetadataState {
         // A node deletes what it had of the topic before it gets it back.
         let left = placement.iter().flat_map(|placement| &placement.left);
         let left: BTreeSet<u64> = left.map(|replica| self.node_number(group, *replica)).collect();
-        let free: BTreeSet<u64> = usable.difference(&left).copied().collect();
+        // A damaged replica that is on its way out would come back with its damage.
+        let free = &(usable - &left) - &damaged;
         let nodes = self.choose_nodes(&free, nodes, wanted, replicas);
         let is_safe = !self.gives_up_intact_replica(group, &present, &nodes);
         (nodes.len() == wanted && nodes != present && is_safe).then_some(nodes)
@@ -449,5 +450,14 @@ mod tests {
         state.apply(&MetadataCommand::RemoveNode { node: 3 }).expect("valid");
         begin_moves(&mut state, &[1, 2, 4]);
         assert_eq!(state.returned_nodes(|node| node != new, &[new]), [old]);
+    }
+
+    #[test]
+    fn a_damaged_replica_that_is_leaving_is_not_wanted_again() {
+        let mut state = with_topics(1, 4);
+        let (name, record) = state.topics().next().expect("created");
+        state.replace_damaged(name.as_str(), record.group.get(), 2);
+        state.apply(&MetadataCommand::RemoveNode { node: 1 }).expect("valid");
+        assert_eq!(state.misplaced_topics(&ids(&[2, 3, 4]), 8), []);
     }
 }
