@@ -19,6 +19,8 @@ use crate::trace;
 const NOTICED: Duration = Duration::from_secs(3);
 /// After so long an idle group sends nothing any more.
 const RESTS: Duration = Duration::from_secs(4);
+/// A replica that is in sync may lack entries that are younger than this.
+const LAG_IN_SYNC_MAX: Duration = Duration::from_secs(10);
 
 /// The last entry of each topic before the operator began. A replica without it is not complete.
 type Committed = BTreeMap<GroupId, LogIndex>;
@@ -93,6 +95,7 @@ impl Run {
         if exists || self.world.nodes().len() > REPLICAS {
             self.create(through, topic, None);
             self.until("a new topic serves while a node is dead", |run| run.publish(through));
+            self.pass(LAG_IN_SYNC_MAX);
         }
     }
 
