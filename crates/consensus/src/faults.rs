@@ -53,7 +53,7 @@ pub(crate) struct Faults {
     /// Replicas whose state differs from the majority's.
     diverged: Arc<Mutex<BTreeSet<GroupId>>>,
     /// The scrub is reading replicas with a fault, and has not judged all of them yet.
-    is_examined: Arc<AtomicBool>,
+    is_scrub_reading: Arc<AtomicBool>,
     /// Damage in the metadata, or in a file that all groups share.
     node_damage: watch::Sender<Option<StorageError>>,
     attention: Attention,
@@ -91,7 +91,7 @@ impl Faults {
     /// has found stays. So does the fault of a diverged replica: as a leader it would not notice that it is wrong.
     pub(crate) fn forgive(&self, group: GroupId) -> Option<ReplicaFault> {
         // Without its fault, and before the scrub's verdict, it would count as an intact copy.
-        if self.is_examined.load(Ordering::SeqCst) {
+        if self.is_scrub_reading.load(Ordering::SeqCst) {
             return None;
         }
         let diverged = self.diverged.lock();
@@ -100,8 +100,8 @@ impl Faults {
         fault.flatten()
     }
 
-    pub(crate) fn set_examined(&self, is_examined: bool) {
-        self.is_examined.store(is_examined, Ordering::SeqCst);
+    pub(crate) fn set_scrub_reading(&self, is_scrub_reading: bool) {
+        self.is_scrub_reading.store(is_scrub_reading, Ordering::SeqCst);
     }
 
     /// The replica's state differs from the majority's. Call it before its fault is reported.
@@ -237,9 +237,9 @@ mod tests {
     fn a_replica_keeps_its_fault_while_the_scrub_reads_it() {
         let (faults, group) = (Faults::default(), GroupId::new(7));
         Condition::new(faults.clone(), group, GroupName::METADATA).found(ReplicaFault::Unreadable, &"a test");
-        faults.set_examined(true);
+        faults.set_scrub_reading(true);
         assert_eq!(faults.forgive(group), None);
-        faults.set_examined(false);
+        faults.set_scrub_reading(false);
         assert_eq!(faults.forgive(group), Some(ReplicaFault::Unreadable));
     }
 

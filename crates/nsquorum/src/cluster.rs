@@ -378,7 +378,7 @@ impl Peering {
     /// To be called when the metadata are up to date, before the node serves. Notes this start, which clients will see
     /// even if no peer does, and from then on ends the node if it only takes itself for a cluster of one.
     pub(crate) async fn confirm(&self, cluster: &ClusterNode, spawn: &dyn Spawn) {
-        // Opening the directory has noted the start of a node without peers, which stays no member until it has one.
+        // Without peers, opening the directory has noted the start. Noting it here would mark the node as a member.
         if !self.has_no_peers {
             // A failure is logged, and keeps the node from linking.
             self.incarnations.begin().await;

@@ -34,7 +34,7 @@ pub(crate) async fn retire_when_sought(links: Arc<GrpcLinks>, metadata: Metadata
              start with an empty directory and --join; to keep this cluster, correct that node's addresses",
             by.node
         );
-        // A directory with a past may be a cluster of its own for good, which a wrong address must not retire.
+        // A directory that was started before may be meant to run alone, and a wrong address must not retire it.
         if links.local().incarnation.start() > 1 {
             tracing::error!("this node ends: {why}");
             Exit::DataLost.now();

@@ -83,11 +83,11 @@ impl Scrub {
             for (group, _) in self.registry.faults().all() {
                 if read.insert(group) {
                     new_fault.notify_one();
-                    self.registry.faults().set_examined(true);
+                    self.registry.faults().set_scrub_reading(true);
                     self.read_group(group).await;
                 }
             }
-            self.registry.faults().set_examined(false);
+            self.registry.faults().set_scrub_reading(false);
             self.compare_stopped().await;
         }
     }

@@ -152,7 +152,7 @@ async fn drain(common: &Common, wanted: &str, undo: bool) -> anyhow::Result<()> 
 
 /// Says how many topics the node still keeps, until it keeps none, or does not belong to the cluster any more.
 async fn until_empty(common: &Common, first: &Report, wanted: &str, id: u64, leaves: bool) -> anyhow::Result<()> {
-    /// Another node than the one that took the change may answer, and not know of it for so long.
+    /// How long a node that did not take the command may still report that there is no drain.
     const UNKNOWN_MAX: Duration = Duration::from_secs(10);
     let (mut polling, begun) = (Polling::new(&common.asked, first)?, Instant::now());
     let (mut said, mut missing, mut copies) = (None, Vec::new(), CopyProgress::default());
