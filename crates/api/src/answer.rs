@@ -1,15 +1,14 @@
 //! The bodies of answers with status 200.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde::de::value::{Error as ValueError, StrDeserializer};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use utoipa::ToSchema;
 
 use crate::position::{Id, Timestamp};
+use crate::word::as_word;
 
 /// Settings by name, each as it would be set; `None` if it is not set and has no default.
 pub type SettingValues = BTreeMap<String, Option<String>>;
@@ -53,7 +52,7 @@ pub struct Sought {
 }
 
 /// Where a message is in a channel.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum MessageState {
     /// It waits for a consumer, or behind an earlier message of its key.
@@ -68,22 +67,10 @@ pub enum MessageState {
     Finished,
 }
 
-impl fmt::Display for MessageState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.serialize(f)
-    }
-}
-
-impl FromStr for MessageState {
-    type Err = ValueError;
-
-    fn from_str(text: &str) -> Result<Self, ValueError> {
-        Self::deserialize(StrDeserializer::new(text))
-    }
-}
+as_word!(MessageState);
 
 /// How the last attempt of a dead letter ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Death {
     /// `requeue`, `timeout` or `disconnect`.
     pub cause: String,
@@ -94,7 +81,7 @@ pub struct Death {
 }
 
 /// One line of the answer to `/messages`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Message {
     /// Its id.
     pub id: Id,
@@ -115,10 +102,14 @@ pub struct Message {
     /// Of the newest dead letters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub death: Option<Death>,
+    /// Of a dead letter on an ordered channel: how many messages of its key wait behind it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parked: Option<u64>,
     /// Bytes of the whole body.
     pub size: u64,
     /// The body, in base64; only its beginning if it is too long for an answer.
     #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
+    #[schema(value_type = String, format = Byte)]
     pub body: Vec<u8>,
 }
 

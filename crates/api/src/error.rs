@@ -3,11 +3,13 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 use crate::position::Id;
 
-/// Why a request was refused, for programs. None has the status 403: NSQ's tools take that for a wish for TLS.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Why a request was refused, for programs. Only `FOREIGN_PAGE` and `TLS_REQUIRED` have the status 403: NSQ's tools
+/// take that for a wish for TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum ErrorCode {
     /// The query is malformed, or has a parameter that the route does not know.
@@ -72,6 +74,57 @@ pub enum ErrorCode {
     KeyReused,
     /// No answer in time. A change may still happen.
     Unavailable,
+    /// The subject of an action is not the one of its preview.
+    Changed,
+    /// There is no such route.
+    NotFound,
+    /// The node is starting.
+    Recovering,
+    /// The cluster has no such node, or it is drained or leaving.
+    NodeNotFound,
+    /// No other node could take its topics.
+    LastNode,
+    /// The topic is not on that node, or on the other one already.
+    ReplicaNotThere,
+    /// The other node still deletes what it had of the topic.
+    OldReplicaThere,
+    /// Another backup of this node is being made.
+    BackupRunning,
+    /// The node does not know this backup.
+    BackupNotFound,
+    /// The node cannot freeze or read its files.
+    BackupFailed,
+    /// The node's disk is nearly full.
+    DiskFull,
+    /// A browser sent the request for a page of somebody else.
+    ForeignPage,
+    /// Bodies were asked for under a host name that is not known to be own.
+    ForeignHost,
+    /// The node demands TLS.
+    TlsRequired,
+    /// The address may not administer.
+    NotInAdminNetworks,
+    /// Clients have to show a certificate.
+    CertificateRequired,
+    /// Clients have to show a secret.
+    AuthRequired,
+    /// The auth server does not allow it.
+    Unauthorized,
+    /// No auth server has answered.
+    AuthFailed,
+    /// The token is not in `--admin-tokens-file`.
+    UnknownToken,
+    /// The token or certificate has a lower role than the route needs.
+    RoleTooLow,
+    /// The node has no `--audit-topic`.
+    AuditOff,
+    /// Clients cannot publish to the audit topic.
+    AuditTopic,
+    /// The audit trail cannot be written, so nothing was done.
+    AuditUnavailable,
+    /// Any other code: of a later release, or one of nsqd.
+    #[serde(other)]
+    Other,
 }
 
 impl ErrorCode {
@@ -107,6 +160,64 @@ impl ErrorCode {
             | Self::TopicHasSettings => 409,
             Self::KeyReused => 422,
             Self::Unavailable => 503,
+            Self::LastNode | Self::ReplicaNotThere | Self::OldReplicaThere => 400,
+            Self::ForeignHost
+            | Self::NotInAdminNetworks
+            | Self::CertificateRequired
+            | Self::AuthRequired
+            | Self::Unauthorized
+            | Self::UnknownToken
+            | Self::RoleTooLow => 401,
+            Self::ForeignPage | Self::TlsRequired => 403,
+            Self::NotFound | Self::NodeNotFound | Self::BackupNotFound | Self::AuditOff => 404,
+            Self::Changed | Self::AuditTopic => 409,
+            Self::BackupFailed | Self::Other => 500,
+            Self::Recovering | Self::BackupRunning | Self::DiskFull | Self::AuthFailed | Self::AuditUnavailable => 503,
+        }
+    }
+
+    /// What to do, where that follows from the code alone; else nothing.
+    pub const fn advice(self) -> &'static str {
+        match self {
+            Self::Changed => "Look at a new preview.",
+            Self::NotFound => "The node may need an upgrade, or this is another port.",
+            Self::Recovering => "Try again, or ask another node.",
+            Self::NodeNotFound => {
+                "`nsquorum node list` shows the nodes; `nsquorum node drain --undo` takes a drain back."
+            }
+            Self::LastNode => "Add a node first.",
+            Self::ReplicaNotThere => "It may be on its way: see `nsquorum topic list`.",
+            Self::OldReplicaThere => "Try again in a moment.",
+            Self::BackupRunning => "If another backup was cut off, wait for a minute.",
+            Self::BackupNotFound => {
+                "The node was started again, or has heard nothing of this backup for a minute; run it again."
+            }
+            Self::BackupFailed => "The node's log says why.",
+            Self::DiskFull => "Free some space first. While a backup is made, deleted files keep their space.",
+            Self::ForeignPage => "If the page is this node's own, add its host name to --admin-hosts, or sign in.",
+            Self::ForeignHost => "Add the name to --admin-hosts, or show a token.",
+            Self::TlsRequired => {
+                "Use --server https://HOST:PORT, and --tls-cert with --tls-key if it demands a certificate."
+            }
+            Self::NotInAdminNetworks => {
+                "Show a token (--token-file), run this on the node's machine, or name this machine in the \
+                 node's --admin-networks."
+            }
+            Self::CertificateRequired => {
+                "Show one (--tls-cert, --tls-key) or a token, or name this machine in the node's --admin-networks."
+            }
+            Self::AuthRequired => {
+                "Show a token or secret (--token-file), or name this machine in the node's --admin-networks."
+            }
+            Self::Unauthorized => {
+                "Show a token of an operator (--token-file), or name this machine in the node's --admin-networks."
+            }
+            Self::AuthFailed => "Try again, or name this machine in the node's --admin-networks.",
+            Self::UnknownToken => "`nsquorum token new` makes an entry.",
+            Self::RoleTooLow => "Show another token: sign in, or give --token-file.",
+            Self::AuditOff => "Start all nodes with --audit-topic NAME.",
+            Self::AuditUnavailable => "unaudited=true, or --unaudited, goes on without a record.",
+            _ => "",
         }
     }
 
@@ -134,6 +245,7 @@ pub struct Error {
     #[serde(rename = "message")]
     pub code: ErrorCode,
     /// The cause and what to do, for people. The words may change.
+    #[serde(default)]
     pub detail: String,
     /// With `NOT_KEPT` the oldest kept message; with `KEY_REUSED` the message that has the key.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,17 +1,22 @@
-//! The HTTP routes for settings, messages and dead letters: their paths, requests, answers and error codes.
+//! The HTTP routes that nsqd does not have: their paths, requests, answers and error codes.
 //!
 //! Server and commands share these types, so neither spells a path or a code by itself. A node that does not lead the
 //! topic passes a [`Request`] on in the same form.
 
 mod answer;
+pub mod cluster;
 mod error;
 mod position;
+mod problem;
 mod request;
+pub mod v1;
+mod word;
 
 pub use answer::{ChannelSettings, Count, Death, Message, MessageState, SettingValues, Sought, TopicSettings};
 pub use error::{Error, ErrorCode};
 pub use position::{Id, InvalidPosition, Position, Timestamp};
-pub use request::{MESSAGES_MAX, Operation, Peek, Request, Route, Selection};
+pub use problem::{Problem, ProblemCode, Severity, State, Subject};
+pub use request::{MESSAGES_MAX, Operation, Peek, Request, Route, Selection, Sweep, SweepBound, SweepKind, Swept};
 
 /// Header of the answer to `/pub`: the id under which the message was first stored.
 pub const MESSAGE_ID_HEADER: &str = "x-nsq-message-id";

@@ -5,10 +5,12 @@ use std::str::FromStr;
 
 use nsquorum_protocol::{ChannelName, Query, TopicName};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
+use serde::{Deserialize, Serialize};
 
 use crate::answer::MessageState;
 use crate::error::{Error, ErrorCode};
 use crate::position::{Id, Position};
+use crate::word::as_word;
 
 /// The most lines of one answer to `/messages`.
 pub const MESSAGES_MAX: u64 = 1000;
@@ -34,10 +36,14 @@ pub enum Route {
     Seek,
     /// Answers a [`Count`](crate::Count).
     Finish,
+    /// Answers [`Swept`](crate::Swept). Only nodes ask it of each other.
+    Sweep,
+    /// Answers a [`Count`](crate::Count). Only a node asks it.
+    Release,
 }
 
 impl Route {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 10] = [
         Self::ShowSettings,
         Self::ConfigureTopic,
         Self::ConfigureChannel,
@@ -46,6 +52,8 @@ impl Route {
         Self::Discard,
         Self::Seek,
         Self::Finish,
+        Self::Sweep,
+        Self::Release,
     ];
 
     /// Its path.
@@ -59,6 +67,8 @@ impl Route {
             Self::Discard => "/channel/discard",
             Self::Seek => "/channel/seek",
             Self::Finish => "/channel/finish",
+            Self::Sweep => "/channel/sweep",
+            Self::Release => "/topic/release",
         }
     }
 
@@ -108,12 +118,89 @@ pub enum Operation {
     },
     /// Finishes a message of this channel that no consumer holds.
     Finish(ChannelName, Id),
+    /// Counts messages of this channel, or changes those that were counted.
+    Sweep(ChannelName, Sweep),
+    /// Lets the messages of a topic without channels stop waiting for one, if all of them are kept. They then expire
+    /// with `keep`.
+    Release,
+}
+
+/// What a [`Sweep`] does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SweepKind {
+    /// Tries dead letters again.
+    Redrive,
+    /// Finishes dead letters.
+    Discard,
+    /// Finishes waiting and deferred messages.
+    Drop,
+}
+as_word!(SweepKind);
+
+/// A change of many messages in two steps: count them, and then change only those.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Sweep {
+    /// What is done.
+    pub kind: SweepKind,
+    /// To which messages.
+    pub selection: Selection,
+    /// From the dry run; `None` is the dry run.
+    pub bound: Option<SweepBound>,
+}
+
+/// What a [`Sweep`] did, or would do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Swept {
+    /// How many messages.
+    pub count: u64,
+    /// Of a dry run: bounds a later sweep to the messages that were counted.
+    pub bound: Option<SweepBound>,
+}
+
+/// What a channel had at a dry run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SweepBound {
+    /// The channel's incarnation.
+    pub channel: u64,
+    /// One past the number of the last message that was counted.
+    pub end: u64,
+    /// How many messages had ever died there.
+    pub deaths: u64,
+    /// Names the messages that the leader has left out because they were held or dead; 0 if there were none.
+    pub spared: u64,
+}
+
+impl fmt::Display for SweepBound {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}.{}.{}", self.channel, self.end, self.deaths, self.spared)
+    }
+}
+
+impl FromStr for SweepBound {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let numbers: Option<Vec<u64>> = text.splitn(4, '.').map(|number| number.parse().ok()).collect();
+        match numbers.as_deref() {
+            Some(&[channel, end, deaths, spared]) => Ok(Self {
+                channel,
+                end,
+                deaths,
+                spared,
+            }),
+            _ => Err("it is not from a dry run"),
+        }
+    }
 }
 
 impl Operation {
     /// Whether it may be carried out twice. The others would redrive the next ten, or seek to a later end.
     pub const fn may_be_repeated(&self) -> bool {
-        matches!(self, Self::ShowSettings | Self::Configure { .. } | Self::Messages(_))
+        matches!(
+            self,
+            Self::ShowSettings | Self::Configure { .. } | Self::Messages(_) | Self::Sweep(_, Sweep { bound: None, .. })
+        )
     }
 }
 
@@ -163,6 +250,8 @@ impl Request {
     pub fn parse(route: Route, query: Option<&str>) -> Result<Self, Error> {
         let query = Query::parse(query).map_err(invalid)?;
         let mut given = Parameters(query.pairs().collect());
+        // These two are for the audit trail.
+        _ = (given.take("reason"), given.take("unaudited"));
         let topic = given.value("topic", ErrorCode::InvalidArgTopic)?;
         let topic = topic.ok_or_else(|| ErrorCode::MissingArgTopic.because("topic is missing"))?;
         let operation = match route {
@@ -183,6 +272,15 @@ impl Request {
                 may_drop: given.flag("drop")?,
             },
             Route::Finish => Operation::Finish(given.channel()?, given.required("id")?),
+            Route::Sweep => Operation::Sweep(
+                given.channel()?,
+                Sweep {
+                    kind: given.required("kind")?,
+                    selection: given.selection()?,
+                    bound: given.optional("bound")?,
+                },
+            ),
+            Route::Release => Operation::Release,
         };
         match given.0.first() {
             Some((name, _)) => Err(invalid(format!(
@@ -204,6 +302,8 @@ impl Request {
             Operation::Discard(..) => Route::Discard,
             Operation::Seek { .. } => Route::Seek,
             Operation::Finish(..) => Route::Finish,
+            Operation::Sweep(..) => Route::Sweep,
+            Operation::Release => Route::Release,
         }
     }
 }
@@ -223,7 +323,7 @@ impl fmt::Display for Request {
         let mut query = QueryText::default();
         query.text("topic", Some(&self.topic));
         match &self.operation {
-            Operation::ShowSettings => {}
+            Operation::ShowSettings | Operation::Release => {}
             Operation::Configure {
                 channel,
                 settings,
@@ -243,11 +343,13 @@ impl fmt::Display for Request {
             }
             Operation::Redrive(channel, selection) | Operation::Discard(channel, selection) => {
                 query.text("channel", Some(channel));
-                match selection {
-                    Selection::All => {}
-                    Selection::First(count) => query.text("count", Some(count)),
-                    Selection::One(id) => query.text("id", Some(id)),
-                }
+                query.selection(*selection);
+            }
+            Operation::Sweep(channel, sweep) => {
+                query.text("channel", Some(channel));
+                query.text("kind", Some(sweep.kind));
+                query.text("bound", sweep.bound);
+                query.selection(sweep.selection);
             }
             Operation::Seek { channel, to, may_drop } => {
                 query.text("channel", Some(channel));
@@ -267,6 +369,14 @@ impl fmt::Display for Request {
 struct QueryText(String);
 
 impl QueryText {
+    fn selection(&mut self, selection: Selection) {
+        match selection {
+            Selection::All => {}
+            Selection::First(count) => self.text("count", Some(count)),
+            Selection::One(id) => self.text("id", Some(id)),
+        }
+    }
+
     fn text(&mut self, name: &str, value: Option<impl fmt::Display>) {
         value
             .iter()

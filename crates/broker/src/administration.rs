@@ -70,6 +70,15 @@ impl From<AdminError> for Error {
     }
 }
 
+/// Refuses what is no setting of this topic, or of this channel of it.
+pub fn check_settings(
+    topic: &TopicName,
+    channel: Option<&ChannelName>,
+    settings: &[(String, String)],
+) -> Result<(), Error> {
+    parse_settings(topic, channel, settings).map(drop)
+}
+
 /// The changes that these names and values mean for a topic, or for one of its channels.
 pub(crate) fn parse_settings(
     topic: &TopicName,

@@ -21,6 +21,7 @@ mod client_description;
 mod cluster_tests;
 #[cfg(test)]
 mod dice;
+mod figures;
 #[cfg(test)]
 mod histories;
 mod hosted_topics;
@@ -46,8 +47,9 @@ mod topic_leader;
 mod topic_task;
 mod wire;
 
-pub use administration::{AdminAction, AdminError, PlacementError, TopicMove};
+pub use administration::{AdminAction, AdminError, PlacementError, TopicMove, check_settings};
 pub use admission::{Admission, Admitted, Arriving, publish_bytes};
+pub use figures::{ChannelFigures, FigureBoard, Holder, Oldest, Posts, TopicFigures};
 pub use hosted_topics::HostedTopics;
 pub use known_channels::ChannelSource;
 pub use late_finishes::LateChannel;
@@ -55,7 +57,7 @@ pub use latency::{LatencyPercentile, LatencySettings, LatencySummary, Quantile};
 pub use leases::{Delivery, DeliveryToken, Emptied, LeaseEvent, LeaseOutcome, LeaseTable, NotHeld, OrphanedLeases};
 pub use nsquorum_consensus::{
     ClockError, ClusterStatus, GroupStatus, LeaderLocation, Liveness, NodeChange, NodeDescription, NodeIdentity,
-    NodeStatus, ReplicaFault, ReplicaProgress, ReplicaStatus,
+    NodeStatus, ReplicaFault, ReplicaProgress, ReplicaStatus, Unfit,
 };
 
 #[cfg(any(test, fuzzing))]

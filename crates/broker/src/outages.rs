@@ -65,6 +65,7 @@ impl Outages {
             | PublishError::TooManyTopics
             | PublishError::TooManyNewTopics
             | PublishError::UpgradeNotFinished
+            | PublishError::AuditTopic
             | PublishError::NoMemoryForTopic => {
                 return NO_TOPIC_DELAY;
             }

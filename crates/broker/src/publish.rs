@@ -69,6 +69,9 @@ pub enum PublishError {
     /// A key is given, and some node does not know keys; nothing was stored.
     #[error("keys need an upgrade of all nodes")]
     UpgradeNotFinished,
+    /// Only nodes publish to the audit topic.
+    #[error("clients cannot publish to the audit topic")]
+    AuditTopic,
 }
 
 /// What is known of a publish that is safe.

@@ -93,8 +93,6 @@ pub struct TopicStats {
     pub latency: Option<LatencySummary>,
     /// Of a topic with a key rule.
     pub keys: Option<KeyCounts>,
-    /// What needs attention, as lines for the cluster's status. Every node is told them.
-    pub warnings: Vec<String>,
 }
 
 impl TopicStats {
@@ -126,7 +124,6 @@ impl TopicStats {
             channels: self.channels.into_iter().map(channel).collect(),
             latency: None,
             keys: self.keys.map(|_| KeyCounts::default()),
-            warnings: self.warnings,
         }
     }
 }

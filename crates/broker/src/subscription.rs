@@ -16,7 +16,7 @@ pub const UNWRITTEN_BYTES_MAX: u64 = 1 << 20;
 
 /// One subscription on this node; never reused while the process lives. None has the default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct SubscriptionId(pub(crate) u64);
+pub struct SubscriptionId(pub u64);
 
 /// What a leader has to know of a new consumer.
 #[derive(Clone, Debug)]

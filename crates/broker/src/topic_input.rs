@@ -13,6 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::administration::AdminError;
 use crate::admission::Admitted;
+use crate::figures::TopicFigures;
 use crate::known_nodes::PeerLink;
 use crate::leases::{DeliveryToken, LeaseEvent, OrphanedLeases};
 use crate::publish::{MANY_MESSAGES, PublishError, PublishResult};
@@ -305,6 +306,8 @@ pub(crate) enum TopicInput {
     CutOff { is_cut_off: bool },
     /// The topic was deleted. Its leader may have ended without being able to tell this node.
     Deleted,
+    /// Answered only by a leader.
+    Figures { answer: oneshot::Sender<TopicFigures> },
     /// The node is about to stop and has no clients any more. Answered when their FINs and requeues are in the log.
     Flush { flushed: oneshot::Sender<()> },
 }

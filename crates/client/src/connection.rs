@@ -1,11 +1,13 @@
-//! Connecting and the handshake: TCP, the magic, IDENTIFY.
+//! Connecting and the handshake: TCP, the magic, IDENTIFY, TLS, AUTH.
 
+use std::io;
 use std::sync::Arc;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use nsquorum_protocol::{ChannelName, Frame, FrameDecoder, TopicName, encode};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio_rustls::rustls::ClientConfig;
 
 use crate::consumer::Consumer;
 use crate::driver::Driver;
@@ -13,13 +15,14 @@ use crate::error::{ClientError, ServerError};
 use crate::identify::{IdentifyOptions, ServerSettings};
 use crate::producer::Producer;
 use crate::shared::{Handle, Shared};
+use crate::transport::{Credentials, Stream, encrypt};
 
 /// An identified connection that has not yet become a [`Producer`] or a [`Consumer`].
 ///
 /// It has no task yet, so it answers no heartbeats: turn it into one of the two soon.
 #[derive(Debug)]
 pub struct Connection {
-    stream: TcpStream,
+    stream: Stream,
     decoder: FrameDecoder,
     incoming: BytesMut,
     options: IdentifyOptions,
@@ -33,8 +36,20 @@ impl Connection {
     /// [`ClientError::Connect`], [`ClientError::HandshakeTimeout`], [`ClientError::Handshake`], or
     /// [`ClientError::Server`] if the server refuses an option.
     pub async fn connect(address: &str, options: IdentifyOptions) -> Result<Self, ClientError> {
+        Self::connect_with(address, options, &Credentials::default()).await
+    }
+
+    /// The same with TLS or AUTH.
+    ///
+    /// # Errors
+    /// Also [`ClientError::Tls`], and [`ClientError::Server`] if the secret is refused.
+    pub async fn connect_with(
+        address: &str,
+        options: IdentifyOptions,
+        credentials: &Credentials,
+    ) -> Result<Self, ClientError> {
         let after = options.connect_timeout;
-        match tokio::time::timeout(after, Self::handshake(address, options)).await {
+        match tokio::time::timeout(after, Box::pin(Self::handshake(address, options, credentials))).await {
             Ok(connected) => connected,
             Err(_) => Err(ClientError::HandshakeTimeout {
                 address: address.to_owned(),
@@ -43,41 +58,71 @@ impl Connection {
         }
     }
 
-    async fn handshake(address: &str, options: IdentifyOptions) -> Result<Self, ClientError> {
+    async fn handshake(
+        address: &str,
+        options: IdentifyOptions,
+        credentials: &Credentials,
+    ) -> Result<Self, ClientError> {
         let connect_error = |source| ClientError::Connect {
             address: address.to_owned(),
             source: Arc::new(source),
         };
-        let mut stream = TcpStream::connect(address).await.map_err(connect_error)?;
+        let stream = TcpStream::connect(address).await.map_err(connect_error)?;
         // Every wait of this protocol is for a small frame: Nagle's delay would add to each.
         stream.set_nodelay(true).map_err(connect_error)?;
         let mut outgoing = BytesMut::from(&encode::MAGIC_V2[..]);
-        encode::identify(&mut outgoing, &options.body());
-        stream.write_all(&outgoing).await?;
+        encode::identify(&mut outgoing, &options.body(credentials.tls.is_some()));
+        let mut connection = Self {
+            stream: Box::new(stream),
+            decoder: FrameDecoder::new(options.frame_bytes_max as usize),
+            incoming: BytesMut::new(),
+            options,
+            settings: ServerSettings::default(),
+        };
+        connection.settings = ServerSettings::parse(&connection.exchange(&outgoing).await?)?;
+        if let Some(config) = &credentials.tls {
+            connection = connection.upgrade(address, Arc::clone(config)).await?;
+        }
+        if let Some(secret) = credentials
+            .secret
+            .as_ref()
+            .filter(|_| connection.settings.auth_required)
+        {
+            outgoing.clear();
+            encode::auth(&mut outgoing, secret.as_bytes());
+            connection.exchange(&outgoing).await?;
+        }
+        Ok(connection)
+    }
 
-        let mut decoder = FrameDecoder::new(options.frame_bytes_max as usize);
-        let mut incoming = BytesMut::new();
+    async fn upgrade(mut self, address: &str, config: Arc<ClientConfig>) -> Result<Self, ClientError> {
+        let failed = |error: io::Error| ClientError::Tls(Arc::new(error));
+        // Bytes that came in the clear must not pass for the first ones of TLS.
+        if !self.settings.tls_v1 || !self.incoming.is_empty() {
+            return Err(failed(io::Error::other("the server does not offer it")));
+        }
+        self.stream = encrypt(self.stream, address, config).await.map_err(failed)?;
+        // The server says OK once more. In TLS 1.3 its refusal of a certificate comes here.
+        match self.exchange(&[]).await {
+            Err(ClientError::Io(error)) => Err(ClientError::Tls(error)),
+            answer => answer.map(|_| self),
+        }
+    }
+
+    /// Sends the bytes, and reads one answer.
+    async fn exchange(&mut self, outgoing: &[u8]) -> Result<Bytes, ClientError> {
+        self.stream.write_all(outgoing).await?;
+        self.stream.flush().await?;
         loop {
-            let frame = decoder
-                .decode(&mut incoming)
-                .map_err(|error| ClientError::Handshake(error.to_string()))?;
-            match frame {
-                Some(Frame::Response(payload)) => {
-                    let settings = ServerSettings::parse(&payload)?;
-                    return Ok(Self {
-                        stream,
-                        decoder,
-                        incoming,
-                        options,
-                        settings,
-                    });
-                }
+            let frame = self.decoder.decode(&mut self.incoming);
+            match frame.map_err(|error| ClientError::Handshake(error.to_string()))? {
+                Some(Frame::Response(payload)) => return Ok(payload),
                 Some(Frame::Error(payload)) => return Err(ClientError::Server(ServerError::new(&payload))),
                 Some(Frame::Message { .. }) => {
                     return Err(ClientError::Handshake("a message instead of an answer".to_owned()));
                 }
                 None => {
-                    if stream.read_buf(&mut incoming).await? == 0 {
+                    if self.stream.read_buf(&mut self.incoming).await? == 0 {
                         return Err(ClientError::ClosedByServer);
                     }
                 }

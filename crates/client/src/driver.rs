@@ -13,12 +13,12 @@ use std::time::Duration;
 use bytes::{Buf, BytesMut};
 use nsquorum_protocol::{Frame, FrameDecoder, encode};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::{Interval, MissedTickBehavior, Sleep};
 
 use crate::error::{ClientError, ServerError};
 use crate::event::{Event, Message};
 use crate::shared::{AwaitedAnswer, Delivery, Phase, Room, SEND_BUFFER_BYTES_MAX, Shared, State, wake};
+use crate::transport::Stream;
 
 /// How much a read asks for: the frames of many small messages at once.
 const READ_BYTES: usize = 64 << 10;
@@ -32,7 +32,7 @@ const FAREWELL: Duration = Duration::from_secs(2);
 /// See the module.
 pub(crate) struct Driver {
     shared: Arc<Shared>,
-    stream: TcpStream,
+    stream: Stream,
     decoder: FrameDecoder,
     incoming: BytesMut,
     /// Swapped with the shared buffer when it has been sent: two buffers, no copies between them.
@@ -77,7 +77,7 @@ impl From<ClientError> for End {
 impl Driver {
     pub(crate) fn new(
         shared: Arc<Shared>,
-        stream: TcpStream,
+        stream: Stream,
         decoder: FrameDecoder,
         incoming: BytesMut,
         heartbeat: Option<Duration>,
@@ -132,6 +132,10 @@ impl Driver {
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Result<Turn, End> {
         if self.sending.is_empty() {
             self.sending.clear();
+            // TLS may hold bytes back that the socket did not take. The socket wakes this task for them.
+            if let Poll::Ready(Err(error)) = Pin::new(&mut self.stream).poll_flush(cx) {
+                return Err(self.last_words(cx).unwrap_or_else(|| ClientError::from(error).into()));
+            }
             let mut state = self.shared.lock();
             if state.outgoing.is_empty() {
                 if matches!(state.phase, Phase::Draining) && state.awaited.is_empty() {
@@ -224,6 +228,10 @@ impl Driver {
                 }
                 self.hand_out()?;
                 Ok(Turn::Progress)
+            }
+            // A close without TLS's own farewell.
+            Poll::Ready(Err(error)) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
+                Err(ClientError::ClosedByServer.into())
             }
             Poll::Ready(Err(error)) => Err(ClientError::from(error).into()),
         }

@@ -78,6 +78,9 @@ pub enum ClientError {
     /// The server's answer to IDENTIFY is not NSQ's. A retry does not help: this is another kind of server.
     #[error("the answer to IDENTIFY is not understood: {0}")]
     Handshake(String),
+    /// TLS was demanded and did not come about. A retry does not help.
+    #[error("TLS: {0}")]
+    Tls(Arc<io::Error>),
     /// The server answered this very command with an error frame.
     #[error("{0}")]
     Server(ServerError),
@@ -122,7 +125,7 @@ impl ClientError {
             Self::Connect { .. } | Self::HandshakeTimeout { .. } | Self::NotSent(_) | Self::SendBufferFull { .. } => {
                 Outcome::NotDone
             }
-            Self::Handshake(_) | Self::Invalid(_) => Outcome::Rejected,
+            Self::Handshake(_) | Self::Tls(_) | Self::Invalid(_) => Outcome::Rejected,
             // NSQ's text for "could not be stored" also covers "nobody knows whether it was stored".
             Self::Server(error) => match error.code() {
                 "E_PUB_FAILED" | "E_MPUB_FAILED" | "E_DPUB_FAILED" => Outcome::Unknown,

@@ -91,6 +91,8 @@ struct Body<'a> {
     hostname: &'a str,
     user_agent: &'a str,
     feature_negotiation: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    tls_v1: bool,
     heartbeat_interval: i64,
     #[serde(skip_serializing_if = "Option::is_none")]
     msg_timeout: Option<u64>,
@@ -101,8 +103,8 @@ struct Body<'a> {
 }
 
 impl IdentifyOptions {
-    /// The body of IDENTIFY. TLS and compression are never asked for, so the stream stays as it is.
-    pub(crate) fn body(&self) -> Vec<u8> {
+    /// The body of IDENTIFY. Compression is never asked for.
+    pub(crate) fn body(&self, tls_v1: bool) -> Vec<u8> {
         // In these two fields 0 means "default" and -1 means "none".
         let or_none = |value: i64| if value == 0 { -1 } else { value };
         let body = Body {
@@ -110,6 +112,7 @@ impl IdentifyOptions {
             hostname: &self.client_id,
             user_agent: &self.user_agent,
             feature_negotiation: true,
+            tls_v1,
             heartbeat_interval: self.heartbeat.field_ms(),
             msg_timeout: self.msg_timeout.map(millis),
             output_buffer_size: self.output_buffer_bytes.map(|bytes| or_none(i64::from(bytes))),
@@ -137,8 +140,10 @@ pub struct ServerSettings {
     pub msg_timeout: u64,
     /// The longest that TOUCH can extend a message timeout to, in milliseconds.
     pub max_msg_timeout: u64,
-    /// Whether AUTH is needed first; this client has none, so SUB and PUB would fail.
+    /// Whether AUTH is needed first.
     pub auth_required: bool,
+    /// Whether the connection goes on in TLS.
+    pub tls_v1: bool,
     /// The output buffer of this connection, in bytes.
     pub output_buffer_size: i64,
     /// How long buffered messages may be held back, in milliseconds.
@@ -153,6 +158,7 @@ impl Default for ServerSettings {
             msg_timeout: 60_000,
             max_msg_timeout: 900_000,
             auth_required: false,
+            tls_v1: false,
             output_buffer_size: 16_384,
             output_buffer_timeout: 250,
         }
@@ -177,7 +183,7 @@ mod tests {
     use super::*;
 
     fn json(options: &IdentifyOptions) -> serde_json::Value {
-        serde_json::from_slice(&options.body()).unwrap()
+        serde_json::from_slice(&options.body(false)).unwrap()
     }
 
     #[test]

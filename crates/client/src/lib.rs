@@ -45,6 +45,7 @@ mod event;
 mod identify;
 mod producer;
 mod shared;
+mod transport;
 
 pub use connection::Connection;
 pub use consumer::Consumer;
@@ -52,3 +53,4 @@ pub use error::{ClientError, Outcome, ServerError};
 pub use event::{Event, Message};
 pub use identify::{Heartbeat, IdentifyOptions, ServerSettings};
 pub use producer::{Producer, PublishAck};
+pub use transport::Credentials;

@@ -37,8 +37,6 @@ struct Shown {
     names: Option<Arc<[ChannelName]>>,
     /// Only channels that have any.
     late_finishes: BTreeMap<ChannelIncarnation, LateFinishes>,
-    /// Whether the topic was ever given settings.
-    is_configured: bool,
 }
 
 impl Shown {
@@ -81,15 +79,6 @@ impl ChannelNames {
         let late = shown.late_finishes.iter();
         late.filter_map(|(channel, late)| Some((shown.channels.get(channel)?.clone(), *late)))
             .collect()
-    }
-
-    /// Whether the topic of a group that runs here was ever given settings.
-    pub fn is_configured(&self, group: GroupId) -> bool {
-        self.0
-            .groups
-            .lock()
-            .get(&group)
-            .is_some_and(|shown| shown.is_configured)
     }
 
     /// How many channels all groups have.
@@ -190,9 +179,6 @@ impl ShownChannels {
                             .change(self.group, |shown| shown.show_late_finishes(finished));
                     }
                 }
-                Effect::Decided(_) => self
-                    .names
-                    .change(self.group, |shown| shown.is_configured = state.is_configured()),
                 _ => {}
             }
         }
@@ -206,7 +192,6 @@ impl ShownChannels {
         self.count_set_aside(state);
         self.names.change(self.group, |shown| {
             *shown = Shown::default();
-            shown.is_configured = state.is_configured();
             state.channels().for_each(|channel| shown.add(channel));
         });
         self.names.changed();

@@ -20,6 +20,7 @@ use tokio::sync::watch;
 use crate::disk_space::DiskSpaces;
 use crate::elections::is_cut_off;
 use crate::faults::ReplicaFault;
+use crate::fitness::{Fitness, Unfit};
 use crate::identity::NodeIdentity;
 use crate::liveness::QuorumClock;
 use crate::locations::LeaderLocation;
@@ -133,6 +134,8 @@ pub struct NodeStatus {
     pub topics_left: Option<usize>,
     /// Whether it leaves the cluster as soon as it has none.
     pub is_leaving: bool,
+    /// Why it leads only what no other node can.
+    pub unfit: Option<Unfit>,
 }
 
 /// Whether a node answers the one that was asked.
@@ -324,6 +327,12 @@ impl StatusSources {
         let answered = |node: NodeId| reports.iter().any(|(of, report)| *of == node && report.is_some());
         let state = Arc::clone(&self.metadata.borrow());
         let (leaders, faults) = (leaders(&reports), faults(&reports));
+        let fitness = Fitness {
+            spaces: &self.spaces,
+            clocks: &self.clocks,
+            metadata: &state,
+            nodes: &members,
+        };
         let nodes = members.iter().map(|node| {
             let (liveness, incarnation) = match links.get(node) {
                 _ if *node == me => (Liveness::Here, Some(self.identity.incarnation)),
@@ -347,6 +356,7 @@ impl StatusSources {
                 is_draining: state.is_draining(*node),
                 topics_left: state.is_draining(*node).then(|| state.topic_count_on(*node)),
                 is_leaving: state.is_leaving(*node),
+                unfit: fitness.unfit(*node, GroupId::METADATA, None),
             }
         });
         let voting = self.metadata_group.voting_nodes();
@@ -516,6 +526,7 @@ mod tests {
             is_draining: false,
             topics_left: None,
             is_leaving: false,
+            unfit: None,
         }
     }
 

@@ -7,6 +7,7 @@
 //! The heart is the connection's step machine (module `connection`); the HTTP side is a table of routes over the same
 //! broker.
 
+mod audit;
 mod auth;
 mod busy_queue;
 mod client_memory;
@@ -22,12 +23,13 @@ mod tcp;
 pub mod tls;
 mod transport;
 
+pub use audit::AuditTrail;
 #[cfg(any(test, fuzzing))]
 pub use auth::hostile;
 pub use auth::{AuthMethod, AuthSettings, HttpAuthority};
 pub use client_memory::ClientMemory;
 pub use config::{Corruption, CorruptionHook, FrontendConfig};
-pub use http::{Freeze, HttpFrontend, NodeWarnings};
+pub use http::{Freeze, HttpFrontend};
 pub use registry::{ConnectionRecord, ConnectionRegistry, ConnectionView, Identity};
 pub use settings::{EffectiveSettings, LogLevel, Setting, SettingError};
 pub use statsd::{StatsdPusher, StatsdSettings};

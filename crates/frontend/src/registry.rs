@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use nsquorum_broker::ClientDescription;
-use nsquorum_protocol::{Compression, ConnectionState, TopicName};
+use nsquorum_protocol::{ChannelName, Compression, ConnectionState, TopicName};
 use parking_lot::Mutex;
 
 use crate::tls::TlsSession;
@@ -45,6 +45,7 @@ struct Changing {
     tls: Option<Arc<TlsSession>>,
     compression: Option<Compression>,
     identity: Option<Arc<Identity>>,
+    consumes: Option<(TopicName, ChannelName)>,
     published: BTreeMap<TopicName, u64>,
 }
 
@@ -70,6 +71,8 @@ pub struct ConnectionView {
     pub compression: Option<Compression>,
     /// Who an auth server says it is, if one was asked.
     pub identity: Option<Arc<Identity>>,
+    /// The channel to which it has subscribed.
+    pub consumes: Option<(TopicName, ChannelName)>,
     /// Messages published by it and answered with `OK`, by topic. The first topic is always there, further ones within
     /// bounds.
     pub published: BTreeMap<TopicName, u64>,
@@ -113,6 +116,7 @@ impl ConnectionRecord {
             tls: None,
             compression: None,
             identity: None,
+            consumes: None,
             published,
         };
         Self {
@@ -133,6 +137,10 @@ impl ConnectionRecord {
 
     pub(crate) fn set_state(&self, state: ConnectionState) {
         self.changing.lock().state = state;
+    }
+
+    pub(crate) fn set_consumes(&self, topic: TopicName, channel: ChannelName) {
+        self.changing.lock().consumes = Some((topic, channel));
     }
 
     pub(crate) fn set_tls(&self, session: TlsSession) {
@@ -176,6 +184,7 @@ impl ConnectionRecord {
             tls: changing.tls.clone(),
             compression: changing.compression,
             identity: changing.identity.clone(),
+            consumes: changing.consumes.clone(),
             published: changing.published.clone(),
         }
     }

@@ -26,7 +26,10 @@ mod stop;
 mod tls_required;
 
 pub use accepting::{Port, accept};
-pub use access::{Access, AccessSettings, Action, Authority, InvalidNetwork, Judgement, Network, Refusal, Wish};
+pub use access::{
+    Access, AccessSettings, Action, Auditor, Authority, Described, InvalidNetwork, Judgement, Network, Occasion,
+    Operators, Permit, Refusal, SESSION_COOKIE, SESSION_SECONDS, Tokens, Wish,
+};
 pub use body::{BodyError, read_body, read_body_with};
 pub use client::{
     ExchangeError, NodeError, NodeErrorCause, SMALL_ANSWER_BYTES_MAX, ServerAnswer, ask_node, ask_node_within, exchange,

@@ -8,6 +8,7 @@
 //! | 3 | nodes ask to join a cluster, and members tell each other their addresses |
 //! | 4 | replicas ask each other for digests of their states; members check whether a damaged node may join anew |
 //! | 5 | requests about settings and messages, keys and receipts of publishes; said only from feature level 8 on |
+//! | 6 | the service `Monitor`: figures of topics and nodes, and questions about clients |
 //!
 //! | feature level | what changed |
 //! |---|---|
@@ -29,7 +30,7 @@ use crate::FeatureLevel;
 ///
 /// A new field needs no new version: a node that does not know it skips it. A new kind of message does, and so does
 /// another meaning of an old one. They are only said over links whose version has them.
-pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 2..=5;
+pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 2..=6;
 
 /// The highest feature level that this release can apply: what a node announces. Leaders write at the cluster's level,
 /// which all nodes know.

@@ -14,6 +14,7 @@ pub(crate) struct Receivers {
     raft: OnceLock<Arc<dyn Receiver>>,
     broker: OnceLock<Arc<dyn Receiver>>,
     formation: OnceLock<Arc<dyn Receiver>>,
+    monitor: OnceLock<Arc<dyn Receiver>>,
 }
 
 impl Receivers {
@@ -23,6 +24,7 @@ impl Receivers {
             Service::Raft => &self.raft,
             Service::Broker => &self.broker,
             Service::Formation => &self.formation,
+            Service::Monitor => &self.monitor,
         }
     }
 

@@ -238,13 +238,16 @@ impl Service for LookupFrontend {
     async fn handle(&self, request: &mut Request) -> Response {
         match ROUTER.resolve(request.method(), request.uri().path()) {
             Resolution::Endpoint(endpoint) => {
-                if let Err(refusal) = self.access.check(request, endpoint.action()).await {
-                    return without_https_port(refusal).into_response();
-                }
-                match self.answer(endpoint, request).await {
+                let permit = match self.access.check(request, endpoint.action()).await {
+                    Ok(permit) => permit,
+                    Err(refusal) => return without_https_port(refusal).into_response(),
+                };
+                let response = match self.answer(endpoint, request).await {
                     Ok(reply) => reply.into_response(),
                     Err(error) => error.into_response(),
-                }
+                };
+                permit.answered(response.status()).await;
+                response
             }
             routed => RoutedReply::of(routed, request),
         }

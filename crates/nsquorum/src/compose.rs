@@ -10,6 +10,7 @@ use nsquorum_consensus::{Cluster as _, ClusterNode, ClusterPeers, ConsensusOptio
 use nsquorum_environment::Environment;
 use nsquorum_frontend::Freeze;
 use nsquorum_ids::FEATURE_LEVEL;
+use nsquorum_monitor::Monitor;
 use nsquorum_storage::{Neighbours, NodeStore as _, RocksStore, StorageError, StoreOptions};
 
 use crate::cli::ServeArgs;
@@ -40,6 +41,7 @@ pub(crate) struct NodeSettings {
     new_topics_per_client: u32,
     replicas_max: usize,
     known_channels: Arc<dyn ChannelSource>,
+    monitor: nsquorum_monitor::Settings,
 }
 
 impl NodeSettings {
@@ -65,6 +67,7 @@ impl NodeSettings {
             new_topics_per_client: args.max_new_topics_per_client,
             replicas_max: memory_limit::replicas_max(args.memory_budget),
             known_channels,
+            monitor: args.console.settings(args.msg_timeout),
         }
     }
 
@@ -127,6 +130,8 @@ pub(crate) struct Node {
     cluster: Arc<ClusterNode>,
     peering: Option<Peering>,
     store: RocksStore,
+    monitor: Monitor,
+    reserve_bytes: u64,
 }
 
 pub(crate) fn was_removed() -> Stopped {
@@ -162,6 +167,7 @@ impl Node {
             rejoin_as_new_node(peers, options.directory.clone(), settings.replace_after).await?;
             peers.find_cluster(&mut options).await?;
         }
+        let reserve_bytes = options.refuse_publishes_below_bytes;
         let opened = tokio::task::spawn_blocking(move || RocksStore::open(options)).await;
         let store = opened.context("opening the store failed")??;
         let identity = NodeIdentity {
@@ -169,6 +175,7 @@ impl Node {
             incarnation: store.identity().incarnation,
         };
         let broker = settings.broker(&store, &environment);
+        let monitor = Monitor::new(broker.clone(), settings.monitor.clone());
         let consensus = ConsensusOptions {
             store: Arc::new(store.clone()),
             environment: environment.clone(),
@@ -188,6 +195,7 @@ impl Node {
                 let peering = peers.peering(store.path(), store.identity())?;
                 let directory = store.path().to_owned();
                 broker.link(peering.links(), settings.publish_timeout);
+                monitor.link(peering.links());
                 let peers = ClusterPeers {
                     links: peering.links(),
                     members: peering.founders(),
@@ -236,12 +244,24 @@ impl Node {
             cluster,
             peering,
             store,
+            monitor,
+            reserve_bytes,
         })
     }
 
     /// The node's place among others, if there are any.
     pub(crate) const fn peering(&self) -> Option<&Peering> {
         self.peering.as_ref()
+    }
+
+    /// A handle to the monitor.
+    pub(crate) fn monitor(&self) -> Monitor {
+        self.monitor.clone()
+    }
+
+    /// The free space below which it refuses publishes.
+    pub(crate) const fn reserve_bytes(&self) -> u64 {
+        self.reserve_bytes
     }
 
     /// A handle to the broker.

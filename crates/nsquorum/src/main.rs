@@ -13,7 +13,9 @@ mod compose;
 mod descriptors;
 mod exit;
 mod log_output;
+mod machine;
 mod memory_limit;
+mod metric_help;
 mod node_warnings;
 mod peer_port;
 mod privacy;
@@ -21,6 +23,7 @@ mod rejoining;
 mod retiring;
 mod serve;
 mod stopped;
+mod vitals;
 
 use std::process::ExitCode;
 

@@ -26,7 +26,7 @@ fn replicas_in(limit_bytes: u64, memory_budget: u64) -> usize {
 }
 
 /// The lowest of the machine's memory and the limits of the process's cgroups. `root` holds `proc` and `sys`.
-fn limit_bytes(root: &Path) -> Option<u64> {
+pub(crate) fn limit_bytes(root: &Path) -> Option<u64> {
     let read = |path: &Path| std::fs::read_to_string(root.join(path)).unwrap_or_default();
     let meminfo = read(Path::new("proc/meminfo"));
     let machine = meminfo.lines().find_map(|line| {

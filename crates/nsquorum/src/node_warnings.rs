@@ -1,31 +1,30 @@
-//! Warnings of `status` that only the asked node can give, from its flags and its directory.
-
-use std::sync::Arc;
+//! Warnings that only the asked node can give, from its flags and its directory.
 
 use nsquorum_consensus::ClusterStatus;
-use nsquorum_frontend::NodeWarnings;
 use nsquorum_storage::former_nodes;
 
 use crate::cli::ServeArgs;
 
-pub(crate) fn of(args: &ServeArgs) -> NodeWarnings {
+/// Each is what follows the node's name in a sentence, and what to do.
+pub(crate) fn of(args: &ServeArgs) -> impl Fn(&ClusterStatus) -> Vec<(String, String)> + use<> {
     let (names_peers, directory) = (args.has_company(), args.data_path.clone());
-    Arc::new(move |status: &ClusterStatus| {
-        let me = status.asked.node;
+    move |status| {
         let mut warnings = Vec::new();
         if !names_peers && status.nodes.len() > 1 {
-            warnings.push(format!(
-                "warning: node {me} has neither --join nor --cluster-seeds, so with an empty disk it would begin a \
-                 cluster of its own: add --join with the peer addresses of the others"
+            warnings.push((
+                "has neither --join nor --cluster-seeds, so with an empty disk it would begin a cluster of its own"
+                    .to_owned(),
+                "Add --join with the peer addresses of the others.".to_owned(),
             ));
         }
         // A folder that cannot be listed was logged at the start.
         for former in former_nodes(&directory).unwrap_or_default() {
-            warnings.push(format!(
-                "warning: node {me} keeps the old data of node {former} in former/ until its topics are copied, or \
-                 until the copy needs the space"
-            ));
+            let text = format!(
+                "keeps the old data of node {former} in former/ until its topics are copied, or until the copy needs \
+                 the space"
+            );
+            warnings.push((text, String::new()));
         }
         warnings
-    })
+    }
 }

@@ -59,6 +59,11 @@ pub(crate) fn is_open_to_all(file: &File) -> std::io::Result<bool> {
 /// # Errors
 /// If it cannot be read, is too short, or everybody could read it.
 pub(crate) fn read_cluster_secret(path: &Path) -> anyhow::Result<ClusterSecret> {
+    ClusterSecret::new(&read_secret(path)?).with_context(|| path.display().to_string())
+}
+
+/// The bytes of the cluster's secret.
+pub(crate) fn read_secret(path: &Path) -> anyhow::Result<Vec<u8>> {
     let cannot = || format!("cannot read {}", path.display());
     let file = File::open(path).with_context(cannot)?;
     if is_open_to_all(&file).with_context(cannot)? && !path.starts_with(CONTAINER_SECRETS) {
@@ -69,7 +74,7 @@ pub(crate) fn read_cluster_secret(path: &Path) -> anyhow::Result<ClusterSecret> 
     file.take(SECRET_BYTES_MAX)
         .read_to_end(&mut text)
         .with_context(cannot)?;
-    ClusterSecret::new(text.trim_ascii()).with_context(|| path.display().to_string())
+    Ok(text.trim_ascii().to_vec())
 }
 
 /// Warns if the key of the node's certificate is no secret. nsqd says nothing of it, and goes on.

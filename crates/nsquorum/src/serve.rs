@@ -6,6 +6,7 @@
 //! store.
 
 mod addresses;
+mod operators;
 mod settings;
 mod signals;
 
@@ -31,7 +32,7 @@ use crate::cluster::PeerSetup;
 use crate::compose::{Node, NodeSettings, was_removed};
 use crate::descriptors::DescriptorShares;
 use crate::exit::Exit;
-use crate::node_warnings;
+use crate::metric_help;
 use crate::peer_port;
 use crate::privacy::{warn_of_open_key, write_for_owner_only};
 use crate::rejoining::DamageNotes;
@@ -40,8 +41,6 @@ use addresses::{Address, Addresses, write_ports_file};
 pub(crate) use addresses::{host_name, listen_for_peers, resolve};
 pub(crate) use signals::Signals;
 
-/// How often the metrics that nobody reads are folded: without it histograms would keep every single value.
-const METRICS_UPKEEP: Duration = Duration::from_secs(5);
 /// Upper bounds of the buckets of all times, in seconds.
 const SECONDS_BUCKETS: [f64; 15] = [
     0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0,
@@ -110,6 +109,7 @@ async fn serve(args: &ServeArgs, shares: DescriptorShares, log_filter: LogFilter
     let mut signals = Signals::new()?;
     let environment = Environment::system();
     let config = Arc::new(config(args, &environment)?);
+    operators::recognise(args, &config, &environment)?;
     let listeners = Listeners::open(args, shares, config.tls.is_some())?;
     // Behind the listeners: sockets in the file system are for whom the operator's umask lets in.
     write_for_owner_only();
@@ -158,9 +158,9 @@ async fn serve(args: &ServeArgs, shares: DescriptorShares, log_filter: LogFilter
         Some(prometheus.clone()),
         ports,
     );
-    gates
-        .http
-        .open(http.with_backups(node.freeze()).with_warnings(node_warnings::of(args)));
+    operators::watch(&mut servers, (args, &config, &node), prometheus, stopped.clone());
+    let http = http.with_backups(node.freeze()).with_monitor(node.monitor());
+    gates.http.open(http.with_console(args.console.console));
     if let Some(statsd) = args
         .metrics
         .statsd(&description.broadcast_address, description.http_port)
@@ -178,7 +178,6 @@ async fn serve(args: &ServeArgs, shares: DescriptorShares, log_filter: LogFilter
         servers.spawn(announcer.run(held, description, stopped.clone()));
     }
     servers.spawn(TcpServer::new(broker, Arc::clone(&config), registry).serve(tcp, stopped.clone()));
-    servers.spawn(fold_metrics(prometheus, stopped));
     if let Some(path) = &args.ports_file {
         write_ports_file(path, &addresses)?;
     }
@@ -376,14 +375,6 @@ fn install_metrics() -> anyhow::Result<PrometheusHandle> {
     PrometheusBuilder::new()
         .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &SECONDS_BUCKETS)
         .and_then(PrometheusBuilder::install_recorder)
+        .inspect(|_| metric_help::describe())
         .context("cannot collect metrics")
-}
-
-async fn fold_metrics(prometheus: PrometheusHandle, mut stopped: StopSignal) {
-    loop {
-        tokio::select! {
-            () = stopped.stopped() => return,
-            () = tokio::time::sleep(METRICS_UPKEEP) => prometheus.run_upkeep(),
-        }
-    }
 }

@@ -67,6 +67,13 @@ impl DeadLetters {
         self.numbers.contains(seq).then_some(death)
     }
 
+    /// The messages that have died since [`total`](Self::total) had this value; `None` if they are too many to tell.
+    pub fn died_since(&self, total: u64) -> Option<impl Iterator<Item = Seq> + '_> {
+        let count = usize::try_from(self.total.checked_sub(total)?).ok()?;
+        let older = self.deaths.len().checked_sub(count)?;
+        Some(self.deaths.iter().skip(older).map(|(seq, _)| *seq))
+    }
+
     pub(crate) fn add(&mut self, seq: Seq, death: Death) {
         self.numbers.add(seq);
         self.total = self.total.saturating_add(1);

@@ -77,3 +77,25 @@ fn an_error_has_its_code_where_nsqd_has() {
     let json = r#"{"message":"BODY_NOT_UTF8","detail":"why","id":"000000000000001a"}"#;
     assert_eq!(serde_json::to_string(&error).expect("plain data"), json);
 }
+
+#[test]
+fn the_openapi_file_is_made_from_the_types() {
+    let (made, path) = (nsquorum_api::v1::openapi(), "../../docs/reference/openapi.json");
+    if std::env::var_os("NSQUORUM_WRITE_OPENAPI").is_some() {
+        std::fs::write(path, &made).unwrap();
+    }
+    assert!(
+        std::fs::read_to_string(path).unwrap() == made,
+        "stale: run this test with NSQUORUM_WRITE_OPENAPI=1"
+    );
+    let whole: serde_json::Value = serde_json::from_str(&made).unwrap();
+    for reference in made.split('"').filter_map(|text| text.strip_prefix("#/")) {
+        assert!(
+            whole.pointer(&format!("/{reference}")).is_some(),
+            "{reference} is missing"
+        );
+    }
+    for route in nsquorum_api::v1::Route::ALL {
+        assert!(whole["paths"][route.path()].is_object(), "{route:?} is missing");
+    }
+}

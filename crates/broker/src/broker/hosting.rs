@@ -61,6 +61,7 @@ impl TopicHost for Broker {
                 environment: inner.config.environment.clone(),
                 cluster,
                 windows: inner.windows.clone(),
+                figures: inner.figures.clone(),
                 space: Arc::clone(&inner.config.space),
                 peers: inner.peers.get().cloned(),
                 known_channels: inner.config.known_channels.clone(),

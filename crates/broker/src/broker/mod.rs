@@ -30,6 +30,7 @@ pub use routes::CreateError;
 
 use crate::admission::{Admission, Admitted};
 use crate::allowances::Allowances;
+use crate::figures::FigureBoard;
 use crate::known_channels::ChannelSource;
 use crate::latency::LatencySettings;
 use crate::outages::Outages;
@@ -108,6 +109,8 @@ struct Inner {
     routes: RwLock<Routes>,
     deletions: TopicDeletions,
     subscriptions: AtomicU64,
+    figures: FigureBoard,
+    audit_topic: OnceLock<TopicName>,
 }
 
 /// The broker of a node; clones are handles to the same. The second part says for which client it is used, if for one
@@ -136,6 +139,8 @@ impl Broker {
             routes: RwLock::default(),
             deletions: TopicDeletions::default(),
             subscriptions: AtomicU64::new(1),
+            figures: FigureBoard::default(),
+            audit_topic: OnceLock::new(),
         };
         Self(Arc::new(inner), None)
     }
@@ -219,6 +224,9 @@ impl Broker {
         messages: Vec<NewMessage>,
         admitted: Option<Admitted>,
     ) -> PublishTicket {
+        if self.1.is_some() && self.0.audit_topic.get() == Some(topic) {
+            return PublishTicket::refused(PublishError::AuditTopic);
+        }
         let (answer, receiver) = oneshot::channel();
         self.send(
             topic,
@@ -280,6 +288,11 @@ impl Broker {
             // The topic ended before it came to this request.
             Err(_) => Err(SubscribeError::Deleted),
         }
+    }
+
+    /// From now on no handle [for a client](Self::for_client) publishes to this topic. A second call changes nothing.
+    pub fn reserve_for_audit(&self, topic: TopicName) {
+        drop(self.0.audit_topic.set(topic));
     }
 
     /// The node's bound on bytes of unanswered publishes.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_consensus::{Cluster, ClusterStatus, NodeDescription};
+use nsquorum_environment::WallTime;
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_storage::SpaceState;
@@ -11,6 +12,7 @@ use nsquorum_topic::MessageIds;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{ADMIN_TIMEOUT, Broker};
+use crate::figures::{FigureBoard, TopicFigures};
 use crate::hosted_topics::HostedTopics;
 use crate::late_finishes::{LateChannel, late_channels};
 use crate::stats::TopicStats;
@@ -55,10 +57,24 @@ impl Broker {
             .unwrap_or_default()
     }
 
+    /// How many topics there are.
+    pub fn topic_count(&self) -> usize {
+        self.0
+            .cluster
+            .get()
+            .map_or(0, |cluster| cluster.metadata().borrow().topic_count())
+    }
+
     /// Whether there is such a topic.
     pub fn has_topic(&self, topic: &TopicName) -> bool {
         let cluster = self.0.cluster.get();
         cluster.is_some_and(|cluster| cluster.metadata().borrow().topic(topic).is_some())
+    }
+
+    /// The group of a topic. A later topic of the name has another.
+    pub fn group_of(&self, topic: &TopicName) -> Option<GroupId> {
+        let metadata = self.0.cluster.get()?.metadata();
+        metadata.borrow().topic(topic).map(|record| record.group)
     }
 
     /// Which ids the topic's messages have.
@@ -127,18 +143,46 @@ impl Broker {
         cluster.map_or_else(Vec::new, |cluster| late_channels(&**cluster))
     }
 
-    /// What needs attention on the topics with settings whose replicas this node holds, as their leaders say.
-    pub async fn settings_warnings(&self) -> Vec<String> {
+    /// Where the leaders of this node post their figures.
+    pub fn figure_board(&self) -> &FigureBoard {
+        &self.0.figures
+    }
+
+    /// The group of a topic and its figures as they are now, if this node leads it.
+    pub async fn figures(&self, topic: &TopicName) -> Option<(GroupId, TopicFigures)> {
+        let route = self.0.routes.read().by_name.get(topic).cloned()?;
+        let (group, (answer, answered)) = (route.group?, oneshot::channel());
+        drop(route.task.send(TopicInput::Figures { answer }));
+        Some((
+            group,
+            tokio::time::timeout(LED_STATS_TIMEOUT, answered).await.ok()?.ok()?,
+        ))
+    }
+
+    /// The channels of a topic's group as applied here; none if this node has no replica.
+    pub fn local_channels(&self, group: GroupId) -> Arc<[ChannelName]> {
+        self.0
+            .cluster
+            .get()
+            .map_or_else(Arc::default, |cluster| cluster.channel_names().of(group))
+    }
+
+    /// The median of the nodes' wall clocks.
+    pub fn wall_time(&self) -> WallTime {
+        self.0
+            .cluster
+            .get()
+            .map_or_else(|| self.environment().clock.wall(), |cluster| cluster.wall_time())
+    }
+
+    /// The other nodes, with how long each has not answered.
+    pub fn silences(&self) -> Vec<(NodeId, Duration)> {
         let Some(cluster) = self.0.cluster.get() else {
             return Vec::new();
         };
-        let (metadata, names) = (Arc::clone(&cluster.metadata().borrow()), cluster.channel_names());
-        let configured = metadata
-            .topics()
-            .filter(|(_, record)| names.is_configured(record.group));
-        let tasks = configured.filter_map(|(topic, _)| self.existing(&topic)).collect();
-        let stats = stats_of(tasks, None, LED_STATS_TIMEOUT).await;
-        stats.into_iter().flat_map(|topic| topic.warnings).collect()
+        let members: Vec<NodeId> = cluster.metadata().borrow().members().collect();
+        let others = members.into_iter().filter(|node| *node != cluster.identity().node);
+        others.map(|node| (node, cluster.silent_for(node))).collect()
     }
 
     /// This node; `None` while it recovers.

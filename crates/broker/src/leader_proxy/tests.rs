@@ -438,7 +438,6 @@ fn stats_with(clients: Vec<SubscriptionStats>) -> TopicStats {
         channels: vec![channel],
         latency: None,
         keys: None,
-        warnings: Vec::new(),
     }
 }
 

@@ -36,6 +36,7 @@ mod consumers;
 mod delivering;
 mod ephemeral;
 mod examining;
+mod figures;
 mod judging;
 mod leader;
 mod log_sizes;
@@ -55,6 +56,7 @@ mod schedule;
 mod served_channel;
 mod served_topic;
 mod sessions;
+mod spared;
 mod statistics;
 mod window;
 

@@ -112,6 +112,11 @@ impl OldLog {
 }
 
 impl Retaining {
+    /// About how many bytes of log the topic needs.
+    pub(super) fn log_bytes(&self) -> u64 {
+        self.sizes.total()
+    }
+
     pub(super) fn new(state: &TopicState, limits: &LeaderLimits) -> Self {
         let bytes_min = limits.retain_bytes_min;
         Self {

@@ -8,6 +8,7 @@ use nsquorum_topic::{Channel, EntryPosition, LogTime, MedianTime, TopicState};
 
 use super::channels::Channels;
 use super::published_deferrals::PublishedDeferrals;
+use super::spared::Spared;
 use super::window::Window;
 
 #[derive(Debug)]
@@ -21,6 +22,7 @@ pub(super) struct ServedTopic {
     pub(super) deferrals: PublishedDeferrals,
     pub(super) window: Window,
     pub(super) deliveries: u64,
+    pub(super) spared: Spared,
     clock_start: LogTime,
     clock_started_at: Monotonic,
 }
@@ -41,6 +43,7 @@ impl ServedTopic {
             state,
             window: Window::default(),
             deliveries: 0,
+            spared: Spared::default(),
         }
     }
 

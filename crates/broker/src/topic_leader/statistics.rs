@@ -2,16 +2,12 @@
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
-use nsquorum_protocol::{ChannelName, TopicName};
+use nsquorum_protocol::ChannelName;
 
 use super::leader::TopicLeader;
 use super::served_channel::ServedChannel;
-use super::served_topic::ServedTopic;
 use crate::latency::summary;
-use crate::stats::{ChannelStats, KeyCounts, TopicStats};
-
-/// Warnings of one topic.
-const WARNINGS_MAX: usize = 10;
+use crate::stats::{ChannelStats, TopicStats};
 
 impl TopicLeader {
     /// What a node shows; `None` is this one. Tools add up all nodes, so each message and each client must be shown
@@ -32,7 +28,6 @@ impl TopicLeader {
                 .settings()
                 .has_key_rule()
                 .then(|| self.judging.counts()),
-            warnings: warnings(&self.context.settings.name, &self.topic, self.judging.counts()),
         };
         let topic = &self.topic;
         let measured = |channels: &mut dyn Iterator<Item = &ServedChannel>| {
@@ -99,34 +94,4 @@ impl TopicLeader {
             Some(_) => stats.elsewhere(),
         }
     }
-}
-
-fn warnings(name: &TopicName, topic: &ServedTopic, keys: KeyCounts) -> Vec<String> {
-    let state = &topic.state;
-    let mut warnings = Vec::new();
-    if keys.ignored_conflicts > 0 {
-        warnings.push(format!(
-            "warning: topic {name} has dropped {} messages whose key was stored with another body \
-             (dedup_conflict=ignore). If a producer gives different messages one key, they are lost",
-            keys.ignored_conflicts
-        ));
-    }
-    for channel in state.channels().filter(|_| state.is_configured()) {
-        let (own, served) = (channel.name(), topic.channels.get(channel.incarnation()));
-        if let Some((key, count)) = served.and_then(|served| served.queue.longest_key_if_full()) {
-            let key = key.map_or("no key".to_owned(), |key| format!("key {:?}", key.to_string()));
-            warnings.push(format!(
-                "warning: channel {own} of topic {name} reads no further, because too many messages wait behind their \
-                 keys. The most, {count}, have {key}: `nsquorum peek {name} {own}` shows what they wait for"
-            ));
-        }
-        if let Some(dead) = state.dead_letters(channel).filter(|dead| !dead.numbers().is_empty()) {
-            warnings.push(format!(
-                "warning: channel {own} of topic {name} has dead letters ({}): `nsquorum dead list {name} {own}`",
-                dead.numbers().len()
-            ));
-        }
-    }
-    warnings.truncate(WARNINGS_MAX);
-    warnings
 }

@@ -64,6 +64,7 @@ impl TopicInbox {
     pub(crate) fn drop_given_up(&mut self) -> bool {
         self.keep_all();
         self.kept.retain(|input| match input {
+            TopicInput::Figures { answer } => !answer.is_closed(),
             TopicInput::Client(input) => !input.is_given_up(),
             TopicInput::Flush { flushed } => !flushed.is_closed(),
             TopicInput::Frame { .. }

@@ -128,6 +128,14 @@ impl TopicRoles {
         self.role = transition(role);
     }
 
+    /// The leader, if this node leads.
+    pub(crate) fn as_leader(&self) -> Option<&TopicLeader> {
+        match &self.role {
+            Role::Leader(leader) => Some(leader),
+            _ => None,
+        }
+    }
+
     /// Lets the leader do something that may end its leadership. Does nothing if this node does not lead.
     fn with_leader(&mut self, now: Monotonic, act: impl FnOnce(&mut TopicLeader) -> ControlFlow<LeadershipEnd>) {
         let Role::Leader(leader) = &mut self.role else { return };
@@ -174,6 +182,8 @@ impl TopicRoles {
                     context.cut_off(is_cut_off, now);
                 }
             }
+            // The shell answers it.
+            TopicInput::Figures { .. } => {}
             TopicInput::Deleted => self.end(PublishError::TopicDeleted, now),
             TopicInput::Flush { flushed } => {
                 if let Role::Leader(leader) = &mut self.role {

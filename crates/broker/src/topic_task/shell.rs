@@ -16,6 +16,7 @@ use super::inbox::TopicInbox;
 use super::roles::{RoleOutput, TopicRoles};
 use super::work_timer::WorkTimer;
 use crate::allowances::Allowances;
+use crate::figures::{FigureBoard, TopicFigures};
 use crate::known_channels::ChannelSource;
 use crate::latency::LatencySettings;
 use crate::leader_proxy::ProxyOutput;
@@ -96,6 +97,7 @@ pub(crate) struct TopicTask {
     pub(crate) environment: Environment,
     pub(crate) cluster: Arc<dyn Cluster>,
     pub(crate) windows: WindowBudget,
+    pub(crate) figures: FigureBoard,
     pub(crate) space: Arc<dyn Fn() -> SpaceState + Send + Sync>,
     /// The other nodes; `None` on a node that never gets company.
     pub(crate) peers: Option<Arc<Peers>>,
@@ -122,6 +124,7 @@ impl TopicTask {
         let mut leader = self.cluster.leader(self.group);
         leader.mark_changed();
         let mut timer = WorkTimer::new();
+        let mut poster = self.figures.poster(self.name.clone(), self.group);
         loop {
             let (mut read, mut first_event) = (Vec::new(), None);
             if !roles.has_more() {
@@ -145,6 +148,10 @@ impl TopicTask {
                     Some((term, channels)) = channels_known.recv() => roles.channels_known(term, channels),
                     found = located(&mut leader) => roles.located(found, self.now()),
                     () = self.sleep_until(wake_at), if wake_at.is_some() => {}
+                    () = poster.due() => {
+                        poster.post(self.figures(&roles, false));
+                        continue;
+                    }
                 }
             }
             timer.begin(self.now());
@@ -164,6 +171,7 @@ impl TopicTask {
                 roles.reader_done(done, now);
             }
             self.look_around(&mut roles, &*log, (&metadata, &channels), now);
+            self.answer_figures(&roles, &mut inputs);
             for input in &mut inputs {
                 if let TopicInput::Replica(replica) = input {
                     // Nothing more comes from the log that was there before.
@@ -174,9 +182,7 @@ impl TopicTask {
             }
             for output in self.step(&mut roles, &mut inputs, &timer, now) {
                 match output {
-                    RoleOutput::Leader(output) => {
-                        self.lead(output, &log, &reads, &known, &mut bundles).await;
-                    }
+                    RoleOutput::Leader(output) => self.lead(output, &log, &reads, &known, &mut bundles).await,
                     RoleOutput::Follower(output) => self.follow(output, &mut bundles),
                 }
             }
@@ -186,6 +192,9 @@ impl TopicTask {
             });
             self.transmit(&mut bundles);
             roles.tell_flushed();
+            if poster.stepped(roles.leads().is_some()) {
+                poster.post(self.figures(&roles, false));
+            }
             let bytes = roles.window_bytes();
             roles.set_window_bytes_max(self.windows.report(window_bytes, bytes));
             window_bytes = bytes;
@@ -217,6 +226,23 @@ impl TopicTask {
             inputs.for_each(|input| roles.input(input, now));
             roles.step(now)
         })
+    }
+
+    fn figures(&self, roles: &TopicRoles, with_holders: bool) -> Option<TopicFigures> {
+        Some(
+            roles
+                .as_leader()?
+                .figures(self.now(), self.cluster.wall_time(), with_holders),
+        )
+    }
+
+    fn answer_figures(&self, roles: &TopicRoles, inputs: &mut Vec<TopicInput>) {
+        for input in inputs.extract_if(.., |input| matches!(input, TopicInput::Figures { .. })) {
+            if let (TopicInput::Figures { answer }, Some(figures)) = (input, self.figures(roles, true)) {
+                // Whoever asked may be gone; ignore the error.
+                drop(answer.send(figures));
+            }
+        }
     }
 
     fn roles(&self) -> TopicRoles {

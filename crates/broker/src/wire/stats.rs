@@ -24,7 +24,6 @@ pub(super) fn stats_to_wire(stats: &TopicStats) -> messages::TopicStats {
             ignored_conflicts: keys.ignored_conflicts,
             without_key: keys.without_key,
         }),
-        warnings: stats.warnings.clone(),
     }
 }
 
@@ -45,7 +44,6 @@ pub(super) fn stats_from_wire(stats: messages::TopicStats) -> Result<TopicStats,
             ignored_conflicts: keys.ignored_conflicts,
             without_key: keys.without_key,
         }),
-        warnings: stats.warnings,
     })
 }
 

@@ -222,7 +222,6 @@ fn stats() -> TopicStats {
             }],
         }),
         keys: None,
-        warnings: Vec::new(),
     }
 }
 

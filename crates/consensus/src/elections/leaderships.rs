@@ -10,6 +10,7 @@ use nsquorum_storage::SpaceState;
 use super::slow_disk::SlowDiskDetector;
 use super::spreading::JUDGED_AFTER;
 use super::state::{Elections, OwnLeadership, WatchedGroup};
+use crate::fitness::{Fitness, Unfit};
 use crate::hand_over::heirs;
 use crate::liveness::{LEADER_LEASE, Progress};
 use crate::registry::GroupHandle;
@@ -42,12 +43,8 @@ enum Reason {
     DamagedLog,
     /// Its disk is slower than those of the others.
     SlowDisk,
-    /// Its disk is full, or almost, and another node's is not.
-    FullDisk,
-    /// This node is hidden from those who look the topic up.
-    Tombstone,
-    /// Its wall clock differs from those of most others.
-    WrongClock,
+    /// It is unfit to lead, and another node is not.
+    Unfit(Unfit),
     /// Its replica has no vote any more.
     Removed,
     /// Another node leads less than this one.
@@ -61,9 +58,7 @@ impl Reason {
             Self::Silence => "silence",
             Self::DamagedLog => "damaged_log",
             Self::SlowDisk => "slow_disk",
-            Self::FullDisk => "full_disk",
-            Self::Tombstone => "tombstone",
-            Self::WrongClock => "wrong_clock",
+            Self::Unfit(why) => why.name(),
             Self::Removed => "removed",
             Self::Spread => "spread",
         }
@@ -116,7 +111,7 @@ impl Elections {
             let progress = handle.replica.progress();
             handle.followers.look(now, term, &progress);
             slow_disk = self.has_slow_disk(&handle, &mut watched.slow_disk, term, &progress, now);
-            let is_wrong = self.has_wrong_clock(&handle.voting_nodes(), self.me);
+            let is_wrong = self.unfit(&handle, self.me) == Some(Unfit::WrongClock);
             leading.clock_wrong_since = is_wrong.then(|| leading.clock_wrong_since.unwrap_or(now));
             may_rest = self.may_rest(&handle, leading, &progress, now);
         }
@@ -164,9 +159,9 @@ impl Elections {
     /// Whether the group may be given up now. If not, it is looked at again when it may.
     fn is_its_turn(&mut self, group: GroupId, reason: Reason, now: Monotonic) -> bool {
         let pause = match reason {
-            Reason::FullDisk if self.spaces.own() == SpaceState::RefuseAll => GIVE_WAY_INTERVAL_FULL,
-            Reason::SlowDisk | Reason::FullDisk | Reason::WrongClock | Reason::Spread => GIVE_WAY_INTERVAL,
-            Reason::Silence | Reason::DamagedLog | Reason::Tombstone | Reason::Removed => return true,
+            Reason::Unfit(Unfit::FullDisk) if self.spaces.own() == SpaceState::RefuseAll => GIVE_WAY_INTERVAL_FULL,
+            Reason::Silence | Reason::DamagedLog | Reason::Unfit(Unfit::Tombstone) | Reason::Removed => return true,
+            Reason::SlowDisk | Reason::Unfit(_) | Reason::Spread => GIVE_WAY_INTERVAL,
         };
         self.turns.take(group, pause, now)
     }
@@ -178,12 +173,10 @@ impl Elections {
         let is_level = |(replica, matched): &(ReplicaId, Option<u64>)| {
             *matched >= progress.last || !self.quorum.answers(handle.nodes.node_of(*replica))
         };
-        let is_unwanted = || {
-            let nodes = handle.voting_nodes();
-            let has_space = |node: &NodeId| self.spaces.has_space(*node);
-            leading.clock_wrong_since.is_some()
-                || !has_space(&self.me) && nodes.iter().any(has_space)
-                || self.is_hidden(handle, &nodes, self.me)
+        let is_unwanted = || match self.unfit(handle, self.me) {
+            // While all disks are full there is no heir to wait for.
+            Some(Unfit::FullDisk) => handle.voting_nodes().iter().any(|node| self.spaces.has_space(*node)),
+            unfit => unfit.is_some_and(Unfit::gives_way),
         };
         is_settled && !leading.given_up && progress.matched.iter().all(is_level) && !is_unwanted()
     }
@@ -229,16 +222,14 @@ impl Elections {
         if slow_disk {
             return Some(Reason::SlowDisk);
         }
-        let nodes = handle.voting_nodes();
-        let reason = if !self.spaces.has_space(self.me) {
-            Reason::FullDisk
-        } else if self.is_hidden(handle, &nodes, self.me) {
-            Reason::Tombstone
-        } else if leading
-            .clock_wrong_since
-            .is_some_and(|since| now.since(since) >= WRONG_CLOCK_MAX)
-        {
-            Reason::WrongClock
+        let is_due = |why: &Unfit| match why {
+            Unfit::WrongClock => leading
+                .clock_wrong_since
+                .is_some_and(|since| now.since(since) >= WRONG_CLOCK_MAX),
+            why => why.gives_way(),
+        };
+        let reason = if let Some(why) = self.unfit(handle, self.me).filter(is_due) {
+            Reason::Unfit(why)
         } else if leading.heir.is_some() {
             Reason::Spread
         } else {
@@ -250,7 +241,11 @@ impl Elections {
         let is_better = |heir: &ReplicaId| {
             let has_log = handle.followers.is_in_sync(now, leading.term, *heir);
             let is_wanted = reason != Reason::Spread || leading.heir == Some(*heir);
-            has_log && is_wanted && !last.contains(&handle.nodes.node_of(*heir))
+            has_log
+                && is_wanted
+                && !self
+                    .unfit(handle, handle.nodes.node_of(*heir))
+                    .is_some_and(Unfit::gives_way)
         };
         heirs.iter().any(is_better).then_some(reason)
     }
@@ -270,10 +265,7 @@ impl Elections {
             .collect();
         led.iter_mut().for_each(|(_, leading)| leading.heir = None);
         let mut others = self.leaders.topics_led();
-        others.retain(|node, _| {
-            let can_lead = self.live.contains(node) && self.spaces.has_space(*node);
-            can_lead && !self.metadata.borrow().is_draining(*node)
-        });
+        others.retain(|node, _| self.live.contains(node) && self.is_fit_for_any(*node));
         let leader_of = |group| self.leaders.of(group).map(|heard| heard.leader.node);
         for (to, count) in self.spreading.candidates(now, led.len(), &others, leader_of) {
             let mut given = 0;
@@ -326,6 +318,11 @@ impl Elections {
             self.environment.spawn.spawn(handle.replica.leave());
         }
         let mut heirs = heirs(handle, &self.quorum, &self.last_to_lead(handle));
+        // An heir that gives way itself would hand the leadership back.
+        heirs.sort_by_key(|heir| {
+            self.unfit(handle, handle.nodes.node_of(*heir))
+                .is_some_and(Unfit::gives_way)
+        });
         heirs.sort_by_key(|heir| leading.heir != Some(*heir));
         leading.handed_over = Some((now, tries + 1));
         if let Some(to) = heirs.into_iter().cycle().nth(tries) {
@@ -333,30 +330,26 @@ impl Elections {
         }
     }
 
-    /// The nodes that lead the group only if no other can: those that are hidden from lookups of its topic, those whose
-    /// clocks are wrong, those whose disks are full, and those whose replicas are known to be damaged.
+    /// The nodes that lead the group only if no other can.
     pub(super) fn last_to_lead(&self, handle: &GroupHandle) -> Vec<NodeId> {
+        let nodes = handle.voting_nodes().into_iter();
+        nodes.filter(|node| self.unfit(handle, *node).is_some()).collect()
+    }
+
+    fn unfit(&self, handle: &GroupHandle, node: NodeId) -> Option<Unfit> {
         let nodes = handle.voting_nodes();
-        let is_last = |node: &NodeId| {
-            !self.spaces.has_space(*node)
-                || self.is_hidden(handle, &nodes, *node)
-                || self.has_wrong_clock(&nodes, *node)
-                || self.metadata.borrow().is_damaged_on(handle.group, *node)
+        let fitness = Fitness {
+            spaces: &self.spaces,
+            clocks: &self.clocks,
+            metadata: &self.metadata.borrow(),
+            nodes: &nodes,
         };
-        nodes.iter().copied().filter(is_last).collect()
+        fitness.unfit(node, handle.group, handle.name.topic())
     }
 
-    /// Whether the node is hidden from lookups of the group's topic, by the clocks of these nodes.
-    fn is_hidden(&self, handle: &GroupHandle, nodes: &[NodeId], node: NodeId) -> bool {
-        handle.name.topic().is_some_and(|topic| {
-            let metadata = self.metadata.borrow();
-            let mut hidden = metadata.hidden_replicas(topic, self.clocks.now(nodes));
-            hidden.any(|(hidden, _)| hidden == node)
-        })
-    }
-
-    /// Whether the node's clock differs from most of these nodes'.
-    fn has_wrong_clock(&self, nodes: &[NodeId], node: NodeId) -> bool {
-        self.clocks.error_of(node, nodes).is_some()
+    /// What makes a node unfit for the metadata group makes it unfit for every topic.
+    fn is_fit_for_any(&self, node: NodeId) -> bool {
+        let metadata = self.registry.get(GroupId::METADATA);
+        metadata.is_some_and(|metadata| self.unfit(&metadata, node).is_none())
     }
 }

@@ -103,7 +103,7 @@ impl Authority for HttpAuthority {
             };
             let grants = self.grants(credentials).await?;
             match is_granted(&grants, &wish) {
-                true => Ok(()),
+                true => Ok(grants.identity.clone()),
                 false => Err(Refusal::NotAllowed),
             }
         })

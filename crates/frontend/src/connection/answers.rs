@@ -90,6 +90,7 @@ impl Machine {
             .expect("a result arrives only for a SUB that waits");
         match result {
             Ok(()) => {
+                self.record.set_consumes(topic.clone(), channel.clone());
                 self.consumer = Some(self.new_consumer(topic, channel));
                 self.set_state(ConnectionState::Subscribed);
                 self.reply(Reply::Response(Bytes::from_static(frame::OK)), now);

@@ -7,11 +7,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use nsquorum_api::cluster::{ListedFile, Listing};
 use nsquorum_environment::{Environment, Monotonic};
 use nsquorum_http::{HttpError, Query, Reply};
 use nsquorum_storage::{FrozenFile, FrozenFiles, StorageError};
-use serde_json::json;
 use tokio::sync::Mutex;
+
+use super::info::to_json;
 
 /// Freezes the node's files. Called on a thread that may wait.
 pub type Freeze = Arc<dyn Fn() -> Result<FrozenFiles, StorageError> + Send + Sync>;
@@ -66,7 +68,7 @@ impl Backups {
         });
         let watching = end_when_silent(id.clone(), Arc::clone(&self.running), self.environment.clone());
         self.environment.spawn.spawn(Box::pin(watching));
-        Ok(Reply::Json(json!({"id": id, "files": list})))
+        to_json(&Listing { id, files: list })
     }
 
     pub(super) async fn read(&self, id: &str, query: &Query) -> Result<Reply, HttpError> {
@@ -113,8 +115,12 @@ fn refusal(error: &StorageError) -> HttpError {
     }
 }
 
-fn shown(file: &FrozenFile) -> serde_json::Value {
-    json!({"name": file.name, "bytes": file.bytes, "mark": file.mark})
+fn shown(file: &FrozenFile) -> ListedFile {
+    ListedFile {
+        name: file.name.clone(),
+        bytes: file.bytes,
+        mark: file.mark,
+    }
 }
 
 async fn end_when_silent(id: String, running: Arc<Mutex<Option<Running>>>, environment: Environment) {

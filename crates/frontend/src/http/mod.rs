@@ -4,10 +4,10 @@ mod admin;
 mod backup;
 mod bodies;
 mod configuration;
+mod console;
 mod debugging;
 mod go_format;
 mod info;
-mod late_finishes;
 pub(crate) mod memory;
 mod operations;
 mod placing;
@@ -18,15 +18,18 @@ mod stats_json;
 mod stats_text;
 mod status;
 mod topic_metrics;
+mod v1;
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusHandle;
-use nsquorum_broker::{Broker, ClusterStatus, Health};
+use nsquorum_broker::{Broker, Health, NodeDescription};
 use nsquorum_http::{
-    HttpError, Query, RemoteClient, Reply, Request, Resolution, Response, RoutedReply, Service, StatusCode,
+    Described, HttpError, Query, RemoteClient, Reply, Request, Resolution, Response, RoutedReply, Service, StatusCode,
 };
+use nsquorum_monitor::Monitor;
 use nsquorum_protocol::{ChannelName, TopicName};
 use tokio::sync::Semaphore;
 
@@ -43,8 +46,10 @@ type HttpResult = Result<Reply, HttpError>;
 /// Answers about everything that are made at the same time: each needs memory for all topics.
 const REPORTS_MAX: usize = 4;
 
-/// Further lines for the problems of `/cluster/status`. Called on a thread that may wait.
-pub type NodeWarnings = Arc<dyn Fn(&ClusterStatus) -> Vec<String> + Send + Sync>;
+/// Searches that read the log at the same time.
+const SCANS_MAX: usize = 2;
+/// So long a scrape waits for other nodes. Then it shows the problems as they were last known.
+const SNAPSHOT_AWAITED_MAX: Duration = Duration::from_millis(300);
 
 /// Answers nsqd's HTTP requests.
 pub struct HttpFrontend {
@@ -58,7 +63,9 @@ pub struct HttpFrontend {
     metrics: FrontendMetrics,
     reports: Semaphore,
     backups: Option<Backups>,
-    warnings: NodeWarnings,
+    monitor: Monitor,
+    scans: Semaphore,
+    has_console: bool,
 }
 
 impl HttpFrontend {
@@ -72,7 +79,8 @@ impl HttpFrontend {
         prometheus: Option<PrometheusHandle>,
         (tcp_port, http_port): (Option<u16>, Option<u16>),
     ) -> Self {
-        Self {
+        let monitor = Monitor::new(broker.clone(), nsquorum_monitor::Settings::default());
+        let frontend = Self {
             broker,
             config,
             settings,
@@ -83,8 +91,11 @@ impl HttpFrontend {
             metrics: FrontendMetrics::new(),
             reports: Semaphore::new(REPORTS_MAX),
             backups: None,
-            warnings: Arc::new(|_| Vec::new()),
-        }
+            monitor: monitor.clone(),
+            scans: Semaphore::new(SCANS_MAX),
+            has_console: true,
+        };
+        frontend.with_monitor(monitor)
     }
 
     /// Lets the node be backed up.
@@ -93,9 +104,29 @@ impl HttpFrontend {
         self
     }
 
-    /// Adds what only this node knows to its status.
-    pub fn with_warnings(mut self, warnings: NodeWarnings) -> Self {
-        self.warnings = warnings;
+    /// Takes the figures of the cluster from this monitor, and tells it of this node and its clients.
+    pub fn with_monitor(mut self, monitor: Monitor) -> Self {
+        monitor.know_clients(v1::clients(self.registry.clone(), self.broker.clone()));
+        // Through the file system alone no other machine reaches the node.
+        if let (Some(tcp_port), Some(http_port)) = (self.tcp_port, self.http_port) {
+            monitor.know_description(NodeDescription {
+                hostname: self.config.hostname.clone(),
+                broadcast_address: self.config.broadcast_address.clone(),
+                tcp_port,
+                http_port,
+                version: self.config.features.version.clone(),
+                topology_zone: self.config.features.topology_zone.clone(),
+                topology_region: self.config.features.topology_region.clone(),
+                release: self.config.release.clone(),
+            });
+        }
+        self.monitor = monitor;
+        self
+    }
+
+    /// Whether it serves the pages of the console.
+    pub fn with_console(mut self, has_console: bool) -> Self {
+        self.has_console = has_console;
         self
     }
 
@@ -135,6 +166,10 @@ impl HttpFrontend {
             BackupAction::Begin => backups.begin().await,
             BackupAction::Read => backups.read(id, &query(request)?).await,
             BackupAction::End => backups.end(id).await,
+            BackupAction::Complete => {
+                self.monitor.note_backup();
+                Ok(Reply::Empty)
+            }
         }
     }
 
@@ -159,8 +194,11 @@ impl HttpFrontend {
         let gauge = |name: &'static str, bytes: usize| metrics::gauge!(name).set(bytes as f64);
         gauge("nsquorum_publish_bytes", self.broker.admission().used_bytes());
         gauge("nsquorum_unread_bytes", self.config.client_memory.unread_bytes());
-        let topics = self.broker.led_stats().await;
-        let report = move || prometheus.render() + &topic_metrics::text(&topics);
+        let (topics, snapshot) = tokio::join!(
+            self.broker.led_stats(),
+            self.monitor.snapshot_within(SNAPSHOT_AWAITED_MAX)
+        );
+        let report = move || prometheus.render() + &topic_metrics::text(&topics, snapshot.as_deref());
         let text = self.broker.environment().run_blocking(report).await;
         Ok(Reply::Plain(StatusCode::OK, text))
     }
@@ -172,15 +210,34 @@ impl Service for HttpFrontend {
         let (endpoint, parameter) = match ROUTER.resolve(request.method(), request.uri().path()) {
             Resolution::Endpoint(endpoint) => (endpoint, String::new()),
             Resolution::WithParameter(endpoint, parameter) => (endpoint, parameter),
+            Resolution::NotFound if request.uri().path().starts_with(v1::PREFIX) => {
+                return Box::pin(self.api(request)).await;
+            }
+            Resolution::NotFound if self.has_console && console::is_asked(request) => {
+                return Box::pin(self.console(request)).await;
+            }
             routed => return RoutedReply::of(routed, request),
         };
-        if let Err(refusal) = self.config.access.check(request, endpoint.action()).await {
-            return refusal.into_response();
-        }
-        match self.answer(endpoint, &parameter, request).await {
+        let (access, action) = (&self.config.access, endpoint.action());
+        let checked = match endpoint {
+            // A backup is recorded once.
+            Endpoint::Backup(step) if step != BackupAction::Begin => {
+                access
+                    .check_described(request, action, Described::of(request), false)
+                    .await
+            }
+            _ => access.check(request, action).await,
+        };
+        let permit = match checked {
+            Ok(permit) => permit,
+            Err(refusal) => return refusal.into_response(),
+        };
+        let response = match self.answer(endpoint, &parameter, request).await {
             Ok(reply) => reply.into_response(),
             Err(error) => error.into_response(),
-        }
+        };
+        permit.answered(response.status()).await;
+        response
     }
 }
 

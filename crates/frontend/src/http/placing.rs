@@ -1,8 +1,10 @@
 //! POST /cluster/node/… and /cluster/topic/….
 
+use nsquorum_api::{Error, ErrorCode};
 use nsquorum_broker::{NodeChange, NodeId, PlacementError, TopicMove};
 use nsquorum_http::{HttpError, Query, Reply};
 
+use super::operations::refusal;
 use super::routes::{NodeAction, PlacementAction};
 use super::{HttpFrontend, HttpResult, topic_argument};
 
@@ -14,18 +16,28 @@ fn node_argument(arguments: &Query, name: &str, missing: &'static str) -> Result
         .ok_or(HttpError::bad_request("INVALID_ARG_NODE"))
 }
 
-fn placement_error(error: PlacementError) -> HttpError {
+pub(super) fn placement_error(error: PlacementError) -> Error {
     match error {
-        PlacementError::TopicNotFound => HttpError::not_found("TOPIC_NOT_FOUND"),
-        PlacementError::NodeNotFound => HttpError::not_found("NODE_NOT_FOUND"),
-        PlacementError::LastNode => HttpError::bad_request("LAST_NODE"),
-        PlacementError::ReplicaNotThere => HttpError::bad_request("REPLICA_NOT_THERE"),
-        PlacementError::OldReplicaThere => HttpError::bad_request("OLD_REPLICA_THERE"),
+        PlacementError::TopicNotFound => ErrorCode::TopicNotFound.because("there is no such topic"),
+        PlacementError::NodeNotFound => {
+            ErrorCode::NodeNotFound.because("the cluster has no such node, or it is drained or leaving")
+        }
+        PlacementError::LastNode => ErrorCode::LastNode.because("there is no other node that could take its topics"),
+        PlacementError::ReplicaNotThere => {
+            ErrorCode::ReplicaNotThere.because("the topic is not on that node, or on the other one already")
+        }
+        PlacementError::OldReplicaThere => {
+            ErrorCode::OldReplicaThere.because("the other node still deletes what it had of the topic")
+        }
         PlacementError::Unavailable(cause) => {
             tracing::warn!(cause, "a node or a topic could not be moved");
-            HttpError::unavailable("UNAVAILABLE")
+            ErrorCode::Unavailable.because("too few nodes answer to note that: try again")
         }
     }
+}
+
+fn placed(result: Result<(), PlacementError>) -> HttpResult {
+    Ok(result.map_or_else(|error| refusal(&placement_error(error)), |()| Reply::Empty))
 }
 
 impl HttpFrontend {
@@ -36,8 +48,7 @@ impl HttpFrontend {
             NodeAction::Undrain => NodeChange::Undrain(node),
             NodeAction::Remove => NodeChange::Remove(node),
         };
-        self.broker.change_node(change).await.map_err(placement_error)?;
-        Ok(Reply::Empty)
+        placed(self.broker.change_node(change).await)
     }
 
     pub(super) async fn move_topic(&self, action: PlacementAction, arguments: &Query) -> HttpResult {
@@ -55,7 +66,6 @@ impl HttpFrontend {
                 to: node_argument(arguments, "to", "MISSING_ARG_TO")?,
             },
         };
-        self.broker.move_topic(&topic, change).await.map_err(placement_error)?;
-        Ok(Reply::Empty)
+        placed(self.broker.move_topic(&topic, change).await)
     }
 }

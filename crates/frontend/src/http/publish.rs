@@ -231,6 +231,7 @@ fn publish_error(error: PublishError) -> HttpResult {
         }
         PublishError::TopicHasSettings => return refused(ErrorCode::TopicHasSettings),
         PublishError::UpgradeNotFinished => return refused(ErrorCode::UpgradeNotFinished),
+        PublishError::AuditTopic => return refused(ErrorCode::AuditTopic),
         PublishError::ChannelNotFound => return Err(HttpError::not_found("CHANNEL_NOT_FOUND")),
         PublishError::TopicNotFound => return Err(HttpError::not_found("TOPIC_NOT_FOUND")),
         PublishError::TooManyTopics => "TOO_MANY_TOPICS",

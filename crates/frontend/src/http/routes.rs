@@ -1,6 +1,6 @@
 //! The table of endpoints.
 
-use nsquorum_api::Route;
+use nsquorum_api::{Route, cluster};
 use nsquorum_http::{Action, Method, Router};
 
 /// What can be asked.
@@ -42,11 +42,11 @@ impl Endpoint {
             | Self::ClusterStatus
             | Self::Operation(Route::ShowSettings)
             | Self::Setting(SettingAction::Show) => Action::Read,
+            Self::Operation(Route::Messages) => Action::Inspect,
             Self::Pub | Self::Mpub => Action::Publish,
             Self::ChannelMpub
             | Self::Topic(_)
             | Self::Channel(_)
-            // Also `/messages`, which shows bodies.
             | Self::Operation(_)
             | Self::Setting(SettingAction::Change)
             | Self::Node(_)
@@ -64,6 +64,7 @@ pub(super) enum BackupAction {
     Begin,
     Read,
     End,
+    Complete,
 }
 
 /// What can be done to a setting.
@@ -115,36 +116,33 @@ const fn operation(route: Route) -> (Method, &'static str, Endpoint) {
 
 pub(super) static ROUTER: Router<Endpoint> = Router::new(&ROUTES);
 
-static ROUTES: [(Method, &str, Endpoint); 39] = [
+static ROUTES: [(Method, &str, Endpoint); 40] = [
     (Method::GET, "/ping", Endpoint::Ping),
     (Method::GET, "/ready", Endpoint::Ready),
     (Method::GET, "/info", Endpoint::Info),
     (Method::GET, "/stats", Endpoint::Stats),
     (Method::GET, "/metrics", Endpoint::Metrics),
-    (Method::GET, "/cluster/status", Endpoint::ClusterStatus),
-    (Method::POST, "/cluster/node/drain", Endpoint::Node(NodeAction::Drain)),
+    (Method::GET, cluster::STATUS, Endpoint::ClusterStatus),
+    (Method::POST, cluster::DRAIN, Endpoint::Node(NodeAction::Drain)),
+    (Method::POST, cluster::UNDRAIN, Endpoint::Node(NodeAction::Undrain)),
+    (Method::POST, cluster::REMOVE, Endpoint::Node(NodeAction::Remove)),
     (
         Method::POST,
-        "/cluster/node/undrain",
-        Endpoint::Node(NodeAction::Undrain),
-    ),
-    (Method::POST, "/cluster/node/remove", Endpoint::Node(NodeAction::Remove)),
-    (
-        Method::POST,
-        "/cluster/topic/replicas",
+        cluster::REPLICAS,
         Endpoint::Placement(PlacementAction::Replicas),
     ),
-    (
-        Method::POST,
-        "/cluster/topic/move",
-        Endpoint::Placement(PlacementAction::Move),
-    ),
-    (Method::POST, "/cluster/backup", Endpoint::Backup(BackupAction::Begin)),
+    (Method::POST, cluster::MOVE, Endpoint::Placement(PlacementAction::Move)),
+    (Method::POST, cluster::BACKUP, Endpoint::Backup(BackupAction::Begin)),
     (Method::GET, "/cluster/backup/:id", Endpoint::Backup(BackupAction::Read)),
     (
         Method::DELETE,
         "/cluster/backup/:id",
         Endpoint::Backup(BackupAction::End),
+    ),
+    (
+        Method::POST,
+        cluster::BACKUP_COMPLETE,
+        Endpoint::Backup(BackupAction::Complete),
     ),
     (Method::POST, "/pub", Endpoint::Pub),
     (Method::POST, "/mpub", Endpoint::Mpub),

@@ -196,6 +196,7 @@ mod tests {
             tls: None,
             compression: None,
             identity: None,
+            consumes: None,
             published: BTreeMap::from([(name.clone(), 1)]),
         };
         let views = clients
@@ -233,7 +234,6 @@ mod tests {
             channels: vec![channel],
             latency: None,
             keys: None,
-            warnings: Vec::new(),
         };
         Snapshot {
             version: String::new(),

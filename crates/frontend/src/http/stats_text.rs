@@ -4,6 +4,7 @@ use std::fmt::{self, Write as _};
 use std::time::Duration;
 
 use nsquorum_broker::{ClientDescription, LatencySummary, SubscriptionStats, TopicStats};
+use nsquorum_display::visible;
 use nsquorum_http::Reply;
 use nsquorum_protocol::{ConnectionState, version_line};
 
@@ -88,7 +89,7 @@ impl Snapshot {
         view: Option<&ConnectionView>,
     ) -> String {
         let port = client.remote_address.rsplit_once(':').map_or("", |(_, port)| port);
-        let id = format!("{}:{port} {}", client.hostname, client.user_agent);
+        let id = format!("{}:{port} {}", visible(&client.hostname), visible(&client.user_agent));
         let age = self.now.as_secs().saturating_sub(client.connected_at.as_secs());
         let connected = duration(Duration::from_secs(age));
         let published: Vec<_> = view.into_iter().flat_map(|view| self.published(view)).collect();

@@ -4,118 +4,310 @@
 //! leaders (but for deliveries by nearness, which begin again), and only the node that leads a topic shows it: sums
 //! over nodes are right, and nothing stale stays behind. The number of lines is bounded.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Display, Write as _};
 
 use nsquorum_broker::{ChannelStats, KeyCounts, TopicStats};
+use nsquorum_monitor::Snapshot;
 
-/// Topics and channels that are shown, by name; beyond it they are counted.
+/// Topics and channels that are shown, by name; beyond it they are counted. Those with problems are always shown.
 const SHOWN_MAX: usize = 1000;
 
 /// One metric of a topic or channel.
 struct Metric<T> {
     name: &'static str,
+    help: &'static str,
     kind: &'static str,
     value: fn(&T) -> u64,
 }
 
-const fn gauge<T>(name: &'static str, value: fn(&T) -> u64) -> Metric<T> {
+const fn gauge<T>(name: &'static str, help: &'static str, value: fn(&T) -> u64) -> Metric<T> {
     Metric {
         name,
+        help,
         kind: "gauge",
         value,
     }
 }
 
-const fn counter<T>(name: &'static str, value: fn(&T) -> u64) -> Metric<T> {
+const fn counter<T>(name: &'static str, help: &'static str, value: fn(&T) -> u64) -> Metric<T> {
     Metric {
         name,
+        help,
         kind: "counter",
         value,
     }
 }
 
 const OF_TOPICS: [Metric<TopicStats>; 3] = [
-    counter("nsquorum_topic_messages_total", |topic| topic.message_count),
-    counter("nsquorum_topic_message_bytes_total", |topic| topic.message_bytes),
-    gauge("nsquorum_topic_depth", |topic| topic.depth),
+    counter("nsquorum_topic_messages_total", "Messages ever published.", |topic| {
+        topic.message_count
+    }),
+    counter(
+        "nsquorum_topic_message_bytes_total",
+        "Bytes of the messages ever published.",
+        |topic| topic.message_bytes,
+    ),
+    gauge(
+        "nsquorum_topic_depth",
+        "Messages that have not reached a channel yet.",
+        |topic| topic.depth,
+    ),
 ];
 
 /// Of topics with a key rule. They begin again with each leader.
 const OF_KEYS: [Metric<KeyCounts>; 3] = [
-    counter("nsquorum_topic_duplicates_total", |keys| keys.duplicates),
-    counter("nsquorum_topic_ignored_conflicts_total", |keys| keys.ignored_conflicts),
-    counter("nsquorum_topic_missing_keys_total", |keys| keys.without_key),
+    counter(
+        "nsquorum_topic_duplicates_total",
+        "Messages answered OK and not stored again, since the election.",
+        |keys| keys.duplicates,
+    ),
+    counter(
+        "nsquorum_topic_ignored_conflicts_total",
+        "Duplicates with another body, dropped.",
+        |keys| keys.ignored_conflicts,
+    ),
+    counter(
+        "nsquorum_topic_missing_keys_total",
+        "Messages stored without a key, since the election.",
+        |keys| keys.without_key,
+    ),
 ];
 
-const OF_ORDERED: [Metric<u64>; 1] = [gauge("nsquorum_channel_blocked", |blocked| *blocked)];
+const OF_ORDERED: [Metric<u64>; 1] = [gauge(
+    "nsquorum_channel_blocked",
+    "Messages that wait behind an earlier one of their key.",
+    |blocked| *blocked,
+)];
 
 const OF_CHANNELS: [Metric<ChannelStats>; 11] = [
-    gauge("nsquorum_channel_depth", |channel| channel.depth),
-    gauge("nsquorum_channel_in_flight", |channel| channel.in_flight_count),
-    gauge("nsquorum_channel_deferred", |channel| channel.deferred_count),
-    gauge("nsquorum_channel_consumers", |channel| channel.consumer_count),
-    counter("nsquorum_channel_messages_total", |channel| channel.message_count),
-    counter("nsquorum_channel_requeues_total", |channel| channel.requeue_count),
-    counter("nsquorum_channel_timeouts_total", |channel| channel.timeout_count),
-    counter("nsquorum_channel_late_finishes_total", |channel| {
-        channel.late_finish_count
+    gauge(
+        "nsquorum_channel_depth",
+        "Messages that wait for a consumer.",
+        |channel| channel.depth,
+    ),
+    gauge(
+        "nsquorum_channel_in_flight",
+        "Messages that consumers hold.",
+        |channel| channel.in_flight_count,
+    ),
+    gauge(
+        "nsquorum_channel_deferred",
+        "Messages that wait for their time.",
+        |channel| channel.deferred_count,
+    ),
+    gauge("nsquorum_channel_consumers", "Consumers on all nodes.", |channel| {
+        channel.consumer_count
     }),
-    counter("nsquorum_channel_zone_deliveries_total", |channel| {
-        channel.deliveries.zone
-    }),
-    counter("nsquorum_channel_region_deliveries_total", |channel| {
-        channel.deliveries.region
-    }),
-    counter("nsquorum_channel_global_deliveries_total", |channel| {
-        channel.deliveries.global
-    }),
+    counter(
+        "nsquorum_channel_messages_total",
+        "Messages that have reached the channel.",
+        |channel| channel.message_count,
+    ),
+    counter(
+        "nsquorum_channel_requeues_total",
+        "Messages requeued by REQ.",
+        |channel| channel.requeue_count,
+    ),
+    counter(
+        "nsquorum_channel_timeouts_total",
+        "Messages requeued by timeout.",
+        |channel| channel.timeout_count,
+    ),
+    counter(
+        "nsquorum_channel_late_finishes_total",
+        "Messages finished at their sixth delivery or later.",
+        |channel| channel.late_finish_count,
+    ),
+    counter(
+        "nsquorum_channel_zone_deliveries_total",
+        "Deliveries within the consumer's zone.",
+        |channel| channel.deliveries.zone,
+    ),
+    counter(
+        "nsquorum_channel_region_deliveries_total",
+        "Deliveries within the consumer's region.",
+        |channel| channel.deliveries.region,
+    ),
+    counter(
+        "nsquorum_channel_global_deliveries_total",
+        "Deliveries elsewhere.",
+        |channel| channel.deliveries.global,
+    ),
 ];
 
-/// The lines for these topics, which this node leads.
-pub(super) fn text(topics: &[TopicStats]) -> String {
+/// The lines for these topics, which this node leads. Without a snapshot nothing is known of ages and problems.
+pub(super) fn text(topics: &[TopicStats], snapshot: Option<&Snapshot>) -> String {
+    let subjects = snapshot
+        .iter()
+        .flat_map(|snapshot| &snapshot.problems)
+        .map(|problem| &problem.subject);
+    let troubled = subjects
+        .filter_map(|subject| Some((subject.topic.as_deref()?, subject.channel.as_deref())))
+        .collect();
+    let Shown {
+        topics,
+        channels,
+        left_out,
+    } = Shown::of(topics, &troubled);
     let mut text = String::new();
-    let shown = &topics[..topics.len().min(SHOWN_MAX)];
     // Names have no characters that would have to be escaped.
-    write(&mut text, &OF_TOPICS, || {
-        shown.iter().map(|topic| (topic, format!("topic=\"{}\"", topic.name)))
-    });
-    write(&mut text, &OF_KEYS, || {
-        shown
-            .iter()
-            .filter_map(|topic| Some((topic.keys.as_ref()?, format!("topic=\"{}\"", topic.name))))
-    });
-    let channels = || {
-        let all = topics
-            .iter()
-            .flat_map(|topic| topic.channels.iter().map(move |channel| (topic, channel)));
-        all.map(|(topic, channel)| {
-            let labels = format!("topic=\"{}\",channel=\"{}\"", topic.name, channel.name);
-            (channel, labels)
-        })
+    let of_topics = || topics.iter().map(|topic| (*topic, format!("topic=\"{}\"", topic.name)));
+    let labels = |(topic, channel): &(&TopicStats, &ChannelStats)| {
+        format!("topic=\"{}\",channel=\"{}\"", topic.name, channel.name)
     };
-    write(&mut text, &OF_CHANNELS, || channels().take(SHOWN_MAX));
-    write(&mut text, &OF_ORDERED, || {
-        let shown = channels().take(SHOWN_MAX);
-        shown.filter_map(|(channel, labels)| Some((channel.blocked_count.as_ref()?, labels)))
+    write(&mut text, &OF_TOPICS, of_topics);
+    write(&mut text, &OF_KEYS, || {
+        of_topics().filter_map(|(topic, labels)| Some((topic.keys.as_ref()?, labels)))
     });
-    let left_out = topics.len() - shown.len() + channels().count().saturating_sub(SHOWN_MAX);
-    line(&mut text, "# TYPE nsquorum_topic_metrics_left_out", "gauge");
-    line(&mut text, "nsquorum_topic_metrics_left_out", left_out);
+    write(&mut text, &OF_CHANNELS, || {
+        channels.iter().map(|pair| (pair.1, labels(pair)))
+    });
+    write(&mut text, &OF_ORDERED, || {
+        channels
+            .iter()
+            .filter_map(|pair| Some((pair.1.blocked_count.as_ref()?, labels(pair))))
+    });
+    if let Some(snapshot) = snapshot {
+        let bytes =
+            of_topics().filter_map(|(topic, labels)| Some((labels, snapshot.figures(topic.name.as_str())?.bytes)));
+        family(
+            &mut text,
+            ("nsquorum_topic_bytes", "gauge"),
+            "About how long the log of the topic is.",
+            bytes,
+        );
+        let figures = || {
+            channels.iter().filter_map(|pair| {
+                Some((
+                    labels(pair),
+                    snapshot.channel(pair.0.name.as_str(), pair.1.name.as_str())?,
+                ))
+            })
+        };
+        let ages = figures().filter_map(|(labels, (row, _))| Some((labels, row.oldest_seconds?)));
+        family(
+            &mut text,
+            ("nsquorum_channel_oldest_seconds", "gauge"),
+            "Age of the oldest unfinished message.",
+            ages,
+        );
+        let finishes = figures().map(|(labels, (_, figures))| (labels, figures.finishes));
+        family(
+            &mut text,
+            ("nsquorum_channel_finishes_total", "counter"),
+            "Messages finished.",
+            finishes,
+        );
+        let dead = figures().map(|(labels, (_, figures))| (labels, figures.dead));
+        family(&mut text, ("nsquorum_channel_dead", "gauge"), "Dead letters.", dead);
+        of_cluster(&mut text, snapshot);
+    }
+    let help = "Topics and channels that are not shown.";
+    family(
+        &mut text,
+        ("nsquorum_topic_metrics_left_out", "gauge"),
+        help,
+        [(String::new(), left_out)],
+    );
     text
 }
 
-fn write<'a, T: 'a, I: Iterator<Item = (&'a T, String)>>(text: &mut String, metrics: &[Metric<T>], of: impl Fn() -> I) {
-    for metric in metrics {
-        line(text, &format!("# TYPE {}", metric.name), metric.kind);
-        for (subject, labels) in of() {
-            line(text, &format!("{}{{{labels}}}", metric.name), (metric.value)(subject));
+fn of_cluster(text: &mut String, snapshot: &Snapshot) {
+    let mut counts: BTreeMap<String, u64> = BTreeMap::new();
+    for problem in &snapshot.problems {
+        *counts
+            .entry(format!("code=\"{}\",severity=\"{}\"", problem.code, problem.severity))
+            .or_default() += 1;
+    }
+    family(
+        text,
+        ("nsquorum_problems", "gauge"),
+        "Problems of the whole cluster, as this node sees them.",
+        counts,
+    );
+    let backup = snapshot
+        .last_backup()
+        .map(|time| (String::new(), time.0 / 1_000_000_000));
+    family(
+        text,
+        ("nsquorum_last_backup_timestamp_seconds", "gauge"),
+        "When the last backup was complete.",
+        backup,
+    );
+    let me = snapshot.origin().answered_by;
+    let name = me.name.replace(['"', '\\'], "_");
+    let labels = format!(
+        "version=\"{}\",node=\"{name}\",id=\"{}\"",
+        env!("CARGO_PKG_VERSION"),
+        me.id
+    );
+    family(
+        text,
+        ("nsquorum_build_info", "gauge"),
+        "Always 1; the labels name the node and its release.",
+        [(labels, 1)],
+    );
+}
+
+/// What is shown by name.
+struct Shown<'a> {
+    topics: Vec<&'a TopicStats>,
+    channels: Vec<(&'a TopicStats, &'a ChannelStats)>,
+    left_out: usize,
+}
+
+impl<'a> Shown<'a> {
+    /// `troubled` are the topics and channels that have problems.
+    fn of(topics: &'a [TopicStats], troubled: &BTreeSet<(&str, Option<&str>)>) -> Self {
+        fn first<T>(all: impl Iterator<Item = T>, is_troubled: impl Fn(&T) -> bool, left_out: &mut usize) -> Vec<T> {
+            let (mut shown, others): (Vec<T>, Vec<T>) = all.partition(is_troubled);
+            let room = SHOWN_MAX.saturating_sub(shown.len());
+            *left_out += others.len().saturating_sub(room);
+            shown.extend(others.into_iter().take(room));
+            shown
+        }
+        let channels = topics
+            .iter()
+            .flat_map(|topic| topic.channels.iter().map(move |channel| (topic, channel)));
+        let mut left_out = 0;
+        Self {
+            topics: first(
+                topics.iter(),
+                |topic| troubled.contains(&(topic.name.as_str(), None)),
+                &mut left_out,
+            ),
+            channels: first(
+                channels,
+                |(topic, channel)| troubled.contains(&(topic.name.as_str(), Some(channel.name.as_str()))),
+                &mut left_out,
+            ),
+            left_out,
         }
     }
 }
 
-fn line(text: &mut String, what: &str, value: impl Display) {
+fn write<'a, T: 'a, I: Iterator<Item = (&'a T, String)>>(text: &mut String, metrics: &[Metric<T>], of: impl Fn() -> I) {
+    for metric in metrics {
+        let values = of().map(|(subject, labels)| (labels, (metric.value)(subject)));
+        family(text, (metric.name, metric.kind), metric.help, values);
+    }
+}
+
+fn family(
+    text: &mut String,
+    (name, kind): (&str, &str),
+    help: &str,
+    values: impl IntoIterator<Item = (String, impl Display)>,
+) {
     // Writing to a String does not fail.
-    _ = writeln!(text, "{what} {value}");
+    _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
+    for (labels, value) in values {
+        _ = match labels.is_empty() {
+            true => writeln!(text, "{name} {value}"),
+            false => writeln!(text, "{name}{{{labels}}} {value}"),
+        };
+    }
 }
 
 #[cfg(test)]
@@ -151,13 +343,12 @@ mod tests {
             channels: (0..channels).map(channel).collect(),
             latency: None,
             keys: None,
-            warnings: Vec::new(),
         }
     }
 
     #[test]
     fn every_topic_and_channel_has_its_lines_under_one_type_each() {
-        let text = text(&[topic("orders", 1), topic("bills", 0)]);
+        let text = text(&[topic("orders", 1), topic("bills", 0)], None);
         for expected in [
             "# TYPE nsquorum_topic_messages_total counter\nnsquorum_topic_messages_total{topic=\"orders\"} 50\n\
              nsquorum_topic_messages_total{topic=\"bills\"} 50\n",
@@ -178,11 +369,22 @@ mod tests {
         let topics: Vec<_> = (0..SHOWN_MAX + 3)
             .map(|number| topic(&format!("topic-{number}"), 2))
             .collect();
-        let text = text(&topics);
+        let text = text(&topics, None);
         let of_all = OF_TOPICS.len() + OF_CHANNELS.len();
         let lines = SHOWN_MAX * of_all + of_all + OF_KEYS.len() + OF_ORDERED.len() + 2;
-        assert_eq!(text.lines().count(), lines);
+        assert_eq!(text.lines().filter(|line| !line.starts_with("# HELP")).count(), lines);
         let left_out = 3 + 2 * (SHOWN_MAX + 3) - SHOWN_MAX;
         assert!(text.ends_with(&format!("nsquorum_topic_metrics_left_out {left_out}\n")));
+    }
+
+    #[test]
+    fn a_channel_with_a_problem_is_never_left_out() {
+        let topics = [topic("bills", SHOWN_MAX), topic("orders", 1)];
+        let last = topics[1].channels[0].name.as_str();
+        let shown = Shown::of(&topics, &BTreeSet::from([("orders", Some(last))]));
+        assert_eq!(
+            (shown.channels[0].0.name.as_str(), shown.channels.len(), shown.left_out),
+            ("orders", SHOWN_MAX, 1)
+        );
     }
 }

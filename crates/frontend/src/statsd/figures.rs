@@ -221,7 +221,6 @@ mod tests {
             channels,
             latency: None,
             keys: None,
-            warnings: Vec::new(),
         }
     }
 

@@ -163,6 +163,20 @@ impl ClientTls {
     }
 }
 
+/// When the first certificate of a file ends, in seconds since 1970; `None` if that cannot be read.
+pub fn certificate_end(path: &Path) -> Option<u64> {
+    use x509_cert::der::Decode as _;
+    let certificate = x509_cert::Certificate::from_der(certificates(path).ok()?.first()?).ok()?;
+    Some(
+        certificate
+            .tbs_certificate
+            .validity
+            .not_after
+            .to_unix_duration()
+            .as_secs(),
+    )
+}
+
 fn versions(min: MinVersion) -> Vec<&'static SupportedProtocolVersion> {
     match min {
         MinVersion::Tls12 => vec![&rustls::version::TLS13, &rustls::version::TLS12],

@@ -7,27 +7,39 @@ use std::net::IpAddr;
 
 use hyper::Uri;
 use hyper::header::{HOST, HeaderMap, HeaderValue, ORIGIN};
+use hyper::http::uri::Authority;
 
-/// Whether a browser sent this for a page that did not come from this port.
-pub(super) fn is_from_foreign_page(headers: &HeaderMap) -> bool {
+/// Whether a browser sent this for a page that did not come from this port. `is_own` judges the page's host name.
+pub(super) fn is_from_foreign_page(headers: &HeaderMap, is_own: impl Fn(&str) -> bool) -> bool {
     let sites = headers.get_all("sec-fetch-site");
     if sites.iter().any(|site| site != "same-origin" && site != "none") {
         return true;
     }
-    let host = headers.get(HOST);
-    headers.get_all(ORIGIN).iter().any(|origin| !is_own(origin, host))
+    let is_from_here = |origin: &HeaderValue| {
+        let origin = origin.to_str().ok().and_then(|origin| origin.parse::<Uri>().ok());
+        origin
+            .as_ref()
+            .and_then(Uri::authority)
+            .zip(headers.get(HOST))
+            .is_some_and(|(authority, host)| {
+                is_own(authority.host()) && host.as_bytes().eq_ignore_ascii_case(authority.as_str().as_bytes())
+            })
+    };
+    !headers.get_all(ORIGIN).iter().all(is_from_here)
+}
+
+/// Whether this may be a GET of a page whose host name was made to mean this machine. Such a request names no origin.
+/// No page can send `Sec-Fetch-Site: none`, so programs may.
+pub(super) fn is_for_foreign_host(headers: &HeaderMap, is_own: impl Fn(&str) -> bool) -> bool {
+    let is_own = |host: &HeaderValue| Authority::try_from(host.as_bytes()).is_ok_and(|host| is_own(host.host()));
+    headers.get("sec-fetch-site").is_none_or(|site| site != "none") && !headers.get_all(HOST).iter().all(is_own)
 }
 
 /// A name proves nothing: its owner can let it mean this machine as soon as the page is loaded, and then the page seems
-/// to come from here. So only pages at an address count, and at `localhost`.
-fn is_own(origin: &HeaderValue, host: Option<&HeaderValue>) -> bool {
-    let origin = origin.to_str().ok().and_then(|origin| origin.parse::<Uri>().ok());
-    let Some(authority) = origin.as_ref().and_then(Uri::authority) else {
-        return false;
-    };
-    let name = authority.host().trim_matches(['[', ']']);
-    let is_address = name.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok();
-    is_address && host.is_some_and(|host| host.as_bytes().eq_ignore_ascii_case(authority.as_str().as_bytes()))
+/// to come from here. So only addresses count, `localhost`, and the names that the operator calls own.
+pub(super) fn is_own_name(name: &str, own_names: &[String]) -> bool {
+    let mut names = own_names.iter().map(String::as_str).chain(["localhost"]);
+    names.any(|own| name.eq_ignore_ascii_case(own)) || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
 }
 
 #[cfg(test)]
@@ -40,7 +52,7 @@ mod tests {
         for (name, value) in headers {
             map.append(*name, HeaderValue::from_static(value));
         }
-        is_from_foreign_page(&map)
+        is_from_foreign_page(&map, |name| is_own_name(name, &[]))
     }
 
     #[test]

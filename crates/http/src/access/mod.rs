@@ -3,9 +3,11 @@
 //! What a client has to prove before it may publish over TCP, it has to prove here too. Administration is possible from
 //! the networks that an operator names. docs/operating/security.md tells operators.
 
+mod audit;
 mod foreign_pages;
 mod networks;
 mod refusal;
+mod tokens;
 
 use std::fmt;
 use std::future::Future;
@@ -13,23 +15,55 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 
-use hyper::header::AUTHORIZATION;
+use hyper::header::{AUTHORIZATION, COOKIE};
 use metrics::counter;
+use nsquorum_api::v1::{About, Me, Role};
 
+pub use audit::{Auditor, Described, Occasion, Permit};
 pub use networks::{InvalidNetwork, Network};
 pub use refusal::Refusal;
+pub use tokens::{SESSION_SECONDS, Tokens};
 
-use crate::{Query, RemoteClient, Request};
+use crate::{RemoteClient, Request};
+use foreign_pages::{is_for_foreign_host, is_from_foreign_page, is_own_name};
+use tokens::Holder;
+
+/// The name of the cookie of a session.
+pub const SESSION_COOKIE: &str = "nsquorum-session";
 
 /// What a request does, as far as rights go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Shows something. Everybody may.
     Read,
+    /// Shows names and numbers under any host name, unless a browser says that it asks for a foreign page.
+    View,
+    /// Shows bodies and keys.
+    Inspect,
     /// Publishes messages to the topic that the query names.
     Publish,
     /// Changes topics, channels, settings, or what the lookup service says.
     Administer,
+}
+
+impl From<Role> for Action {
+    fn from(role: Role) -> Self {
+        match role {
+            Role::Viewer => Self::View,
+            Role::Reader => Self::Inspect,
+            Role::Operator => Self::Administer,
+        }
+    }
+}
+
+/// Who has a role, and under which names the node is reached.
+pub struct Operators {
+    /// `--admin-tokens-file`.
+    pub tokens: Option<Arc<Tokens>>,
+    /// `--admin-hosts`.
+    pub own_names: Vec<String>,
+    /// Seconds since 1970.
+    pub now: Box<dyn Fn() -> u64 + Send + Sync>,
 }
 
 /// What a client wants to do that has shown a secret. Names are as they came.
@@ -46,11 +80,11 @@ pub struct Wish<'a> {
 }
 
 /// An answer of [`Authority::allows`].
-pub type Judgement<'a> = Pin<Box<dyn Future<Output = Result<(), Refusal>> + Send + 'a>>;
+pub type Judgement<'a> = Pin<Box<dyn Future<Output = Result<String, Refusal>> + Send + 'a>>;
 
 /// Knows what clients with a secret may do.
 pub trait Authority: Send + Sync {
-    /// Refuses the wish, or does not.
+    /// Refuses the wish, or says who the client is.
     fn allows<'a>(&'a self, wish: Wish<'a>) -> Judgement<'a>;
 }
 
@@ -74,6 +108,8 @@ pub struct Access(Arc<Policy>);
 struct Policy {
     settings: AccessSettings,
     is_member: OnceLock<IsMember>,
+    operators: OnceLock<Operators>,
+    auditor: OnceLock<Arc<dyn Auditor>>,
 }
 
 /// Whether a client may administer.
@@ -92,6 +128,8 @@ impl Access {
         Self(Arc::new(Policy {
             settings,
             is_member: OnceLock::new(),
+            operators: OnceLock::new(),
+            auditor: OnceLock::new(),
         }))
     }
 
@@ -109,23 +147,143 @@ impl Access {
         drop(self.0.is_member.set(Box::new(is_member)));
     }
 
-    /// Whether a request may do this.
+    /// From now on tokens and own host names count. A second call changes nothing.
+    pub fn recognise_operators(&self, operators: Operators) {
+        drop(self.0.operators.set(operators));
+    }
+
+    /// From now on there is an audit trail. A second call changes nothing.
+    pub fn audit_with(&self, auditor: Arc<dyn Auditor>) {
+        drop(self.0.auditor.set(auditor));
+    }
+
+    /// The tokens, if the node has a file of them.
+    pub fn tokens(&self) -> Option<&Tokens> {
+        self.0.operators.get()?.tokens.as_deref()
+    }
+
+    /// Whether a request may do this to what its query names. It is recorded in the audit trail.
     ///
     /// # Errors
     /// Why not.
-    pub async fn check(&self, request: &Request, action: Action) -> Result<(), Refusal> {
-        if action == Action::Read {
-            return Ok(());
+    pub async fn check(&self, request: &Request, action: Action) -> Result<Permit, Refusal> {
+        let asks_nobody = action == Action::Publish && !self.demands_proof() && !self.is_foreign(request, false);
+        if action == Action::Read || asks_nobody {
+            return Ok(Permit(None));
         }
-        // Every connection has one. Who is nobody may nothing.
-        let nobody = RemoteClient::default();
-        let client = request.extensions().get::<Arc<RemoteClient>>();
-        let client = client.map_or(&nobody, |client| &**client);
-        let judged = self.judge(client, request, action).await;
+        self.check_described(request, action, Described::of(request), true)
+            .await
+    }
+
+    /// The same for a request that is described otherwise than by its query. Unless it `is_recorded`, only a
+    /// refusal is.
+    ///
+    /// # Errors
+    /// Why not.
+    pub async fn check_described(
+        &self,
+        request: &Request,
+        action: Action,
+        mut described: Described,
+        is_recorded: bool,
+    ) -> Result<Permit, Refusal> {
+        let holder = self
+            .holder(request)
+            .filter(|_| action != Action::Publish)
+            .map(|(holder, _)| holder);
+        let judged = self.judge(request, holder.as_ref(), action, &described.about).await;
+        described.identity = holder
+            .map(|holder| holder.name)
+            .or_else(|| judged.clone().ok().flatten());
+        let auditor = self
+            .0
+            .auditor
+            .get()
+            .filter(|_| matches!(action, Action::Inspect | Action::Administer));
         if let Err(refusal) = judged {
-            refusal.note(client, request.uri().path());
+            refusal.note(&described.client, &described.path);
+            if let Some(auditor) = auditor {
+                auditor
+                    .record(&mut described, Occasion::Refused(refusal.status()))
+                    .await;
+            }
+            return Err(refusal);
         }
-        judged
+        let Some(auditor) = auditor.filter(|_| is_recorded) else {
+            return Ok(Permit(None));
+        };
+        let occasion = if action == Action::Administer {
+            Occasion::Change
+        } else {
+            Occasion::Read
+        };
+        if !auditor.record(&mut described, occasion).await {
+            return Err(Refusal::Unaudited);
+        }
+        Ok(Permit(
+            (occasion == Occasion::Change).then(|| (Arc::clone(auditor), described)),
+        ))
+    }
+
+    /// What the caller may do without naming a topic. Nothing is logged.
+    pub async fn me(&self, request: &Request) -> Me {
+        let (holder, signed_in) = self
+            .holder(request)
+            .map_or((None, false), |(holder, is_session)| (Some(holder), is_session));
+        let mut refusal = None;
+        for action in [Action::Inspect, Action::Administer] {
+            refusal = refusal.or(self
+                .judge(request, holder.as_ref(), action, &About::default())
+                .await
+                .err());
+        }
+        let by_address = if refusal.is_none() {
+            Role::Operator
+        } else {
+            Role::Viewer
+        };
+        Me {
+            role: holder.as_ref().map_or(by_address, |holder| holder.role),
+            name: holder.map(|holder| holder.name),
+            why: refusal.map(|refusal| format!("{refusal}. {}", refusal.code().advice())),
+            may_sign_in: self.tokens().is_some(),
+            signed_in,
+        }
+    }
+
+    /// Who has shown a token, a session (true) or a certificate of the file.
+    fn holder(&self, request: &Request) -> Option<(Holder, bool)> {
+        let (tokens, now) = (self.tokens()?, &self.0.operators.get()?.now);
+        let by_session = || {
+            let lines = request.headers().get_all(COOKIE).into_iter();
+            let cookies = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+            let mut values = cookies.filter_map(|cookie| {
+                std::str::from_utf8(cookie)
+                    .ok()?
+                    .trim()
+                    .strip_prefix(SESSION_COOKIE)?
+                    .strip_prefix('=')
+            });
+            Some((values.find_map(|value| tokens.of_session(value, now()))?, true))
+        };
+        let by_certificate = || {
+            let client = request.extensions().get::<Arc<RemoteClient>>()?;
+            Some((tokens.of_certificate(client.certificate.as_deref()?)?, false))
+        };
+        let by_token = bearer(request).and_then(|token| Some((tokens.of_token(token)?, false)));
+        by_token.or_else(by_session).or_else(by_certificate)
+    }
+
+    fn is_own_name(&self, name: &str) -> bool {
+        is_own_name(
+            name,
+            self.0.operators.get().map_or(&[], |operators| &operators.own_names),
+        )
+    }
+
+    /// A page whose name was made to mean this machine has no token and no cookie, so with those any name will do.
+    fn is_foreign(&self, request: &Request, any_name: bool) -> bool {
+        is_from_foreign_page(request.headers(), |name| any_name || self.is_own_name(name))
     }
 
     /// Whether a client may register a producer. There is no way for it to prove anything.
@@ -141,18 +299,43 @@ impl Access {
         may
     }
 
-    async fn judge(&self, client: &RemoteClient, request: &Request, action: Action) -> Result<(), Refusal> {
-        if foreign_pages::is_from_foreign_page(request.headers()) {
+    /// Returns who the auth server says the client is, if it was asked. A token or certificate of the file
+    /// decides alone.
+    async fn judge(
+        &self,
+        request: &Request,
+        holder: Option<&Holder>,
+        action: Action,
+        about: &About,
+    ) -> Result<Option<String>, Refusal> {
+        // Every connection has one. Who is nobody may nothing.
+        let nobody = RemoteClient::default();
+        let client = request
+            .extensions()
+            .get::<Arc<RemoteClient>>()
+            .map_or(&nobody, |client| &**client);
+        let needed = match action {
+            Action::Read | Action::View | Action::Publish => Role::Viewer,
+            Action::Inspect => Role::Reader,
+            Action::Administer => Role::Operator,
+        };
+        if self.is_foreign(request, holder.is_some() || action == Action::View) {
             return Err(Refusal::ForeignPage);
         }
-        if action == Action::Administer {
-            match self.standing(client) {
-                Standing::Trusted => return Ok(()),
-                Standing::Permitted => {}
-                Standing::Stranger => return Err(Refusal::Network),
-            }
+        if let Some(holder) = holder {
+            return (holder.role >= needed).then_some(None).ok_or(Refusal::Role(needed));
         }
-        self.prove(client, request).await
+        let standing = self.standing(client);
+        match action {
+            Action::Read | Action::View => Ok(None),
+            Action::Publish => self.prove(client, request, about).await,
+            _ if standing == Standing::Stranger => Err(Refusal::Network),
+            Action::Inspect if is_for_foreign_host(request.headers(), |name| self.is_own_name(name)) => {
+                Err(Refusal::ForeignHost)
+            }
+            _ if standing == Standing::Trusted => Ok(None),
+            Action::Inspect | Action::Administer => self.prove(client, request, about).await,
+        }
     }
 
     fn standing(&self, client: &RemoteClient) -> Standing {
@@ -174,22 +357,21 @@ impl Access {
     }
 
     /// Asks for what TCP clients have to prove.
-    async fn prove(&self, client: &RemoteClient, request: &Request) -> Result<(), Refusal> {
+    async fn prove(&self, client: &RemoteClient, request: &Request, about: &About) -> Result<Option<String>, Refusal> {
         if let (Some(https_port), None) = (self.0.settings.certificate_at, &client.certificate) {
             return Err(Refusal::NoCertificate { https_port });
         }
         let Some(authority) = &self.0.settings.authority else {
-            return Ok(());
+            return Ok(None);
         };
         let secret = bearer(request).ok_or(Refusal::NoSecret)?;
-        let query = Query::parse(request.uri().query()).unwrap_or_default();
         let wish = Wish {
             client,
             secret,
-            topic: query.get("topic").unwrap_or_default(),
-            channel: query.get("channel"),
+            topic: about.topic.as_deref().unwrap_or_default().as_bytes(),
+            channel: about.channel.as_deref().map(str::as_bytes),
         };
-        authority.allows(wish).await
+        authority.allows(wish).await.map(Some)
     }
 }
 

@@ -3,8 +3,10 @@
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, WWW_AUTHENTICATE};
 use metrics::counter;
+use nsquorum_api::ErrorCode;
+use nsquorum_api::v1::Role;
 
-use crate::{HttpError, RemoteClient, Reply, Response};
+use crate::{RemoteClient, Reply, Response};
 
 /// Why a request may not do what it wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -30,6 +32,15 @@ pub enum Refusal {
     /// No auth server has answered. The same request may succeed later.
     #[error("no auth server has answered")]
     AuthFailed,
+    /// Bodies, under a host name that may be somebody else's.
+    #[error("the host name of the request is not in --admin-hosts")]
+    ForeignHost,
+    /// Its token or certificate has a lower role.
+    #[error("that needs the role {0}")]
+    Role(Role),
+    /// It cannot be recorded.
+    #[error("the audit trail cannot be written")]
+    Unaudited,
 }
 
 impl Refusal {
@@ -41,6 +52,9 @@ impl Refusal {
             Self::NoCertificate { .. } => "certificate",
             Self::NoSecret | Self::NotAllowed => "auth",
             Self::AuthFailed => "auth_failed",
+            Self::ForeignHost => "foreign_host",
+            Self::Role(_) => "role",
+            Self::Unaudited => "unaudited",
         }
     }
 
@@ -50,21 +64,38 @@ impl Refusal {
         tracing::warn!(client = ip, path, "refused a request: {self}");
     }
 
-    /// The complete response. Some are 401 where 403 would be right: NSQ's tools take every 403 for a wish to speak
+    /// Its code. Some have the status 401 where 403 would be right: NSQ's tools take every 403 for a wish to speak
     /// TLS, and would show that the connection to port 0 failed.
+    pub const fn code(self) -> ErrorCode {
+        match self {
+            Self::NoCertificate { https_port: 1.. } => ErrorCode::TlsRequired,
+            Self::ForeignPage => ErrorCode::ForeignPage,
+            Self::Network => ErrorCode::NotInAdminNetworks,
+            Self::NoCertificate { .. } => ErrorCode::CertificateRequired,
+            Self::NoSecret => ErrorCode::AuthRequired,
+            Self::NotAllowed => ErrorCode::Unauthorized,
+            Self::AuthFailed => ErrorCode::AuthFailed,
+            Self::ForeignHost => ErrorCode::ForeignHost,
+            Self::Role(_) => ErrorCode::RoleTooLow,
+            Self::Unaudited => ErrorCode::AuditUnavailable,
+        }
+    }
+
+    /// The status of the answer.
+    pub fn status(self) -> StatusCode {
+        StatusCode::from_u16(self.code().status()).unwrap_or(StatusCode::UNAUTHORIZED)
+    }
+
+    /// The complete response, in nsqd's manner.
     pub fn into_response(self) -> Response {
-        let (status, code) = match self {
-            Self::NoCertificate { https_port } if https_port > 0 => {
-                return Reply::TlsRequired(https_port).into_response();
-            }
-            Self::ForeignPage => (StatusCode::FORBIDDEN, "FOREIGN_PAGE"),
-            Self::Network => (StatusCode::UNAUTHORIZED, "NOT_IN_ADMIN_NETWORKS"),
-            Self::NoCertificate { .. } => (StatusCode::UNAUTHORIZED, "CERTIFICATE_REQUIRED"),
-            Self::NoSecret => (StatusCode::UNAUTHORIZED, "AUTH_REQUIRED"),
-            Self::NotAllowed => (StatusCode::UNAUTHORIZED, "UNAUTHORIZED"),
-            Self::AuthFailed => (StatusCode::SERVICE_UNAVAILABLE, "AUTH_FAILED"),
-        };
-        let mut response = HttpError { status, code }.into_response();
+        if let Self::NoCertificate {
+            https_port: https_port @ 1..,
+        } = self
+        {
+            return Reply::TlsRequired(https_port).into_response();
+        }
+        let body = format!("{{\"message\":\"{}\"}}", self.code());
+        let mut response = Reply::Refusal(self.status(), body.into()).into_response();
         if self == Self::NoSecret {
             let scheme = HeaderValue::from_static("Bearer");
             response.headers_mut().insert(WWW_AUTHENTICATE, scheme);

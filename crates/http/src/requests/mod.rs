@@ -22,7 +22,7 @@ use std::task::{Context, Poll};
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::Place;
+use crate::{Place, SESSION_COOKIE};
 use arrival::{Arrival, Departure};
 
 /// The headers that hyper or an endpoint looks at.
@@ -279,6 +279,7 @@ impl Filter {
             }
             Part::Headers(body) if !is_empty => {
                 let body = self.header(line, body);
+                pass_essence(line, output);
                 (!self.is_left_out, Part::Headers(body))
             }
             Part::Headers(body) => {
@@ -345,6 +346,24 @@ fn name(line: &[u8]) -> Option<&[u8]> {
 
 fn is_kept(name: &[u8]) -> bool {
     KEPT.iter().any(|kept| name.eq_ignore_ascii_case(kept.as_bytes()))
+}
+
+/// Of two headers that may be very long, passes on what an endpoint looks at: whether a page is asked for, and the
+/// cookie of a session.
+fn pass_essence(line: &[u8], output: &mut BytesMut) {
+    let Some((name, value)) = name(line).map(|name| (name, line[name.len() + 1..].trim_ascii())) else {
+        return;
+    };
+    if name.eq_ignore_ascii_case(b"accept") && value.starts_with(b"text/html") {
+        output.extend_from_slice(b"Accept: text/html\r\n");
+    } else if name.eq_ignore_ascii_case(b"cookie") {
+        let mut cookies = value.split(|byte| *byte == b';').map(<[u8]>::trim_ascii);
+        let is_session =
+            |cookie: &&[u8]| cookie.starts_with(SESSION_COOKIE.as_bytes()) && cookie.iter().all(u8::is_ascii_graphic);
+        if let Some(cookie) = cookies.find(is_session) {
+            output.extend_from_slice(&[b"Cookie:", cookie, b"\r\n"].concat());
+        }
+    }
 }
 
 /// Passes a request line on. The address is what stands between its first two spaces.

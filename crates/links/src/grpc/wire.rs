@@ -75,6 +75,7 @@ pub(super) const fn service_to_wire(service: Service) -> i32 {
         Service::Raft => generated::Service::Raft as i32,
         Service::Broker => generated::Service::Broker as i32,
         Service::Formation => generated::Service::Formation as i32,
+        Service::Monitor => generated::Service::Monitor as i32,
     }
 }
 
@@ -84,6 +85,7 @@ pub(super) fn lane_from_wire(service: i32, group: u64) -> Result<Lane, Senseless
         Ok(generated::Service::Raft) => Service::Raft,
         Ok(generated::Service::Broker) => Service::Broker,
         Ok(generated::Service::Formation) => Service::Formation,
+        Ok(generated::Service::Monitor) => Service::Monitor,
         Ok(generated::Service::Unspecified) | Err(_) => return Err(Senseless),
     };
     Ok(Lane::new(service, GroupId::new(group)))

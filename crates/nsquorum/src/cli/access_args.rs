@@ -1,11 +1,14 @@
-//! The flag that says who may administer.
+//! The flags that say who may administer.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use nsquorum_api::v1::{Finding, Level};
 use nsquorum_environment::Environment;
 use nsquorum_frontend::{AuthSettings, HttpAuthority};
 use nsquorum_http::{Access, AccessSettings, Authority, Network};
+use nsquorum_monitor::finding;
 
 /// Flags about who may do what over HTTP and at the lookup service.
 #[derive(Debug, Args)]
@@ -20,12 +23,43 @@ pub(crate) struct AccessArgs {
         default_value = "local,cluster"
     )]
     admin_networks: Vec<Network>,
+    /// A file with a line `NAME ROLE SHA256` for each token or client certificate that has a role: viewer, reader or
+    /// operator. `nsquorum token new` makes one. Changes count within two seconds.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) admin_tokens_file: Option<PathBuf>,
+    /// Host names under which browsers without a token may see bodies and change things, beside addresses and
+    /// localhost [default: the broadcast address].
+    #[arg(long, value_name = "HOST,...", value_delimiter = ',')]
+    pub(crate) admin_hosts: Vec<String>,
     /// Everybody may do everything over HTTP, as in nsqd.
     #[arg(skip)]
     pub(crate) is_as_in_nsqd: bool,
 }
 
 impl AccessArgs {
+    /// What `doctor` says of these flags.
+    pub(crate) fn findings(&self, has_tls: bool) -> [Finding; 2] {
+        let is_open = self.is_as_in_nsqd || self.admin_networks.contains(&Network::All);
+        let is_plain = self.admin_tokens_file.is_some() && !has_tls;
+        let word = |is_so: bool, so: &str, otherwise: &str| if is_so { so } else { otherwise }.to_owned();
+        [
+            finding(
+                "admin_networks",
+                (Some(!is_open), Level::Warning),
+                word(is_open, "all", "restricted"),
+                "not all",
+                "Name networks in --admin-networks, and give operators tokens.",
+            ),
+            finding(
+                "tokens_without_tls",
+                (Some(!is_plain), Level::Warning),
+                word(is_plain, "yes", "no"),
+                "no",
+                "Set --tls-cert and --tls-key, and use the HTTPS port.",
+            ),
+        ]
+    }
+
     /// The policy. `certificate_at` is the port of HTTPS if clients must show a certificate, `auth` says who is asked
     /// if they must AUTH.
     pub(crate) fn policy(

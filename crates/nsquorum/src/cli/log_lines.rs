@@ -15,11 +15,23 @@ pub(crate) enum LogStyle {
     /// As `tracing` has them.
     #[default]
     Plain,
+    /// One JSON object each.
+    Json,
     /// As stock NSQ has them.
     Go {
         /// What every line begins with.
         prefix: String,
     },
+}
+
+impl LogStyle {
+    pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
+        match text {
+            "text" => Ok(Self::Plain),
+            "json" => Ok(Self::Json),
+            _ => Err("it is text or json"),
+        }
+    }
 }
 
 /// Prints the present time, in UTC, as Go's log does.

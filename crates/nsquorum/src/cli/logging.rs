@@ -60,6 +60,7 @@ pub(crate) fn start(level: LogLevel, style: &LogStyle) -> LogFilter {
         LogStyle::Plain => registry
             .with(lines.with_ansi(std::io::stderr().is_terminal()))
             .try_init(),
+        LogStyle::Json => registry.with(lines.json().flatten_event(true)).try_init(),
         LogStyle::Go { prefix } => {
             let prefix = prefix.clone();
             registry

@@ -3,6 +3,7 @@
 mod access_args;
 pub(crate) mod boolean;
 mod bytes;
+mod console_args;
 pub(crate) mod duration;
 mod folding;
 pub(crate) mod log_lines;

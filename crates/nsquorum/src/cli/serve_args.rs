@@ -11,6 +11,7 @@ use nsquorum_storage::Neighbours;
 
 use super::access_args::AccessArgs;
 use super::bytes;
+use super::console_args::ConsoleArgs;
 use super::duration::{self, millis};
 use super::log_lines::LogStyle;
 use super::logging::LogLevel;
@@ -125,6 +126,9 @@ pub(crate) struct ServeArgs {
     pub(crate) tls: TlsArgs,
     #[command(flatten)]
     pub(crate) access: AccessArgs,
+
+    #[command(flatten)]
+    pub(crate) console: ConsoleArgs,
     #[command(flatten)]
     pub(crate) session: SessionArgs,
     #[command(flatten)]
@@ -155,8 +159,8 @@ pub(crate) struct ServeArgs {
     /// How much is logged.
     #[arg(long, value_name = "LEVEL", value_enum, default_value = "info", ignore_case = true)]
     pub(crate) log_level: LogLevel,
-    /// How lines of the log look.
-    #[arg(skip)]
+    /// How lines of the log look: text, or json for one object on each line.
+    #[arg(long = "log-format", value_name = "FORMAT", default_value = "text", value_parser = LogStyle::parse)]
     pub(crate) log_style: LogStyle,
     /// What else may be in the data directory.
     #[arg(skip)]

@@ -1,13 +1,15 @@
 //! `nsquorum channel`.
 
 use clap::{Args, Subcommand};
-use nsquorum_api::{Count, Error, ErrorCode, Id, Operation, Position, Sought, TopicSettings};
+use nsquorum_api::v1::{ActionKind, GetChannel, GetChannels, Sort};
+use nsquorum_api::{Count, ErrorCode, Id, Operation, Position, Sought, TopicSettings};
 use nsquorum_protocol::{ChannelName, TopicName};
 
-use super::nodes::Common;
+use super::changing::{Changing, on_channel};
 use super::operating::{ask, carry_out};
-use super::reaching::parse;
-use super::settings;
+use super::output::Common;
+use super::reaching::{PAGE_ROWS, code_of, parse};
+use super::{settings, views};
 use crate::complaint::complain;
 
 /// Flags of `channel`.
@@ -17,7 +19,7 @@ pub(crate) struct ChannelCommands {
     command: ChannelCommand,
 }
 
-/// Which channel, and where to ask.
+/// Which channel is changed.
 #[derive(Debug, Args)]
 pub(super) struct Named {
     /// The topic.
@@ -25,11 +27,41 @@ pub(super) struct Named {
     /// The channel.
     pub(super) channel: ChannelName,
     #[command(flatten)]
-    pub(super) common: Common,
+    pub(super) changing: Changing,
 }
 
 #[derive(Debug, Subcommand)]
 enum ChannelCommand {
+    /// List channels with their state and figures.
+    #[command(visible_alias = "ls")]
+    List {
+        /// Only the channels of this topic.
+        topic: Option<TopicName>,
+        /// name, oldest, waiting, dead or rate.
+        #[arg(long, value_name = "ORDER", default_value = "name")]
+        sort: Sort,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Show a channel's figures, settings, problems and consumers.
+    Show {
+        /// The topic.
+        topic: TopicName,
+        /// The channel.
+        channel: ChannelName,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Create a channel of an existing topic.
+    Create(Named),
+    /// Stop a channel's deliveries. It goes on collecting messages.
+    Pause(Named),
+    /// Let the deliveries of a paused channel go on.
+    Unpause(Named),
+    /// Drop a channel's waiting and deferred messages. That cannot be undone.
+    Empty(Named),
+    /// Delete a channel with all its messages. That cannot be undone.
+    Delete(Named),
     /// Change settings of a channel. Topic and channel are created if they are missing.
     #[command(after_help = settings::CHANNEL_SETTINGS)]
     Set {
@@ -62,9 +94,30 @@ enum ChannelCommand {
 
 /// Carries the command out.
 pub(crate) async fn run(commands: ChannelCommands) -> anyhow::Result<()> {
+    let action = |kind, named: &Named| on_channel(kind, &named.topic, &named.channel);
     match commands.command {
+        ChannelCommand::List { topic, sort, common } => {
+            let page = |after| GetChannels {
+                limit: PAGE_ROWS,
+                after,
+                topic: topic.as_ref().map(TopicName::to_string),
+                sort: Some(sort),
+                ..GetChannels::default()
+            };
+            common.list(&common.nodes()?.list(page).await?, "no such channels", views::channels)
+        }
+        ChannelCommand::Show { topic, channel, common } => {
+            let (topic, channel) = (topic.to_string(), channel.to_string());
+            let detail = common.nodes()?.get(&GetChannel { topic, channel }).await?;
+            common.say(&views::channel(&detail), &detail)
+        }
+        ChannelCommand::Create(named) => named.changing.act(action(ActionKind::CreateChannel, &named)).await,
+        ChannelCommand::Pause(named) => named.changing.act(action(ActionKind::PauseChannel, &named)).await,
+        ChannelCommand::Unpause(named) => named.changing.act(action(ActionKind::UnpauseChannel, &named)).await,
+        ChannelCommand::Empty(named) => named.changing.destroy(action(ActionKind::EmptyChannel, &named)).await,
+        ChannelCommand::Delete(named) => named.changing.destroy(action(ActionKind::DeleteChannel, &named)).await,
         ChannelCommand::Set { named, settings } => {
-            let change = settings::of_channel(&named.common, &named.topic, named.channel.clone(), settings);
+            let change = settings::of_channel(&named.changing, &named.topic, named.channel.clone(), settings);
             telling_if_new(&named, change).await
         }
         ChannelCommand::Seek { named, to, drop } => {
@@ -74,30 +127,27 @@ pub(crate) async fn run(commands: ChannelCommands) -> anyhow::Result<()> {
                 may_drop: drop,
             };
             let words = |Sought { id }| format!("{} begins at {id}", named.channel);
-            telling_if_new(&named, carry_out(&named.common, &named.topic, operation, words)).await
+            telling_if_new(&named, carry_out(&named.changing, &named.topic, operation, words)).await
         }
         ChannelCommand::Finish { named, id } => {
             let operation = Operation::Finish(named.channel.clone(), id);
             let words = |_: Count| format!("{id} is finished in {}", named.channel);
-            carry_out(&named.common, &named.topic, operation, words).await
+            carry_out(&named.changing, &named.topic, operation, words).await
         }
     }
 }
 
 /// Makes a change that creates a missing channel, and says so: a mistyped name would hold on to the log unnoticed.
 async fn telling_if_new(named: &Named, change: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
-    let shown = ask(&named.common.asked.addresses()?, &named.topic, Operation::ShowSettings).await;
+    if named.changing.dry_run {
+        return change.await;
+    }
+    let shown = ask(&named.changing.common.nodes()?, &named.topic, Operation::ShowSettings).await;
     let is_new = match shown {
         Ok(text) => !parse::<TopicSettings>(&text)?
             .channels
             .contains_key(named.channel.as_str()),
-        Err(error)
-            if error
-                .downcast_ref()
-                .is_some_and(|error: &Error| error.code == ErrorCode::TopicNotFound) =>
-        {
-            true
-        }
+        Err(error) if code_of(&error) == Some(ErrorCode::TopicNotFound) => true,
         Err(error) => return Err(error),
     };
     change.await?;

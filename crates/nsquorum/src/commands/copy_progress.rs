@@ -1,6 +1,14 @@
 //! Progress messages for replicas that are being copied.
 
-use crate::commands::status::{Names, Report, Topic};
+use std::collections::BTreeSet;
+
+use indicatif::ProgressBar;
+use nsquorum_api::cluster::{Report, Topic};
+use nsquorum_api::v1::{GetJobs, JobKind};
+
+use super::output::progress_bar;
+use super::reaching::Nodes;
+use super::status::Names;
 use crate::complaint::complain;
 
 /// Small topics have moved before the first line is due.
@@ -17,15 +25,78 @@ pub(super) fn describe_copies(topic: &Topic, names: &Names) -> impl Iterator<Ite
     })
 }
 
-/// Prints the progress now and then, for a command that waits for moves.
-#[derive(Default)]
+/// Shows the progress for a command that waits for moves: a bar on a terminal, else a line now and then.
 pub(super) struct CopyProgress {
     polls: u32,
+    bar: ProgressBar,
+    /// Bytes that were left at the last poll.
+    left: u64,
+    /// The nodes that did not answer then.
+    silent: Vec<String>,
+}
+
+impl Drop for CopyProgress {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
+    }
 }
 
 impl CopyProgress {
-    /// Call it once per poll. Prints only the topics that the command waits for.
-    pub(super) fn print_if_due(&mut self, report: &Report, is_awaited: impl Fn(&Topic) -> bool) {
+    pub(super) fn new() -> Self {
+        Self {
+            polls: 0,
+            bar: progress_bar(),
+            left: 0,
+            silent: Vec::new(),
+        }
+    }
+
+    /// Prints something without tearing the bar.
+    pub(super) fn beside<T>(&self, print: impl FnOnce() -> T) -> T {
+        // That would draw a bar before any copy has begun.
+        if self.bar.length() == Some(0) {
+            return print();
+        }
+        self.bar.suspend(print)
+    }
+
+    /// Call it once per poll. Shows only the topics that the command waits for.
+    pub(super) async fn show(&mut self, nodes: &Nodes, report: &Report, is_awaited: impl Fn(&Topic) -> bool) {
+        self.name_silent_nodes(report);
+        if !self.bar.is_hidden()
+            && let Ok(jobs) = nodes.answer(&GetJobs {}).await
+        {
+            let awaited = report.topics.iter().filter(|topic| is_awaited(topic));
+            let awaited: BTreeSet<&String> = awaited.map(|topic| &topic.name).collect();
+            let copies = jobs.content.items.iter().filter(|job| job.kind == JobKind::Copy);
+            let copies = copies.filter(|job| job.topic.as_ref().is_some_and(|topic| awaited.contains(topic)));
+            return self.advance(copies.filter_map(|job| job.bytes_left).sum());
+        }
+        self.print_if_due(report, is_awaited);
+    }
+
+    /// Copies begin one after the other, so the whole grows whenever more is left than before.
+    fn advance(&mut self, left: u64) {
+        if left != self.left {
+            self.bar.inc_length(left.saturating_sub(self.left));
+            self.bar.inc(self.left.saturating_sub(left));
+            self.left = left;
+        }
+    }
+
+    /// Only if they are others than the last time. A move may have to wait for them.
+    fn name_silent_nodes(&mut self, report: &Report) {
+        let names = Names::of(&report.nodes);
+        let silent = report.nodes.iter().filter(|node| !node.alive);
+        let silent: Vec<String> = silent.map(|node| names.of_node(node.id)).collect();
+        if !silent.is_empty() && silent != self.silent {
+            let text = format!("no answer from {}; the move may have to wait", silent.join(", "));
+            self.beside(|| complain(&text));
+        }
+        self.silent = silent;
+    }
+
+    fn print_if_due(&mut self, report: &Report, is_awaited: impl Fn(&Topic) -> bool) {
         self.polls += 1;
         if !self.polls.is_multiple_of(POLLS_PER_LINE) {
             return;
@@ -44,7 +115,8 @@ mod tests {
     #[test]
     fn progress_is_the_last_index_minus_the_lag() {
         let topic = serde_json::json!({
-            "name": "orders", "leader": 1, "last_index": 900, "replication_factor": 1, "in_sync": 1,
+            "name": "orders", "group": 1,
+            "leader": 1, "last_index": 900, "replication_factor": 1, "in_sync": 1,
             "under_replicated": false, "replicas": [], "learners": [{"node": 2, "lag_entries": 700}, {"node": 3}],
         });
         let topic: Topic = serde_json::from_value(topic).expect("well-formed");

@@ -1,17 +1,33 @@
 //! `nsquorum dead`.
 
+use anyhow::Context as _;
 use clap::{ArgGroup, Args, Subcommand};
+use nsquorum_api::v1::GetMessage;
 use nsquorum_api::{Count, Id, MessageState, Operation, Peek, Selection};
+use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::channels::Named;
 use super::operating::carry_out;
+use super::output::Common;
 use super::peek::{self, Form};
+use super::views;
 
 /// Flags of `dead`.
 #[derive(Debug, Args)]
 pub(crate) struct DeadCommands {
     #[command(subcommand)]
     command: DeadCommand,
+}
+
+/// Which channel is looked at.
+#[derive(Debug, Args)]
+struct Shown {
+    /// The topic.
+    topic: TopicName,
+    /// The channel.
+    channel: ChannelName,
+    #[command(flatten)]
+    common: Common,
 }
 
 #[derive(Debug, Args)]
@@ -34,12 +50,22 @@ impl Which {
 #[derive(Debug, Subcommand)]
 enum DeadCommand {
     /// List the dead letters of a channel, and how they died.
+    #[command(visible_alias = "ls")]
     List {
         #[command(flatten)]
-        named: Named,
+        shown: Shown,
         /// Only the oldest so many.
-        #[arg(long, short = 'n', value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..))]
+        #[arg(long, short = 'n', value_name = "COUNT", default_value_t = 100)]
+        #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         count: u64,
+    },
+    /// Show one dead letter with its body, and how it died.
+    Show {
+        #[command(flatten)]
+        shown: Shown,
+        /// The dead letter. Without it: the oldest.
+        #[arg(long)]
+        id: Option<Id>,
     },
     /// Deliver dead letters again, with all their attempts. Without a flag: all of them.
     Redrive {
@@ -64,16 +90,11 @@ enum DeadCommand {
 /// Carries the command out.
 pub(crate) async fn run(commands: DeadCommands) -> anyhow::Result<()> {
     let (named, operation, done) = match commands.command {
-        DeadCommand::List { named, count } => {
-            let wanted = Peek {
-                channel: Some(named.channel),
-                state: Some(MessageState::Dead),
-                count,
-                ..Peek::default()
-            };
-            let form = if named.common.json { Form::Json } else { Form::Line };
-            return peek::print(&named.common, &named.topic, wanted, form).await;
+        DeadCommand::List { shown, count } => {
+            let form = if shown.common.json { Form::Json } else { Form::Line };
+            return peek::print(&shown.common, &shown.topic, dead_letters(&shown, count), form).await;
         }
+        DeadCommand::Show { shown, id } => return show(&shown, id).await,
         DeadCommand::Redrive { named, which } => {
             let operation = Operation::Redrive(named.channel.clone(), which.selection());
             (named, operation, "redriven")
@@ -84,5 +105,33 @@ pub(crate) async fn run(commands: DeadCommands) -> anyhow::Result<()> {
         }
     };
     let words = |Count { count }| format!("{count} dead {} {done}", if count == 1 { "letter" } else { "letters" });
-    carry_out(&named.common, &named.topic, operation, words).await
+    carry_out(&named.changing, &named.topic, operation, words).await
+}
+
+fn dead_letters(shown: &Shown, count: u64) -> Peek {
+    Peek {
+        channel: Some(shown.channel.clone()),
+        state: Some(MessageState::Dead),
+        count,
+        ..Peek::default()
+    }
+}
+
+async fn show(shown: &Shown, id: Option<Id>) -> anyhow::Result<()> {
+    let nodes = shown.common.nodes()?;
+    let mut wanted = Peek {
+        id,
+        ..dead_letters(shown, 1)
+    };
+    let found = peek::next_page(&nodes, &shown.topic, &mut wanted).await?;
+    let dead = found
+        .first()
+        .with_context(|| format!("{} has no such dead letter", shown.channel))?;
+    let query = GetMessage {
+        topic: shown.topic.to_string(),
+        id: Some(dead.id),
+        key: None,
+    };
+    let detail = nodes.get(&query).await?;
+    shown.common.say(&views::message(&detail), &detail)
 }

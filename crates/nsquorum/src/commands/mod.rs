@@ -1,17 +1,24 @@
 //! The commands, above the code that puts a node together. The name under which the program was started decides
 //! whose: `nsqd` and `nsqlookupd` have those of stock NSQ.
 
+mod audit;
 mod backup;
+mod changing;
 mod channels;
+mod clients;
 mod copy_progress;
 mod dead;
+mod doctor;
+mod find;
 mod go;
 mod import;
 mod inspect;
+mod jobs;
 mod nodes;
 mod nsqd;
 mod nsqlookupd;
 mod operating;
+mod output;
 mod peek;
 mod publish;
 mod reaching;
@@ -19,14 +26,18 @@ mod recover;
 mod settings;
 mod status;
 mod tail;
+mod token;
+mod top;
+mod topic_pages;
 mod topics;
 mod up;
+mod views;
 
 use std::ffi::OsStr;
 use std::future::Future;
 use std::path::{Path, PathBuf};
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, Parser, Subcommand};
 
 use crate::cli::{ServeArgs, start_logging};
 use crate::complaint::{complain, explain};
@@ -51,17 +62,30 @@ enum Command {
     /// Say how the cluster is: nodes, topics, who leads, what is missing.
     #[command(after_help = status::EXIT_CODES)]
     Status(status::StatusArgs),
-    /// List, drain and remove the nodes of the cluster.
+    /// Show verdict, nodes and channels, live. In a pipe: once.
+    Top(output::Common),
+    /// Check whether the cluster, or this machine, is fit for production.
+    #[command(after_help = doctor::EXIT_CODES)]
+    Doctor(doctor::DoctorArgs),
+    /// Show who has changed what.
+    Audit(audit::AuditArgs),
+    /// List the copies and drains that go on.
+    Jobs(output::Common),
+    /// List, check, drain and remove the nodes of the cluster.
     Node(nodes::NodeCommands),
-    /// Set and show the settings of topics, say where topics are kept, and move them.
+    /// List, show, set up, pause, empty, delete and move topics.
     Topic(topics::TopicCommands),
-    /// Set up a channel, replay it, or finish one of its messages.
+    /// List, show, set up, pause, empty, delete and replay channels.
     Channel(channels::ChannelCommands),
+    /// List producers and consumers.
+    Client(clients::ClientCommands),
+    /// Look for a message by id, key or text.
+    Find(find::FindArgs),
     /// Show messages without consuming them.
     Peek(peek::PeekArgs),
     /// List dead letters, try them again, or discard them.
     Dead(dead::DeadCommands),
-    /// Publish one message.
+    /// Publish one message, or one for each line.
     Pub(publish::PubArgs),
     /// Print the messages of a topic as they come.
     Tail(tail::TailArgs),
@@ -81,6 +105,13 @@ enum Command {
     Backup(backup::BackupArgs),
     /// Make a new cluster of a backup.
     Restore(backup::RestoreArgs),
+    /// Make a token for the console and the commands.
+    Token(token::TokenCommands),
+    /// Print the script with which a shell completes these commands.
+    Completion {
+        /// The shell.
+        shell: clap_complete::Shell,
+    },
 }
 
 /// Parses the arguments and carries the command out.
@@ -124,7 +155,22 @@ fn run_nsquorum() -> Exit {
         Command::Recover(args) => recover::run(&args),
         Command::Backup(args) => client(backup::run(args)),
         Command::Restore(args) => backup::restore(&args),
+        Command::Top(common) => client(top::run(common)),
+        Command::Doctor(args) => client(doctor::run(args)),
+        Command::Audit(args) => client(audit::run(args)),
+        Command::Jobs(common) => client(jobs::run(common)),
+        Command::Client(args) => client(clients::run(args)),
+        Command::Find(args) => client(find::run(args)),
+        Command::Token(args) => token::run(args).map_or_else(|error| failed(&error), Exit::from),
+        Command::Completion { shell } => complete(shell).map_or_else(|error| failed(&error), Exit::from),
     }
+}
+
+fn complete(shell: clap_complete::Shell) -> anyhow::Result<()> {
+    // Written to standard output directly, a closed pipe would be a panic.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "nsquorum", &mut script);
+    output::print(&String::from_utf8(script)?)
 }
 
 fn serve_node(args: &ServeArgs) -> Exit {
@@ -164,7 +210,8 @@ fn failed(error: &anyhow::Error) -> Exit {
 mod tests {
     use std::collections::BTreeSet;
 
-    use clap::CommandFactory as _;
+    use nsquorum_api::Id;
+    use nsquorum_api::v1::{Action, ActionKind};
 
     use super::*;
 
@@ -178,9 +225,76 @@ mod tests {
         std::fs::read_to_string(root.join(path)).unwrap()
     }
 
-    fn assert_flags_are_described(command: &clap::Command, page: &str, heading: &str) {
+    /// The manual's sections for the flags that many commands share, by their heading in `--help`.
+    const SHARED: [(&str, &str); 2] = [
+        ("Reaching the nodes", "How a command finds a node"),
+        ("Changes", "Commands that change something"),
+    ];
+
+    fn flags_of<'a>(command: &'a clap::Command, shared: Option<&str>) -> BTreeSet<&'a str> {
+        let shared_of = |flag: &clap::Arg| {
+            let mut headings = SHARED.into_iter().map(|(heading, _)| heading);
+            headings.find(|heading| flag.get_help_heading() == Some(heading))
+        };
         let shown = command.get_arguments().filter(|flag| !flag.is_hide_set());
-        let flags: BTreeSet<&str> = shown.filter_map(|flag| flag.get_long()).collect();
+        shown
+            .filter(|flag| shared_of(flag) == shared)
+            .filter_map(|flag| flag.get_long())
+            .collect()
+    }
+
+    #[test]
+    fn the_manual_has_the_shared_flags() {
+        let (root, page) = (Cli::command(), reference_page("docs/reference/commands.md"));
+        let command = root
+            .find_subcommand("topic")
+            .unwrap()
+            .find_subcommand("delete")
+            .unwrap();
+        for (shared, heading) in SHARED {
+            assert_described(&flags_of(command, Some(shared)), &page, heading);
+        }
+    }
+
+    /// An action of this kind with all the fields that it can have.
+    fn action(kind: ActionKind, topic: &str) -> Action {
+        let word = kind.to_string();
+        let mut action = Action::new(kind);
+        let of_channel = word.ends_with("channel") || ["seek", "finish", "redrive", "discard"].contains(&&*word);
+        action.reason = Some("-why".to_owned());
+        action.topic = (!word.ends_with("node")).then(|| topic.to_owned());
+        action.channel = of_channel.then(|| "billing".to_owned());
+        action.node = (word.ends_with("node") || kind == ActionKind::MoveReplica).then(|| "queue1".to_owned());
+        action.settings.extend(
+            word.starts_with("configure")
+                .then(|| ("order".to_owned(), "on".to_owned())),
+        );
+        action.count = matches!(kind, ActionKind::SetReplicas | ActionKind::Redrive).then_some(3);
+        action.id = (kind == ActionKind::Finish).then_some(Id(7));
+        action.to = matches!(kind, ActionKind::Seek | ActionKind::MoveReplica).then(|| "end".to_owned());
+        action.force = matches!(kind, ActionKind::Seek | ActionKind::ConfigureTopic);
+        action
+    }
+
+    #[test]
+    fn the_command_of_every_action_is_understood() {
+        let api: serde_json::Value = serde_json::from_str(&nsquorum_api::v1::openapi()).unwrap();
+        let kinds = api["components"]["schemas"]["ActionKind"]["enum"].clone();
+        let kinds: Vec<ActionKind> = serde_json::from_value(kinds).unwrap();
+        assert!(kinds.contains(&ActionKind::RemoveNode));
+        for kind in kinds {
+            for command in ["invoices", "-invoices"].map(|topic| action(kind, topic).command()) {
+                let parsed = Cli::try_parse_from(command.split(' '));
+                assert!(parsed.is_ok(), "{command}: {parsed:?}");
+            }
+        }
+    }
+
+    fn assert_flags_are_described(command: &clap::Command, page: &str, heading: &str) {
+        assert_described(&flags_of(command, None), page, heading);
+    }
+
+    fn assert_described(flags: &BTreeSet<&str>, page: &str, heading: &str) {
         let (_, section) = page.split_once(&format!("\n## {heading}\n")).expect(heading);
         let section = section.split("\n## ").next().unwrap();
         let rows = section.lines().filter(|line| line.starts_with("| `--"));
@@ -188,7 +302,7 @@ mod tests {
             .filter_map(|row| row.split('|').nth(1))
             .flat_map(|cell| cell.split('`'));
         let names = names.filter_map(|name| name.strip_prefix("--")?.split(' ').next());
-        assert_eq!(names.collect::<BTreeSet<_>>(), flags, "{heading}");
+        assert_eq!(&names.collect::<BTreeSet<_>>(), flags, "{heading}");
     }
 
     #[test]

@@ -1,14 +1,19 @@
 //! `nsquorum node`: which nodes belong to the cluster.
 
-use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
+use nsquorum_api::cluster::{self, Node, Report, Topic};
+use nsquorum_api::v1::{self, Action, ActionKind, GetNode};
+use nsquorum_display::{bytes, duration, number, visible};
 
+use super::changing::Changing;
 use super::copy_progress::CopyProgress;
-use crate::commands::status::{AskedArgs, Names, Node, Polling, Report, Topic, change, report};
-use crate::complaint::complain;
+use super::output::{Common, facts, figure, or_dash, table, time};
+use super::reaching::Nodes;
+use super::status::{Names, Polling};
+use super::views;
 use crate::exit::Exit;
 
 /// Flags of `node`.
@@ -21,7 +26,22 @@ pub(crate) struct NodeCommands {
 #[derive(Debug, Subcommand)]
 enum NodeCommand {
     /// List the nodes of the cluster and how many topics each keeps.
+    #[command(visible_alias = "ls")]
     List(Common),
+    /// Show a node's state, disk, speed and clients.
+    Show {
+        /// The node's id or name.
+        node: String,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Say whether a node may be stopped now. The exit code is 0 if so, and 3 if not.
+    Check {
+        /// The node's id or name.
+        node: String,
+        #[command(flatten)]
+        common: Common,
+    },
     /// Move all topics away from a node. It goes on serving clients, through other nodes. Ctrl-C ends the command and
     /// not the move.
     Drain {
@@ -31,7 +51,7 @@ enum NodeCommand {
         #[arg(long)]
         undo: bool,
         #[command(flatten)]
-        common: Common,
+        changing: Changing,
     },
     /// Remove a node for good, once its topics are on other nodes. It can come back with an empty directory only.
     /// Ctrl-C ends the command and not the removal; `drain --undo` does, as long as the node is there.
@@ -39,36 +59,23 @@ enum NodeCommand {
         /// The node's id or name.
         node: String,
         #[command(flatten)]
-        common: Common,
+        changing: Changing,
     },
 }
 
-#[derive(Debug, Args)]
-pub(super) struct Common {
-    #[command(flatten)]
-    pub(super) asked: AskedArgs,
-    /// Print JSON, an object a line.
-    #[arg(long)]
-    pub(super) json: bool,
-}
-
-impl Common {
-    /// Prints what has happened, for people or for programs.
-    pub(super) fn say(&self, text: &str, json: &serde_json::Value) -> anyhow::Result<()> {
-        let mut out = std::io::stdout().lock();
-        match self.json {
-            true => writeln!(out, "{json}")?,
-            false => writeln!(out, "{text}")?,
-        }
-        Ok(())
-    }
-}
-
-/// The node with this id or name.
+/// The node with this id, name or whole host name.
 pub(super) fn find<'a>(report: &'a Report, wanted: &str) -> anyhow::Result<&'a Node> {
     let names = Names::of(&report.nodes);
     let is_it = |node: &&Node| node.id.to_string() == wanted || names.of_node(node.id) == wanted;
-    let found = report.nodes.iter().find(is_it);
+    let mut hosts = report
+        .nodes
+        .iter()
+        .filter(|node| node.hostname.as_deref() == Some(wanted));
+    let found = report
+        .nodes
+        .iter()
+        .find(is_it)
+        .or(hosts.next().filter(|_| hosts.next().is_none()));
     found.with_context(|| {
         format!("the cluster has no node {wanted}, or several of that name; `nsquorum node list` shows their ids")
     })
@@ -83,79 +90,159 @@ fn topics_on(report: &Report, node: u64) -> usize {
     report.topics.iter().filter(|topic| is_on(topic, node)).count()
 }
 
-/// Names the nodes that do not answer, if they are others than the last time: a move may have to wait for them.
-pub(super) fn report_silent_nodes(report: &Report, told: &mut Vec<String>) {
-    let names = Names::of(&report.nodes);
-    let missing = report.nodes.iter().filter(|node| !node.alive);
-    let missing: Vec<String> = missing.map(|node| names.of_node(node.id)).collect();
-    if !missing.is_empty() && missing != *told {
-        complain(&format!(
-            "no answer from {}; the move may have to wait",
-            missing.join(", ")
-        ));
-    }
-    *told = missing;
-}
-
 /// Carries the command out.
 pub(crate) async fn run(commands: NodeCommands) -> anyhow::Result<Exit> {
     match commands.command {
         NodeCommand::List(common) => list(&common).await?,
-        NodeCommand::Drain { node, undo, common } => drain(&common, &node, undo).await?,
-        NodeCommand::Remove { node, common } => {
-            let first = report(&common.asked).await?;
-            let id = find(&first, &node)?.id;
-            change(&common.asked, &format!("/cluster/node/remove?node={id}")).await?;
-            until_empty(&common, &first, &node, id, true).await?;
+        NodeCommand::Show { node, common } => {
+            let node = figures_of(&common, &node).await?;
+            common.say(&page(&node), &node)?;
+        }
+        NodeCommand::Check { node, common } => return check(&common, &node).await,
+        NodeCommand::Drain { node, undo, changing } => match undo {
+            true => change(&changing, &node, ActionKind::UndrainNode, cluster::UNDRAIN).await?,
+            false => change(&changing, &node, ActionKind::DrainNode, cluster::DRAIN).await?,
+        },
+        NodeCommand::Remove { node, changing } => {
+            change(&changing, &node, ActionKind::RemoveNode, cluster::REMOVE).await?;
         }
     }
     Ok(Exit::Ok)
 }
 
 async fn list(common: &Common) -> anyhow::Result<()> {
-    let report = report(&common.asked).await?;
+    let report = common.nodes()?.report().await?;
     let names = Names::of(&report.nodes);
-    if !common.json {
-        common.say("NODE            STATE        TOPICS  ID", &serde_json::Value::Null)?;
-    }
-    for node in &report.nodes {
-        let (name, topics) = (names.of_node(node.id), topics_on(&report, node.id));
-        let state = if node.leaving {
-            "leaving"
-        } else if node.draining {
-            "draining"
-        } else {
-            node.state.as_str()
-        };
-        let json = serde_json::json!({
-            "id": node.id, "name": name, "state": node.state, "draining": node.draining, "leaving": node.leaving,
-            "topics": topics,
+    let mut nodes: Vec<&Node> = report.nodes.iter().collect();
+    if common.json {
+        return nodes.into_iter().try_for_each(|node| {
+            let json = serde_json::json!({
+                "id": node.id, "name": names.of_node(node.id), "state": node.state, "draining": node.draining,
+                "leaving": node.leaving, "topics": topics_on(&report, node.id),
+            });
+            common.say("", &json)
         });
-        common.say(&format!("{name:<14}  {state:<11}  {topics:>6}  {}", node.id), &json)?;
     }
-    Ok(())
+    nodes.sort_by_key(|node| names.of_node(node.id));
+    let rows = nodes.into_iter().map(|node| {
+        let state = match (node.leaving, node.draining) {
+            (true, _) => "leaving",
+            (false, true) => "draining",
+            (false, false) => &node.state,
+        };
+        let topics = topics_on(&report, node.id);
+        [
+            names.of_node(node.id),
+            state.to_owned(),
+            topics.to_string(),
+            node.id.to_string(),
+        ]
+    });
+    common.say(&table(["NODE", "STATE", ">TOPICS", "ID"], rows), &())
 }
 
-async fn drain(common: &Common, wanted: &str, undo: bool) -> anyhow::Result<()> {
-    let first = report(&common.asked).await?;
+async fn figures_of(common: &Common, wanted: &str) -> anyhow::Result<v1::Node> {
+    let nodes = common.nodes()?;
+    let node = find(&nodes.report().await?, wanted)?.id.to_string();
+    Ok(nodes.answer(&GetNode { node }).await?.content)
+}
+
+fn page(node: &v1::Node) -> String {
+    let disk = format!(
+        "{} of {}",
+        figure(node.disk_free_bytes, bytes),
+        figure(node.disk_size_bytes, bytes)
+    );
+    let mut figures = vec![
+        ("id", node.node.id.clone()),
+        ("address", or_dash(node.http_address.as_ref())),
+        ("zone", or_dash(node.zone.as_ref())),
+        ("version", figure(node.version.clone(), String::from)),
+        ("started", figure(node.started_at, time)),
+        ("leads", number(node.leads)),
+        ("replicas", number(node.replicas)),
+        ("disk free", disk),
+        ("sync p99", figure(node.sync_p99_seconds, duration)),
+        ("publish p99", figure(node.publish_p99_seconds, duration)),
+        ("clients", figure(node.connections, number)),
+        ("memory", figure(node.memory_bytes, bytes)),
+    ];
+    figures.extend(
+        node.disk_full_in_seconds
+            .map(|seconds| ("disk full in", duration(seconds))),
+    );
+    figures.extend(
+        node.clock_error_seconds
+            .map(|seconds| ("clock ahead by", format!("{seconds:.1} s"))),
+    );
+    figures.extend(node.down_since.map(|since| ("down since", time(since))));
+    figures.extend(node.cause.clone().map(|cause| ("cause", cause)));
+    figures.extend(node.unfit_to_lead.clone().map(|why| ("unfit to lead", why)));
+    figures.extend(node.must_stay.clone().map(|why| ("must stay", why)));
+    format!(
+        "node {}: {}\n{}",
+        visible(&node.node.name),
+        views::node_state(node),
+        facts(figures)
+    )
+}
+
+async fn check(common: &Common, wanted: &str) -> anyhow::Result<Exit> {
+    let v1::Node { node, must_stay, .. } = figures_of(common, wanted).await?;
+    let (text, exit) = match &must_stay {
+        None => (format!("{} may be stopped", node.name), Exit::Ok),
+        Some(why) => (format!("{} must not be stopped now: {why}", node.name), Exit::Degraded),
+    };
+    let json = serde_json::json!({
+        "id": node.id, "name": node.name, "may_stop": must_stay.is_none(), "must_stay": must_stay,
+    });
+    common.say(&visible(&text), &json).map(|()| exit)
+}
+
+/// Drains or removes a node, or takes that back.
+async fn change(changing: &Changing, wanted: &str, kind: ActionKind, path: &str) -> anyhow::Result<()> {
+    let (common, nodes) = (&changing.common, changing.common.nodes()?);
+    let first = nodes.report().await?;
     let id = find(&first, wanted)?.id;
-    let action = if undo { "undrain" } else { "drain" };
-    change(&common.asked, &format!("/cluster/node/{action}?node={id}")).await?;
-    if undo {
-        return common.say(
+    let action = Action {
+        node: Some(Names::of(&first.nodes).of_node(id)),
+        ..Action::new(kind)
+    };
+    if changing.dry_run {
+        return changing.act(action).await;
+    }
+    let staying = first
+        .nodes
+        .iter()
+        .filter(|node| node.id != id && !node.draining)
+        .count();
+    let loses_copies = first.topics.iter().any(|topic| topic.group.replicas.len() > staying);
+    if changing.may_ask() && (kind == ActionKind::RemoveNode || kind == ActionKind::DrainNode && loses_copies) {
+        changing.confirm(&nodes, action, wanted).await?;
+    }
+    nodes.change(&changing.audited(format!("{path}?node={id}"))).await?;
+    match kind {
+        ActionKind::UndrainNode => common.say(
             &format!("{wanted} may keep topics again"),
             &serde_json::json!({"id": id}),
-        );
+        ),
+        _ => until_empty(common, &nodes, &first, wanted, id, kind == ActionKind::RemoveNode).await,
     }
-    until_empty(common, &first, wanted, id, false).await
 }
 
 /// Says how many topics the node still keeps, until it keeps none, or does not belong to the cluster any more.
-async fn until_empty(common: &Common, first: &Report, wanted: &str, id: u64, leaves: bool) -> anyhow::Result<()> {
+async fn until_empty(
+    common: &Common,
+    nodes: &Nodes,
+    first: &Report,
+    wanted: &str,
+    id: u64,
+    leaves: bool,
+) -> anyhow::Result<()> {
     /// How long a node that did not take the command may still report that there is no drain.
     const UNKNOWN_MAX: Duration = Duration::from_secs(10);
-    let (mut polling, begun) = (Polling::new(&common.asked, first)?, Instant::now());
-    let (mut said, mut missing, mut copies) = (None, Vec::new(), CopyProgress::default());
+    let (mut polling, begun) = (Polling::new(nodes, first), Instant::now());
+    let (mut said, mut copies) = (None, CopyProgress::new());
     loop {
         let report = polling.next().await?;
         let left = match topics_left(&report, id) {
@@ -172,16 +259,13 @@ async fn until_empty(common: &Common, first: &Report, wanted: &str, id: u64, lea
                 1 => "1 topic left to move".to_owned(),
                 topics => format!("{topics} topics left to move"),
             };
-            common.say(
-                &text,
-                &serde_json::json!({"id": id, "topics": topics, "removed": !is_there}),
-            )?;
+            let json = serde_json::json!({"id": id, "topics": topics, "removed": !is_there});
+            copies.beside(|| common.say(&text, &json))?;
         }
         if is_done {
             return Ok(());
         }
-        report_silent_nodes(&report, &mut missing);
-        copies.print_if_due(&report, |topic| is_on(topic, id));
+        copies.show(&polling.nodes, &report, |topic| is_on(topic, id)).await;
     }
 }
 
@@ -203,12 +287,13 @@ mod tests {
     #[test]
     fn a_drain_waits_for_topics_on_their_way_to_the_node_and_fails_when_it_is_taken_back() {
         let nodes = json!([
-            {"id": 1, "alive": true, "state": "up"},
-            {"id": 2, "alive": true, "state": "up", "draining": true, "topics_left": 8},
+            {"id": 1, "alive": true, "state": "up", "leads": 0},
+            {"id": 2, "alive": true, "state": "up", "leads": 0, "draining": true, "topics_left": 8},
         ]);
-        let metadata = json!({"replication_factor": 1, "in_sync": 1, "under_replicated": false, "replicas": []});
+        let (metadata, asked) = (cluster::Group::default(), cluster::Asked::default());
         let report = json!({
             "state": "ok", "problems": [], "replication_factor": 3, "nodes": nodes, "metadata": metadata, "topics": [],
+            "asked": asked, "feature_level": 1,
         });
         let report = serde_json::from_value(report).expect("as a node answers");
         assert!(topics_left(&report, 1).is_err());

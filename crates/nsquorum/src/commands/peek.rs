@@ -4,12 +4,13 @@ use std::io::{ErrorKind, Write as _};
 
 use clap::Args;
 use nsquorum_api::{Id, MESSAGES_MAX, Message, MessageState, Operation, Peek, Position};
+use nsquorum_display::visible;
 use nsquorum_keys::join_parts;
 use nsquorum_protocol::{ChannelName, TopicName};
 
-use super::nodes::Common;
 use super::operating::ask;
-use super::reaching::parse;
+use super::output::Common;
+use super::reaching::{Nodes, parse};
 use crate::complaint::complain;
 
 /// Characters of a body in a line for people.
@@ -72,17 +73,16 @@ pub(crate) async fn run(args: PeekArgs) -> anyhow::Result<()> {
 }
 
 /// The next messages that are wanted, as many as one answer holds. Moves `wanted` on behind them.
-pub(super) async fn next_page(
-    addresses: &[String],
-    topic: &TopicName,
-    wanted: &mut Peek,
-) -> anyhow::Result<Vec<Message>> {
+pub(super) async fn next_page(nodes: &Nodes, topic: &TopicName, wanted: &mut Peek) -> anyhow::Result<Vec<Message>> {
     let asked = Peek {
         count: wanted.count.min(MESSAGES_MAX),
         ..wanted.clone()
     };
-    let text = ask(addresses, topic, Operation::Messages(asked)).await?;
-    let messages: Vec<Message> = text.lines().map(parse).collect::<Result<_, _>>()?;
+    let text = ask(nodes, topic, Operation::Messages(asked)).await?;
+    let messages: Vec<Message> = String::from_utf8_lossy(&text)
+        .lines()
+        .map(parse)
+        .collect::<Result<_, _>>()?;
     wanted.count = wanted.count.saturating_sub(messages.len() as u64);
     if let Some(last) = messages.last() {
         wanted.from = Position::Id(Id(last.id.0.saturating_add(1)));
@@ -103,10 +103,10 @@ pub(super) fn whole_body(message: &Message) -> anyhow::Result<&[u8]> {
 }
 
 pub(super) async fn print(common: &Common, topic: &TopicName, mut wanted: Peek, form: Form) -> anyhow::Result<()> {
-    let addresses = common.asked.addresses()?;
+    let nodes = common.nodes()?;
     let (is_one, mut is_first) = (wanted.id.is_some() || wanted.dedup_key.is_some(), true);
     while wanted.count > 0 {
-        let messages = next_page(&addresses, topic, &mut wanted).await?;
+        let messages = next_page(&nodes, topic, &mut wanted).await?;
         for message in &messages {
             let bytes = match form {
                 Form::Line => format!("{}\n", line(message)).into_bytes(),
@@ -128,7 +128,7 @@ pub(super) async fn print(common: &Common, topic: &TopicName, mut wanted: Peek, 
         }
     }
     let next = Peek { count: 1, ..wanted };
-    if form == Form::Line && !next_page(&addresses, topic, &mut next.clone()).await?.is_empty() {
+    if form == Form::Line && !next_page(&nodes, topic, &mut next.clone()).await?.is_empty() {
         complain("there are more; --count shows them");
     }
     Ok(())
@@ -156,5 +156,5 @@ fn line(message: &Message) -> String {
         Some(_) => format!("{shown}… ({} bytes)", message.size),
         None => shown,
     });
-    words.join("  ")
+    visible(&words.join("  ")).into_owned()
 }

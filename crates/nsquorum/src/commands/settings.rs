@@ -1,10 +1,11 @@
-//! `nsquorum topic set`, `topic show` and `channel set`.
+//! `nsquorum topic set` and `channel set`.
 
 use nsquorum_api::{ChannelSettings, Operation, SettingValues, TopicSettings};
 use nsquorum_protocol::{ChannelName, TopicName};
 
-use super::nodes::Common;
+use super::changing::Changing;
 use super::operating::carry_out;
+use super::views;
 
 /// What `--help` says about them.
 pub(super) const TOPIC_SETTINGS: &str = "\
@@ -31,31 +32,28 @@ pub(super) fn parse_setting(text: &str) -> Result<(String, String), &'static str
     let (name, value) = text.split_once('=').ok_or("a setting is written NAME=VALUE")?;
     match name {
         // They would be taken for the request's own parameters.
-        "topic" | "channel" | "force" => Err("there is no such setting"),
+        "topic" | "channel" | "force" | "reason" | "unaudited" => Err("there is no such setting"),
         _ => Ok((name.to_owned(), value.to_owned())),
     }
 }
 
-/// Changes these settings, if there are any, and prints all.
+/// Changes these settings, and prints all.
 pub(super) async fn of_topic(
-    common: &Common,
+    changing: &Changing,
     topic: &TopicName,
     settings: Vec<(String, String)>,
     force: bool,
 ) -> anyhow::Result<()> {
-    let operation = match settings.is_empty() {
-        true => Operation::ShowSettings,
-        false => Operation::Configure {
-            channel: None,
-            settings,
-            force,
-        },
+    let operation = Operation::Configure {
+        channel: None,
+        settings,
+        force,
     };
-    carry_out(common, topic, operation, |answer| topic_text(&answer)).await
+    carry_out(changing, topic, operation, |answer| topic_text(&answer)).await
 }
 
 pub(super) async fn of_channel(
-    common: &Common,
+    changing: &Changing,
     topic: &TopicName,
     channel: ChannelName,
     settings: Vec<(String, String)>,
@@ -66,10 +64,10 @@ pub(super) async fn of_channel(
         force: false,
     };
     let words = |answer: ChannelSettings| channel_line(&answer.channel, &answer.settings);
-    carry_out(common, topic, operation, words).await
+    carry_out(changing, topic, operation, words).await
 }
 
-fn topic_text(answer: &TopicSettings) -> String {
+pub(super) fn topic_text(answer: &TopicSettings) -> String {
     let mut lines = vec![format!("topic {}", answer.topic)];
     for (name, value) in &answer.settings {
         lines.push(format!(
@@ -95,8 +93,5 @@ fn topic_text(answer: &TopicSettings) -> String {
 }
 
 fn channel_line(channel: &str, settings: &SettingValues) -> String {
-    let pairs = settings
-        .iter()
-        .filter_map(|(name, value)| Some(format!(" {name}={}", value.as_ref()?)));
-    format!("channel {channel}:{}", pairs.collect::<String>())
+    format!("channel {channel}:{}", views::settings(settings))
 }

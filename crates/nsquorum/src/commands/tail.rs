@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Args;
-use nsquorum_api::{Operation, Peek, TopicSettings};
-use nsquorum_client::{ClientError, Connection, Consumer, Event, IdentifyOptions};
+use nsquorum_api::{Id, Message, Operation, Peek, Timestamp, TopicSettings};
+use nsquorum_client::{ClientError, Consumer, Event};
 use nsquorum_environment::Environment;
 use nsquorum_protocol::{ChannelName, LOOKING_CHANNEL_PREFIX, TopicName};
 
 use super::operating::ask;
 use super::peek::{next_page, whole_body};
-use crate::commands::reaching::{NodeArgs, Unreached, parse, why};
+use crate::commands::reaching::{NodeArgs, Nodes, TcpNodes, Unreached, parse};
 use crate::complaint::complain;
 
 /// Messages that may be on their way at once.
@@ -37,9 +37,9 @@ pub(crate) struct TailArgs {
     /// End after so many messages.
     #[arg(long, short = 'n', value_name = "COUNT")]
     count: Option<u64>,
-    /// Where to peek. Needed only beside --nsqd-tcp-address.
-    #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',')]
-    http_address: Vec<String>,
+    /// Print each message as a JSON object on a line, as `peek --json` does. Its body is in base64.
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     nodes: NodeArgs,
 }
@@ -47,10 +47,9 @@ pub(crate) struct TailArgs {
 /// Prints each message as one line (its bytes and a newline) and finishes it. Goes on at another node when one dies;
 /// ends after the count or by SIGINT.
 pub(crate) async fn run(args: TailArgs) -> anyhow::Result<()> {
-    let peek_at = match (&args.channel, args.http_address) {
-        (Some(_), _) => Vec::new(),
-        (None, given) if given.is_empty() => args.nodes.http_addresses()?,
-        (None, given) => given,
+    let peek_at = match args.channel {
+        Some(_) => Nodes::default(),
+        None => args.nodes.http()?,
     };
     let channel = match args.channel {
         Some(channel) => channel,
@@ -65,7 +64,8 @@ pub(crate) async fn run(args: TailArgs) -> anyhow::Result<()> {
         topic: args.topic,
         channel,
         left: args.count.unwrap_or(u64::MAX),
-        addresses: args.nodes.addresses()?,
+        json: args.json,
+        nodes: args.nodes.tcp().await?,
         peek_at,
         consumer: None,
     };
@@ -92,15 +92,33 @@ fn print_body(body: &[u8], out: &mut impl Write) -> anyhow::Result<bool> {
     }
 }
 
+fn as_json(delivered: &nsquorum_client::Message) -> anyhow::Result<Vec<u8>> {
+    let id: Id = delivered.id.to_string().parse()?;
+    let message = Message {
+        id,
+        timestamp: Timestamp(delivered.timestamp_ns.try_into().unwrap_or_default()),
+        dedup_key: None,
+        order_key: None,
+        state: None,
+        attempts: Some(delivered.attempts),
+        death: None,
+        parked: None,
+        size: delivered.body.len() as u64,
+        body: delivered.body.to_vec(),
+    };
+    Ok(serde_json::to_vec(&message)?)
+}
+
 struct Tail {
     topic: TopicName,
     channel: ChannelName,
     /// Messages still to be printed.
     left: u64,
     /// All nodes; the first is the one that `consumer` is connected to.
-    addresses: Vec<String>,
-    /// HTTP addresses; none if it does not peek.
-    peek_at: Vec<String>,
+    nodes: TcpNodes,
+    /// None if it does not peek.
+    peek_at: Nodes,
+    json: bool,
     consumer: Option<Consumer>,
 }
 
@@ -108,7 +126,7 @@ impl Tail {
     /// Returns after the last message that was asked for, or when nobody reads the output any more.
     async fn print(&mut self, out: &mut impl Write) -> anyhow::Result<()> {
         self.consumer = Some(match self.subscribe().await {
-            Err(refused) if refused.was_refused && !self.peek_at.is_empty() => {
+            Err(refused) if refused.was_refused && !self.peek_at.addresses.is_empty() => {
                 match self.has_no_channel().await {
                     Ok(true) => complain("the topic has no channel: peeking, which consumes nothing"),
                     Ok(false) => return Err(refused.into()),
@@ -124,11 +142,11 @@ impl Tail {
         });
         while let Some(lost) = self.print_until_lost(out).await? {
             self.consumer = None;
-            complain(&format!("lost {}: {lost}", self.addresses[0]));
+            complain(&format!("lost {}: {lost}", self.nodes.addresses[0]));
             // Its own turn comes last: it may take a while to start again.
-            self.addresses.rotate_left(1);
+            self.nodes.addresses.rotate_left(1);
             self.consumer = Some(self.subscribe_again().await?);
-            complain(&format!("going on at {}", self.addresses[0]));
+            complain(&format!("going on at {}", self.nodes.addresses[0]));
         }
         Ok(())
     }
@@ -147,7 +165,9 @@ impl Tail {
         while wanted.count > 0 {
             let messages = next_page(&self.peek_at, &self.topic, &mut wanted).await?;
             for message in &messages {
-                if !print_body(whole_body(message)?, out)? {
+                let body = whole_body(message)?;
+                let json = self.json.then(|| serde_json::to_vec(message)).transpose()?;
+                if !print_body(json.as_deref().unwrap_or(body), out)? {
                     return Ok(false);
                 }
             }
@@ -168,7 +188,8 @@ impl Tail {
         while self.left > 0 {
             match consumer.next().await {
                 Ok(Some(Event::Message(message))) => {
-                    if !print_body(&message.body, out)? {
+                    let json = self.json.then(|| as_json(&message)).transpose()?;
+                    if !print_body(json.as_deref().unwrap_or(&message.body), out)? {
                         return Ok(None);
                     }
                     self.left -= 1;
@@ -187,17 +208,14 @@ impl Tail {
     /// Subscribes at the first node that lets us, which is the first of the addresses then.
     async fn subscribe(&mut self) -> Result<Consumer, Unreached> {
         let mut unreached = Unreached::default();
-        for _ in 0..self.addresses.len() {
-            let address = &self.addresses[0];
+        for _ in 0..self.nodes.addresses.len() {
+            let address = &self.nodes.addresses[0];
             match tokio::time::timeout(SUBSCRIBE_TIMEOUT, self.subscribe_at(address)).await {
                 Ok(Ok(consumer)) => return Ok(consumer),
-                Ok(Err(error)) => {
-                    unreached.was_refused |= matches!(error, ClientError::Server(_) | ClientError::EndedByServer(_));
-                    unreached.add(address, why(&error));
-                }
+                Ok(Err(error)) => unreached.note_client(address, &error),
                 Err(_) => unreached.add(address, format!("no answer to SUB within {SUBSCRIBE_TIMEOUT:?}")),
             }
-            self.addresses.rotate_left(1);
+            self.nodes.addresses.rotate_left(1);
         }
         Err(unreached)
     }
@@ -213,7 +231,7 @@ impl Tail {
     }
 
     async fn subscribe_at(&self, address: &str) -> Result<Consumer, ClientError> {
-        let connection = Connection::connect(address, IdentifyOptions::default()).await?;
+        let connection = self.nodes.connect_to(address).await?;
         let ready = u32::try_from(self.left).unwrap_or(READY).min(READY);
         connection.subscribe(&self.topic, &self.channel, ready).await
     }
@@ -222,6 +240,8 @@ impl Tail {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::reaching::Link;
+    use nsquorum_client::{Connection, IdentifyOptions};
     use nsquorum_memory_server::MemoryServer;
 
     /// Output whose first byte is the end of a server.
@@ -264,13 +284,15 @@ mod tests {
     }
 
     fn tail(servers: &[&MemoryServer], count: u64) -> Tail {
+        let addresses = servers.iter().map(|server| server.address().to_owned()).collect();
         Tail {
             topic: "greetings".parse().unwrap(),
             channel: "me".parse().unwrap(),
             left: count,
-            addresses: servers.iter().map(|server| server.address().to_owned()).collect(),
+            nodes: TcpNodes::at(addresses, &Link::default()).unwrap(),
+            json: false,
             consumer: None,
-            peek_at: Vec::new(),
+            peek_at: Nodes::default(),
         }
     }
 
@@ -284,7 +306,7 @@ mod tests {
         };
         tail.print(&mut out).await.unwrap();
         assert_eq!(out.text, b"one\ntwo\n");
-        assert_eq!(tail.addresses[0], second.address());
+        assert_eq!(tail.nodes.addresses[0], second.address());
     }
 
     #[tokio::test]

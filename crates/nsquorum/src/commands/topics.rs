@@ -1,15 +1,20 @@
-//! `nsquorum topic`: settings of topics, and where topics are kept.
+//! `nsquorum topic`: what is done to topics, and where they are kept.
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
+use nsquorum_api::cluster::{self, Report, Topic};
+use nsquorum_api::v1::{Action, ActionKind, Sort};
 use nsquorum_protocol::TopicName;
 
-use super::copy_progress::{CopyProgress, describe_copies};
-use super::nodes::{Common, find, report_silent_nodes};
+use super::changing::{Changing, on_topic};
+use super::copy_progress::CopyProgress;
+use super::nodes::find;
+use super::output::Common;
+use super::reaching::{Nodes, in_query};
 use super::settings;
-use crate::commands::status::{Names, Polling, Report, Topic, change, report};
+use super::status::{Names, Polling};
+use super::topic_pages::{self, nodes_of};
 use crate::complaint::complain;
-use crate::exit::Exit;
 
 /// Flags of `topic`.
 #[derive(Debug, Args)]
@@ -18,133 +23,148 @@ pub(crate) struct TopicCommands {
     command: TopicCommand,
 }
 
+/// Which topic is changed.
+#[derive(Debug, Args)]
+struct Changed {
+    /// The topic.
+    topic: TopicName,
+    #[command(flatten)]
+    changing: Changing,
+}
+
 #[derive(Debug, Subcommand)]
 enum TopicCommand {
-    /// Change settings of a topic, which is created if it is missing.
-    #[command(after_help = settings::TOPIC_SETTINGS)]
-    Set {
-        /// The topic.
-        topic: TopicName,
-        /// The settings.
-        #[arg(required = true, value_name = "NAME=VALUE", value_parser = settings::parse_setting)]
-        settings: Vec<(String, String)>,
-        /// Change a key rule although messages have keys of the old one, or shorten dedup_window.
-        #[arg(long)]
-        force: bool,
+    /// List the topics with their figures and nodes, and the progress of replicas that are being copied.
+    #[command(visible_alias = "ls")]
+    List {
+        /// name, oldest, waiting, dead, rate or bytes.
+        #[arg(long, value_name = "ORDER", default_value = "name")]
+        sort: Sort,
         #[command(flatten)]
         common: Common,
     },
-    /// Show the settings of a topic and of its channels.
+    /// Show a topic's settings, figures, channels and replicas.
     Show {
         /// The topic.
         topic: TopicName,
         #[command(flatten)]
         common: Common,
     },
-    /// List the topics, their nodes, and the progress of replicas that are being copied.
-    List(Common),
+    /// Create a topic.
+    Create(Changed),
+    /// Change settings of a topic, which is created if it is missing.
+    #[command(after_help = settings::TOPIC_SETTINGS)]
+    Set {
+        #[command(flatten)]
+        changed: Changed,
+        /// The settings.
+        #[arg(required = true, value_name = "NAME=VALUE", value_parser = settings::parse_setting)]
+        settings: Vec<(String, String)>,
+        /// Change a key rule although messages have keys of the old one, or shorten dedup_window.
+        #[arg(long)]
+        force: bool,
+    },
+    /// Hold new messages back from the topic's channels. Publishing goes on.
+    Pause(Changed),
+    /// Let the messages of a paused topic go on.
+    Unpause(Changed),
+    /// Drop the messages that no channel has yet. That cannot be undone.
+    Empty(Changed),
+    /// Delete a topic with all its channels and messages. That cannot be undone.
+    Delete(Changed),
     /// Set how many nodes keep a topic.
     Replicas {
-        /// The topic.
-        topic: TopicName,
+        #[command(flatten)]
+        changed: Changed,
         /// How many, from 1 to 9.
         #[arg(value_parser = clap::value_parser!(u8).range(1..=9))]
         replicas: u8,
-        #[command(flatten)]
-        common: Common,
     },
     /// Move a topic from one node to another. Ctrl-C ends the command and not the move.
     Move {
-        /// The topic.
-        topic: TopicName,
+        #[command(flatten)]
+        changed: Changed,
         /// The node that keeps it now: its id or name.
         #[arg(long, value_name = "ID")]
         from: String,
         /// The node that shall keep it instead.
         #[arg(long, value_name = "ID")]
         to: String,
-        #[command(flatten)]
-        common: Common,
     },
 }
 
-/// The name as it stands in a query: only `#` of `#ephemeral` needs another form there.
-fn in_query(topic: &TopicName) -> String {
-    topic.as_str().replace('#', "%23")
-}
-
-fn nodes_of(topic: &Topic) -> Vec<u64> {
-    topic.group.replicas.iter().map(|replica| replica.node).collect()
-}
-
 /// Carries the command out.
-pub(crate) async fn run(commands: TopicCommands) -> anyhow::Result<Exit> {
+pub(crate) async fn run(commands: TopicCommands) -> anyhow::Result<()> {
+    let act = async |kind, Changed { topic, changing }| changing.act(on_topic(kind, &topic)).await;
+    let destroy = async |kind, Changed { topic, changing }| changing.destroy(on_topic(kind, &topic)).await;
     match commands.command {
+        TopicCommand::List { sort, common } => topic_pages::list(&common, sort).await,
+        TopicCommand::Show { topic, common } => topic_pages::show(&common, &topic).await,
+        TopicCommand::Create(changed) => act(ActionKind::CreateTopic, changed).await,
+        TopicCommand::Pause(changed) => act(ActionKind::PauseTopic, changed).await,
+        TopicCommand::Unpause(changed) => act(ActionKind::UnpauseTopic, changed).await,
+        TopicCommand::Empty(changed) => destroy(ActionKind::EmptyTopic, changed).await,
+        TopicCommand::Delete(changed) => destroy(ActionKind::DeleteTopic, changed).await,
         TopicCommand::Set {
-            topic,
+            changed,
             settings,
             force,
-            common,
-        } => settings::of_topic(&common, &topic, settings, force).await?,
-        TopicCommand::Show { topic, common } => settings::of_topic(&common, &topic, Vec::new(), false).await?,
-        TopicCommand::List(common) => list(&common).await?,
-        TopicCommand::Replicas {
-            topic,
-            replicas,
-            common,
-        } => {
-            change(
-                &common.asked,
-                &format!("/cluster/topic/replicas?topic={}&replicas={replicas}", in_query(&topic)),
-            )
-            .await?;
-            let text = match replicas {
-                1 => format!("{topic} keeps one replica: if that node's disk is lost, so is the topic"),
-                _ => format!("{topic} gets {replicas} replicas, if the cluster has so many nodes"),
-            };
-            common.say(
-                &text,
-                &serde_json::json!({"topic": topic.as_str(), "replicas": replicas}),
-            )?;
-        }
-        TopicCommand::Move {
-            topic,
-            from,
-            to,
-            common,
-        } => {
-            let first = report(&common.asked).await?;
-            let (from, to) = (find(&first, &from)?.id, find(&first, &to)?.id);
-            change(
-                &common.asked,
-                &format!("/cluster/topic/move?topic={}&from={from}&to={to}", in_query(&topic)),
-            )
-            .await?;
-            until_moved(&common, &first, &topic, from, to).await?;
-        }
+        } => settings::of_topic(&changed.changing, &changed.topic, settings, force).await,
+        TopicCommand::Replicas { changed, replicas } => set_replicas(&changed, replicas).await,
+        TopicCommand::Move { changed, from, to } => move_replica(&changed, &from, &to).await,
     }
-    Ok(Exit::Ok)
 }
 
-async fn list(common: &Common) -> anyhow::Result<()> {
-    let report = report(&common.asked).await?;
-    let names = Names::of(&report.nodes);
-    for topic in &report.topics {
-        let nodes = nodes_of(topic);
-        let named = nodes.iter().map(|node| names.of_node(*node));
-        let copies = describe_copies(topic, &names).map(|copy| format!("({copy})"));
-        let learners = topic.group.learners.iter();
-        let learners: Vec<_> = learners
-            .map(|learner| serde_json::json!({"node": learner.node, "lag_entries": learner.lag_entries}))
-            .collect();
-        let json = serde_json::json!({
-            "topic": topic.name, "leader": topic.group.leader, "nodes": nodes,
-            "last_index": topic.group.last_index, "learners": learners,
-        });
-        let places: Vec<String> = named.chain(copies).collect();
-        common.say(&format!("{:<25}  {}", topic.name, places.join(" ")), &json)?;
+async fn set_replicas(Changed { topic, changing }: &Changed, replicas: u8) -> anyhow::Result<()> {
+    let action = Action {
+        count: Some(replicas.into()),
+        ..on_topic(ActionKind::SetReplicas, topic)
+    };
+    if changing.dry_run {
+        return changing.act(action).await;
     }
-    Ok(())
+    let nodes = changing.common.nodes()?;
+    let has_more = |found: &Topic| found.name == topic.as_str() && found.group.replicas.len() > replicas.into();
+    if changing.may_ask() && nodes.report().await?.topics.iter().any(has_more) {
+        changing.confirm(&nodes, action, topic.as_str()).await?;
+    }
+    let path = format!(
+        "{}?topic={}&replicas={replicas}",
+        cluster::REPLICAS,
+        in_query(topic.as_str())
+    );
+    nodes.change(&changing.audited(path)).await?;
+    let text = match replicas {
+        1 => format!("{topic} keeps one replica: if that node's disk is lost, so is the topic"),
+        _ => format!("{topic} gets {replicas} replicas, if the cluster has so many nodes"),
+    };
+    let json = serde_json::json!({"topic": topic.as_str(), "replicas": replicas});
+    changing.common.say(&text, &json)
+}
+
+async fn move_replica(Changed { topic, changing }: &Changed, from: &str, to: &str) -> anyhow::Result<()> {
+    let nodes = changing.common.nodes()?;
+    let first = nodes.report().await?;
+    let (from, to) = (find(&first, from)?.id, find(&first, to)?.id);
+    if changing.dry_run {
+        let names = Names::of(&first.nodes);
+        let action = Action {
+            node: Some(names.of_node(from)),
+            to: Some(names.of_node(to)),
+            ..on_topic(ActionKind::MoveReplica, topic)
+        };
+        return changing.act(action).await;
+    }
+    let path = format!(
+        "{}?topic={}&from={from}&to={to}",
+        cluster::MOVE,
+        in_query(topic.as_str())
+    );
+    nodes.change(&changing.audited(path)).await?;
+    complain("moving; Ctrl-C ends this command, and the move goes on");
+    let name = Names::of(&until_moved(&nodes, &first, topic, from, to).await?.nodes).of_node(to);
+    let json = serde_json::json!({"topic": topic.as_str(), "from": from, "to": to});
+    changing.common.say(&format!("{topic} is on {name}"), &json)
 }
 
 fn is_moved(report: &Report, topic: &TopicName, from: u64, to: u64) -> anyhow::Result<bool> {
@@ -153,20 +173,17 @@ fn is_moved(report: &Report, topic: &TopicName, from: u64, to: u64) -> anyhow::R
     Ok(nodes.contains(&to) && !nodes.contains(&from))
 }
 
-async fn until_moved(common: &Common, first: &Report, topic: &TopicName, from: u64, to: u64) -> anyhow::Result<()> {
-    complain("moving; Ctrl-C ends this command, and the move goes on");
-    let mut polling = Polling::new(&common.asked, first)?;
-    let (mut missing, mut copies) = (Vec::new(), CopyProgress::default());
+async fn until_moved(nodes: &Nodes, first: &Report, topic: &TopicName, from: u64, to: u64) -> anyhow::Result<Report> {
+    let (mut polling, mut copies) = (Polling::new(nodes, first), CopyProgress::new());
     loop {
         let report = polling.next().await?;
         if is_moved(&report, topic, from, to)? {
-            let json = serde_json::json!({"topic": topic.as_str(), "from": from, "to": to});
-            let name = Names::of(&report.nodes).of_node(to);
-            return common.say(&format!("{topic} is on {name}"), &json);
+            return Ok(report);
         }
         let may_get_it = report.nodes.iter().any(|node| node.id == to && !node.draining);
         anyhow::ensure!(may_get_it, "the move is called off: node {to} was drained or removed");
-        report_silent_nodes(&report, &mut missing);
-        copies.print_if_due(&report, |found| found.name == topic.as_str());
+        copies
+            .show(&polling.nodes, &report, |found| found.name == topic.as_str())
+            .await;
     }
 }

@@ -3,6 +3,7 @@
 mod as_nsqd;
 mod as_nsqlookupd;
 mod backup;
+mod command_line;
 mod connections;
 mod damage;
 mod disk_errors;
@@ -13,4 +14,5 @@ mod memory;
 mod power_cut;
 mod privacy;
 mod restart;
+mod roles;
 mod starts;

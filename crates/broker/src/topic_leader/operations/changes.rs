@@ -2,14 +2,15 @@
 
 use bytes::Bytes;
 use nsquorum_api::{
-    ChannelSettings, Count, Error, ErrorCode, Id, Operation, Position, SettingValues, Sought, TopicSettings,
+    ChannelSettings, Count, Error, ErrorCode, Id, Operation, Position, SettingValues, Sought, SweepKind, Swept,
+    TopicSettings,
 };
 use nsquorum_environment::Monotonic;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Channel, Decision, Event, LogTime, Refusal, SeekTarget, Seq, SeqRange, Setting, TopicState};
 
 use super::search::{Search, SearchStep};
-use super::sweep::{Sweep, SweepKind};
+use super::sweep::Sweep;
 use crate::administration::{AdminError, parse_settings};
 use crate::topic_context::TopicContext;
 use crate::topic_leader::pipeline::Pipeline;
@@ -47,7 +48,10 @@ pub(super) enum Work {
     SeekingTime(Box<Search>, ChannelName, bool),
     Sought,
     Sweeping(Sweep),
-    Finished,
+    /// A dry run has found this.
+    Counted(Swept),
+    /// So many messages are finished with the event.
+    Finished(u64),
 }
 
 impl Work {
@@ -105,7 +109,8 @@ impl Work {
                 Some(event) => Next::Store(event),
                 None => answer(&Count { count: sweep.count() }),
             }),
-            Self::Finished => Ok(answer(&Count { count: 1 })),
+            Self::Counted(swept) => Ok(answer(swept)),
+            Self::Finished(count) => Ok(answer(&Count { count: *count })),
         }
     }
 }
@@ -141,6 +146,7 @@ fn begin(operation: &Operation, leader: &mut Leader<'_>) -> Result<(Work, Option
             let target = match *to {
                 Position::Begin => SeekTarget::Begin,
                 Position::End => SeekTarget::End,
+                Position::Id(id) if id.0 == ids.of(state.next_seq()) => SeekTarget::At(state.next_seq()),
                 Position::Id(id) => SeekTarget::At(stored(id, leader)?),
                 Position::Time(time) if state.kept().is_some() => {
                     let search = Box::new(Search::for_seek(LogTime::new(time.0), state));
@@ -155,7 +161,26 @@ fn begin(operation: &Operation, leader: &mut Leader<'_>) -> Result<(Work, Option
             };
             Ok((Work::Sought, Some(event)))
         }
-        Operation::Finish(name, id) => Ok((Work::Finished, Some(finish(name, *id, leader)?))),
+        Operation::Finish(name, id) => Ok((Work::Finished(1), Some(finish(name, *id, leader)?))),
+        Operation::Sweep(name, asked) => {
+            let channel = source_of(name, state)?;
+            if asked.kind == SweepKind::Drop && channel.name() != name {
+                return Err(ErrorCode::DeadLetterChannel.because("it shows dead letters: discard them instead"));
+            }
+            if asked.kind != SweepKind::Redrive && !name.is_ephemeral() {
+                check_unprotected(state)?;
+            }
+            let sweep = Sweep::new(asked.kind, channel, asked.selection, leader.topic, ids)?;
+            match asked.bound {
+                None => Ok((Work::Counted(sweep.dry_run(leader.topic)), None)),
+                Some(bound) => Ok((Work::Sweeping(sweep.within(bound, channel, leader.topic)?), None)),
+            }
+        }
+        Operation::Release => {
+            let is_kept = state.channels().len() == 0 && state.kept_from() <= state.purge_floor();
+            let count = if is_kept { state.held_count() } else { 0 };
+            Ok((Work::Finished(count), (count > 0).then_some(Event::EmptyTopic)))
+        }
     }
 }
 

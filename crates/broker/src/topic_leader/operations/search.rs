@@ -310,6 +310,9 @@ fn shown(
             consumer: Some(death.consumer.to_string()).filter(|name| !name.is_empty()),
             time: Timestamp(death.at.get()),
         }),
+        parked: channel
+            .filter(|_| state == Some(MessageState::Dead))
+            .and_then(|channel| topic.channels.get(channel.incarnation())?.queue.behind(seq)),
         size: message.body.len() as u64,
         body: message.body[..message.body.len().min(BODY_BYTES_MAX)].to_vec(),
     }

@@ -185,10 +185,20 @@ impl KeyOrder {
         self.blocked_count
     }
 
-    /// While reading stands at the node's bound: the key with the most messages behind it, and how many.
-    pub(super) fn longest_if_full(&self) -> Option<(Option<&Key>, usize)> {
-        let lengths = self.lines.iter().map(|(key, line)| (key.as_ref(), line.gaps.len()));
-        self.is_full.then(|| lengths.max_by_key(|(_, length)| *length))?
+    /// Whether reading stands at the node's bound.
+    pub(super) const fn is_full(&self) -> bool {
+        self.is_full
+    }
+
+    /// The first unfinished message of each key that was read, ascending.
+    pub(super) fn firsts(&self) -> impl Iterator<Item = Seq> + '_ {
+        self.firsts.keys().copied()
+    }
+
+    /// How many messages were read that wait behind this one.
+    pub(super) fn behind(&self, seq: Seq) -> u64 {
+        let line = self.firsts.get(&seq).and_then(|key| self.lines.get(key));
+        line.map_or(0, |line| line.gaps.len() as u64)
     }
 }
 
@@ -218,7 +228,8 @@ mod tests {
             order.read(Seq::new(count * 100), None);
         }
         assert!((10_000_000..20_000_000).contains(&count), "{count}");
-        assert_eq!(order.longest_if_full(), Some((None, count as usize - 1)));
+        assert!(order.is_full());
+        assert_eq!(order.blocked_count(), count - 1);
         assert!(KeyOrder::default().may_read(&budget), "another channel has its share");
     }
 }

@@ -8,9 +8,7 @@
 //! An ordered channel has no tail: a message keeps its place, and [`KeyOrder`] says when it may go. The view of dead
 //! letters reads nothing, and has all its messages set aside.
 
-use nsquorum_topic::{
-    Attempts, Channel, ChannelIncarnation, Key, LogTime, MessageView, Seq, SeqRange, SeqSet, TopicState,
-};
+use nsquorum_topic::{Attempts, Channel, ChannelIncarnation, LogTime, MessageView, Seq, SeqRange, SeqSet, TopicState};
 
 use super::key_order::{KeyOrder, Turn};
 use super::set_aside::SetAside;
@@ -188,9 +186,20 @@ impl ChannelQueue {
         self.order.as_ref().map(|order| order.blocked_count())
     }
 
-    /// See [`KeyOrder::longest_if_full`].
-    pub(in crate::topic_leader) fn longest_key_if_full(&self) -> Option<(Option<&Key>, usize)> {
-        self.order.as_ref()?.longest_if_full()
+    /// See [`KeyOrder::is_full`].
+    pub(in crate::topic_leader) fn is_full(&self) -> bool {
+        self.order.as_ref().is_some_and(|order| order.is_full())
+    }
+
+    /// Of an ordered channel: see [`KeyOrder::behind`].
+    pub(in crate::topic_leader) fn behind(&self, seq: Seq) -> Option<u64> {
+        self.order.as_ref().map(|order| order.behind(seq))
+    }
+
+    /// Of an ordered channel: see [`KeyOrder::firsts`], and the first number that was not read.
+    pub(in crate::topic_leader) fn firsts_of_keys(&self) -> (impl Iterator<Item = Seq> + '_, Option<Seq>) {
+        let firsts = self.order.iter().flat_map(|order| order.firsts());
+        (firsts, self.order.as_ref().map(|_| self.unread.next()))
     }
 
     pub(super) fn empty(&mut self, up_to: Seq) {

@@ -134,6 +134,7 @@ impl Publishers {
                     | PublishError::KeyReused(_)
                     | PublishError::KeyReusedWithin
                     | PublishError::TopicHasSettings
+                    | PublishError::AuditTopic
                     | PublishError::UpgradeNotFinished),
                 )) => panic!("the topic has no settings: {why}"),
                 Ok(Err(PublishError::Quarantined)) => panic!("the leader has given up on an intact log"),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::commands::status::Report;
+use nsquorum_api::cluster::Report;
 
 /// What the backup does not have yet.
 #[derive(Debug)]
@@ -74,14 +74,15 @@ mod tests {
         let nodes = (1..=5).map(|node| {
             let state = if node == 5 { "down" } else { "up" };
             let address = format!("queue{node}");
-            json!({"id": node, "alive": node != 5, "state": state, "address": address, "http_port": 4151})
+            json!({"id": node, "alive": node != 5, "state": state, "address": address, "http_port": 4151,
+                "leads": 0})
         });
         let group = |replicas: &[(u64, bool)]| {
             let replicas = replicas
                 .iter()
                 .map(|(node, in_sync)| json!({"node": node, "in_sync": in_sync}));
             json!({
-                "replication_factor": 3, "in_sync": 3, "under_replicated": false,
+                "group": 1, "replication_factor": 3, "in_sync": 3, "under_replicated": false,
                 "replicas": replicas.collect::<Vec<_>>(),
             })
         };
@@ -92,6 +93,7 @@ mod tests {
         });
         let report = json!({
             "state": "ok", "problems": [], "replication_factor": 3, "metadata": group(&[]),
+            "asked": {"node": 1, "health": "OK"}, "feature_level": 1,
             "nodes": nodes.collect::<Vec<_>>(), "topics": topics.collect::<Vec<_>>(),
         });
         serde_json::from_value(report).expect("as a node answers")

@@ -3,10 +3,9 @@
 use std::path::{Component, Path};
 
 use anyhow::{Context as _, bail, ensure};
+use nsquorum_api::cluster::ListedFile;
 use nsquorum_storage::{Identity, refuse_later_version};
 use serde::{Deserialize, Serialize};
-
-use super::node_files::ListedFile;
 
 pub(super) use crate::backup_guard::MANIFEST_FILE;
 const FORMAT: u32 = 1;

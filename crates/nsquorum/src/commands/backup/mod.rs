@@ -20,11 +20,12 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::Args;
+use nsquorum_api::cluster::{BACKUP_COMPLETE, Report};
 use nsquorum_environment::{Clock as _, SystemClock, rfc3339};
 use nsquorum_verify::VerifyOptions;
 
 use crate::cli::parse_bytes;
-use crate::commands::status::{AskedArgs, Report, first_report, report_of};
+use crate::commands::reaching::{AskedArgs, Nodes};
 use crate::complaint::complain;
 use crate::exit::Exit;
 use crate::privacy::write_for_owner_only;
@@ -53,16 +54,20 @@ pub(crate) struct BackupArgs {
     /// was renamed.
     #[arg(long, value_name = "N")]
     keep: Option<NonZeroUsize>,
+    /// Print one JSON object at the end.
+    #[arg(long)]
+    json: bool,
 }
 
 /// Returns when the backup is on stable storage.
 pub(crate) async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
     write_for_owner_only();
+    let nodes = args.asked.nodes()?;
     let place = Place::open(&args.to, false).await?;
-    let (new, is_clean) = match make(&place, &args).await {
+    let (new, is_clean) = match make(&place, &nodes, &args).await {
         // Only the refusal of an upload tells that a bucket has Object Lock.
         Err(error) if asks_for_checksums(&format!("{error:#}")) => {
-            make(&Place::open(&args.to, true).await?, &args).await?
+            make(&Place::open(&args.to, true).await?, &nodes, &args).await?
         }
         made => made?,
     };
@@ -74,6 +79,10 @@ pub(crate) async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
         return Ok(Exit::ImpossibleData);
     }
     let warning = new.1.warning().inspect(|warning| complain(warning));
+    if warning.is_none() {
+        // Only for the nodes' display. Earlier releases do not have the route.
+        drop(nodes.change(BACKUP_COMPLETE).await);
+    }
     if let Some(keep) = args.keep {
         let deleted = delete_older(&place, keep, &new).await;
         deleted.context("the backup is made, but older ones are left")?;
@@ -94,20 +103,20 @@ async fn delete_older(place: &Place, keep: NonZeroUsize, new: &Before) -> anyhow
 }
 
 /// The new backup, and whether its files are clean as far as was checked.
-async fn make(place: &Place, args: &BackupArgs) -> anyhow::Result<(Before, bool)> {
+async fn make(place: &Place, nodes: &Nodes, args: &BackupArgs) -> anyhow::Result<(Before, bool)> {
     let before = place.newest().await?;
-    let (address, report) = first_report(&args.asked).await?;
+    let (address, report) = nodes.report_with_address().await?;
     let now = rfc3339(SystemClock::new().wall().as_secs());
     let name = place.begin(&catalog::name_at(&now)).await?;
     let mut sending = Sending {
         place,
         name: &name,
         before,
-        progress: Progress::new(args.rate),
+        progress: Progress::new(args.rate, args.json),
     };
     let topics: Vec<String> = report.topics.iter().map(|topic| topic.name.clone()).collect();
     let done = async {
-        let manifest = back_up_nodes(&mut sending, Manifest::new(now), address, report).await?;
+        let manifest = back_up_nodes(&mut sending, nodes, Manifest::new(now), address, report).await?;
         place.remove_others(&name, &manifest).await?;
         let (mut manifest, is_clean) = match place {
             Place::Folder(_) => checked(place.path_of(&name).into(), manifest).await?,
@@ -122,9 +131,20 @@ async fn make(place: &Place, args: &BackupArgs) -> anyhow::Result<(Before, bool)
         place.finish(&name, &manifest).await?;
         anyhow::Ok((manifest, is_clean))
     };
-    match done.await {
+    let done = done.await;
+    sending.progress.end();
+    match done {
         Ok((manifest, is_clean)) => {
-            say(&format!("{}: {}", place.path_of(&name), sending.progress.text()));
+            let (path, progress) = (place.path_of(&name), &sending.progress);
+            let json = serde_json::json!({
+                "path": path, "bytes_sent": progress.sent, "bytes_there_before": progress.kept,
+                "incomplete_topics": manifest.incomplete_topics,
+            });
+            say(&if args.json {
+                json.to_string()
+            } else {
+                format!("{path}: {}", progress.text())
+            });
             Ok(((name, manifest), is_clean))
         }
         Err(error) => {
@@ -148,6 +168,7 @@ async fn checked(backup: PathBuf, mut manifest: Manifest) -> anyhow::Result<(Man
 /// Backs up the node at `first`, and others as long as they have topics that are missing.
 async fn back_up_nodes(
     sending: &mut Sending<'_>,
+    nodes: &Nodes,
     mut manifest: Manifest,
     first: String,
     mut report: Report,
@@ -155,7 +176,7 @@ async fn back_up_nodes(
     let mut coverage = Coverage::new(&report);
     let mut next = Some(first.clone());
     while let Some(address) = next {
-        match back_up(sending, &address).await {
+        match back_up(sending, nodes, &address).await {
             Ok((node, after)) => {
                 coverage.take(node.node, &report, &after);
                 manifest.add(node)?;
@@ -164,7 +185,7 @@ async fn back_up_nodes(
             Err(error) if !manifest.nodes.is_empty() => complain(&format!("{address}: {error:#}")),
             Err(error) => return Err(error),
         }
-        if let Ok((_, newer)) = report_of(&[first.clone(), address]).await {
+        if let Ok(newer) = nodes.at(vec![first.clone(), address]).report().await {
             report = newer;
         }
         next = coverage.next(&report);
@@ -174,10 +195,10 @@ async fn back_up_nodes(
 }
 
 /// Backs one node up. The report is from just after its files were frozen.
-async fn back_up(sending: &mut Sending<'_>, address: &str) -> anyhow::Result<(NodeEntry, Report)> {
-    let files = NodeFiles::freeze(address).await?;
+async fn back_up(sending: &mut Sending<'_>, nodes: &Nodes, address: &str) -> anyhow::Result<(NodeEntry, Report)> {
+    let files = NodeFiles::freeze(&nodes.link, address).await?;
     let send = async {
-        let (_, after) = report_of(&[address.to_owned()]).await?;
+        let after = nodes.at(vec![address.to_owned()]).report().await?;
         anyhow::Ok((sending.send_all(&files).await?, after))
     };
     let sent = tokio::select! {

@@ -5,9 +5,12 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use nsquorum_http::{Method, NodeError, NodeErrorCause, ask_node_within};
+use nsquorum_api::ErrorCode;
+use nsquorum_api::cluster::{BACKUP, ListedFile, Listing};
+use nsquorum_http::Method;
 use nsquorum_storage::{IDENTITY_FILE, Identity};
-use serde::Deserialize;
+
+use crate::commands::reaching::{Link, Refusal, Trouble};
 
 /// Freezing takes as long as a flush, on a disk that is busy.
 const FREEZE_TIME_MAX: Duration = Duration::from_secs(300);
@@ -20,68 +23,23 @@ const OTHER_NODES_MAX: usize = 500;
 /// A node that hears nothing for a minute lets its files go.
 const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(15);
 
-/// A file as the node lists it.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub(super) struct ListedFile {
-    pub(super) name: String,
-    pub(super) bytes: u64,
-    pub(super) mark: u32,
-}
-
-#[derive(Debug, Deserialize)]
-struct Listing {
-    id: String,
-    files: Vec<ListedFile>,
-}
-
-const NOT_FOUND: &str = "BACKUP_NOT_FOUND";
-/// What to do about the answers of a node, by their codes.
-const REFUSALS: [(&str, &str); 5] = [
-    (
-        "BACKUP_RUNNING",
-        "another backup of this node is being made; if that was cut off, wait for a minute",
-    ),
-    (
-        NOT_FOUND,
-        "the node was started again, or has heard nothing of this backup for a minute; run it again",
-    ),
-    (
-        "DISK_FULL",
-        "the node's disk is nearly full, and while a backup is made deleted files keep their space; free some first",
-    ),
-    (
-        "NOT_IN_ADMIN_NETWORKS",
-        "run this on the node's machine, or name this machine in the node's --admin-networks",
-    ),
-    ("BACKUP_FAILED", "the node's log says why"),
-];
-
-/// Adds what to do, if that is known.
-fn explained(error: NodeError) -> anyhow::Error {
-    let advice = match &error.cause {
-        NodeErrorCause::Refused { text, .. } => REFUSALS.iter().find(|(code, _)| text.contains(code)),
-        _ => None,
-    };
-    match advice {
-        Some((_, advice)) => anyhow::Error::new(error).context(*advice),
-        None => error.into(),
-    }
-}
-
 /// They stay as they are until [`end`](Self::end), or until nobody has asked for them for a minute.
-#[derive(Debug)]
 pub(super) struct NodeFiles {
+    link: Link,
     address: String,
     listing: Listing,
 }
 
 impl NodeFiles {
-    pub(super) async fn freeze(address: &str) -> anyhow::Result<Self> {
-        let path = "/cluster/backup";
-        let answer = ask_node_within(FREEZE_TIME_MAX, address, Method::POST, path, Bytes::new()).await;
-        let answer = answer.map_err(explained)?;
+    pub(super) async fn freeze(link: &Link, address: &str) -> anyhow::Result<Self> {
+        let time_max = FREEZE_TIME_MAX.max(link.timeout().unwrap_or_default());
+        let answer = link
+            .send_within(time_max, address, Method::POST, BACKUP, Bytes::new())
+            .await;
+        let answer = answer.with_context(|| address.to_owned())?;
         let listing = serde_json::from_slice(&answer).context("the node's list of files cannot be read")?;
         Ok(Self {
+            link: link.clone(),
             address: address.to_owned(),
             listing,
         })
@@ -101,7 +59,7 @@ impl NodeFiles {
 
     /// A part of a file, from `offset` on; empty at its end.
     pub(super) async fn read(&self, file: &ListedFile, offset: u64) -> anyhow::Result<Bytes> {
-        let path = format!("/cluster/backup/{}?file={}&offset={offset}", self.listing.id, file.name);
+        let path = format!("{BACKUP}/{}?file={}&offset={offset}", self.listing.id, file.name);
         self.ask(Method::GET, &path).await
     }
 
@@ -117,23 +75,31 @@ impl NodeFiles {
     }
 
     pub(super) async fn end(&self) -> anyhow::Result<()> {
-        let path = format!("/cluster/backup/{}", self.listing.id);
+        let path = format!("{BACKUP}/{}", self.listing.id);
         self.ask(Method::DELETE, &path).await.map(drop)
     }
 
     async fn ask(&self, method: Method, path: &str) -> anyhow::Result<Bytes> {
         let (mut reads, mut other_nodes) = (1, 0);
+        let time_max = READ_TIME_MAX.max(self.link.timeout().unwrap_or_default());
         loop {
-            let error = match ask_node_within(READ_TIME_MAX, &self.address, method.clone(), path, Bytes::new()).await {
+            let sent = self
+                .link
+                .send_within(time_max, &self.address, method.clone(), path, Bytes::new());
+            let trouble = match sent.await {
                 Ok(answer) => return Ok(answer),
-                Err(error) => error,
+                Err(trouble) => trouble,
             };
-            match &error.cause {
-                NodeErrorCause::Refused { text, .. } if text.contains(NOT_FOUND) && other_nodes < OTHER_NODES_MAX => {
+            match trouble {
+                Trouble::Refused(Refusal {
+                    code: ErrorCode::BackupNotFound,
+                    ..
+                }) if other_nodes < OTHER_NODES_MAX => {
                     other_nodes += 1;
                 }
-                NodeErrorCause::Refused { .. } => return Err(explained(error)),
-                _ if reads == READS_MAX => return Err(explained(error)),
+                _ if reads == READS_MAX || matches!(trouble, Trouble::Refused(_)) => {
+                    return Err(trouble).context(self.address.clone());
+                }
                 _ => {
                     reads += 1;
                     tokio::time::sleep(READ_AGAIN_AFTER).await;

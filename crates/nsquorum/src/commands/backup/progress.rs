@@ -3,6 +3,11 @@
 use std::io::{self, Write as _};
 use std::time::{Duration, Instant};
 
+use indicatif::ProgressBar;
+
+use crate::commands::output::progress_bar;
+use crate::complaint::complain;
+
 /// Deleted files keep their space on the node while a backup runs.
 const RATE_MIN: u64 = 1 << 20;
 /// How often it is said how far the backup is.
@@ -15,12 +20,15 @@ pub(super) struct Progress {
     begun: Instant,
     told: Instant,
     expected: u64,
-    sent: u64,
-    kept: u64,
+    pub(super) sent: u64,
+    pub(super) kept: u64,
+    bar: ProgressBar,
+    /// Standard output is kept for one object.
+    json: bool,
 }
 
 impl Progress {
-    pub(super) fn new(rate: u64) -> Self {
+    pub(super) fn new(rate: u64, json: bool) -> Self {
         let now = Instant::now();
         Self {
             rate: rate.max(RATE_MIN),
@@ -29,12 +37,15 @@ impl Progress {
             expected: 0,
             sent: 0,
             kept: 0,
+            bar: progress_bar(),
+            json,
         }
     }
 
     /// So many bytes more will be sent.
     pub(super) fn expect(&mut self, bytes: u64) {
         self.expected += bytes;
+        self.bar.inc_length(bytes);
     }
 
     /// So many bytes need not be sent.
@@ -47,14 +58,21 @@ impl Progress {
         self.sent += bytes;
         let due = Duration::from_secs_f64(self.sent as f64 / self.rate as f64);
         tokio::time::sleep(due.saturating_sub(self.begun.elapsed())).await;
-        if self.told.elapsed() >= PROGRESS_INTERVAL {
+        self.bar.inc(bytes);
+        if self.bar.is_hidden() && self.told.elapsed() >= PROGRESS_INTERVAL {
             self.told = Instant::now();
-            say(&format!(
+            let tell = if self.json { complain } else { say };
+            tell(&format!(
                 "{} of {} sent",
                 mebibytes(self.sent),
                 mebibytes(self.expected)
             ));
         }
+    }
+
+    /// Takes the bar off the terminal.
+    pub(super) fn end(&self) {
+        self.bar.finish_and_clear();
     }
 
     pub(super) fn text(&self) -> String {

@@ -2,9 +2,10 @@
 
 use anyhow::{Context as _, ensure};
 use bytes::Bytes;
+use nsquorum_api::cluster::ListedFile;
 
 use super::manifest::{Before, FileEntry, NodeEntry};
-use super::node_files::{ListedFile, NodeFiles};
+use super::node_files::NodeFiles;
 use super::place::Place;
 use super::progress::Progress;
 

@@ -19,6 +19,7 @@ use clap::Args;
 use nsquorum_diskqueue::{DataPath, DataPathError, Position, Queue, QueueName, QueueReader, TopicEntry};
 
 use crate::cli::parse_duration;
+use crate::commands::reaching::{LinkArgs, ServerArgs};
 use crate::complaint::complain;
 use crate::exit::Exit;
 use progress::{Progress, on_disk};
@@ -30,6 +31,9 @@ const BATCH_BYTES_MAX: usize = 512 << 10;
 /// Messages of one request: what may come twice if its answer is lost.
 const BATCH_MESSAGES_MAX: usize = 1000;
 
+/// Not a default of the flag, because the environment comes before it.
+const ADDRESS_DEFAULT: &str = "127.0.0.1:4151";
+
 /// Flags of `import`.
 #[derive(Debug, Args)]
 pub(crate) struct ImportArgs {
@@ -37,7 +41,8 @@ pub(crate) struct ImportArgs {
     /// added.
     directory: PathBuf,
     /// HTTP address of a node that the messages go to; may be repeated, the others are tried when one does not answer.
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:4151")]
+    /// [default: 127.0.0.1:4151]
+    #[arg(long, value_name = "HOST:PORT", conflicts_with = "server")]
     nsqd_http_address: Vec<String>,
     /// Only read and check everything, and print what there is.
     #[arg(long)]
@@ -48,6 +53,13 @@ pub(crate) struct ImportArgs {
     /// How long to go on trying when no node takes a request.
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse_duration)]
     retry_for: Duration,
+    /// Print the report as one JSON object.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    server: ServerArgs,
+    #[command(flatten)]
+    link: LinkArgs,
 }
 
 /// Returns when everything is safe; `Exit::ImpossibleData` if messages could not be read, after the rest was imported.
@@ -72,10 +84,14 @@ pub(crate) async fn run(args: ImportArgs) -> anyhow::Result<Exit> {
             let (reader, count) = pass(queue.read(args.max_msg_size), None).await?;
             report.read(queue, 0, count, &reader);
         }
-        report.print(true);
+        report.print(true, args.json);
         return Ok(report.exit());
     }
-    let mut target = Target::new(args.nsqd_http_address.clone(), args.retry_for);
+    let mut addresses = args.server.or(&args.nsqd_http_address)?;
+    if addresses.is_empty() {
+        addresses.push(ADDRESS_DEFAULT.to_owned());
+    }
+    let mut target = Target::new(args.link.nodes(addresses)?, args.retry_for);
     // Whether it can be noted must be known before anything is sent.
     let mut progress = Progress::open(&args.directory, &queues).await?;
     for topic in data_path.topics() {
@@ -94,7 +110,7 @@ pub(crate) async fn run(args: ImportArgs) -> anyhow::Result<Exit> {
         move_queue(&args, queue, &mut target, &mut progress, &mut report).await?;
     }
     report.uncertain(target.uncertain());
-    report.print(false);
+    report.print(false, args.json);
     Ok(report.exit())
 }
 

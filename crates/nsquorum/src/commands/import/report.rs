@@ -64,10 +64,18 @@ impl Report {
         self.uncertain = messages;
     }
 
-    pub(super) fn print(&self, is_dry: bool) {
+    pub(super) fn print(&self, is_dry: bool, json: bool) {
         let done = if is_dry { "to import" } else { "imported" };
         let mut out = std::io::stdout().lock();
         // Without standard output there is no place for the report; the exit code says the rest.
+        if json {
+            let object = serde_json::json!({
+                "dry_run": is_dry, "messages": self.messages, "queues": self.queues, "uncertain": self.uncertain,
+                "damaged": self.is_damaged, "notes": self.text.lines().collect::<Vec<_>>(),
+            });
+            _ = writeln!(out, "{object}");
+            return;
+        }
         _ = write!(out, "{}", self.text);
         _ = writeln!(out, "{done}: {} messages of {} queues", self.messages, self.queues);
         if self.uncertain > 0 {

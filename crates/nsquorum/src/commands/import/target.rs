@@ -3,7 +3,10 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use nsquorum_http::{Method, NodeError, NodeErrorCause, StatusCode, ask_node};
+use nsquorum_api::ErrorCode;
+use nsquorum_http::{Method, StatusCode};
+
+use crate::commands::reaching::{Nodes, Trouble};
 
 /// How long to wait before the next node is tried.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -13,18 +16,17 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 pub(super) struct Stored;
 
 /// Sends requests to one node, and to the next when that does not take them.
-#[derive(Debug)]
 pub(super) struct Target {
-    addresses: Vec<String>,
+    nodes: Nodes,
     current: usize,
     retry_for: Duration,
     uncertain: u64,
 }
 
 impl Target {
-    pub(super) fn new(addresses: Vec<String>, retry_for: Duration) -> Self {
+    pub(super) fn new(nodes: Nodes, retry_for: Duration) -> Self {
         Self {
-            addresses,
+            nodes,
             current: 0,
             retry_for,
             uncertain: 0,
@@ -46,15 +48,15 @@ impl Target {
         let begun = Instant::now();
         let uncertain_before = self.uncertain;
         loop {
-            let address = &self.addresses[self.current % self.addresses.len()];
-            let Err(failure) = ask_node(address, Method::POST, path, body.clone()).await else {
+            let address = &self.nodes.addresses[self.current % self.nodes.addresses.len()];
+            let Err(failure) = self.nodes.link.send(address, Method::POST, path, body.clone()).await else {
                 return Ok(Stored);
             };
             if !was_refused(&failure) {
                 self.uncertain += messages;
             }
             if !may_pass(&failure) || begun.elapsed() >= self.retry_for {
-                return Err(explained(failure, self.uncertain > uncertain_before));
+                return Err(explained(address, failure, self.uncertain > uncertain_before));
             }
             self.current += 1;
             tokio::time::sleep(RETRY_PAUSE).await;
@@ -65,35 +67,35 @@ impl Target {
 /// Whether another try, or another node, may succeed. 503 is said while a node starts, has no majority, or has no
 /// space; a pause lasts as long as somebody likes. A node that lags has not heard yet of a topic that the import has
 /// created at another.
-fn may_pass(failure: &NodeError) -> bool {
-    match &failure.cause {
-        NodeErrorCause::Refused { status, text } => match *status {
-            StatusCode::SERVICE_UNAVAILABLE => !text.contains("TOPIC_PAUSED"),
-            StatusCode::NOT_FOUND => text.contains("TOPIC_NOT_FOUND"),
+fn may_pass(failure: &Trouble) -> bool {
+    match failure {
+        Trouble::Refused(refusal) => match refusal.status {
+            StatusCode::SERVICE_UNAVAILABLE => refusal.code != ErrorCode::TopicPaused,
+            StatusCode::NOT_FOUND => refusal.code == ErrorCode::TopicNotFound,
             _ => false,
         },
-        _ => true,
+        Trouble::Tls(_) => false,
+        Trouble::Connect(_) | Trouble::Lost(_) => true,
     }
 }
 
 /// Whether it is certain that nothing was stored.
-fn was_refused(failure: &NodeError) -> bool {
-    match &failure.cause {
-        NodeErrorCause::Connect(_) | NodeErrorCause::Path(_) => true,
-        NodeErrorCause::TimedOut(_) | NodeErrorCause::Exchange(_) => false,
-        NodeErrorCause::Refused { text, .. } => {
+fn was_refused(failure: &Trouble) -> bool {
+    match failure {
+        Trouble::Connect(_) | Trouble::Tls(_) => true,
+        Trouble::Lost(_) => false,
+        Trouble::Refused(refusal) => {
             !may_pass(failure)
-                || ["DISK_FULL", "TOO_MANY_DEFERRED", "TOPIC_NOT_FOUND"]
-                    .iter()
-                    .any(|code| text.contains(code))
+                || matches!(refusal.code, ErrorCode::DiskFull | ErrorCode::TopicNotFound)
+                || refusal.word == "TOO_MANY_DEFERRED"
         }
     }
 }
 
 /// The failure, with what it means for the messages and what to do.
-fn explained(failure: NodeError, is_uncertain: bool) -> anyhow::Error {
-    let is_paused = matches!(&failure.cause, NodeErrorCause::Refused { text, .. } if text.contains("TOPIC_PAUSED"));
-    let mut failure = anyhow::Error::new(failure);
+fn explained(address: &str, failure: Trouble, is_uncertain: bool) -> anyhow::Error {
+    let is_paused = matches!(&failure, Trouble::Refused(refusal) if refusal.code == ErrorCode::TopicPaused);
+    let mut failure = anyhow::Error::new(failure).context(address.to_owned());
     if is_paused {
         failure = failure.context(
             "a channel's own messages cannot be moved while the topic is paused; unpause it, with its channels paused, if nothing may be delivered",
@@ -114,7 +116,11 @@ mod tests {
     async fn judged(status: u16, code: &str) -> (bool, bool) {
         let answer = format!("HTTP/1.0 {status} x\r\n\r\n{{\"message\":\"{code}\"}}");
         let (address, server) = answering(vec![answer]).await;
-        let refused = ask_node(&address, Method::POST, "/", Bytes::new()).await.unwrap_err();
+        let refused = Nodes::default()
+            .link
+            .send(&address, Method::POST, "/", Bytes::new())
+            .await
+            .unwrap_err();
         server.await.unwrap();
         (may_pass(&refused), was_refused(&refused))
     }
@@ -165,7 +171,10 @@ mod tests {
             "HTTP/1.0 200 OK\r\n\r\nOK".to_owned(),
         ])
         .await;
-        let mut target = Target::new(vec![closed.to_string(), open], Duration::from_secs(60));
+        let mut target = Target::new(
+            Nodes::default().at(vec![closed.to_string(), open]),
+            Duration::from_secs(60),
+        );
         assert_eq!(target.publish("/mpub?topic=t", Bytes::new(), 7).await.unwrap(), Stored);
         assert_eq!(target.uncertain(), 7, "of the time-out alone");
         server.await.unwrap();
@@ -178,7 +187,7 @@ mod tests {
             "HTTP/1.0 200 OK\r\n\r\nOK".to_owned(),
         ])
         .await;
-        let mut target = Target::new(vec![address], Duration::from_secs(60));
+        let mut target = Target::new(Nodes::default().at(vec![address]), Duration::from_secs(60));
         let stored = target.publish("/channel/mpub?topic=t&channel=c", Bytes::new(), 7).await;
         assert_eq!(stored.unwrap(), Stored);
         assert_eq!(target.uncertain(), 0, "it has stored nothing");
@@ -191,7 +200,7 @@ mod tests {
             "HTTP/1.0 404 x\r\n\r\n{\"message\":\"TOPIC_NOT_FOUND\"}".to_owned(),
         ])
         .await;
-        let mut target = Target::new(vec![address], Duration::ZERO);
+        let mut target = Target::new(Nodes::default().at(vec![address]), Duration::ZERO);
         let refused = target.post("/channel/create?topic=t&channel=c").await.unwrap_err();
         assert!(format!("{refused:#}").contains("TOPIC_NOT_FOUND"), "{refused:#}");
         server.await.unwrap();

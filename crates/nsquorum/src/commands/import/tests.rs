@@ -54,6 +54,9 @@ impl Scene {
         run(ImportArgs {
             directory: self.directory.path().to_owned(),
             nsqd_http_address: vec![self.address.clone()],
+            server: Default::default(),
+            link: Default::default(),
+            json: false,
             dry_run: false,
             max_msg_size,
             retry_for: Duration::from_secs(60),

@@ -1,29 +1,36 @@
 //! `nsquorum status`: asks any node how the cluster is.
 
-mod asking;
 mod names;
 mod page;
 mod polling;
-mod report;
 
-use std::io::Write as _;
+use std::io::{IsTerminal as _, Write as _};
+use std::time::Duration;
 
 use clap::Args;
+use nsquorum_api::State;
+use nsquorum_api::cluster::{self, Report};
+use tokio::time::Instant;
 
-use crate::commands::reaching::parse;
+use crate::cli::parse_duration;
+use crate::commands::output::print;
+use crate::commands::reaching::{AskedArgs, Nodes, parse};
+use crate::complaint::explain;
 use crate::exit::Exit;
-use asking::ask;
-pub(crate) use asking::{AskedArgs, change, first_report, report, report_of};
 pub(crate) use names::Names;
 pub(crate) use polling::Polling;
-pub(crate) use report::{Node, Report, State, Topic};
+
+const WATCH_EVERY: Duration = Duration::from_secs(2);
+const WAIT_EVERY: Duration = Duration::from_millis(250);
+/// Puts the cursor home and clears the screen.
+const CLEAR: &str = "\x1b[H\x1b[2J";
 
 /// What `--help` says about them.
 pub(crate) const EXIT_CODES: &str = "\
 Exit codes:
   0  all is well
   1  no node answered
-  3  something is missing, but everything works
+  3  something is missing, but everything works; with --strict also a warning
   4  something does not work";
 
 /// Flags of `status`.
@@ -37,21 +44,71 @@ pub(crate) struct StatusArgs {
     /// List every topic, not only the first ones and those with problems.
     #[arg(long)]
     all: bool,
+    /// Print it again every two seconds, until Ctrl-C.
+    #[arg(long, conflicts_with = "wait")]
+    watch: bool,
+    /// Wait until all is well, for a minute or for this time at most.
+    #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "60s")]
+    #[arg(value_parser = parse_duration)]
+    wait: Option<Duration>,
+    /// All is well only without warnings, such as a channel that nobody reads.
+    #[arg(long)]
+    strict: bool,
 }
 
 /// Prints the cluster's state; the exit code says whether all is well.
 pub(crate) async fn run(args: StatusArgs) -> anyhow::Result<Exit> {
-    let (_, text) = ask(&args.asked.addresses()?).await?;
-    let report: Report = parse(&text)?;
-    let out = if args.json {
-        format!("{}\n", text.trim_end())
+    let nodes = args.asked.nodes()?;
+    if args.watch {
+        return tokio::select! {
+            () = watch(&args, &nodes) => Ok(Exit::Ok),
+            interrupted = tokio::signal::ctrl_c() => Ok(interrupted?.into()),
+        };
+    }
+    let begun = Instant::now();
+    loop {
+        let seen = look(&args, &nodes).await;
+        if matches!(seen, Ok((_, Exit::Ok))) || begun.elapsed() >= args.wait.unwrap_or_default() {
+            let (text, exit) = seen?;
+            return print(&text).map(|()| exit);
+        }
+        tokio::time::sleep(WAIT_EVERY).await;
+    }
+}
+
+/// Returns when nobody reads the output any more.
+async fn watch(args: &StatusArgs, nodes: &Nodes) {
+    let clear = if std::io::stdout().is_terminal() && !args.json {
+        CLEAR
     } else {
-        page::text(&report, args.all)
+        ""
     };
-    std::io::stdout().lock().write_all(out.as_bytes())?;
-    Ok(match report.state {
+    loop {
+        let text = match look(args, nodes).await {
+            Ok((text, _)) => text,
+            Err(error) if args.json => serde_json::json!({"error": explain(&error)}).to_string(),
+            Err(error) => explain(&error),
+        };
+        if writeln!(std::io::stdout(), "{clear}{text}").is_err() {
+            return;
+        }
+        tokio::time::sleep(WATCH_EVERY).await;
+    }
+}
+
+async fn look(args: &StatusArgs, nodes: &Nodes) -> anyhow::Result<(String, Exit)> {
+    let (_, answer) = nodes.read(cluster::STATUS).await?;
+    let report: Report = parse(&answer)?;
+    let text = match args.json {
+        true => String::from_utf8_lossy(&answer).into_owned(),
+        false => page::text(&report, args.all),
+    };
+    let has_warnings = !report.problems.is_empty() || !report.details.is_empty();
+    let exit = match report.state {
+        State::Ok if args.strict && has_warnings => Exit::Degraded,
         State::Ok => Exit::Ok,
         State::Degraded => Exit::Degraded,
         State::Unavailable => Exit::Unavailable,
-    })
+    };
+    Ok((text.trim_end().to_owned(), exit))
 }

@@ -2,29 +2,27 @@
 
 use std::collections::BTreeMap;
 
-use super::report::Node;
+use nsquorum_api::cluster::{Node, node_name};
 
-/// Longer host names do not fit into the tables, and cut ones may be equal.
-pub(super) const WIDTH: usize = 14;
+/// Of a column of names, unless one is longer.
+const WIDTH_MIN: usize = 14;
 
-/// Names by node id. A node is called as its host, without the domain, if that tells it apart; else it has its id,
-/// which is what logs name.
+/// Names by node id.
 pub(crate) struct Names(BTreeMap<u64, String>);
 
 impl Names {
     pub(crate) fn of(nodes: &[Node]) -> Self {
-        let host = |node: &Node| -> Option<String> {
-            let name = node.hostname.as_deref()?.split('.').next()?;
-            let is_name = (1..=WIDTH).contains(&name.chars().count()) && name.parse::<u64>().is_err();
-            is_name.then(|| name.to_owned())
-        };
-        let hosts: Vec<Option<String>> = nodes.iter().map(host).collect();
-        let is_unique = |name: &String| hosts.iter().flatten().filter(|other| *other == name).count() == 1;
-        let name = |(node, host): (&Node, &Option<String>)| {
-            let name = host.clone().filter(is_unique);
-            (node.id, name.unwrap_or_else(|| node.id.to_string()))
-        };
-        Self(nodes.iter().zip(&hosts).map(name).collect())
+        let hosts = nodes.iter().filter_map(|node| node.hostname.as_deref());
+        let name = |node: &Node| (node.id, node_name(node.id, node.hostname.as_deref(), hosts.clone()));
+        Self(nodes.iter().map(name).collect())
+    }
+
+    /// Of a column of names. They are never cut: commands take them.
+    pub(super) fn width(&self) -> usize {
+        self.0
+            .values()
+            .map(|name| name.chars().count())
+            .fold(WIDTH_MIN, usize::max)
     }
 
     pub(crate) fn of_node(&self, id: u64) -> String {
@@ -54,15 +52,8 @@ mod tests {
     fn names(hosts: &[Option<&str>]) -> Vec<String> {
         let node = |(index, host): (usize, &Option<&str>)| Node {
             id: 1_000_000_001 + index as u64,
-            alive: true,
-            state: "up".to_owned(),
-            version: None,
             hostname: host.map(str::to_owned),
-            address: None,
-            http_port: None,
-            draining: false,
-            leaving: false,
-            topics_left: None,
+            ..Node::default()
         };
         let nodes: Vec<Node> = hosts.iter().enumerate().map(node).collect();
         let names = Names::of(&nodes);
@@ -79,8 +70,8 @@ mod tests {
             names(&[Some("vm"), Some("vm"), Some("other")]),
             ["1000000001", "1000000002", "other"]
         );
-        assert_eq!(names(&[Some("10.0.0.1"), None]), ["1000000001", "1000000002"]);
-        assert_eq!(names(&[Some("a-name-of-fifteen")]), ["1000000001"]);
+        assert_eq!(names(&[Some("10.0.0.1"), None]), ["10.0.0.1", "1000000002"]);
+        assert_eq!(names(&[Some("ip-10-0-100-200")]), ["ip-10-0-100-200"]);
     }
 
     #[test]

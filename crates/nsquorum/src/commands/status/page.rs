@@ -1,9 +1,12 @@
-//! The answer for people: what is wrong first, then nodes, then topics, in 80 columns.
+//! The answer for people: what is wrong first, then nodes, then topics, in 80 columns unless names are long.
 
 use std::fmt::Write as _;
 
-use super::names::{self, Names};
-use super::report::{Group, Node, Report, State};
+use nsquorum_api::State;
+use nsquorum_api::cluster::{Group, Node, Replica, Report};
+use nsquorum_display::visible;
+
+use super::names::Names;
 
 /// Topics without problems that are listed unless all are asked for.
 const TOPICS_MAX: usize = 20;
@@ -13,6 +16,7 @@ const WIDTH: usize = 80;
 pub(super) fn text(report: &Report, all: bool) -> String {
     let mut text = String::new();
     let names = Names::of(&report.nodes);
+    let width = names.width();
     let (nodes, factor) = (report.nodes.len(), report.replication_factor);
     let says = match report.state {
         State::Ok => "OK",
@@ -22,7 +26,7 @@ pub(super) fn text(report: &Report, all: bool) -> String {
     // Writing to a String does not fail; so below.
     _ = writeln!(text, "{says}");
     for problem in &report.problems {
-        wrap(&mut text, &names.in_sentence(problem));
+        wrap(&mut text, &visible(&names.in_sentence(problem)));
     }
     _ = writeln!(
         text,
@@ -34,7 +38,8 @@ pub(super) fn text(report: &Report, all: bool) -> String {
     );
     _ = writeln!(
         text,
-        "\nNODE            HTTP                    STATE        LEADS  VERSION  ID"
+        "\n{:<width$}  HTTP                    STATE        LEADS  VERSION  ID",
+        "NODE"
     );
     let mut nodes: Vec<&Node> = report.nodes.iter().collect();
     nodes.sort_by_key(|node| names.of_node(node.id));
@@ -44,7 +49,8 @@ pub(super) fn text(report: &Report, all: bool) -> String {
     }
     _ = writeln!(
         text,
-        "\nTOPIC                      LEADER          IN SYNC  ENTRIES BEHIND"
+        "\nTOPIC                      {:<width$}  IN SYNC  ENTRIES BEHIND",
+        "LEADER"
     );
     text.push_str(&line("(metadata)", &report.metadata, &names));
     let mut listed = 0;
@@ -85,8 +91,9 @@ fn wrap(text: &mut String, problem: &str) {
 
 /// At most so many characters, and a sign that there were more.
 fn cut(text: &str, width: usize) -> String {
+    let text = visible(text);
     if text.chars().count() <= width {
-        return text.to_owned();
+        return text.into_owned();
     }
     let kept: String = text.chars().take(width - 1).collect();
     format!("{kept}…")
@@ -110,7 +117,7 @@ fn line_of(node: &Node, names: &Names, leads: usize) -> String {
         cut(&state, 11),
         cut(node.version.as_deref().unwrap_or("-"), 7),
         node.id,
-        width = names::WIDTH,
+        width = names.width(),
     )
 }
 
@@ -126,7 +133,7 @@ fn line(topic: &str, group: &Group, names: &Names) -> String {
         "{:<25}  {leader:<width$}  {in_sync:<7}  {}\n",
         cut(topic, 25),
         farthest_behind(group, names),
-        width = names::WIDTH,
+        width = names.width(),
     )
 }
 
@@ -135,7 +142,7 @@ fn farthest_behind(group: &Group, names: &Names) -> String {
     if group.leader.is_none() {
         return "unknown".to_owned();
     }
-    let lag = |replica: &&super::report::Replica| replica.lag_entries.unwrap_or(u64::MAX);
+    let lag = |replica: &&Replica| replica.lag_entries.unwrap_or(u64::MAX);
     // A voter that is behind matters more than a copy.
     let learners = group.learners.iter().filter(|_| !group.under_replicated);
     match group.replicas.iter().chain(learners).max_by_key(lag) {
@@ -157,7 +164,8 @@ fn entries(count: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::report::{Replica, Topic};
+    use nsquorum_api::cluster::{Asked, Topic};
+
     use super::*;
 
     fn group(leader: Option<u64>, lag: Option<u64>) -> Group {
@@ -165,6 +173,7 @@ mod tests {
             node,
             in_sync: leader.map(|_| lag_entries == Some(0)),
             lag_entries,
+            fault: None,
         };
         let replicas = vec![
             replica(1_234_567_890, Some(0)),
@@ -173,12 +182,11 @@ mod tests {
         ];
         Group {
             leader,
-            last_index: None,
-            learners: Vec::new(),
             replication_factor: 3,
             in_sync: if lag == Some(0) { 3 } else { 2 },
             under_replicated: lag != Some(0) || leader.is_none(),
             replicas,
+            ..Group::default()
         }
     }
 
@@ -188,15 +196,16 @@ mod tests {
             alive: ["here", "up"].contains(&state),
             state: state.to_owned(),
             version: Some("10.10.10-rc1".to_owned()),
-            hostname: Some(format!("host-name-{id}.example.com")),
+            hostname: Some("one-name-for-all.example.com".to_owned()),
             address: Some("a-rather-long-host-name.queues.example.com".to_owned()),
             http_port: Some(41_510),
-            draining: false,
-            leaving: false,
-            topics_left: None,
+            ..Node::default()
         };
         Report {
             state: State::Degraded,
+            details: Vec::new(),
+            asked: Asked::default(),
+            feature_level: 1,
             problems: vec![format!("{} is in a bad way", "a topic with words ".repeat(9))],
             replication_factor: 3,
             nodes: vec![

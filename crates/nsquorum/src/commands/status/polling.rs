@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
+use nsquorum_api::cluster::Report;
 use tokio::time::Instant;
 
-use super::asking::{AskedArgs, report_of};
-use super::report::Report;
+use crate::commands::reaching::Nodes;
 use crate::complaint::complain;
 
 /// Between two reports.
@@ -16,7 +16,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 /// Asks the named nodes, and the other nodes of their cluster if those do not answer: a named one may be leaving.
 pub(crate) struct Polling {
-    addresses: Vec<String>,
+    pub(crate) nodes: Nodes,
     /// Of the cluster's nodes. An address that a node announces may lead to another cluster from here.
     ids: Vec<u64>,
     next: Instant,
@@ -24,15 +24,15 @@ pub(crate) struct Polling {
 
 impl Polling {
     /// `first` is a report of a named node.
-    pub(crate) fn new(asked: &AskedArgs, first: &Report) -> anyhow::Result<Self> {
-        let mut addresses = asked.addresses()?;
+    pub(crate) fn new(named: &Nodes, first: &Report) -> Self {
+        let mut addresses = named.addresses.clone();
         let others = first.nodes.iter().filter(|node| node.state != "here");
         addresses.extend(others.filter_map(|node| node.http_address()));
-        Ok(Self {
-            addresses,
+        Self {
+            nodes: named.at(addresses),
             ids: first.nodes.iter().map(|node| node.id).collect(),
             next: Instant::now(),
-        })
+        }
     }
 
     /// The next report; the first one at once.
@@ -41,10 +41,10 @@ impl Polling {
         loop {
             tokio::time::sleep_until(self.next).await;
             self.next = Instant::now() + POLL_EVERY;
-            let error = match report_of(&self.addresses).await {
+            let error = match self.nodes.report_with_address().await {
                 Ok((_, report)) if report.nodes.iter().any(|node| self.ids.contains(&node.id)) => return Ok(report),
                 Ok((address, _)) => {
-                    self.addresses.retain(|known| *known != address);
+                    self.nodes.addresses.retain(|known| *known != address);
                     anyhow::anyhow!("{address} belongs to another cluster")
                 }
                 Err(error) => error,
@@ -64,7 +64,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn it_ends_when_no_node_answers_any_more() {
         let mut polling = Polling {
-            addresses: Vec::new(),
+            nodes: Nodes::default(),
             ids: vec![1],
             next: Instant::now(),
         };

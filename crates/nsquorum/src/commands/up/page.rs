@@ -48,6 +48,7 @@ fn text(plan: &Plan, pids: &[u32], dir: &str, program_folder: Option<&str>) -> S
             node.name, node.tcp, node.http, node.lookup_http
         );
     }
+    _ = writeln!(text, "\nThe console: http://{}/console/", plan.nodes[0].http);
     text.push_str("\nTry in another terminal, line by line:\n\n");
     if let Some(folder) = program_folder {
         _ = writeln!(text, "  PATH={folder}:$PATH");
@@ -126,6 +127,7 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("--lookupd-http-address=127.0.0.1:4161 "), "{text}");
+        assert!(text.contains(" http://127.0.0.1:4151/console/\n"), "{text}");
         let elsewhere = page(3, 24_150, Some("/opt/queue"));
         assert!(elsewhere.contains("\n  PATH=/opt/queue:$PATH\n"), "{elsewhere}");
         assert!(

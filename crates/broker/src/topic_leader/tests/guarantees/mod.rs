@@ -9,6 +9,7 @@ mod history;
 mod keys;
 mod order;
 mod peeking;
+mod previews;
 mod promises;
 mod replay;
 mod rig;

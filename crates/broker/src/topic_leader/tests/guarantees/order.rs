@@ -178,10 +178,9 @@ fn at_the_memory_bound_a_channel_reads_no_further_until_its_key_moves() {
     rig.publish("other/y");
     rig.pass_ms(1000);
     assert_eq!(rig.held(worker), [1]);
-    let warnings = rig.stats().warnings;
-    assert!(warnings.iter().any(|line| line.contains("key \"x\"")), "{warnings:?}");
+    assert!(rig.figures().channels[0].is_full);
     assert_eq!(rig.drain(worker).len(), 61);
-    assert!(rig.stats().warnings.is_empty());
+    assert!(!rig.figures().channels[0].is_full);
 }
 
 #[test]

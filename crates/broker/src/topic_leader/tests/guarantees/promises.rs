@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nsquorum_api::Operation;
+use nsquorum_api::{Operation, Sweep, SweepKind};
 use nsquorum_environment::Monotonic;
 use nsquorum_topic::{Channel, ChannelIncarnation, Seq, TopicState};
 
@@ -37,7 +37,22 @@ impl Promises {
     pub(super) fn asked(&mut self, operation: &Operation) {
         match operation {
             Operation::Finish(_, id) => _ = self.cancelled.insert(id.0),
-            Operation::Discard(..) => self.may_discard = true,
+            Operation::Sweep(
+                _,
+                Sweep {
+                    kind: SweepKind::Drop,
+                    bound: Some(bound),
+                    ..
+                },
+            ) => self.cancelled.extend(1..bound.end),
+            Operation::Discard(..)
+            | Operation::Sweep(
+                _,
+                Sweep {
+                    kind: SweepKind::Discard,
+                    ..
+                },
+            ) => self.may_discard = true,
             _ => {}
         }
     }

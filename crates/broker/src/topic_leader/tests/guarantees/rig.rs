@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_api::{Count, ErrorCode, Id, Message, Request};
-use nsquorum_environment::Monotonic;
+use nsquorum_environment::{Monotonic, WallTime};
 use nsquorum_ids::{FEATURE_LEVEL, LogIndex, NodeId, NodeIncarnation, Term};
 use nsquorum_protocol::GivenKeys;
 use nsquorum_storage::{ENTRY_HEADER_BYTES, EntryKind};
@@ -16,6 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::promises::Promises;
 use crate::client_description::ClientDescription;
 use crate::dice::Dice;
+use crate::figures::TopicFigures;
 use crate::leases::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::publish::{PublishResult, Receipt};
 use crate::stats::{ChannelStats, TopicStats};
@@ -483,5 +484,15 @@ impl Rig {
     pub(super) fn stats_of(&mut self, name: &str) -> ChannelStats {
         let mut channels = self.stats().channels.into_iter();
         channels.find(|stats| stats.name.as_str() == name).expect("it exists")
+    }
+
+    pub(super) fn figures(&mut self) -> TopicFigures {
+        let mut figures = None;
+        self.tell(|roles, now| {
+            figures = roles
+                .as_leader()
+                .map(|leader| leader.figures(now, WallTime::default(), true))
+        });
+        figures.expect("it leads")
     }
 }

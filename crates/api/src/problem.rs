@@ -1,0 +1,122 @@
+//! What is wrong, and what to do about it.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::position::Timestamp;
+use crate::word::as_word;
+
+/// Whether publishes and deliveries work, and what the next failure would do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum State {
+    /// Everything is there. There may be warnings.
+    Ok,
+    /// Everything works, but something is missing.
+    Degraded,
+    /// Some topic, or the creation of topics, does not work.
+    Unavailable,
+}
+as_word!(State);
+
+/// How bad a problem is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Severity {
+    /// It needs attention, and changes no state.
+    Warning,
+    /// Everything works, but something is missing.
+    Degraded,
+    /// Something does not work.
+    Unavailable,
+}
+as_word!(Severity);
+
+/// The kind of a problem.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ProblemCode {
+    /// Topics cannot be created or deleted.
+    NoMetadataLeader,
+    /// Topics have no leader.
+    NoLeader,
+    /// A leader lacks acknowledged messages.
+    LostCommits,
+    /// The node that answers refuses publishes.
+    RefusesPublishes,
+    /// A node does not answer.
+    NodeDown,
+    /// A node's clock differs from most others.
+    ClockWrong,
+    /// A node's disk is full, or almost.
+    DiskFull,
+    /// Topics are not on the wanted nodes yet.
+    Moving,
+    /// Two nodes are no safer than one.
+    TwoNodes,
+    /// Stored data are damaged.
+    Damaged,
+    /// Topics lack a replica in sync.
+    UnderReplicated,
+    /// Messages wait in a topic without channels.
+    NoChannel,
+    /// Messages wait in a channel without consumers.
+    NoConsumer,
+    /// Consumers finish nothing.
+    Stuck,
+    /// A message is older than `--late-after`.
+    Late,
+    /// A channel has dead letters.
+    DeadLetters,
+    /// An ordered channel reads no further.
+    KeysFull,
+    /// Messages were dropped under `dedup_conflict=ignore`.
+    IgnoredConflicts,
+    /// Clients may have given up on messages.
+    LateFinishes,
+    /// The flags or the directory of the node that answers need attention.
+    NodeSetup,
+    /// A kind of a later release.
+    #[serde(other)]
+    Other,
+}
+as_word!(ProblemCode);
+
+/// What a problem is about. Without any field: the cluster.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Subject {
+    /// The id of a node.
+    pub node: Option<String>,
+    /// A topic.
+    pub topic: Option<String>,
+    /// A channel of that topic.
+    pub channel: Option<String>,
+}
+
+/// Something that needs attention.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Problem {
+    /// Its kind.
+    pub code: ProblemCode,
+    /// How bad it is.
+    pub severity: Severity,
+    /// What it is about.
+    pub subject: Subject,
+    /// When it began, if that is known.
+    pub since: Option<Timestamp>,
+    /// What is wrong, without a full stop. The words may change.
+    pub text: String,
+    /// What follows from it and what to do, in whole sentences. A command stands between backticks.
+    pub advice: String,
+}
+
+impl State {
+    /// The state of a cluster with these problems.
+    pub fn of(problems: &[Problem]) -> Self {
+        match problems.iter().map(|problem| problem.severity).max() {
+            None | Some(Severity::Warning) => Self::Ok,
+            Some(Severity::Degraded) => Self::Degraded,
+            Some(Severity::Unavailable) => Self::Unavailable,
+        }
+    }
+}

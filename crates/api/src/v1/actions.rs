@@ -1,0 +1,195 @@
+//! Changes, and their previews.
+
+use nsquorum_display::shell_word;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::position::Id;
+use crate::word::as_word;
+
+/// What an action does, and which fields it needs. Those about a channel need `topic` and `channel`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ActionKind {
+    /// Needs `topic`, as the next six do.
+    CreateTopic,
+    /// Holds new messages back from its channels.
+    PauseTopic,
+    /// Lets them go on.
+    UnpauseTopic,
+    /// Drops the messages that no channel has yet.
+    EmptyTopic,
+    /// Deletes it with all channels.
+    DeleteTopic,
+    /// Needs `settings`.
+    ConfigureTopic,
+    /// Needs `count`.
+    SetReplicas,
+    /// Needs `topic`, `node`, and another node in `to`.
+    MoveReplica,
+    /// Creates a channel of an existing topic.
+    CreateChannel,
+    /// Stops its deliveries.
+    PauseChannel,
+    /// Lets them go on.
+    UnpauseChannel,
+    /// Drops its waiting and deferred messages. Dead letters and what consumers hold stay.
+    EmptyChannel,
+    /// Deletes it with all its messages.
+    DeleteChannel,
+    /// Needs `settings`.
+    ConfigureChannel,
+    /// Needs `to`: `begin`, `end`, an id or a time.
+    Seek,
+    /// Needs `id`.
+    Finish,
+    /// Delivers dead letters again: `id`, the oldest `count`, or all.
+    Redrive,
+    /// Drops dead letters, chosen likewise.
+    Discard,
+    /// Needs `node`, as the next two do.
+    DrainNode,
+    /// Takes a drain or a removal back.
+    UndrainNode,
+    /// Drains it, and removes it for good.
+    RemoveNode,
+}
+as_word!(ActionKind);
+
+/// The body of `POST /api/v1/actions`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Action {
+    /// What to do.
+    pub kind: ActionKind,
+    /// The topic.
+    pub topic: Option<String>,
+    /// The channel.
+    pub channel: Option<String>,
+    /// The id or name of a node.
+    pub node: Option<String>,
+    /// One message.
+    pub id: Option<Id>,
+    /// How many dead letters or replicas.
+    pub count: Option<u64>,
+    /// Where a channel begins, or the node that gets a replica.
+    pub to: Option<String>,
+    /// Names and values. An empty value removes a setting.
+    #[serde(default)]
+    pub settings: std::collections::BTreeMap<String, String>,
+    /// Lets a seek drop unfinished messages, or a setting change although keys are in use.
+    #[serde(default)]
+    pub force: bool,
+    /// For the audit trail.
+    pub reason: Option<String>,
+    /// Only answers what would happen.
+    #[serde(default)]
+    pub dry_run: bool,
+    /// From the dry run. With it a redrive, a discard or the emptying of a channel touches only what the dry run
+    /// counted, a deletion or seek is refused if its subject was made anew, and sending the action again does nothing
+    /// more.
+    pub as_of: Option<String>,
+    /// Goes on although the audit trail cannot be written.
+    #[serde(default)]
+    pub unaudited: bool,
+}
+
+/// What an action did, or would do.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Outcome {
+    /// False after a dry run.
+    pub done: bool,
+    /// Messages that it touches.
+    pub count: Option<u64>,
+    /// To be sent with the real action.
+    pub as_of: Option<String>,
+    /// The action in a few words, with its count: `Redrive 12 messages`.
+    pub label: String,
+    /// What follows from it, in whole sentences.
+    pub effect: String,
+    /// The name that a person should type first, if it cannot be undone.
+    pub confirm: Option<String>,
+    /// The same action for a shell.
+    pub command: String,
+}
+
+impl Action {
+    /// An action without any field.
+    pub const fn new(kind: ActionKind) -> Self {
+        Self {
+            kind,
+            topic: None,
+            channel: None,
+            node: None,
+            id: None,
+            count: None,
+            to: None,
+            settings: std::collections::BTreeMap::new(),
+            force: false,
+            reason: None,
+            dry_run: false,
+            as_of: None,
+            unaudited: false,
+        }
+    }
+
+    /// The same action for a shell. Whatever a caller wrote stays one word.
+    pub fn command(&self) -> String {
+        use ActionKind as Kind;
+        let (mut names, mut flags): (Vec<String>, Vec<String>) = (Vec::new(), Vec::new());
+        names.extend(self.topic.iter().chain(&self.channel).cloned());
+        names.extend(self.settings.iter().map(|(name, value)| format!("{name}={value}")));
+        let count = self.count.map(|count| count.to_string());
+        match self.kind {
+            Kind::SetReplicas => names.extend(count),
+            Kind::MoveReplica => flags.extend(self.node.iter().map(|node| format!("--from={}", shell_word(node)))),
+            Kind::DrainNode | Kind::RemoveNode | Kind::UndrainNode => names.extend(self.node.clone()),
+            Kind::Discard if self.id.is_none() && count.is_none() => flags.push("--all".to_owned()),
+            _ => flags.extend(count.map(|count| format!("--count={count}"))),
+        }
+        flags.extend(self.id.map(|id| format!("--id={id}")));
+        flags.extend(self.to.iter().map(|to| format!("--to={}", shell_word(to))));
+        let force = if self.kind == Kind::Seek { "--drop" } else { "--force" };
+        flags.extend(self.force.then(|| force.to_owned()));
+        flags.extend(
+            self.reason
+                .iter()
+                .map(|reason| format!("--reason={}", shell_word(reason))),
+        );
+        // NSQ's names may begin with a dash.
+        let words = names.iter().map(|name| shell_word(name));
+        let words: Vec<String> = match names.iter().any(|name| name.starts_with('-')) {
+            true => flags.into_iter().chain(["--".to_owned()]).chain(words).collect(),
+            false => words.chain(flags).collect(),
+        };
+        format!("nsquorum {} {}", self.kind.command(), words.join(" "))
+    }
+}
+
+impl ActionKind {
+    const fn command(self) -> &'static str {
+        match self {
+            Self::CreateTopic => "topic create",
+            Self::PauseTopic => "topic pause",
+            Self::UnpauseTopic => "topic unpause",
+            Self::EmptyTopic => "topic empty",
+            Self::DeleteTopic => "topic delete",
+            Self::ConfigureTopic => "topic set",
+            Self::SetReplicas => "topic replicas",
+            Self::MoveReplica => "topic move",
+            Self::CreateChannel => "channel create",
+            Self::PauseChannel => "channel pause",
+            Self::UnpauseChannel => "channel unpause",
+            Self::EmptyChannel => "channel empty",
+            Self::DeleteChannel => "channel delete",
+            Self::ConfigureChannel => "channel set",
+            Self::Seek => "channel seek",
+            Self::Finish => "channel finish",
+            Self::Redrive => "dead redrive",
+            Self::Discard => "dead discard",
+            Self::DrainNode => "node drain",
+            Self::UndrainNode => "node drain --undo",
+            Self::RemoveNode => "node remove",
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Messages, and the audit trail. Bodies, keys, consumers' names and reasons are untrusted.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::answer::{Death, Message, MessageState};
+use crate::position::{Id, Timestamp};
+use crate::word::as_word;
+
+/// Some messages of a topic, in the order of their ids.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Messages {
+    /// With the first 256 bytes of each body.
+    pub messages: Vec<Message>,
+    /// How many messages were looked at.
+    pub scanned: u64,
+    /// Where to go on; `null` if the end was reached.
+    pub next: Option<Id>,
+}
+
+/// Where a message is in one channel.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Whereabouts {
+    /// The channel.
+    pub channel: String,
+    /// Its state there; `null` if the leader did not say.
+    pub state: Option<MessageState>,
+    /// Its deliveries so far.
+    pub attempts: Option<u16>,
+    /// How it died.
+    pub death: Option<Death>,
+    /// Of a dead letter: how many messages wait behind it.
+    pub parked: Option<u64>,
+}
+
+/// A message, and its state on each channel.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct MessageDetail {
+    /// Its topic.
+    pub topic: String,
+    /// With the first 64 KiB of its body.
+    pub message: Message,
+    /// In at most 50 channels.
+    pub channels: Vec<Whereabouts>,
+}
+
+/// What the searched text is to a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum FoundBy {
+    /// Its id.
+    Id,
+    /// Its dedup key.
+    Key,
+    /// A part of its body or of a key.
+    Text,
+}
+as_word!(FoundBy);
+
+/// A message that was found.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Hit {
+    /// Its topic.
+    pub topic: String,
+    /// Why it was found.
+    pub by: FoundBy,
+    /// With the first 256 bytes of its body.
+    pub message: Message,
+}
+
+/// Messages of any topic that fit a text.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Found {
+    /// At most 20.
+    pub hits: Vec<Hit>,
+    /// How many messages were looked at.
+    pub scanned: u64,
+    /// False if time, bytes or the number of hits ended the search, or a topic did not answer.
+    pub complete: bool,
+}
+
+/// A message of the audit topic. A change has one before it and one, with `status`, after it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct AuditRecord {
+    /// The same in both records of a request.
+    pub request: String,
+    /// When it was written.
+    pub time: Timestamp,
+    /// The name of the node that took the request.
+    pub node: String,
+    /// Where the request came from.
+    pub address: Option<String>,
+    /// The name of its token or certificate, or who the auth server says it is.
+    pub identity: Option<String>,
+    /// Its method.
+    pub method: String,
+    /// Its path.
+    pub path: String,
+    /// Its query.
+    pub query: String,
+    /// What it asks: a command, or method and path.
+    pub what: String,
+    /// What it is about.
+    #[serde(flatten)]
+    pub subject: About,
+    /// Why, in the caller's words.
+    pub reason: Option<String>,
+    /// The status of the answer; `null` before there is one.
+    pub status: Option<u16>,
+}
+
+/// What a request is about.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct About {
+    /// A topic.
+    pub topic: Option<String>,
+    /// A channel of it.
+    pub channel: Option<String>,
+}
+
+/// The audit trail, the newest request first.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Audit {
+    /// The last record of each request.
+    pub records: Vec<AuditRecord>,
+    /// For `before`; `null` if the beginning was reached.
+    pub next: Option<Id>,
+}

@@ -1,0 +1,98 @@
+//! The description of the routes in OpenAPI's form, made from their types.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+use utoipa::openapi::path::ParameterIn;
+use utoipa::openapi::{RefOr, Schema};
+use utoipa::{IntoParams, ToSchema};
+
+use super::access::{Me, SignIn};
+use super::actions::{Action, Outcome};
+use super::messages::{Audit, Found, MessageDetail, Messages};
+use super::nodes::{Finding, History, Job, Node, Overview, Range};
+use super::queries::{self, Sort};
+use super::routes::{Failure, List, Origin, Route, with_queries};
+use super::topics::{Channel, ChannelDetail, Client, Topic, TopicDetail};
+use crate::problem::Problem;
+
+#[derive(Default)]
+struct Description {
+    paths: BTreeMap<&'static str, Value>,
+    schemas: Vec<(String, RefOr<Schema>)>,
+}
+
+impl Description {
+    fn named<T: ToSchema>(&mut self) -> Value {
+        T::schemas(&mut self.schemas);
+        self.schemas.push((T::name().into_owned(), T::schema()));
+        json!({"$ref": format!("#/components/schemas/{}", T::name())})
+    }
+
+    fn answer<T: ToSchema>(&mut self) -> Value {
+        T::schemas(&mut self.schemas);
+        json!({"application/json": {"schema": {"allOf": [self.named::<Origin>(), T::schema()]}}})
+    }
+
+    fn get<Query: IntoParams>(&mut self, route: Route, content: &Value) {
+        let parameters = Query::into_params(|| Some(ParameterIn::Query));
+        self.add(route, json!({"parameters": parameters}), content);
+    }
+
+    fn post<Body: ToSchema>(&mut self, route: Route, content: &Value) {
+        let body = json!({"required": true, "content": {"application/json": {"schema": self.named::<Body>()}}});
+        self.add(route, json!({"requestBody": body}), content);
+    }
+
+    fn add(&mut self, route: Route, mut operation: Value, content: &Value) {
+        let failure = json!({"application/json": {"schema": self.named::<Failure>()}});
+        operation["operationId"] = json!(format!("{route:?}"));
+        operation["x-role"] = json!(route.role());
+        operation["responses"] = json!({
+            "200": {"description": "Done.", "content": content},
+            "default": {"description": "Refused, or not done in time.", "content": failure},
+        });
+        let method = if route.is_post() { "post" } else { "get" };
+        self.paths.insert(route.path(), json!({method: operation}));
+    }
+}
+
+/// The text of `/api/v1/openapi.json`.
+pub fn openapi() -> String {
+    let mut api = Description::default();
+    macro_rules! describe {
+        ($($route:ident, $path:literal, $role:ident, $query:ident, $answer:ty;)*) => {$(
+            let content = api.answer::<$answer>();
+            api.get::<queries::$query>(Route::$route, &content);
+        )*};
+    }
+    with_queries!(describe);
+    // Only queries and lists name these.
+    drop([
+        api.named::<Sort>(),
+        api.named::<Range>(),
+        api.named::<Finding>(),
+        api.named::<Job>(),
+    ]);
+    api.get::<queries::GetBody>(Route::Body, &json!({"application/octet-stream": {}}));
+    api.add(Route::OpenApi, json!({}), &json!({"application/json": {}}));
+    let outcome = api.answer::<Outcome>();
+    api.post::<Action>(Route::Actions, &outcome);
+    api.post::<SignIn>(Route::SignIn, &json!({}));
+    api.add(Route::SignOut, json!({}), &json!({}));
+    let whole = json!({
+        "openapi": "3.1.0",
+        "info": {
+            "title": "nsquorum",
+            "version": "1",
+            "description": "Any node answers for the whole cluster. `x-role` is the lowest role that may use a route.",
+        },
+        "paths": api.paths,
+        "security": [{}, {"token": []}],
+        "components": {
+            "schemas": api.schemas.into_iter().collect::<BTreeMap<_, _>>(),
+            "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
+        },
+    });
+    format!("{whole:#}\n")
+}

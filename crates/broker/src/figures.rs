@@ -1,0 +1,201 @@
+//! The figures that operators watch, as the leaders of this node post them.
+//!
+//! A leader posts at most once for each [`FigureBoard::request`], and only if it has done something since its last
+//! post. So a topic at rest costs nothing.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use nsquorum_api::{Id, Timestamp};
+use nsquorum_ids::GroupId;
+use nsquorum_protocol::TopicName;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+/// The oldest message that is due and unfinished.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Oldest {
+    /// There is none.
+    #[default]
+    Nothing,
+    /// Too many dead or deferred messages lie before it.
+    Unknown,
+    /// Its time is in the log only.
+    Unread(Id),
+    /// With the time at which it was published, or became due.
+    Since(Id, Timestamp),
+}
+
+/// The oldest message that a consumer holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Holder {
+    /// The consumer's node.
+    pub node: u64,
+    /// Its subscription there.
+    pub subscription: u64,
+    /// The message.
+    pub id: Id,
+}
+
+/// A channel that is no view of dead letters.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ChannelFigures {
+    /// Its name.
+    pub name: String,
+    /// Differs after it was made anew.
+    pub incarnation: u64,
+    /// Whether it is paused.
+    pub paused: bool,
+    /// Messages that wait, parked ones included.
+    pub waiting: u64,
+    /// Messages that consumers hold.
+    pub in_flight: u64,
+    /// Messages that wait for their time.
+    pub deferred: u64,
+    /// Dead letters.
+    pub dead: u64,
+    /// Messages that wait behind a dead letter of their key.
+    pub parked: u64,
+    /// Whether too many messages wait behind their keys for reading to go on.
+    pub is_full: bool,
+    /// Consumers on all nodes.
+    pub consumers: u64,
+    /// The `client_id` of one of them.
+    pub consumer: Option<String>,
+    /// Messages ever finished.
+    pub finishes: u64,
+    /// REQs and timeouts so far.
+    pub returns: u64,
+    /// See [`Oldest`].
+    pub oldest: Oldest,
+    /// Only in the answer of [`Broker::figures`](crate::Broker::figures).
+    pub holders: Vec<Holder>,
+}
+
+/// A topic, as its leader sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TopicFigures {
+    /// The leader's term.
+    pub term: u64,
+    /// Whether it is paused.
+    pub paused: bool,
+    /// Whether it has `protect=on`.
+    pub protected: bool,
+    /// Whether it has a dedup rule.
+    pub has_dedup_key: bool,
+    /// Messages ever published.
+    pub published: u64,
+    /// Messages that no channel has yet.
+    pub held: u64,
+    /// The first of them.
+    pub oldest: Oldest,
+    /// The id of the next message.
+    pub next_id: u64,
+    /// About how long the log is.
+    pub bytes: u64,
+    /// Its entries.
+    pub entries: u64,
+    /// With a key rule: messages that were not stored again, in this term.
+    pub duplicates: Option<u64>,
+    /// Those of them that had another body.
+    pub ignored_conflicts: u64,
+    /// By name.
+    pub channels: Vec<ChannelFigures>,
+}
+
+/// The last post of each topic: its group, and its figures unless this node leads it no more.
+pub type Posts = BTreeMap<TopicName, (GroupId, Option<TopicFigures>)>;
+
+/// Where the leaders of a node post. Clones are the same.
+#[derive(Clone, Debug, Default)]
+pub struct FigureBoard {
+    requests: watch::Sender<()>,
+    posts: Arc<Mutex<Posts>>,
+}
+
+impl FigureBoard {
+    /// Asks the leaders for what has changed. Without a request nothing is posted.
+    pub fn request(&self) {
+        self.requests.send_replace(());
+    }
+
+    /// What was posted since the last call.
+    pub fn take(&self) -> Posts {
+        std::mem::take(&mut self.posts.lock())
+    }
+
+    pub(crate) fn poster(&self, name: TopicName, group: GroupId) -> Poster {
+        Poster {
+            requests: self.requests.subscribe(),
+            board: self.clone(),
+            name,
+            group,
+            has_news: false,
+            has_led: false,
+        }
+    }
+}
+
+/// One topic's side of the board.
+#[derive(Debug)]
+pub(crate) struct Poster {
+    board: FigureBoard,
+    requests: watch::Receiver<()>,
+    name: TopicName,
+    group: GroupId,
+    has_news: bool,
+    /// Whether the last post had figures.
+    has_led: bool,
+}
+
+impl Poster {
+    /// The topic has made a step. Returns whether a post is due now.
+    pub(crate) fn stepped(&mut self, leads: bool) -> bool {
+        self.has_news = leads || self.has_led;
+        self.has_news && self.requests.has_changed().unwrap_or(false)
+    }
+
+    /// Resolves when a post is due.
+    pub(crate) async fn due(&mut self) {
+        if !self.has_news || self.requests.changed().await.is_err() {
+            std::future::pending().await
+        }
+    }
+
+    pub(crate) fn post(&mut self, figures: Option<TopicFigures>) {
+        self.requests.mark_unchanged();
+        (self.has_news, self.has_led) = (false, figures.is_some());
+        let mut posts = self.board.posts.lock();
+        // A later topic of the name may have posted already.
+        if posts.get(&self.name).is_none_or(|(group, _)| *group <= self.group) {
+            posts.insert(self.name.clone(), (self.group, figures));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_leader_with_news_posts_and_once_for_a_request() {
+        let board = FigureBoard::default();
+        let mut poster = board.poster("orders".parse().unwrap(), GroupId::new(1));
+        assert!(!poster.stepped(true), "nobody has asked");
+        board.request();
+        assert!(!poster.stepped(false), "a follower has nothing to say");
+        assert!(poster.stepped(true));
+        poster.post(Some(TopicFigures::default()));
+        assert!(!poster.stepped(true), "once for a request");
+        board.request();
+        assert!(poster.stepped(false), "it takes its figures back");
+        poster.post(None);
+        assert_eq!(
+            board.take().into_values().collect::<Vec<_>>(),
+            [(GroupId::new(1), None)]
+        );
+    }
+}

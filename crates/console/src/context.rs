@@ -1,0 +1,108 @@
+//! What every view knows: its URL, the caller and the state of the cluster.
+
+use std::str::FromStr;
+
+use nsquorum_api::Timestamp;
+use nsquorum_api::v1::{ActionKind, Failure, Get, Me, Origin, Overview, Range, Role};
+use nsquorum_display::duration;
+
+use crate::source::{Source, fetch};
+use crate::widgets::inline::{Line, button, choices};
+
+/// The name of a view, and the parameters of its URL.
+pub(crate) struct Query {
+    pub view: String,
+    pairs: Vec<(String, String)>,
+}
+
+impl Query {
+    pub(crate) fn new(view: &str, query: &str) -> Self {
+        Self {
+            view: view.to_owned(),
+            pairs: serde_urlencoded::from_str(query).unwrap_or_default(),
+        }
+    }
+
+    /// Also an empty value, which the other methods take for none.
+    pub(crate) fn raw(&self, name: &str) -> Option<&str> {
+        let pair = self.pairs.iter().find(|pair| pair.0 == name);
+        pair.map(|pair| pair.1.as_str())
+    }
+
+    pub(crate) fn text(&self, name: &str) -> &str {
+        self.raw(name).unwrap_or_default()
+    }
+
+    pub(crate) fn get<T: FromStr>(&self, name: &str) -> Option<T> {
+        self.raw(name).filter(|value| !value.is_empty())?.parse().ok()
+    }
+
+    /// This URL with another value of one parameter. The cursor of a list does not outlive a change.
+    pub(crate) fn with(&self, name: &str, value: &str) -> String {
+        let kept = self.pairs.iter().filter(|pair| pair.0 != name && pair.0 != "after");
+        let pairs = kept.map(|pair| (pair.0.as_str(), pair.1.as_str()));
+        href(&self.view, &pairs.chain([(name, value)]).collect::<Vec<_>>())
+    }
+}
+
+/// The URL of a view. Empty values are left out.
+pub(crate) fn href(view: &str, pairs: &[(&str, &str)]) -> String {
+    let pairs: Vec<_> = pairs.iter().filter(|pair| !pair.1.is_empty()).collect();
+    let query = serde_urlencoded::to_string(pairs).unwrap_or_default();
+    format!("/console/{view}{}{query}", if query.is_empty() { "" } else { "?" })
+}
+
+pub(crate) struct Context<'a> {
+    pub source: &'a dyn Source,
+    pub query: Query,
+    pub me: Me,
+    pub origin: Origin,
+    pub overview: Overview,
+}
+
+impl Context<'_> {
+    pub(crate) async fn get<Q: Get>(&self, query: Q) -> Result<Q::Answer, Failure> {
+        Ok(fetch(self.source, query).await?.content)
+    }
+
+    /// A button that opens the preview of an action.
+    pub(crate) fn action(&self, label: &str, kind: ActionKind, fields: &[(&str, &str)]) -> Line {
+        let refusal = (self.me.role < Role::Operator).then(|| {
+            let why = self.me.why.as_deref().unwrap_or_default();
+            format!("This needs the role operator, and you are a {}. {why}", self.me.role)
+        });
+        let kind = kind.to_string();
+        button(
+            label,
+            href("preview", &[&[("kind", kind.as_str())], fields].concat()),
+            refusal,
+        )
+    }
+
+    /// `26 min`.
+    pub(crate) fn age(&self, time: Timestamp) -> String {
+        duration((self.overview.time.0.saturating_sub(time.0) / 1_000_000_000) as f64).replace(".0 s", " s")
+    }
+
+    /// `14:32:10`, with the date unless that is today's.
+    pub(crate) fn moment(&self, time: Timestamp) -> String {
+        let (time, now) = (time.to_string(), self.overview.time.to_string());
+        let from = if time[..10] == now[..10] { 11 } else { 0 };
+        time[from..19].replace('T', " ")
+    }
+
+    pub(crate) fn range(&self) -> Range {
+        self.query.get("range").unwrap_or(Range::TenMinutes)
+    }
+
+    pub(crate) fn range_choice(&self) -> Line {
+        let ranges = [("10m", "10 min"), ("1h", "1 hour"), ("24h", "24 hours")];
+        self.choice("range", &self.range().to_string(), &ranges)
+    }
+
+    /// Links that set a parameter, from values and labels.
+    pub(crate) fn choice(&self, name: &str, chosen: &str, options: &[(&str, &str)]) -> Line {
+        let options = options.iter();
+        choices(options.map(|(value, label)| (self.query.with(name, value), *label, *value == chosen)))
+    }
+}

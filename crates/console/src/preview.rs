@@ -1,0 +1,194 @@
+//! The content of the dialog that shows what an action would do.
+
+use askama::Template;
+use nsquorum_api::v1::{Action, ActionKind as Kind, Failure, GetChannel, GetNodes, GetTopic, Outcome};
+use nsquorum_api::{ErrorCode, SettingValues};
+use nsquorum_display::visible;
+
+use crate::context::{Query, href};
+use crate::source::{Source, decode, fetch};
+use crate::views::parts::failure_text;
+use crate::views::settings::SETTINGS;
+use crate::widgets::form::Field;
+use crate::widgets::inline::{Line, button, code, copy, dim, prose};
+
+#[derive(Default, Template)]
+#[template(path = "preview.html", whitespace = "minimize")]
+pub(crate) struct Dialog {
+    question: String,
+    effect: Line,
+    fields: Vec<Field>,
+    refusal: Line,
+    command: Line,
+    confirm: Option<String>,
+    label: String,
+    /// The body for `POST /api/v1/actions`; empty while input is missing or the preview is refused.
+    send: String,
+}
+
+/// The query holds the fields of the dialog's form.
+pub(crate) async fn dialog(query: &Query, source: &dyn Source) -> Dialog {
+    let mut dialog = Dialog {
+        question: "Unknown action".to_owned(),
+        label: "Go on".to_owned(),
+        ..Dialog::default()
+    };
+    let Some(kind) = query.get::<Kind>("kind") else {
+        return dialog;
+    };
+    let mut action = Action {
+        topic: query.get("topic"),
+        channel: query.get("channel"),
+        node: query.get("node"),
+        id: query.get("id"),
+        count: query.get("count"),
+        to: query.get("to"),
+        force: query.text("force") == "true",
+        reason: query.get("reason"),
+        dry_run: true,
+        ..Action::new(kind)
+    };
+    let words = kind.to_string().replace('_', " ");
+    dialog.question = words[..1].to_uppercase() + &words[1..];
+    let outcome = match inputs(query, source, &mut action).await {
+        Err(failure) => Some(Err(failure)),
+        Ok(fields) => {
+            dialog.fields = fields;
+            let missing = missing_input(query, &action);
+            dialog.effect = missing.map(dim).unwrap_or_default();
+            match missing {
+                Some(_) => None,
+                None => Some((source.preview(action.clone()).await).and_then(|body| decode::<Outcome>(&body))),
+            }
+        }
+    };
+    dialog.add_common_fields(query, &action);
+    match outcome {
+        Some(Ok(outcome)) => dialog.offer(action, outcome.content),
+        Some(Err(failure)) => dialog.refuse(&action, &failure),
+        None => {}
+    }
+    dialog
+}
+
+impl Dialog {
+    fn add_common_fields(&mut self, query: &Query, action: &Action) {
+        // A dry run does not answer WOULD_DROP or KEYS_IN_USE, so the choice is there before the refusal.
+        if action.kind == Kind::Seek
+            || action
+                .settings
+                .keys()
+                .any(|name| name == "dedup_key" || name == "order_key")
+        {
+            let label = match action.kind {
+                Kind::Seek => "Drop the unfinished messages before that place",
+                _ => "Change the rule although keys are in use",
+            };
+            self.fields.push(Field::checkbox("force", label, query.text("force")));
+        }
+        self.fields.push(Field::text(
+            "reason",
+            "Reason",
+            "For the audit trail",
+            query.text("reason"),
+        ));
+        for name in ["kind", "topic", "channel", "node", "id"] {
+            if self.fields.iter().all(|field| field.name() != name) {
+                self.fields.push(Field::hidden(name, query.text(name)));
+            }
+        }
+    }
+
+    fn offer(&mut self, mut action: Action, outcome: Outcome) {
+        (action.dry_run, action.as_of) = (false, outcome.as_of);
+        self.send = serde_json::to_string(&action).unwrap_or_default();
+        self.label = visible(&outcome.label).into_owned();
+        self.question = format!("{}?", self.label);
+        self.effect = prose(&outcome.effect);
+        self.command = code(&outcome.command) + copy("Copy", &outcome.command).class("flat");
+        self.confirm = outcome.confirm.map(|name| visible(&name).into_owned());
+    }
+
+    fn refuse(&mut self, action: &Action, failure: &Failure) {
+        let topic = action.topic.as_deref().unwrap_or_default();
+        let lift = (failure.code == ErrorCode::Protected).then(|| {
+            let fields = [("kind", "configure_topic"), ("topic", topic), ("set.protect", "off")];
+            button("Lift the protection…", href("preview", &fields), None)
+        });
+        self.refusal = failure_text(failure) + lift;
+    }
+}
+
+fn missing_input(query: &Query, action: &Action) -> Option<&'static str> {
+    Some(match action.kind {
+        Kind::CreateTopic if action.topic.is_none() => "Name the topic.",
+        Kind::CreateChannel if action.channel.is_none() => "Name the channel.",
+        Kind::Seek if action.to.is_none() => "Say where the channel should go on.",
+        Kind::MoveReplica if action.to.is_none() => "Choose the node that gets the replica.",
+        Kind::ConfigureTopic | Kind::ConfigureChannel if action.settings.is_empty() => {
+            "Change a value. An empty value removes the setting."
+        }
+        Kind::SetReplicas if action.count.is_none() => "Say how many replicas the topic should have.",
+        // A mistyped count must not mean all dead letters.
+        _ if action.count.is_none() && !query.text("count").is_empty() => "The count must be a whole number.",
+        _ => return None,
+    })
+}
+
+/// The fields that only some actions have. Settings that were changed go into the action.
+async fn inputs(query: &Query, source: &dyn Source, action: &mut Action) -> Result<Vec<Field>, Failure> {
+    let field = |name, label, hint| vec![Field::text(name, label, hint, query.text(name))];
+    let (topic, channel) = (query.text("topic").to_owned(), query.text("channel").to_owned());
+    Ok(match action.kind {
+        Kind::CreateTopic => field("topic", "Name", "invoices"),
+        Kind::CreateChannel => field("channel", "Name", "billing"),
+        Kind::Seek => field(
+            "to",
+            "Go on from",
+            "begin, end, an id, or a time such as 2026-12-01T00:00:00Z",
+        ),
+        Kind::SetReplicas => field("count", "Replicas", "3"),
+        Kind::Redrive | Kind::Discard if action.id.is_none() => field("count", "Only the oldest", "A number"),
+        Kind::MoveReplica => {
+            let nodes = fetch(source, GetNodes {})
+                .await?
+                .content
+                .items
+                .into_iter()
+                .map(|node| node.node);
+            let others = nodes.filter(|node| node.name != query.text("node"));
+            let options = others.map(|node| (node.name.clone(), visible(&node.name).into_owned()));
+            let options = [(String::new(), "Choose a node".to_owned())].into_iter().chain(options);
+            vec![Field::select("to", "To", query.text("to"), options.collect())]
+        }
+        Kind::ConfigureTopic => {
+            let settings = fetch(source, GetTopic { topic }).await?.content.settings;
+            setting_inputs(query, settings, action)?
+        }
+        Kind::ConfigureChannel => {
+            let settings = fetch(source, GetChannel { topic, channel }).await?.content.settings;
+            setting_inputs(query, settings, action)?
+        }
+        _ => Vec::new(),
+    })
+}
+
+/// The form remembers the values that it began with, so it never takes back another operator's change.
+fn setting_inputs(query: &Query, settings: Option<SettingValues>, action: &mut Action) -> Result<Vec<Field>, Failure> {
+    let settings = settings.ok_or_else(|| ErrorCode::Unavailable.because("the settings are not known now"))?;
+    let mut fields = Vec::new();
+    for (name, present) in settings {
+        let (field, memory) = (format!("set.{name}"), format!("was.{name}"));
+        let before = query.raw(&memory).or(present.as_deref()).unwrap_or_default();
+        let value = query.raw(&field).unwrap_or(before);
+        let hint = SETTINGS
+            .iter()
+            .find(|known| known.0 == name)
+            .map_or("", |known| known.1);
+        fields.extend([Field::text(&field, &name, hint, value), Field::hidden(&memory, before)]);
+        if value != before {
+            action.settings.insert(name, value.to_owned());
+        }
+    }
+    Ok(fields)
+}

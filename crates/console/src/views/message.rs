@@ -1,0 +1,154 @@
+//! One message: its body, and its state on each channel.
+
+use nsquorum_api::v1::{self, ActionKind as Kind, Failure, GetBody, GetMessage, MessageDetail, Route, Whereabouts};
+use nsquorum_api::{Death, Message, MessageState as State};
+use nsquorum_display::{Body, BodyForm, TokenKind, bytes, counted};
+
+use super::parts::{self, channel_href, message_id, topic_href};
+use crate::context::Context;
+use crate::widgets::block::{Block, View};
+use crate::widgets::inline::{Line, bold, code, copy, dim, joined, link, small, styled, tag, text, wrapped};
+use crate::widgets::table::Table;
+
+/// 64 KiB of line ends would be that many lines. The hex form of 64 KiB fits.
+const LINES_MAX: usize = 4096;
+
+/// The colour and the words of a state.
+pub(super) const fn state_words(state: Option<State>) -> (&'static str, &'static str) {
+    match state {
+        Some(State::Waiting) => ("dim", "waiting"),
+        Some(State::InFlight) => ("accent", "in flight"),
+        Some(State::Deferred) => ("dim", "deferred"),
+        Some(State::Dead) => ("bad", "dead letter"),
+        Some(State::Finished) => ("ok", "finished"),
+        None => ("dim", "unknown"),
+    }
+}
+
+pub(super) fn state_tag(state: Option<State>) -> Line {
+    let (colour, words) = state_words(state);
+    tag(colour, words)
+}
+
+pub(super) fn cause(death: &Death) -> &str {
+    match death.cause.as_str() {
+        "requeue" => "Requeued",
+        "timeout" => "Timed out",
+        "disconnect" => "Disconnected",
+        other => other,
+    }
+}
+
+/// The choice of form, and the body in that form.
+pub(super) fn body(context: &Context<'_>, topic: &str, message: &Message) -> [Block; 2] {
+    let chosen = context.query.text("form");
+    let body = match chosen {
+        "raw" => Body::raw(&message.body),
+        "hex" => Body::hex(&message.body),
+        _ => Body::formatted(&message.body),
+    };
+    let form = match body.form {
+        BodyForm::Json => "JSON",
+        BodyForm::Xml => "XML",
+        BodyForm::Text => "Text",
+        BodyForm::Hex => "Bytes",
+    };
+    let is_cut = (message.body.len() as u64) < message.size || body.lines.len() > LINES_MAX;
+    let whole = GetBody {
+        topic: topic.to_owned(),
+        id: Some(message.id),
+    };
+    let bar = context.choice("form", chosen, &[("", "Formatted"), ("raw", "Raw"), ("hex", "Hex")])
+        + small(format!("{form}, {}", bytes(message.size)))
+        + is_cut.then(|| tag("warn", "Only the beginning is shown"))
+        + link(v1::path(Route::Body, &whole), text("Download")).class("btn flat end");
+    let lines = body.lines.into_iter().take(LINES_MAX).map(|tokens| {
+        let tokens = tokens.into_iter().map(|token| match token.kind {
+            TokenKind::Plain | TokenKind::Name => text(token.text),
+            TokenKind::String => styled("ok", token.text),
+            TokenKind::Literal => styled("accent", token.text),
+        });
+        joined(tokens.collect())
+    });
+    [Block::Row("bar row", bar), Block::Body(lines.collect())]
+}
+
+fn channel_row(context: &Context<'_>, detail: &MessageDetail, place: &Whereabouts) -> Vec<Line> {
+    let id = detail.message.id.to_string();
+    let action = |label, kind| {
+        context.action(
+            label,
+            kind,
+            &[("topic", &detail.topic), ("channel", &place.channel), ("id", &id)],
+        )
+    };
+    let actions = match place.state {
+        Some(State::Dead) => action("Redrive…", Kind::Redrive) + action("Discard…", Kind::Discard).class("bad"),
+        Some(State::Waiting | State::Deferred) => action("Finish…", Kind::Finish),
+        _ => Line::default(),
+    };
+    let death = place.death.as_ref().map(|death| {
+        text(format!("{} at {}", cause(death), context.moment(death.time))) + death.consumer.as_ref().map(dim)
+    });
+    let parked = place.parked.filter(|parked| *parked > 0);
+    let parked = parked.map(|parked| small(format!("{} parked behind it", counted(parked, "message"))));
+    vec![
+        link(
+            channel_href("channel", &detail.topic, &place.channel),
+            bold(&place.channel),
+        ),
+        state_tag(place.state),
+        place
+            .attempts
+            .map(|attempts| text(attempts.to_string()))
+            .unwrap_or_default(),
+        wrapped("free", death.unwrap_or_default() + parked),
+        actions,
+    ]
+}
+
+pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
+    let topic = context.query.text("topic");
+    let detail = context.get(GetMessage {
+        topic: topic.to_owned(),
+        id: context.query.get("id"),
+        key: context.query.get("key"),
+    });
+    let detail = detail.await?;
+    let message = &detail.message;
+    let mut table = Table::new(
+        "State on each channel",
+        "Channel|State|>~Attempts|~Last attempt|>Actions",
+    );
+    for place in &detail.channels {
+        table.row(&place.channel, "", channel_row(context, &detail, place));
+    }
+    let channels = Block::table_or_empty(table, "The topic has no channel.", "nsquorum channel create TOPIC NAME");
+    let key = |key: &Option<String>| key.as_ref().map_or_else(|| dim("none"), code);
+    let facts = Block::Facts(vec![
+        ("Dedup key", key(&message.dedup_key)),
+        ("Order key", key(&message.order_key)),
+    ]);
+    let mut content = vec![facts];
+    content.extend(body(context, topic, message));
+    let blocks = vec![
+        Block::Card("Channels", Line::default(), vec![channels]),
+        Block::Card(
+            "Content",
+            parts::more(topic_href(topic, "messages"), "More messages"),
+            content,
+        ),
+    ];
+    let published = format!(
+        "at {} UTC, {} ago.",
+        context.moment(message.timestamp),
+        context.age(message.timestamp)
+    );
+    let lead = text("Published to") + link(topic_href(topic, ""), bold(topic)) + text(published);
+    Ok(View {
+        heading: text("Message") + message_id(message.id),
+        tools: copy("Copy id", &message.id.to_string()),
+        is_live: false,
+        ..View::new(&format!("Message {}", message.id), lead, blocks)
+    })
+}

@@ -1,0 +1,136 @@
+//! Lists of the messages of a topic.
+
+use nsquorum_api::v1::{Failure, GetMessages, Messages, TopicDetail};
+use nsquorum_api::{Message, MessageState};
+use nsquorum_display::{Body, BodyForm, bytes, counted, shell_word, shortened};
+
+use super::message::state_tag;
+use super::parts::{self, message_link};
+use crate::context::Context;
+use crate::widgets::block::Block;
+use crate::widgets::form::Field;
+use crate::widgets::inline::{Line, code, dim, small, text, wrapped};
+use crate::widgets::table::Table;
+
+const EXCERPT_CHARS: usize = 120;
+
+pub(super) fn excerpt(message: &Message) -> Line {
+    let shown = match Body::raw(&message.body).form {
+        BodyForm::Hex => message.body.iter().map(|byte| format!("{byte:02x} ")).collect(),
+        _ => String::from_utf8_lossy(&message.body),
+    };
+    code(shortened(&shown, EXCERPT_CHARS)).class("excerpt")
+}
+
+pub(super) fn keys(message: &Message) -> Line {
+    wrapped(
+        "free",
+        message.dedup_key.as_ref().map(text).unwrap_or_default() + message.order_key.as_ref().map(dim),
+    )
+}
+
+fn table(context: &Context<'_>, topic: &str, messages: &[Message]) -> Table {
+    let mut table = Table::new("Messages", "Message|~Published|~Keys|Body|>~Size");
+    for message in messages {
+        let cells = vec![
+            message_link(topic, message.id) + message.state.map(|state| state_tag(Some(state))),
+            dim(context.moment(message.timestamp)),
+            keys(message),
+            excerpt(message),
+            text(bytes(message.size)),
+        ];
+        table.row(message.id, "", cells);
+    }
+    table
+}
+
+pub(super) fn pager(context: &Context<'_>, list: &Messages) -> Block {
+    let summary = format!(
+        "Looked at {}. Looking changes nothing.",
+        counted(list.scanned, "message")
+    );
+    parts::pager(context, summary, "from", list.next.map(String::from))
+}
+
+fn channel_options(detail: &TopicDetail) -> impl Iterator<Item = (String, String)> {
+    let channels = detail.channels.iter();
+    channels.map(|channel| (channel.channel.clone(), channel.channel.clone()))
+}
+
+pub(super) async fn tab(context: &Context<'_>, detail: &TopicDetail) -> Result<Block, Failure> {
+    let (query, topic) = (&context.query, &detail.topic.topic);
+    let (channel, matching): (Option<String>, Option<String>) = (query.get("channel"), query.get("match"));
+    let is_newest = query.text("follow") == "true" || (channel.is_none() && matching.is_none());
+    let list = context.get(GetMessages {
+        topic: topic.clone(),
+        state: query.get("state").filter(|_| channel.is_some()),
+        from: query.get("from").or_else(|| is_newest.then(|| "end".to_owned())),
+        channel,
+        matching,
+        ..GetMessages::default()
+    });
+    let channels = [(String::new(), "any".to_owned())]
+        .into_iter()
+        .chain(channel_options(detail));
+    let states = parts::options("any", &["waiting", "in_flight", "deferred", "dead"]);
+    let mut blocks = vec![Block::Filter(vec![
+        Field::hidden("topic", topic),
+        Field::hidden("tab", "messages"),
+        Field::text("match", "Contains", "Text, or /field=value", query.text("match")),
+        Field::text("from", "From", "begin, end, an id or a time", query.text("from")),
+        Field::select("channel", "Unfinished on", query.text("channel"), channels.collect()),
+        Field::select("state", "State there", query.text("state"), states),
+        Field::checkbox("follow", "Follow", query.text("follow")),
+    ])];
+    match list.await {
+        Ok(mut list) => {
+            if is_newest && matches!(query.text("from"), "" | "end") {
+                list.messages.reverse();
+            }
+            let command = format!("echo hello | nsquorum pub {}", shell_word(topic));
+            let table = table(context, topic, &list.messages);
+            blocks.push(Block::table_or_empty(
+                table,
+                "No kept message fits. This publishes one:",
+                &command,
+            ));
+            blocks.push(pager(context, &list));
+        }
+        // The filter stays, so that a mistyped value can be mended.
+        Err(failure) if !parts::is_refusal(&failure) => blocks.push(parts::failed(&failure)),
+        Err(failure) => return Err(failure),
+    }
+    Ok(Block::untitled(blocks))
+}
+
+pub(super) async fn scheduled(context: &Context<'_>, detail: &TopicDetail) -> Result<Block, Failure> {
+    let topic = &detail.topic.topic;
+    let command = format!("echo hello | nsquorum pub {} --defer 10m", shell_word(topic));
+    let nothing = "No message waits for its time. This one would:";
+    let fullest = detail.channels.iter().max_by_key(|channel| channel.deferred);
+    let Some(channel) = context.query.get("channel").or_else(|| Some(fullest?.channel.clone())) else {
+        return Ok(Block::untitled(vec![Block::empty(nothing, &command)]));
+    };
+    let filter = Block::Filter(vec![
+        Field::hidden("topic", topic),
+        Field::hidden("tab", "scheduled"),
+        Field::select("channel", "Channel", &channel, channel_options(detail).collect()),
+    ]);
+    let list = context.get(GetMessages {
+        topic: topic.clone(),
+        channel: Some(channel),
+        state: Some(MessageState::Deferred),
+        from: context.query.get("from"),
+        ..GetMessages::default()
+    });
+    let list = list.await?;
+    Ok(Block::untitled(vec![
+        filter,
+        Block::Row(
+            "bar",
+            small("Messages that were published with a delay, or requeued with one."),
+        ),
+        Block::table_or_empty(table(context, topic, &list.messages), nothing, &command),
+        pager(context, &list),
+    ]))
+}

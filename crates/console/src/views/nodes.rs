@@ -1,0 +1,249 @@
+//! Nodes, their disks and jobs, and whether the cluster is fit for production.
+
+use std::cmp::Reverse;
+
+use futures_util::future::join3;
+use nsquorum_api::v1::{
+    ActionKind as Kind, Failure, Finding, GetChecks, GetJobs, GetTopics, Job, JobKind, Level, Node, NodeState, Sort,
+    Topic,
+};
+use nsquorum_display::{bytes, counted, duration, number};
+
+use super::parts::{self, as_of, count, known, seconds, sentence, topic_href, unknown};
+use crate::context::{Context, href};
+use crate::widgets::block::{Block, View};
+use crate::widgets::inline::{Line, bold, dim, link, meter, prose, small, styled, tag, text, wrapped};
+use crate::widgets::table::Table;
+
+const LARGEST_TOPICS_SHOWN: u64 = 5;
+
+pub(super) fn last_backup(context: &Context<'_>) -> Line {
+    let backup = context.overview.last_backup;
+    small(backup.map_or("No backup known".to_owned(), |time| {
+        format!("Last backup {} ago", context.age(time))
+    }))
+}
+
+fn title(node: &Node) -> Line {
+    styled("dot", "").class(if node.state == NodeState::Up { "ok" } else { "bad" }) + bold(&node.node.name)
+}
+
+/// Nothing for a node that is up and stays.
+fn trouble(context: &Context<'_>, node: &Node) -> Option<Line> {
+    let since = node
+        .down_since
+        .map(|time| format!(" for {}", context.age(time)))
+        .unwrap_or_default();
+    Some(match node.state {
+        NodeState::Down => tag("bad", format!("Down{since}")),
+        NodeState::Silent => tag("bad", format!("Silent{since}")),
+        NodeState::NotReached => tag("bad", "Not reached"),
+        NodeState::Up if node.leaving => tag("warn", "Leaving"),
+        NodeState::Up if node.draining => tag("warn", "Draining"),
+        NodeState::Up => return None,
+    })
+}
+
+fn disk(context: &Context<'_>, node: &Node) -> Block {
+    let usage = node.disk_free_bytes.zip(node.disk_size_bytes).map(|(free, size)| {
+        let free_text = text(format!("{} free", bytes(free)));
+        meter(size.saturating_sub(free), size) + free_text + as_of(context, node.current, node.measured_at)
+    });
+    let class = if node.current {
+        "disk small row"
+    } else {
+        "disk small row old"
+    };
+    Block::Row(class, text("Disk") + usage.unwrap_or_else(unknown))
+}
+
+/// Two lines for the overview.
+pub(super) fn summary(context: &Context<'_>, node: &Node) -> Block {
+    let sync = node
+        .sync_p99_seconds
+        .map(|sync| format!(" · sync {}", duration(sync)))
+        .unwrap_or_default();
+    let state = trouble(context, node).unwrap_or_else(|| small(format!("Leads {}{sync}", number(node.leads))));
+    let name = link(href("nodes", &[]), title(node)).class("row");
+    Block::Group(
+        "node",
+        vec![Block::Row("row", name + state.class("end")), disk(context, node)],
+    )
+}
+
+fn card(context: &Context<'_>, node: &Node) -> Block {
+    let restart = match &node.must_stay {
+        _ if node.state != NodeState::Up => {
+            tag("bad", "Does not answer") + node.cause.as_deref().map(|cause| dim(sentence(cause)))
+        }
+        None => tag("ok", "May be restarted"),
+        Some(why) => tag("warn", "Do not restart") + prose(&sentence(why)).class("dim"),
+    };
+    let forecast = match node.disk_full_in_seconds {
+        Some(seconds) => text(format!("in {}", duration(seconds))),
+        None if node.current => dim("no forecast"),
+        None => unknown(),
+    };
+    let unfit = node
+        .unfit_to_lead
+        .as_ref()
+        .map(|why| tag("warn", format!("Unfit: {}", why.replace('_', " "))));
+    let clock = |error: f64| {
+        format!(
+            "{} {}",
+            duration(error.abs()),
+            if error < 0.0 { "behind" } else { "ahead" }
+        )
+    };
+    let facts = vec![
+        ("Disk full", forecast),
+        (
+            "Leads",
+            text(format!("{} of {}", number(node.leads), counted(node.replicas, "topic"))) + unfit,
+        ),
+        ("Sync, p99", seconds(node.sync_p99_seconds)),
+        ("Publish, p99", seconds(node.publish_p99_seconds)),
+        ("Clock", known(node.clock_error_seconds, clock)),
+        ("Clients", count(node.connections)),
+        ("Memory", known(node.memory_bytes, bytes)),
+        (
+            "Started",
+            known(node.started_at, |time| format!("{} ago", context.age(time))),
+        ),
+        ("Version", known(node.version.clone(), String::from)),
+        (
+            "Address",
+            known(node.http_address.clone(), String::from) + node.zone.as_ref().map(dim),
+        ),
+    ];
+    let action = |label, kind| context.action(label, kind, &[("node", &node.node.name)]);
+    let drain = match node.draining || node.leaving {
+        true => action("Take back…", Kind::UndrainNode),
+        false => action("Drain…", Kind::DrainNode),
+    };
+    let state = trouble(context, node).unwrap_or_else(|| tag("ok", "Up"));
+    Block::untitled(vec![
+        Block::Row("head row", title(node) + state.class("end")),
+        Block::Row("verdict", restart),
+        disk(context, node),
+        Block::Group(
+            if node.current { "tight" } else { "tight old" },
+            vec![Block::Facts(facts)],
+        ),
+        Block::Row(
+            "bar row",
+            drain + action("Remove…", Kind::RemoveNode).class("flat bad end"),
+        ),
+    ])
+}
+
+fn largest(topics: &[Topic]) -> Block {
+    let top = topics.iter().filter_map(|topic| topic.bytes).max().unwrap_or_default();
+    let mut table = Table::new("Largest topics", "Topic|~Compared|>Size");
+    for topic in topics {
+        let name = link(topic_href(&topic.topic, ""), bold(&topic.topic));
+        let share = topic.bytes.map(|size| meter(size, top)).unwrap_or_default();
+        table.row(
+            &topic.topic,
+            parts::row_class(topic.current),
+            vec![name, share, known(topic.bytes, bytes)],
+        );
+    }
+    Block::table_or_empty(table, "There is no topic yet.", "echo hello | nsquorum pub TOPIC")
+}
+
+fn jobs(jobs: &[Job]) -> Block {
+    let mut table = Table::new("Jobs", "Job|~Progress|>Left");
+    for job in jobs {
+        let node = &job.node.name;
+        let what = match job.kind {
+            JobKind::Copy => format!("Copy {} to {node}", job.topic.as_deref().unwrap_or("a topic")),
+            JobKind::Drain => format!("Drain {node}"),
+            JobKind::Remove => format!("Remove {node}"),
+        };
+        let progress = job
+            .bytes
+            .zip(job.bytes_left)
+            .map(|(all, left)| meter(all.saturating_sub(left), all));
+        let left = job
+            .topics_left
+            .map(|left| counted(left, "topic"))
+            .or(job.bytes_left.map(bytes));
+        table.row(
+            &what,
+            "",
+            vec![text(&what), progress.unwrap_or_default(), known(left, String::from)],
+        );
+    }
+    Block::table_or_empty(
+        table,
+        "No copy or drain goes on. This starts one:",
+        "nsquorum node drain NODE",
+    )
+}
+
+fn checks(mut findings: Vec<Finding>) -> Block {
+    findings.sort_by_key(|finding| Reverse(finding.level));
+    let mut table = Table::new("Checks", "Check|Result|Found|~Wanted");
+    for finding in findings {
+        let result = match finding.level {
+            Level::Ok => tag("ok", "Fine"),
+            Level::Unknown => tag("dim", "Unknown"),
+            Level::Warning => tag("warn", "Warning"),
+            Level::Failure => tag("bad", "Failure"),
+        };
+        let node = finding.node.map(|node| node.name).unwrap_or_default();
+        let fix = (finding.level > Level::Unknown).then(|| prose(&finding.fix).class("small block"));
+        let cells = vec![
+            bold(finding.check.replace('_', " ")) + dim(&node),
+            result,
+            wrapped("free long", prose(&finding.value) + fix),
+            prose(&finding.limit).class("dim free"),
+        ];
+        table.row(format!("{} {node}", finding.check), "", cells);
+    }
+    Block::Table(table)
+}
+
+pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
+    let topics = context.get(GetTopics {
+        sort: Some(Sort::Bytes),
+        limit: Some(LARGEST_TOPICS_SHOWN),
+        ..GetTopics::default()
+    });
+    let (topics, running, findings) = join3(topics, context.get(GetJobs {}), context.get(GetChecks {})).await;
+    let failed = |failure: Failure| parts::failed(&failure);
+    let nodes = &context.overview.nodes;
+    let all = parts::more(href("topics", &[("sort", "bytes")]), "All topics");
+    let cards = vec![
+        Block::Card(
+            "Largest topics",
+            all,
+            vec![topics.map_or_else(failed, |list| largest(&list.items))],
+        ),
+        Block::Card(
+            "Jobs",
+            Line::default(),
+            vec![running.map_or_else(failed, |list| jobs(&list.items))],
+        ),
+    ];
+    let findings = findings.map_or_else(failed, |list| checks(list.items));
+    let blocks = vec![
+        Block::Group("nodes", nodes.iter().map(|node| card(context, node)).collect()),
+        Block::Group("split even", cards),
+        Block::Card(
+            "Checks",
+            small("whether the cluster is fit for production, the worst first"),
+            vec![findings],
+        ),
+    ];
+    let up = nodes.iter().filter(|node| node.state == NodeState::Up).count();
+    Ok(View {
+        tools: last_backup(context),
+        ..View::new(
+            "Nodes",
+            text(format!("{up} of {} up.", counted(nodes.len() as u64, "node"))),
+            blocks,
+        )
+    })
+}

@@ -1,0 +1,208 @@
+//! The audit trail: a protected topic into which nodes publish what administrators ask.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use nsquorum_api::v1::{About, AuditRecord};
+use nsquorum_api::{ErrorCode, Operation, Request, Timestamp, TopicSettings};
+use nsquorum_broker::Broker;
+use nsquorum_display::shortened;
+use nsquorum_environment::Monotonic;
+use nsquorum_http::{Auditor, Described, Occasion};
+use nsquorum_protocol::TopicName;
+use nsquorum_topic::{LogTime, NewMessage};
+use parking_lot::Mutex;
+
+use crate::tls::common_name;
+
+/// 400 days: a year's audit still finds the year's first day.
+const KEEP: &str = "9600h";
+const RECORDED_WITHIN: Duration = Duration::from_secs(5);
+/// A page asks every two seconds. The same read by the same caller is recorded once in this time.
+const READ_AGAIN_AFTER: Duration = Duration::from_secs(600);
+const READS_MAX: usize = 1000;
+/// Strangers must not fill the disk: so many refusals are recorded in a minute. The log and the metrics have all.
+const REFUSALS_MAX: u32 = 20;
+const RELEASE_EVERY: Duration = Duration::from_secs(3600);
+const TEXT_CHARS_MAX: usize = 2000;
+
+/// See the module documentation.
+pub struct AuditTrail {
+    broker: Broker,
+    topic: TopicName,
+    node: String,
+    /// When reads were recorded, by caller and request.
+    reads: Mutex<BTreeMap<String, Monotonic>>,
+    /// When the present minute began, and its refusals.
+    refusals: Mutex<(Monotonic, u32)>,
+}
+
+impl AuditTrail {
+    /// From now on clients cannot publish to the topic. It is created with its first record. `node` is this
+    /// node's name.
+    pub fn new(broker: Broker, topic: TopicName, node: String) -> Self {
+        broker.reserve_for_audit(topic.clone());
+        Self {
+            broker,
+            topic,
+            node,
+            reads: Mutex::default(),
+            refusals: Mutex::new((Monotonic::START, 0)),
+        }
+    }
+
+    /// Lets records expire although no channel reads them. Runs until it is dropped.
+    pub async fn expire(&self) {
+        loop {
+            tokio::time::sleep(RELEASE_EVERY).await;
+            if self.broker.has_topic(&self.topic) {
+                // The next hour, or another node, makes up for a failure.
+                drop(self.operate(Operation::Release).await);
+            }
+        }
+    }
+
+    async fn operate(&self, operation: Operation) -> Result<Bytes, nsquorum_api::Error> {
+        self.broker
+            .operate(Request {
+                topic: self.topic.clone(),
+                operation,
+            })
+            .await
+    }
+
+    /// A topic without `keep` is new, or was made by a client. One with it is as an operator wants it.
+    async fn prepare(&self) -> Result<(), nsquorum_api::Error> {
+        let shown = match self.operate(Operation::ShowSettings).await {
+            Err(error) if error.code == ErrorCode::TopicNotFound => None,
+            shown => serde_json::from_slice::<TopicSettings>(&shown?).ok(),
+        };
+        let value = |name: &str| shown.as_ref().and_then(|shown| shown.settings.get(name)?.as_deref());
+        if value("keep").is_some() || value("protect") == Some("on") {
+            return Ok(());
+        }
+        let settings = [("keep", KEEP), ("protect", "on")].map(|(name, value)| (name.to_owned(), value.to_owned()));
+        self.operate(Operation::Configure {
+            channel: None,
+            settings: settings.into(),
+            force: false,
+        })
+        .await
+        .map(drop)
+    }
+
+    async fn store(&self, request: &mut Described, status: Option<u16>) -> Result<(), String> {
+        if request.request.is_empty() {
+            request.request = format!("{:016x}", self.broker.environment().random.next());
+            self.prepare().await.map_err(|error| error.to_string())?;
+        }
+        let (now, text) = (self.broker.wall_time().as_nanos(), |text: &str| {
+            shortened(text, TEXT_CHARS_MAX).into_owned()
+        });
+        let certified = || common_name(request.client.certificate.as_deref()?);
+        let asked = format!("{} {}?{}", request.method, request.path, request.query);
+        let record = AuditRecord {
+            request: request.request.clone(),
+            time: Timestamp(now),
+            node: self.node.clone(),
+            address: request.client.ip.map(|ip| ip.to_string()),
+            identity: request
+                .identity
+                .clone()
+                .filter(|name| !name.is_empty())
+                .or_else(certified)
+                .as_deref()
+                .map(text),
+            method: request.method.clone(),
+            path: text(&request.path),
+            query: text(&request.query),
+            what: text(request.what.as_deref().unwrap_or(asked.trim_end_matches('?'))),
+            subject: About {
+                topic: request.about.topic.as_deref().map(text),
+                channel: request.about.channel.as_deref().map(text),
+            },
+            reason: request.reason.as_deref().map(text),
+            status,
+        };
+        let body = Bytes::from(serde_json::to_vec(&record).expect("a record is plain data"));
+        let message = NewMessage {
+            crc32c: crc32c::crc32c(&body),
+            body,
+            defer_ms: 0,
+            published_at: LogTime::new(now),
+            origin: None,
+        };
+        self.broker
+            .publish(&self.topic, vec![message], None)
+            .receipt()
+            .await
+            .map(drop)
+            .map_err(|error| error.to_string())
+    }
+
+    fn may_record_refusal(&self, now: Monotonic) -> bool {
+        let mut minute = self.refusals.lock();
+        if now.since(minute.0) >= Duration::from_secs(60) {
+            *minute = (now, 0);
+        }
+        minute.1 = minute.1.saturating_add(1);
+        minute.1 <= REFUSALS_MAX
+    }
+
+    fn remember_read(&self, read: String, now: Monotonic) {
+        let mut reads = self.reads.lock();
+        if reads.len() >= READS_MAX {
+            reads.clear();
+        }
+        reads.insert(read, now);
+    }
+}
+
+impl Auditor for AuditTrail {
+    fn record<'a>(&'a self, request: &'a mut Described, occasion: Occasion) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let now = self.broker.environment().clock.now();
+            let read = format!(
+                "{:?} {:?} {} {}",
+                request.client.ip, request.identity, request.path, request.query
+            );
+            let was_read = || {
+                self.reads
+                    .lock()
+                    .get(&read)
+                    .is_some_and(|at| now.since(*at) < READ_AGAIN_AFTER)
+            };
+            let status = match occasion {
+                Occasion::Read if was_read() => return true,
+                Occasion::Refused(_) if !self.may_record_refusal(now) => return true,
+                Occasion::Change | Occasion::Read => None,
+                Occasion::Changed(status) | Occasion::Refused(status) => Some(status.as_u16()),
+            };
+            // Whoever overrides the trail must not wait for it so long that the own request runs out of time.
+            let time_max = if request.unaudited {
+                RECORDED_WITHIN / 5
+            } else {
+                RECORDED_WITHIN
+            };
+            let stored = tokio::time::timeout(time_max, self.store(request, status)).await;
+            let Err(cause) = stored.unwrap_or_else(|_| Err("it took too long".to_owned())) else {
+                if occasion == Occasion::Read && read.len() <= TEXT_CHARS_MAX {
+                    self.remember_read(read, now);
+                }
+                return true;
+            };
+            let (path, query, what) = (
+                &request.path,
+                shortened(&request.query, 200),
+                request.what.as_deref().map(|what| shortened(what, 200)),
+            );
+            tracing::warn!(cause, ?path, ?query, ?what, client = ?request.client.ip, ?occasion, goes_on = request.unaudited, "an audit record is not stored");
+            if request.unaudited && status.is_none() {
+                metrics::counter!("nsquorum_unaudited_requests_total").increment(1);
+            }
+            request.unaudited
+        })
+    }
+}

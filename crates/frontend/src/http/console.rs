@@ -1,0 +1,69 @@
+//! GET /console/…: the pages, made from answers of `/api/v1` with the rights of the caller.
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use hyper::header::ACCEPT;
+use nsquorum_api::v1::{Action, Failure, Route};
+use nsquorum_console::Source;
+use nsquorum_http::{Method, Request, Response, StatusCode};
+
+use super::HttpFrontend;
+use super::v1::guarded;
+
+const HOME: &str = "/console/";
+
+/// Only a browser is led there from `/`. Other clients get nsqd's 404.
+pub(super) fn is_asked(request: &Request) -> bool {
+    let path = request.uri().path();
+    let leads_there = path == "/console" || path == "/" && request.headers().contains_key(ACCEPT);
+    request.method() == Method::GET && (leads_there || path.starts_with(HOME))
+}
+
+struct Caller<'a> {
+    frontend: &'a HttpFrontend,
+    request: &'a Request,
+}
+
+impl Source for Caller<'_> {
+    fn get(&self, path: String) -> BoxFuture<'_, Result<Bytes, Failure>> {
+        Box::pin(async move {
+            let (path, query) = path.split_once('?').unwrap_or((&path, ""));
+            let route = super::v1::route(&Method::GET, path)?;
+            // A link on a foreign page may lead here. That page cannot read what is shown.
+            if route.role() > Route::Overview.role() {
+                self.frontend.permit(route, query, self.request).await?;
+            }
+            Ok(self.frontend.show(route, query, self.request).await?)
+        })
+    }
+
+    fn preview(&self, action: Action) -> BoxFuture<'_, Result<Bytes, Failure>> {
+        Box::pin(async move {
+            Ok(self
+                .frontend
+                .act(
+                    Action {
+                        dry_run: true,
+                        ..action
+                    },
+                    self.request,
+                )
+                .await?)
+        })
+    }
+}
+
+impl HttpFrontend {
+    pub(super) async fn console(&self, request: &Request) -> Response {
+        let Some(name) = request.uri().path().strip_prefix(HOME) else {
+            return guarded(StatusCode::FOUND, &[("location", HOME)], Bytes::new());
+        };
+        let caller = Caller {
+            frontend: self,
+            request,
+        };
+        let page = nsquorum_console::page(name, request.uri().query().unwrap_or_default(), &caller).await;
+        let status = StatusCode::from_u16(page.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        guarded(status, &[("content-type", page.content_type)], page.body)
+    }
+}

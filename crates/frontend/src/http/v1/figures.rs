@@ -1,0 +1,164 @@
+//! The routes that show names and numbers.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use nsquorum_api::v1::{
+    ChannelDetail, GetChannel, GetChannels, GetClients, GetNode, GetOverview, GetTopic, List, Origin, Route, Sort,
+    TopicDetail, parse,
+};
+use nsquorum_api::{Error, ErrorCode, Operation, Request, TopicSettings};
+use nsquorum_display::shortened;
+use nsquorum_ids::NodeId;
+use nsquorum_monitor::Snapshot;
+
+use super::answer;
+use crate::http::HttpFrontend;
+
+/// Channels, and consumers, in the answer about one topic.
+const DETAILS_MAX: u64 = 200;
+/// A topic without a leader has no settings to show. Its page must not wait for them.
+const SETTINGS_WITHIN: Duration = Duration::from_millis(500);
+
+fn whole<T>(items: Vec<T>) -> List<T> {
+    List {
+        total: items.len() as u64,
+        items,
+        next: None,
+    }
+}
+
+/// Names the nodes that have not replied as missing.
+fn origin_with(snapshot: &Snapshot, replied: &[NodeId]) -> Origin {
+    let silent = snapshot
+        .status()
+        .nodes
+        .iter()
+        .filter(|node| !replied.contains(&node.node));
+    Origin {
+        missing_nodes: silent.map(|node| snapshot.name_of(node.node)).collect(),
+        ..snapshot.origin()
+    }
+}
+
+pub(super) fn no_channel(topic: &str, channel: &str) -> Error {
+    ErrorCode::ChannelNotFound.because(format!("{topic} has no channel {}", shortened(channel, 64)))
+}
+
+impl HttpFrontend {
+    pub(super) async fn of_snapshot(&self, route: Route, query: &str) -> Result<Bytes, Error> {
+        let (snapshot, monitor, query) = (self.monitor.snapshot().await?, self.monitor.clone(), query.to_owned());
+        let show = move || {
+            let (origin, nothing) = (snapshot.origin(), || parse::<GetOverview>(&query));
+            Ok(match route {
+                Route::Overview => nothing().map(|_| answer(origin, snapshot.overview()))?,
+                Route::Checks => nothing().map(|_| answer(origin, whole(snapshot.checks())))?,
+                Route::Nodes => nothing().map(|_| answer(origin, whole(snapshot.nodes.clone())))?,
+                Route::Jobs => nothing().map(|_| answer(origin, whole(snapshot.jobs())))?,
+                Route::Problems => answer(origin, snapshot.problem_list(&parse(&query)?)?),
+                Route::Topics => answer(origin, snapshot.topic_list(&parse(&query)?)?),
+                Route::Node => answer(origin, snapshot.node(&parse::<GetNode>(&query)?.node)?),
+                Route::History => answer(origin, monitor.history(&snapshot, &parse(&query)?)?),
+                Route::Channels => {
+                    let query: GetChannels = parse(&query)?;
+                    query
+                        .topic
+                        .iter()
+                        .try_for_each(|topic| snapshot.topic(topic).map(drop))?;
+                    let mut list = snapshot.channel_list(&query)?;
+                    if query.trend == Some(true) {
+                        monitor.add_trends(&mut list.items);
+                    }
+                    answer(origin, list)
+                }
+                _ => return Err(ErrorCode::NotFound.because("the route shows nothing")),
+            })
+        };
+        self.broker.environment().run_blocking(show).await
+    }
+
+    pub(super) async fn client_list(&self, query: GetClients) -> Result<Bytes, Error> {
+        let (topic, query) = (query.topic.clone(), Some(query));
+        let (snapshot, clients, replied) = self.monitor.fetch(topic.as_deref(), query).await?;
+        Ok(answer(origin_with(&snapshot, &replied), clients))
+    }
+
+    pub(super) async fn settings_of(&self, topic: &str) -> Option<TopicSettings> {
+        let request = Request {
+            topic: topic.parse().ok()?,
+            operation: Operation::ShowSettings,
+        };
+        let shown = tokio::time::timeout(SETTINGS_WITHIN, self.broker.operate(request)).await;
+        serde_json::from_slice(&shown.ok()?.ok()?).ok()
+    }
+
+    async fn detail(&self, name: &str, channel: Option<String>) -> Result<(Origin, TopicDetail), Error> {
+        let (topic, limit) = (Some(name.to_owned()), Some(DETAILS_MAX));
+        let clients = GetClients {
+            topic: topic.clone(),
+            channel: channel.clone(),
+            limit,
+            ..GetClients::default()
+        };
+        let (fetched, settings) = tokio::join!(self.monitor.fetch(Some(name), Some(clients)), self.settings_of(name));
+        let (snapshot, consumers, replied) = fetched?;
+        let (row, group) = snapshot.topic(name)?;
+        let mut channels = match &channel {
+            Some(channel) => snapshot
+                .channels
+                .iter()
+                .filter(|row| row.channel == *channel)
+                .cloned()
+                .collect(),
+            None => {
+                snapshot
+                    .channel_list(&GetChannels {
+                        topic,
+                        limit,
+                        sort: Some(Sort::Oldest),
+                        ..GetChannels::default()
+                    })?
+                    .items
+            }
+        };
+        self.monitor.add_trends(&mut channels);
+        let problems = snapshot
+            .problems
+            .iter()
+            .filter(|problem| problem.subject.topic.is_some());
+        let problems = problems.filter(|problem| channel.is_none() || problem.subject.channel == channel);
+        let (settings, channel_settings) = settings.map(|shown| (shown.settings, shown.channels)).unzip();
+        let detail = TopicDetail {
+            topic: row.clone(),
+            settings,
+            channel_settings: channel_settings.unwrap_or_default(),
+            channels,
+            consumers: consumers.items,
+            replicas: snapshot.replicas(group),
+            duplicates: snapshot.figures(name).and_then(|figures| figures.duplicates),
+            problems: problems.take(DETAILS_MAX as usize).cloned().collect(),
+        };
+        Ok((origin_with(&snapshot, &replied), detail))
+    }
+
+    pub(super) async fn topic_detail(&self, query: GetTopic) -> Result<Bytes, Error> {
+        let (origin, detail) = self.detail(&query.topic, None).await?;
+        Ok(answer(origin, detail))
+    }
+
+    pub(super) async fn channel_detail(&self, GetChannel { topic, channel }: GetChannel) -> Result<Bytes, Error> {
+        let (origin, mut detail) = self.detail(&topic, Some(channel.clone())).await?;
+        let missing = || match detail.topic.current {
+            true => no_channel(&topic, &channel),
+            false => ErrorCode::Unavailable.because(format!("no leader of {topic} says which channels it has")),
+        };
+        let detail = ChannelDetail {
+            channel: detail.channels.pop().ok_or_else(missing)?,
+            protected: detail.topic.protected,
+            settings: detail.channel_settings.remove(&channel),
+            consumers: detail.consumers,
+            problems: detail.problems,
+        };
+        Ok(answer(origin, detail))
+    }
+}

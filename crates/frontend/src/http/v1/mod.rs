@@ -1,0 +1,195 @@
+//! `/api/v1`: who may ask, and how it is answered.
+
+mod actions;
+mod audit;
+mod clients;
+mod figures;
+mod messages;
+mod previews;
+
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::header::{HeaderName, HeaderValue};
+use nsquorum_api::v1::{self, About, Answer, Failure, Origin, Route, SignIn};
+use nsquorum_api::{Error, ErrorCode};
+use nsquorum_http::{
+    Described, Method, Query, Refusal, Request, Response, SESSION_COOKIE, SESSION_SECONDS, StatusCode, read_body,
+};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::HttpFrontend;
+pub(super) use clients::clients;
+
+pub(super) const PREFIX: &str = "/api/v1/";
+const BODY_BYTES_MAX: usize = 16 << 10;
+const JSON: (&str, &str) = ("content-type", "application/json; charset=utf-8");
+const GUARDS: [(&str, &str); 4] = [
+    ("x-content-type-options", "nosniff"),
+    ("cache-control", "no-store"),
+    ("referrer-policy", "same-origin"),
+    (
+        "content-security-policy",
+        "default-src 'self'; frame-ancestors 'none'; base-uri 'none'",
+    ),
+];
+
+/// A response that a browser neither keeps, nor frames, nor lets load anything from elsewhere.
+pub(super) fn guarded(status: StatusCode, headers: &[(&'static str, &str)], body: Bytes) -> Response {
+    let mut response = Response::new(Full::new(body));
+    *response.status_mut() = status;
+    let valid = |(name, value): &(&'static str, &str)| {
+        Some((HeaderName::from_static(name), HeaderValue::from_str(value).ok()?))
+    };
+    response
+        .headers_mut()
+        .extend(headers.iter().filter_map(valid).chain(GUARDS.iter().filter_map(valid)));
+    response
+}
+
+pub(super) fn route(method: &Method, path: &str) -> Result<Route, Error> {
+    let is_it =
+        |route: &&Route| route.path() == path && method == if route.is_post() { Method::POST } else { Method::GET };
+    Route::ALL
+        .iter()
+        .find(is_it)
+        .copied()
+        .ok_or_else(|| ErrorCode::NotFound.because("there is no such route with this method"))
+}
+
+fn status_of(code: ErrorCode) -> StatusCode {
+    StatusCode::from_u16(code.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
+}
+
+fn refused(refusal: Refusal) -> Error {
+    refusal.code().because(refusal)
+}
+
+fn invalid(why: impl std::fmt::Display) -> Error {
+    ErrorCode::InvalidRequest.because(format!("{:.300}", why.to_string()))
+}
+
+fn to_bytes(value: &impl Serialize) -> Bytes {
+    serde_json::to_vec(value).expect("an answer is plain data").into()
+}
+
+fn answer(origin: Origin, content: impl Serialize) -> Bytes {
+    to_bytes(&Answer { origin, content })
+}
+
+async fn body<T: DeserializeOwned>(request: &mut Request) -> Result<T, Error> {
+    let bytes = read_body(request.body_mut(), BODY_BYTES_MAX).await.map_err(invalid)?;
+    serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes)).map_err(invalid)
+}
+
+impl HttpFrontend {
+    pub(super) async fn api(&self, request: &mut Request) -> Response {
+        self.try_api(request)
+            .await
+            .unwrap_or_else(|error| guarded(status_of(error.code), &[JSON], to_bytes(&Failure::from(error))))
+    }
+
+    async fn try_api(&self, request: &mut Request) -> Result<Response, Error> {
+        let (route, ok) = (route(request.method(), request.uri().path())?, StatusCode::OK);
+        if route == Route::Actions {
+            let action = body(request).await?;
+            return Ok(guarded(ok, &[JSON], self.act(action, request).await?));
+        }
+        let query = request.uri().query().unwrap_or_default().to_owned();
+        self.permit(route, &query, request).await?;
+        Ok(match route {
+            Route::SignIn => {
+                let SignIn { token } = body(request).await?;
+                let now = self.broker.environment().clock.wall().as_secs();
+                let session = self
+                    .config
+                    .access
+                    .tokens()
+                    .and_then(|tokens| tokens.begin_session(token.trim(), now));
+                let session =
+                    session.ok_or_else(|| ErrorCode::UnknownToken.because("this node does not know the token"))?;
+                with_cookie(request, &session, SESSION_SECONDS)
+            }
+            Route::SignOut => with_cookie(request, "", 0),
+            Route::Body => {
+                let headers = [
+                    ("content-type", "application/octet-stream"),
+                    ("content-disposition", "attachment; filename=message.bin"),
+                ];
+                guarded(ok, &headers, self.show(route, &query, request).await?)
+            }
+            _ => guarded(ok, &[JSON], self.show(route, &query, request).await?),
+        })
+    }
+
+    /// Whether the caller may use a route that changes nothing.
+    pub(super) async fn permit(&self, route: Route, query: &str, request: &Request) -> Result<(), Error> {
+        let parsed = Query::parse(Some(query)).map_err(invalid)?;
+        let text = |name| {
+            parsed
+                .get(name)
+                .map(|value| String::from_utf8_lossy(value).into_owned())
+        };
+        let about = match route {
+            Route::Audit => About {
+                topic: self.monitor.settings().audit_topic.clone(),
+                channel: None,
+            },
+            // Only this route takes a channel. Another must not be allowed by the permission for one.
+            Route::Messages => About {
+                topic: text("topic"),
+                channel: text("channel"),
+            },
+            _ => About {
+                topic: text("topic"),
+                channel: None,
+            },
+        };
+        let (path, query) = (route.path().to_owned(), query.to_owned());
+        let described = Described {
+            path,
+            query,
+            about,
+            reason: None,
+            unaudited: false,
+            ..Described::of(request)
+        };
+        let checked =
+            self.config
+                .access
+                .check_described(request, route.role().into(), described, route != Route::Audit);
+        checked.await.map(drop).map_err(refused)
+    }
+
+    /// The body of the answer to a GET that is allowed.
+    pub(super) async fn show(&self, route: Route, query: &str, request: &Request) -> Result<Bytes, Error> {
+        let origin = async || Ok::<_, Error>(self.monitor.snapshot().await?.origin());
+        Ok(match route {
+            Route::OpenApi => self.broker.environment().run_blocking(v1::openapi).await.into(),
+            Route::Me => answer(origin().await?, self.config.access.me(request).await),
+            Route::Topic => self.topic_detail(v1::parse(query)?).await?,
+            Route::Channel => self.channel_detail(v1::parse(query)?).await?,
+            Route::Clients => self.client_list(v1::parse(query)?).await?,
+            Route::Messages => answer(origin().await?, self.messages_of(v1::parse(query)?).await?),
+            Route::Message => answer(origin().await?, self.message_detail(v1::parse(query)?).await?),
+            Route::Find => answer(origin().await?, self.find(v1::parse(query)?).await?),
+            Route::Audit => answer(origin().await?, self.audit(v1::parse(query)?).await?),
+            Route::Body => self.whole_body(v1::parse(query)?).await?,
+            _ => self.of_snapshot(route, query).await?,
+        })
+    }
+}
+
+fn with_cookie(request: &Request, value: &str, seconds: u64) -> Response {
+    let secure = if Described::of(request).client.is_encrypted {
+        "; Secure"
+    } else {
+        ""
+    };
+    let cookie = format!("{SESSION_COOKIE}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}");
+    guarded(
+        StatusCode::OK,
+        &[JSON, ("set-cookie", &cookie)],
+        Bytes::from_static(b"{}"),
+    )
+}

@@ -1,0 +1,159 @@
+//! What an action does, in words.
+
+use nsquorum_api::v1::{Action, ActionKind as Kind};
+use nsquorum_display::{counted, visible};
+
+/// What an action has found.
+#[derive(Debug, Default)]
+pub(super) struct Effect {
+    /// Messages that it touches.
+    pub(super) count: Option<u64>,
+    /// Consumers of what is deleted; topics that a drain leaves with fewer copies; 1 if a seek drops messages.
+    pub(super) others: u64,
+    /// The id of the topic's next message.
+    pub(super) next_id: u64,
+    /// Whether the topic is paused.
+    pub(super) is_paused: bool,
+    pub(super) as_of: Option<String>,
+}
+
+/// Its label, what follows from it, and the name to type first.
+pub(super) fn described(action: &Action, effect: &Effect) -> (String, String, Option<String>) {
+    let confirm = match action.kind {
+        Kind::EmptyTopic | Kind::DeleteTopic => Some(&action.topic),
+        Kind::EmptyChannel | Kind::DeleteChannel | Kind::Discard | Kind::Seek => Some(&action.channel),
+        Kind::RemoveNode => Some(&action.node),
+        _ => None,
+    };
+    let (label, words) = words(action, effect);
+    (label, words, confirm.map(text))
+}
+
+fn text(field: &Option<String>) -> String {
+    visible(field.as_deref().unwrap_or_default()).into_owned()
+}
+
+fn fewer(effect: &Effect) -> String {
+    match effect.others {
+        0 => String::new(),
+        topics => format!(
+            " Too few nodes are left: {} will have fewer copies.",
+            counted(topics, "topic")
+        ),
+    }
+}
+
+fn drops(action: &Action, effect: &Effect) -> &'static str {
+    match (effect.others > 0, action.force) {
+        (false, _) => "",
+        (true, true) => " Unfinished messages before that place are dropped.",
+        (true, false) => " Unfinished messages lie before that place: it is refused unless they may be dropped.",
+    }
+}
+
+fn settings(action: &Action) -> String {
+    let settings = action
+        .settings
+        .iter()
+        .map(|(name, value)| format!("{}={}", visible(name), visible(value)));
+    format!(
+        "{} holds from now on. What is missing is created.",
+        settings.collect::<Vec<_>>().join(" ")
+    )
+}
+
+fn words(action: &Action, effect: &Effect) -> (String, String) {
+    let [topic, channel, node, to] = [&action.topic, &action.channel, &action.node, &action.to].map(text);
+    let (both, count) = (format!("{topic} / {channel}"), effect.count.unwrap_or_default());
+    let (messages, consumers) = (counted(count, "message"), counted(effect.others, "consumer"));
+    let deletion =
+        format!("It has {messages} and {consumers} now. Messages that come until then go too. This cannot be undone.");
+    match action.kind {
+        Kind::CreateTopic => (
+            format!("Create {topic}"),
+            "It keeps its messages until it has a channel.".to_owned(),
+        ),
+        Kind::PauseTopic => (
+            format!("Pause {topic}"),
+            "Publishes go on. Its channels get no further messages.".to_owned(),
+        ),
+        Kind::UnpauseTopic => (
+            format!("Unpause {topic}"),
+            "Its channels get the messages that were held back.".to_owned(),
+        ),
+        Kind::EmptyTopic => (
+            format!("Drop {messages}"),
+            format!("No channel of {topic} has them yet. What comes as you confirm goes too. This cannot be undone."),
+        ),
+        Kind::DeleteTopic => (format!("Delete {topic} with {messages}"), deletion),
+        Kind::ConfigureTopic => (format!("Change {topic}"), settings(action)),
+        Kind::SetReplicas => {
+            let words = "Replicas are copied or deleted in the background. A topic with one is lost with its disk.";
+            (
+                format!(
+                    "Keep {} of {topic}",
+                    counted(action.count.unwrap_or_default(), "replica")
+                ),
+                words.to_owned(),
+            )
+        }
+        Kind::MoveReplica => (
+            format!("Move {topic} to {to}"),
+            format!("It is copied first, and then deleted on {node}."),
+        ),
+        Kind::CreateChannel => (
+            format!("Create {both}"),
+            "It gets every further message, and keeps it until it is consumed.".to_owned(),
+        ),
+        Kind::PauseChannel => (
+            format!("Pause {both}"),
+            "Nothing more is delivered. Consumers keep what they hold.".to_owned(),
+        ),
+        Kind::UnpauseChannel => (format!("Unpause {both}"), "Deliveries go on.".to_owned()),
+        Kind::EmptyChannel => (
+            format!("Drop {messages}"),
+            format!(
+                "They wait or are deferred in {both}. Dead letters, held and later messages stay. This cannot be undone."
+            ),
+        ),
+        Kind::DeleteChannel => (format!("Delete {both} with {messages}"), deletion),
+        Kind::ConfigureChannel => (format!("Change {both}"), settings(action)),
+        Kind::Seek => (
+            format!("Seek, and deliver {messages}"),
+            format!(
+                "{both} begins anew at {to}. Its consumers are disconnected.{}",
+                drops(action, effect)
+            ),
+        ),
+        Kind::Finish => (
+            format!("Finish {messages}"),
+            format!("{both} will not deliver it. This cannot be undone."),
+        ),
+        Kind::Redrive => (
+            format!("Redrive {messages}"),
+            format!("They go back to {both}, with their ids and all their attempts."),
+        ),
+        Kind::Discard => (
+            format!("Discard {messages}"),
+            format!("{both} will never deliver them. This cannot be undone."),
+        ),
+        Kind::DrainNode => (
+            format!("Drain {node}"),
+            format!(
+                "Its topics move to other nodes. It goes on serving clients.{}",
+                fewer(effect)
+            ),
+        ),
+        Kind::UndrainNode => (
+            format!("Undrain {node}"),
+            "It may keep topics again, and stays in the cluster.".to_owned(),
+        ),
+        Kind::RemoveNode => (
+            format!("Remove {node}"),
+            format!(
+                "It is drained, and can come back with an empty directory only.{}",
+                fewer(effect)
+            ),
+        ),
+    }
+}

@@ -1,0 +1,254 @@
+//! Whether the cluster is fit for production: what each node has found on its machine, and what only shows
+//! in the whole.
+
+use std::collections::BTreeSet;
+
+use nsquorum_api::ProblemCode;
+use nsquorum_api::v1::{Finding, Level, Node};
+use nsquorum_broker::GroupStatus;
+use nsquorum_display::{bytes, counted, duration};
+use nsquorum_ids::NodeId;
+
+use crate::problems::listed;
+use crate::snapshot::Snapshot;
+
+const DAY_SECONDS: f64 = 86_400.0;
+const SYNC_SECONDS_MAX: f64 = 0.02;
+
+/// A check of no particular node. It has the level `bad` unless it `is_fine`, and is unknown without a verdict.
+pub fn finding(check: &str, (is_fine, bad): (Option<bool>, Level), value: String, limit: &str, fix: &str) -> Finding {
+    Finding {
+        check: check.to_owned(),
+        level: is_fine.map_or(Level::Unknown, |is_fine| if is_fine { Level::Ok } else { bad }),
+        node: None,
+        value,
+        limit: limit.to_owned(),
+        fix: fix.to_owned(),
+    }
+}
+
+fn none_of(check: &str, bad: Level, names: &[impl AsRef<str>], limit: &str, fix: &str) -> Finding {
+    let value = if names.is_empty() {
+        "none".to_owned()
+    } else {
+        listed(names)
+    };
+    finding(check, (Some(names.is_empty()), bad), value, limit, fix)
+}
+
+fn shown(figure: Option<f64>, otherwise: &str) -> String {
+    figure.map_or_else(|| otherwise.to_owned(), duration)
+}
+
+impl Snapshot {
+    /// All checks, the worst first.
+    pub fn checks(&self) -> Vec<Finding> {
+        let mut findings = self.cluster_checks();
+        findings.extend(self.use_checks());
+        for node in &self.nodes {
+            let of_node = |finding| Finding {
+                node: Some(node.node.clone()),
+                ..finding
+            };
+            findings.extend(self.node_checks(node).into_iter().map(of_node));
+        }
+        findings.sort_by_key(|finding| std::cmp::Reverse(finding.level));
+        findings
+    }
+
+    fn node_checks(&self, node: &Node) -> Vec<Finding> {
+        let entry = node
+            .node
+            .id
+            .parse()
+            .ok()
+            .and_then(|id| self.sources.table.nodes.get(&NodeId::new(id)));
+        let Some(entry) = entry.filter(|_| node.current) else {
+            let fix = "Start the node, or upgrade it.";
+            return vec![finding(
+                "report",
+                (Some(false), Level::Warning),
+                "none lately".into(),
+                "one every 2 s",
+                fix,
+            )];
+        };
+        let unheard: Vec<String> = entry
+            .unheard
+            .iter()
+            .map(|id| self.name_of(NodeId::new(*id)).name)
+            .collect();
+        let kept = self.topics.iter().filter(|topic| topic.nodes.contains(&node.node.id));
+        let kept: u64 = kept.filter_map(|topic| topic.bytes).sum();
+        let free = node
+            .disk_free_bytes
+            .map(|free| free.saturating_sub(entry.vitals.disk_reserve_bytes));
+        let (sync, full, clock) = (
+            node.sync_p99_seconds,
+            node.disk_full_in_seconds,
+            node.clock_error_seconds.map(f64::abs),
+        );
+        let mut findings = vec![
+            none_of(
+                "missing_links",
+                Level::Failure,
+                &unheard,
+                "none",
+                "Start those nodes, or open the peer port between them.",
+            ),
+            finding(
+                "sync_time",
+                (sync.map(|time| time <= SYNC_SECONDS_MAX), Level::Warning),
+                shown(sync, "no writes in the last minute"),
+                "p99 at most 20 ms",
+                "Give the node a faster disk, or one of its own.",
+            ),
+            finding(
+                "disk_room",
+                (free.map(|free| free > kept), Level::Warning),
+                format!(
+                    "{} usable, {} kept",
+                    free.map_or_else(|| "unknown".to_owned(), bytes),
+                    bytes(kept)
+                ),
+                "room for a second copy",
+                "Enlarge the disk, or lower `keep`.",
+            ),
+            finding(
+                "disk_forecast",
+                (Some(full.is_none_or(|time| time > 7.0 * DAY_SECONDS)), Level::Warning),
+                shown(full, "it does not fill"),
+                "not full within a week",
+                "`nsquorum topic list --sort bytes` shows what takes the space.",
+            ),
+            finding(
+                "clock",
+                (Some(clock.is_none_or(|error| error <= 1.0)), Level::Warning),
+                shown(clock, "nothing to compare with"),
+                "off by at most 1 s",
+                "Run NTP.",
+            ),
+        ];
+        findings.extend(entry.vitals.findings.iter().cloned());
+        findings
+    }
+
+    fn cluster_checks(&self) -> Vec<Finding> {
+        let (status, count) = (self.status(), self.nodes.len() as u64);
+        let same = |check: &str, values: BTreeSet<&str>, fix: &str| {
+            let values: Vec<&str> = values.into_iter().collect();
+            finding(
+                check,
+                (Some(values.len() <= 1), Level::Warning),
+                values.join("; "),
+                "the same on all nodes",
+                fix,
+            )
+        };
+        let versions = self.nodes.iter().filter_map(|node| node.version.as_deref());
+        let limits = self
+            .sources
+            .table
+            .nodes
+            .values()
+            .map(|entry| entry.vitals.limits.as_str());
+        let topics = |is_bad: &dyn Fn(&GroupStatus) -> bool| -> Vec<&str> {
+            status
+                .topics
+                .iter()
+                .filter(|(_, group)| is_bad(group))
+                .map(|(name, _)| name.as_str())
+                .collect()
+        };
+        let zone = |id: NodeId| {
+            let description = status.nodes.iter().find(|node| node.node == id)?.description.as_ref()?;
+            Some(description.topology_zone.as_str()).filter(|zone| !zone.is_empty())
+        };
+        let is_in_one_zone = |group: &GroupStatus| {
+            let zones: Option<BTreeSet<&str>> = group.replicas.iter().map(|replica| zone(replica.node)).collect();
+            group.replicas.len() > 1 && zones.is_some_and(|zones| zones.len() == 1)
+        };
+        let backup = self.last_backup().map(|time| self.sources.now.age_of(time));
+        vec![
+            finding(
+                "nodes",
+                (Some(count >= 3 && count % 2 == 1), Level::Warning),
+                counted(count, "node"),
+                "an odd number, at least 3",
+                "Add a node with `serve --join`.",
+            ),
+            same("versions", versions.collect(), "Finish the upgrade."),
+            same("limits", limits.collect(), "Give all nodes the same flags."),
+            none_of(
+                "single_replica",
+                Level::Warning,
+                &topics(&|group| group.replicas.len() == 1),
+                "no topic with one replica",
+                "Add nodes, and run `nsquorum topic replicas TOPIC 3`.",
+            ),
+            none_of(
+                "one_zone",
+                Level::Warning,
+                &topics(&is_in_one_zone),
+                "no topic with all replicas in one zone",
+                "Put nodes into other zones, and run `nsquorum topic move`.",
+            ),
+            finding(
+                "backup",
+                (Some(backup.is_some_and(|age| age < 2.0 * DAY_SECONDS)), Level::Warning),
+                shown(backup, "none is known"),
+                "younger than two days",
+                "Run `nsquorum backup` every day.",
+            ),
+        ]
+    }
+
+    fn use_checks(&self) -> Vec<Finding> {
+        let late: Vec<String> = self
+            .sources
+            .late
+            .iter()
+            .map(|late| format!("{}/{}", late.topic, late.channel))
+            .collect();
+        let unread = self
+            .problems
+            .iter()
+            .filter(|problem| matches!(problem.code, ProblemCode::NoConsumer | ProblemCode::NoChannel));
+        let unread: Vec<String> = unread
+            .map(|problem| {
+                problem
+                    .subject
+                    .topic
+                    .iter()
+                    .chain(&problem.subject.channel)
+                    .cloned()
+                    .collect::<Vec<_>>()
+                    .join("/")
+            })
+            .collect();
+        let state = (Some(self.state() == nsquorum_api::State::Ok), Level::Failure);
+        vec![
+            finding(
+                "state",
+                state,
+                self.state().to_string(),
+                "ok",
+                "`nsquorum status` says what is missing.",
+            ),
+            none_of(
+                "late_finishes",
+                Level::Warning,
+                &late,
+                "no FIN at a sixth delivery",
+                "Set max_attempts, so that failed messages are kept.",
+            ),
+            none_of(
+                "unread",
+                Level::Warning,
+                &unread,
+                "no backlog without a consumer",
+                "Start consumers, or delete what nobody reads.",
+            ),
+        ]
+    }
+}

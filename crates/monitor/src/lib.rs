@@ -1,0 +1,24 @@
+//! Live figures, history and problems of the whole cluster, on every node.
+//!
+//! Every 2 s each node sends its peers its own figures, and those of the topics that it leads and that have changed. So
+//! every node has the whole table, and lists need no majority. Clients, and the figures of a single topic, are fetched
+//! on request. Nothing here is stored or replicated.
+
+mod checks;
+mod history;
+mod lists;
+mod monitor;
+mod problems;
+mod rows;
+mod sampling;
+mod settings;
+mod snapshot;
+mod table;
+mod wire;
+
+pub use checks::finding;
+pub use lists::{fits, limit_of};
+pub use monitor::{ClientSource, Monitor};
+pub use settings::Settings;
+pub use snapshot::Snapshot;
+pub use wire::{ClientRow, Vitals};

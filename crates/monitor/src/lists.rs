@@ -1,0 +1,105 @@
+//! Filtering, sorting and paging of lists.
+
+use nsquorum_api::v1::List;
+use nsquorum_api::{Error, ErrorCode};
+
+const LIMIT_DEFAULT: u64 = 50;
+const LIMIT_MAX: u64 = 1000;
+
+/// The rows of one page.
+pub fn limit_of(asked: Option<u64>) -> Result<usize, Error> {
+    let limit = Some(asked.unwrap_or(LIMIT_DEFAULT)).filter(|limit| (1..=LIMIT_MAX).contains(limit));
+    let limit = limit.ok_or_else(|| ErrorCode::InvalidRequest.because(format!("limit is from 1 to {LIMIT_MAX}")))?;
+    Ok(limit as usize)
+}
+
+/// Whether the whole text has this pattern, in which `*` stands for anything.
+pub(crate) fn is_like(pattern: &str, text: &str) -> bool {
+    let Some((first, rest)) = pattern.split_once('*') else {
+        return pattern == text;
+    };
+    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let inner = text.strip_prefix(first).and_then(|text| text.strip_suffix(last));
+    let found = inner.and_then(|inner| {
+        middle
+            .split('*')
+            .try_fold(inner, |rest, part| Some(rest.split_once(part)?.1))
+    });
+    found.is_some()
+}
+
+/// Whether the text has `q` as a part, or as its pattern. Capitals do not matter.
+pub fn fits(q: Option<&str>, text: &str) -> bool {
+    q.is_none_or(|q| {
+        let (q, text) = (q.trim().to_lowercase(), text.to_lowercase());
+        if q.contains('*') {
+            is_like(&q, &text)
+        } else {
+            text.contains(&q)
+        }
+    })
+}
+
+/// A page of rows that come in the order of `name`. With a `figure` they are sorted by it, the highest first. The
+/// cursor holds the last row's figure and name, so rows that come or go shift no page.
+pub(crate) fn page<'a, T: Clone + 'a>(
+    rows: impl Iterator<Item = &'a T>,
+    (name, figure): (impl Fn(&T) -> [&str; 2], impl Fn(&T) -> Option<f64>),
+    (limit, after): (Option<u64>, Option<&str>),
+) -> Result<List<T>, Error> {
+    // Figures are not negative, so their bits have their order.
+    let rank = |row: &T| figure(row).map_or(0, |figure| u64::MAX - figure.max(0.0).to_bits());
+    let mut rows: Vec<(u64, &T)> = rows.map(|row| (rank(row), row)).collect();
+    rows.sort_by_key(|(rank, _)| *rank);
+    let start = match after.map(|after| after.splitn(3, '/').collect::<Vec<_>>()).as_deref() {
+        None => Some(0),
+        Some(&[rank, first, second]) => {
+            let last = u64::from_str_radix(rank, 16).ok().map(|rank| (rank, [first, second]));
+            last.map(|last| rows.partition_point(|(rank, row)| (*rank, name(row)) <= last))
+        }
+        Some(_) => None,
+    };
+    let start = start.ok_or_else(|| ErrorCode::InvalidRequest.because("after is not from a page before"))?;
+    let end = rows.len().min(start + limit_of(limit)?);
+    let last = rows[start..end].last().filter(|_| end < rows.len());
+    Ok(List {
+        items: rows[start..end].iter().map(|(_, row)| (*row).clone()).collect(),
+        total: rows.len() as u64,
+        next: last.map(|(rank, row)| format!("{rank:x}/{}", name(row).join("/"))),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn a_search_is_a_part_or_a_pattern() {
+        let found = ["VOICE", "invoices.*", "*.e*", "invoices*x", "*.de.*"].map(|q| fits(Some(q), "invoices.eu"));
+        assert_eq!(found, [true, true, true, false, false]);
+        assert!(!is_like("ab*ba", "aba"));
+    }
+
+    proptest! {
+        #[test]
+        fn pages_give_each_row_once_the_unknown_and_highest_first(
+            figures in prop::collection::vec(prop::option::of(0..4_u8), 0..40), limit in 1..9_u64,
+        ) {
+            let rows: Vec<_> = figures.iter().zip(10..).map(|(figure, name)| (name.to_string(), *figure)).collect();
+            let (mut seen, mut after) = (Vec::new(), None::<String>);
+            loop {
+                fn name(row: &(String, Option<u8>)) -> [&str; 2] { [&row.0, ""] }
+                let figure = |row: &(String, Option<u8>)| row.1.map(f64::from);
+                let list = page(rows.iter(), (name, figure), (Some(limit), after.as_deref())).unwrap();
+                seen.extend(list.items);
+                let Some(next) = list.next else { break };
+                after = Some(next);
+            }
+            let mut expected = rows;
+            expected.sort_by_key(|(_, figure)| std::cmp::Reverse(figure.unwrap_or(9)));
+            prop_assert_eq!(seen, expected);
+        }
+    }
+}

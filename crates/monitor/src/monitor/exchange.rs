@@ -1,0 +1,300 @@
+//! Frames between the monitors of a cluster, and questions to all nodes.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use nsquorum_api::v1::{Client, GetClients, List};
+use nsquorum_api::{Error, Id, Operation, Peek, Request};
+use nsquorum_broker::{Oldest, TopicFigures};
+use nsquorum_environment::run_long;
+use nsquorum_ids::{GroupId, NodeId};
+use nsquorum_links::{Class, Evidence, Lane, LinkEpoch, Links, PeerIdentity, PeerState, Received, Receiver, Service};
+use nsquorum_protocol::TopicName;
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, mpsc};
+
+use super::{Monitor, Shared};
+use crate::lists::limit_of;
+use crate::snapshot::Snapshot;
+use crate::wire::{Message, Question, Reply, TopicRow};
+
+const LANE: Lane = Lane::new(Service::Monitor, GroupId::METADATA);
+/// A node that is silent for so long is named as missing.
+const REPLY_WITHIN: Duration = Duration::from_millis(500);
+/// So long a question waits for the log, and for the leaders of the clients' topics.
+const LOOK_WITHIN: Duration = Duration::from_millis(150);
+/// Questions of other nodes that are answered at a time. Further ones get no reply.
+const ANSWERING_MAX: usize = 64;
+/// Reading a longer frame may take milliseconds.
+const LONG_FRAME_BYTES: usize = 256 << 10;
+
+/// Questions that wait for replies. Each belongs to a request of a client.
+#[derive(Default)]
+pub(super) struct Calls {
+    next: AtomicU64,
+    open: Mutex<BTreeMap<u64, mpsc::Sender<(NodeId, Reply)>>>,
+}
+
+/// The frames hold the credit of their lanes, which bounds the channel.
+struct Inbox(mpsc::UnboundedSender<(NodeId, Received)>);
+
+impl Receiver for Inbox {
+    fn up(&self, _: PeerIdentity, _: LinkEpoch) {}
+
+    fn frame(&self, from: PeerIdentity, _: LinkEpoch, _: Lane, frame: Received) {
+        // The monitor may be gone; ignore the error.
+        drop(self.0.send((from.node, frame)));
+    }
+
+    fn down(&self, _: NodeId, _: LinkEpoch, _: Evidence) {}
+}
+
+async fn receive(shared: Weak<Shared>, mut frames: mpsc::UnboundedReceiver<(NodeId, Received)>) {
+    let answering = Arc::new(Semaphore::new(ANSWERING_MAX));
+    while let Some(((from, frame), shared)) = frames.recv().await.zip(shared.upgrade()) {
+        let (monitor, is_long) = (Monitor(shared), frame.len() > LONG_FRAME_BYTES);
+        match run_long(is_long, || serde_json::from_slice(&frame)) {
+            Ok(Message::Report(report)) => {
+                let now = monitor.now();
+                run_long(is_long, || monitor.0.table.lock().take_report(from, *report, now));
+            }
+            Ok(Message::Question(number, question)) => {
+                let Ok(place) = Arc::clone(&answering).try_acquire_owned() else {
+                    continue;
+                };
+                Arc::clone(&monitor.0.broker.environment().spawn).spawn(Box::pin(async move {
+                    let reply = monitor.reply(question).await;
+                    monitor.send(from, &Message::Reply(number, Box::new(reply)));
+                    drop(place);
+                }));
+            }
+            Ok(Message::Reply(number, reply)) => {
+                let open = monitor.0.calls.open.lock();
+                if let Some(call) = open.get(&number) {
+                    // Whoever asked may have given up; ignore the error.
+                    drop(call.try_send((from, *reply)));
+                }
+            }
+            Err(error) => tracing::debug!(%error, from = from.get(), "a frame of another monitor is not understood"),
+        }
+    }
+}
+
+impl Monitor {
+    /// Makes it one of several. To be called once, before the links start.
+    pub fn link(&self, links: Arc<dyn Links>) {
+        let (inbox, frames) = mpsc::unbounded_channel();
+        links.register(Service::Monitor, Arc::new(Inbox(inbox)));
+        drop(self.0.links.set(links));
+        let receiving = receive(Arc::downgrade(&self.0), frames);
+        self.0.broker.environment().spawn.spawn(Box::pin(receiving));
+    }
+
+    /// The peers that have a monitor and a link.
+    pub(crate) fn peers(&self) -> BTreeMap<NodeId, LinkEpoch> {
+        let peers = self
+            .0
+            .links
+            .get()
+            .map(|links| Arc::clone(&links.peers().borrow()))
+            .unwrap_or_default();
+        let linked = peers.iter().filter_map(|(node, state)| match state {
+            PeerState::Up { epoch, version, .. } if *version >= Service::MONITOR_VERSION => Some((*node, *epoch)),
+            _ => None,
+        });
+        linked.collect()
+    }
+
+    /// Returns the connection for which the message is queued, if it is.
+    pub(crate) fn send(&self, to: NodeId, message: &Message) -> Option<LinkEpoch> {
+        let frame = serde_json::to_vec(message).expect("a message is plain data");
+        self.peers().get(&to)?;
+        self.0.links.get()?.try_send(to, LANE, Class::Bulk, frame.into()).ok()
+    }
+
+    /// Takes figures of a topic that this node leads into its table, and into its next report.
+    pub(crate) fn post(&self, topic: &TopicName, group: GroupId, figures: TopicFigures) -> Option<TopicRow> {
+        let (me, now, mut table) = (self.0.broker.node_id()?, self.now(), self.0.table.lock());
+        let row = table.own_row(topic.to_string(), group.get(), figures, now);
+        table.take_row(me, row.clone(), now);
+        self.0.news.lock().insert(row.topic.clone());
+        Some(row)
+    }
+
+    /// Reads the times of the oldest messages that are in the log only.
+    pub(crate) async fn read_times(&self, topic: &TopicName, figures: &mut TopicFigures) {
+        let channels = figures.channels.iter_mut().map(|channel| &mut channel.oldest);
+        for oldest in channels.chain([&mut figures.oldest]) {
+            let Oldest::Unread(id) = *oldest else { continue };
+            *oldest = self.read_time(topic, id).await.unwrap_or(Oldest::Unknown);
+        }
+    }
+
+    async fn read_time(&self, topic: &TopicName, id: Id) -> Option<Oldest> {
+        let operation = Operation::Messages(Peek {
+            id: Some(id),
+            ..Peek::default()
+        });
+        let line = self
+            .0
+            .broker
+            .operate(Request {
+                topic: topic.clone(),
+                operation,
+            })
+            .await
+            .ok()?;
+        let message: nsquorum_api::Message =
+            run_long(line.len() > LONG_FRAME_BYTES, || serde_json::from_slice(&line)).ok()?;
+        Some(Oldest::Since(id, message.timestamp))
+    }
+
+    async fn fresh_row(&self, topic: &str) -> Option<TopicRow> {
+        let topic: TopicName = topic.parse().ok()?;
+        let (group, figures) = self.0.broker.figures(&topic).await?;
+        let mut figures = self
+            .0
+            .table
+            .lock()
+            .with_known_times(topic.as_str(), group.get(), figures);
+        drop(tokio::time::timeout(LOOK_WITHIN, self.read_times(&topic, &mut figures)).await);
+        self.post(&topic, group, figures)
+    }
+
+    async fn reply(&self, question: Question) -> Reply {
+        let row = async { self.fresh_row(&question.topic?).await };
+        let clients = async { Some(self.0.clients.get()?(question.clients?).await) };
+        let (row, clients) = tokio::join!(row, clients);
+        let (clients, total) = clients.unwrap_or_default();
+        Reply { row, clients, total }
+    }
+
+    /// The replies of all nodes that give one in time, this one included.
+    async fn ask_all(&self, question: Question) -> Vec<(NodeId, Reply)> {
+        let (calls, peers) = (&self.0.calls, self.peers());
+        let (number, (call, mut replied)) = (
+            calls.next.fetch_add(1, Ordering::Relaxed),
+            mpsc::channel(peers.len() + 1),
+        );
+        {
+            let mut open = calls.open.lock();
+            // Also those whose clients went away in the middle.
+            open.retain(|_, call| !call.is_closed());
+            open.insert(number, call);
+        }
+        let message = Message::Question(number, question.clone());
+        let asked = peers
+            .keys()
+            .filter(|node| self.send(**node, &message).is_some())
+            .count();
+        let mut replies = Vec::new();
+        let others = tokio::time::timeout(REPLY_WITHIN, async {
+            while replies.len() < asked
+                && let Some(reply) = replied.recv().await
+            {
+                replies.push(reply);
+            }
+        });
+        let (own, _) = tokio::join!(self.reply(question), others);
+        let now = self.now();
+        for (node, row) in replies
+            .iter()
+            .filter_map(|(node, reply)| Some((*node, reply.row.clone()?)))
+        {
+            self.0.table.lock().take_row(node, row, now);
+        }
+        replies.extend(self.0.broker.node_id().map(|me| (me, own)));
+        replies
+    }
+
+    /// Takes the figures of a topic as they are now.
+    pub async fn refresh(&self, topic: &str) {
+        self.ask_all(Question {
+            topic: Some(topic.to_owned()),
+            clients: None,
+        })
+        .await;
+    }
+
+    /// Asks all nodes for the figures of a topic, and for clients. Returns a snapshot that has those figures and, of
+    /// all topics, only that one; the clients; and the nodes that have replied.
+    pub async fn fetch(
+        &self,
+        topic: Option<&str>,
+        clients: Option<GetClients>,
+    ) -> Result<(Arc<Snapshot>, List<Client>, Vec<NodeId>), Error> {
+        let limit = limit_of(clients.as_ref().and_then(|query| query.limit))?;
+        let replies = self
+            .ask_all(Question {
+                topic: topic.map(str::to_owned),
+                clients,
+            })
+            .await;
+        let row = replies
+            .iter()
+            .filter_map(|(_, reply)| reply.row.as_ref())
+            .max_by_key(|row| (row.group, row.figures.term));
+        let snapshot = match topic {
+            Some(topic) => self.snapshot_of_topic(topic, row.map(|row| row.group)).await?,
+            None => self.snapshot().await?,
+        };
+        let holders = row
+            .iter()
+            .flat_map(|row| &row.figures.channels)
+            .flat_map(|channel| &channel.holders);
+        let held: BTreeMap<_, _> = holders
+            .map(|holder| ((holder.node, holder.subscription), holder.id))
+            .collect();
+        let mut items = Vec::new();
+        for (node, reply) in &replies {
+            items.extend(reply.clients.iter().map(|row| {
+                Client {
+                    node: snapshot.name_of(*node),
+                    oldest_held: row
+                        .subscription
+                        .and_then(|subscription| held.get(&(node.get(), subscription)).copied()),
+                    ..row.client.clone()
+                }
+            }));
+        }
+        items.sort_by(|one, other| one.address.cmp(&other.address));
+        let has_more = items.len() > limit;
+        items.truncate(limit);
+        let next = items.last().filter(|_| has_more).map(|last| last.address.clone());
+        let list = List {
+            items,
+            total: replies.iter().map(|(_, reply)| reply.total).sum(),
+            next,
+        };
+        Ok((snapshot, list, replies.iter().map(|(node, _)| *node).collect()))
+    }
+
+    /// `led` is the topic's group, as a leader has just said.
+    async fn snapshot_of_topic(&self, topic: &str, led: Option<u64>) -> Result<Arc<Snapshot>, Error> {
+        let place = |status: &nsquorum_broker::ClusterStatus| {
+            status
+                .topics
+                .binary_search_by(|(name, _)| name.as_str().cmp(topic))
+                .ok()
+        };
+        let mut status = self.status().await?;
+        let group = place(&status).map(|place| &status.topics[place].1);
+        // It may just have been created, deleted or given a leader.
+        if group.is_none_or(|group| group.leader.map(|_| group.group.get()) != led) {
+            status = self.gather().await?;
+        }
+        let one = nsquorum_broker::ClusterStatus {
+            topics: place(&status)
+                .map(|place| status.topics[place].clone())
+                .into_iter()
+                .collect(),
+            nodes: status.nodes.clone(),
+            metadata: status.metadata.clone(),
+            refused_leaders: Vec::new(),
+            ..*status
+        };
+        Ok(self.snapshot_of(Arc::new(one)).await)
+    }
+}

@@ -1,0 +1,328 @@
+//! The monitor of a node: its table, its history, and snapshots of both.
+
+mod exchange;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use nsquorum_api::v1::{Channel, Event, GetClients, GetHistory, History as HistoryAnswer, Range};
+use nsquorum_api::{Error, ErrorCode, Timestamp};
+use nsquorum_broker::{Broker, ClusterStatus, NodeDescription};
+use nsquorum_environment::Monotonic;
+use nsquorum_ids::NodeId;
+use nsquorum_links::Links;
+use parking_lot::Mutex;
+
+use crate::history::{History, Subject};
+use crate::settings::Settings;
+use crate::snapshot::{Snapshot, Sources};
+use crate::table::{Now, Table};
+use crate::wire::ClientRow;
+use exchange::Calls;
+
+/// So long one snapshot answers all requests, and one status of the replicas serves all snapshots.
+const SNAPSHOT_FOR: Duration = Duration::from_secs(1);
+const STATUS_FOR: Duration = Duration::from_secs(2);
+/// Up to this age a status is used while the next one is gathered, which may take two seconds.
+const STATUS_AGE_MAX: Duration = Duration::from_secs(6);
+/// Minutes of history that a forecast of a disk needs.
+const FORECAST_MINUTES_MIN: usize = 10;
+const QUEUE_SERIES: [&str; 5] = [
+    "published_per_second",
+    "finished_per_second",
+    "returned_per_second",
+    "waiting",
+    "oldest_seconds",
+];
+const NODE_SERIES: [&str; 5] = [
+    "disk_free_bytes",
+    "sync_p99_seconds",
+    "publish_p99_seconds",
+    "connections",
+    "memory_bytes",
+];
+
+/// The clients of this node that fit a query, by address, and how many fit on all pages.
+pub type ClientSource = Box<dyn Fn(GetClients) -> BoxFuture<'static, (Vec<ClientRow>, u64)> + Send + Sync>;
+/// What only this node knows to be wrong, each with what to do. Called on a thread that may wait.
+type OwnWarnings = Box<dyn Fn(&ClusterStatus) -> Vec<(String, String)> + Send + Sync>;
+
+#[derive(Default)]
+struct Cache {
+    /// With the time at which it was asked for.
+    status: Option<(Monotonic, Arc<ClusterStatus>)>,
+    snapshot: Option<Arc<Snapshot>>,
+    /// What was asked for before this time lacks a change that was made through this node.
+    changed_at: Option<Monotonic>,
+}
+
+pub(crate) struct Shared {
+    pub(crate) broker: Broker,
+    pub(crate) table: Mutex<Table>,
+    pub(crate) history: Mutex<History>,
+    pub(crate) links: OnceLock<Arc<dyn Links>>,
+    /// Topics of this node whose rows have changed since its last report.
+    pub(crate) news: Mutex<BTreeSet<String>>,
+    settings: Arc<Settings>,
+    clients: OnceLock<ClientSource>,
+    own_warnings: OnceLock<OwnWarnings>,
+    description: OnceLock<NodeDescription>,
+    calls: Calls,
+    cache: Mutex<Cache>,
+    gathering: Arc<tokio::sync::Mutex<()>>,
+    building: tokio::sync::Mutex<()>,
+}
+
+/// See the module documentation. Clones are the same.
+#[derive(Clone)]
+pub struct Monitor(pub(crate) Arc<Shared>);
+
+impl Monitor {
+    /// It has figures once it [runs](Self::run).
+    pub fn new(broker: Broker, settings: Settings) -> Self {
+        Self(Arc::new(Shared {
+            broker,
+            table: Mutex::default(),
+            history: Mutex::default(),
+            links: OnceLock::new(),
+            news: Mutex::default(),
+            settings: Arc::new(settings),
+            clients: OnceLock::new(),
+            own_warnings: OnceLock::new(),
+            description: OnceLock::new(),
+            calls: Calls::default(),
+            cache: Mutex::default(),
+            gathering: Arc::default(),
+            building: tokio::sync::Mutex::default(),
+        }))
+    }
+
+    /// Says where this node's clients are listed. A second call changes nothing.
+    pub fn know_clients(&self, clients: ClientSource) {
+        drop(self.0.clients.set(clients));
+    }
+
+    /// Adds what only this node knows to be wrong: what follows its name in a sentence, and what to do. Called on a
+    /// thread that may wait. A second call changes nothing.
+    pub fn know_warnings(&self, of: impl Fn(&ClusterStatus) -> Vec<(String, String)> + Send + Sync + 'static) {
+        drop(self.0.own_warnings.set(Box::new(of)));
+    }
+
+    /// Says how this node is reached: one that is alone does not announce it. A second call changes nothing.
+    pub fn know_description(&self, description: NodeDescription) {
+        drop(self.0.description.set(description));
+    }
+
+    /// What it was told.
+    pub fn settings(&self) -> &Settings {
+        &self.0.settings
+    }
+
+    pub(crate) fn now(&self) -> Now {
+        let at = self.0.broker.environment().clock.now();
+        Now {
+            at,
+            wall: Timestamp(self.0.broker.wall_time().as_nanos()),
+        }
+    }
+
+    /// A whole backup is on stable storage.
+    pub fn note_backup(&self) {
+        self.0.table.lock().last_backup = Some(self.now().wall);
+        self.note_change();
+    }
+
+    /// Something was changed through this node: the next snapshot shows it.
+    pub fn note_change(&self) {
+        self.0.cache.lock().changed_at = Some(self.now().at);
+    }
+
+    /// A recent snapshot if there is one in time, else the last one. The next call then finds the recent one.
+    pub async fn snapshot_within(&self, time_max: Duration) -> Option<Arc<Snapshot>> {
+        let (this, (made, is_made)) = (self.clone(), tokio::sync::oneshot::channel());
+        self.0
+            .broker
+            .environment()
+            .spawn
+            .spawn(Box::pin(async move { drop(made.send(this.snapshot().await)) }));
+        drop(tokio::time::timeout(time_max, is_made).await);
+        self.last_snapshot()
+    }
+
+    fn last_snapshot(&self) -> Option<Arc<Snapshot>> {
+        self.0.cache.lock().snapshot.clone()
+    }
+
+    /// A recent snapshot. It waits for other nodes only if nobody has asked for some seconds, or after a change.
+    pub async fn snapshot(&self) -> Result<Arc<Snapshot>, Error> {
+        let status = self.status().await?;
+        let _building = self.0.building.lock().await;
+        let is_recent = |snapshot: &Arc<Snapshot>| {
+            Arc::ptr_eq(&snapshot.sources.status, &status)
+                && self.now().at.since(snapshot.sources.now.at) < SNAPSHOT_FOR
+        };
+        if let Some(snapshot) = self.last_snapshot().filter(is_recent) {
+            return Ok(snapshot);
+        }
+        let snapshot = self.snapshot_of(status).await;
+        self.0.cache.lock().snapshot = Some(Arc::clone(&snapshot));
+        Ok(snapshot)
+    }
+
+    /// A snapshot with this status, and the figures as they are known now.
+    pub async fn snapshot_of(&self, status: Arc<ClusterStatus>) -> Arc<Snapshot> {
+        let this = self.clone();
+        let make = move || {
+            let (shared, now) = (&this.0, this.now());
+            let disk_use = status
+                .nodes
+                .iter()
+                .filter_map(|node| Some((node.node, this.disk_use(node.node, now)?)));
+            let disk_use = disk_use.collect();
+            let table = shared.table.lock().clone();
+            let sources = Sources {
+                health: shared.broker.health(),
+                table,
+                late: shared.broker.late_channels(),
+                own_warnings: shared.own_warnings.get().map(|of| of(&status)).unwrap_or_default(),
+                disk_use,
+                settings: Arc::clone(&shared.settings),
+                status,
+                now,
+            };
+            Arc::new(Snapshot::of(sources, |group| shared.broker.local_channels(group)))
+        };
+        self.0.broker.environment().run_blocking(make).await
+    }
+
+    /// A recent status of nodes and replicas.
+    pub async fn status(&self) -> Result<Arc<ClusterStatus>, Error> {
+        if let Some(status) = self.status_within(STATUS_FOR) {
+            return Ok(status);
+        }
+        let Some(older) = self.status_within(STATUS_AGE_MAX) else {
+            let _gathering = self.0.gathering.lock().await;
+            return match self.status_within(STATUS_AGE_MAX) {
+                Some(status) => Ok(status),
+                None => self.gather().await,
+            };
+        };
+        if let Ok(gathering) = Arc::clone(&self.0.gathering).try_lock_owned() {
+            let this = self.clone();
+            self.0
+                .broker
+                .environment()
+                .spawn
+                .spawn(Box::pin(async move { drop((this.gather().await, gathering)) }));
+        }
+        Ok(older)
+    }
+
+    fn status_within(&self, age_max: Duration) -> Option<Arc<ClusterStatus>> {
+        let (now, topics, cache) = (self.now().at, self.0.broker.topic_count(), self.0.cache.lock());
+        let (asked, status) = cache.status.as_ref()?;
+        let is_outdated = Some(*asked) <= cache.changed_at || status.topics.len() != topics;
+        (now.since(*asked) < age_max && !is_outdated).then(|| Arc::clone(status))
+    }
+
+    /// The status of nodes and replicas as it is now.
+    pub async fn gather(&self) -> Result<Arc<ClusterStatus>, Error> {
+        let asked = self.now().at;
+        let status = self.0.broker.cluster_status().await;
+        let mut status = status.ok_or_else(|| ErrorCode::Recovering.because("the node is starting"))?;
+        let me = status.asked.node;
+        if let Some(here) = status
+            .nodes
+            .iter_mut()
+            .find(|node| node.node == me && node.description.is_none())
+        {
+            here.description = self.0.description.get().cloned();
+        }
+        let status = Arc::new(status);
+        self.0.cache.lock().status = Some((asked, Arc::clone(&status)));
+        Ok(status)
+    }
+
+    /// By how many bytes a second a node's free space has fallen in the last hour.
+    fn disk_use(&self, node: NodeId, now: Now) -> Option<f64> {
+        let (_, step, values) = self
+            .0
+            .history
+            .lock()
+            .read(&Subject::Node(node), Range::Hour, seconds(now.wall));
+        let mut known = values
+            .iter()
+            .map(|values| values[0])
+            .enumerate()
+            .filter(|(_, free)| !free.is_nan());
+        let ((first, before), (last, after)) = (known.next()?, known.next_back()?);
+        (last - first >= FORECAST_MINUTES_MIN)
+            .then(|| f64::from(before - after) / ((last - first) as u64 * step) as f64)
+    }
+
+    /// Gives channels their trends.
+    pub fn add_trends(&self, channels: &mut [Channel]) {
+        let now = seconds(self.now().wall);
+        for row in channels {
+            let subject = Subject::Queue(row.topic.clone(), Some(row.channel.clone()));
+            let (_, _, values) = self.0.history.lock().read(&subject, Range::Hour, now);
+            let highest = |pair: &[[f32; 5]]| pair.iter().map(|values| values[3]).fold(f32::NAN, f32::max);
+            let trend = values.chunks(2).map(highest);
+            row.trend = trend
+                .map(|waiting| (!waiting.is_nan()).then_some(waiting as u64))
+                .collect();
+        }
+    }
+
+    /// The history of what the query names.
+    pub fn history(&self, snapshot: &Snapshot, query: &GetHistory) -> Result<HistoryAnswer, Error> {
+        let (subject, names) = match (&query.node, &query.topic, &query.channel) {
+            (None, None, None) => (Subject::Cluster, QUEUE_SERIES),
+            (Some(node), None, None) => {
+                let id = snapshot.node(node)?.node.id.parse().unwrap_or_default();
+                (Subject::Node(NodeId::new(id)), NODE_SERIES)
+            }
+            (None, Some(topic), channel) => (
+                Subject::Queue(snapshot.topic(topic)?.0.topic.clone(), channel.clone()),
+                QUEUE_SERIES,
+            ),
+            _ => return Err(ErrorCode::InvalidRequest.because("name a node, a topic, or a topic and a channel")),
+        };
+        let (now, history) = (seconds(self.now().wall), self.0.history.lock());
+        let (start, step_seconds, values) = history.read(&subject, query.range.unwrap_or(Range::TenMinutes), now);
+        let series: BTreeMap<_, _> = names
+            .iter()
+            .enumerate()
+            .map(|(place, name)| {
+                let known = values
+                    .iter()
+                    .map(|values| Some(values[place]).filter(|value| value.is_finite()));
+                ((*name).to_owned(), known.collect())
+            })
+            .collect();
+        let events = history
+            .events
+            .iter()
+            .filter(|(time, ..)| seconds(*time) >= start)
+            .map(|(time, node, is_up)| Event {
+                time: *time,
+                text: format!(
+                    "{} {}",
+                    snapshot.name_of(*node).name,
+                    if *is_up { "back" } else { "down" }
+                ),
+            });
+        Ok(HistoryAnswer {
+            start: Timestamp(start * 1_000_000_000),
+            step_seconds,
+            series,
+            events: events.collect(),
+        })
+    }
+}
+
+pub(crate) const fn seconds(time: Timestamp) -> u64 {
+    time.0 / 1_000_000_000
+}

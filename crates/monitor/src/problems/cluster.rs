@@ -1,0 +1,237 @@
+//! Problems of nodes and replicas.
+
+use std::collections::BTreeMap;
+
+use nsquorum_api::Severity::{Degraded, Unavailable, Warning};
+use nsquorum_api::{Problem, ProblemCode as Code, Subject, Timestamp};
+use nsquorum_broker::{ClockError, ClusterStatus, GroupStatus, Health, Liveness, NodeStatus, ReplicaFault};
+use nsquorum_display::counted;
+use nsquorum_ids::NodeId;
+use nsquorum_protocol::join_host_port;
+
+use super::{listed, problem};
+
+/// What a sentence calls a node.
+type Naming<'a> = &'a dyn Fn(NodeId) -> String;
+
+/// `down` says when nodes last answered.
+pub(crate) fn of_cluster(
+    status: &ClusterStatus,
+    health: &Health,
+    down: &BTreeMap<NodeId, Timestamp>,
+    name: Naming<'_>,
+) -> Vec<Problem> {
+    let mut problems = without_leader(status, name);
+    if let Health::NotOk(cause) = health {
+        let text = format!("the node that was asked refuses publishes: {cause}");
+        problems.push(about(
+            status.asked.node,
+            problem(Code::RefusesPublishes, Degraded, text, ""),
+        ));
+    }
+    for node in &status.nodes {
+        problems.extend(of_node(node, down.get(&node.node).copied(), &name(node.node)));
+    }
+    if status.incomplete > 0 {
+        let are = if status.incomplete == 1 { "is" } else { "are" };
+        let text = format!(
+            "{} {are} not on the wanted nodes yet",
+            counted(status.incomplete as u64, "topic")
+        );
+        problems.push(problem(
+            Code::Moving,
+            Degraded,
+            text,
+            "`nsquorum topic list` shows the copies.",
+        ));
+    }
+    if status.metadata.replicas.len() == 2 {
+        let text = "the cluster works only while both of its nodes do".to_owned();
+        problems.push(problem(Code::TwoNodes, Warning, text, "Add a third one."));
+    }
+    if status.nodes.len() == 2 && status.usual_replicas == 1 {
+        let text = "two nodes keep one copy of each topic, which is lost with its disk".to_owned();
+        problems.push(problem(Code::TwoNodes, Warning, text, "Add a third node."));
+    }
+    problems.extend(damage(status, name));
+    problems.extend(short_of_replicas(status));
+    problems
+}
+
+fn about(node: NodeId, problem: Problem) -> Problem {
+    let subject = Subject {
+        node: Some(node.to_string()),
+        ..Subject::default()
+    };
+    Problem { subject, ..problem }
+}
+
+/// The metadata and the topics, with their names.
+fn named_groups(status: &ClusterStatus) -> impl Iterator<Item = (&str, &GroupStatus)> {
+    let topics = status.topics.iter().map(|(name, group)| (name.as_str(), group));
+    std::iter::once(("(metadata)", &status.metadata)).chain(topics)
+}
+
+fn topics(names: &[&str]) -> String {
+    counted(names.len() as u64, "topic")
+}
+
+fn without_leader(status: &ClusterStatus, name: Naming<'_>) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    if status.metadata.leader.is_none() {
+        let advice = "Topics cannot be created or deleted. Start the missing nodes.";
+        problems.push(problem(
+            Code::NoMetadataLeader,
+            Unavailable,
+            "no node leads the metadata".to_owned(),
+            advice,
+        ));
+    }
+    let leaderless = status.topics.iter().filter(|(_, group)| group.leader.is_none());
+    let names: Vec<&str> = leaderless.map(|(name, _)| name.as_str()).collect();
+    if !names.is_empty() {
+        let text = format!(
+            "{} without a leader, publishes fail: {}",
+            topics(&names),
+            listed(&names)
+        );
+        problems.push(problem(
+            Code::NoLeader,
+            Unavailable,
+            text,
+            "Start the nodes that have the replicas.",
+        ));
+    }
+    let refused = named_groups(status).filter(|(_, group)| status.refused_leaders.contains(&group.group));
+    let names: Vec<&str> = refused.map(|(name, _)| name).collect();
+    if !status.refused_leaders.is_empty() {
+        let (me, count, names) = (name(status.asked.node), topics(&names), listed(&names));
+        let text = format!("{me} has acknowledged messages of {count} that the leader lacks: {names}");
+        let advice = "Another node runs on an older copy of its data. Stop all nodes, and keep this node's directory.";
+        problems.push(about(
+            status.asked.node,
+            problem(Code::LostCommits, Unavailable, text, advice),
+        ));
+    }
+    problems
+}
+
+fn of_node(node: &NodeStatus, since: Option<Timestamp>, name: &str) -> impl Iterator<Item = Problem> {
+    let absence = match &node.liveness {
+        Liveness::Here | Liveness::Up => None,
+        Liveness::Down(cause) => Some(format!("is down: {cause}")),
+        Liveness::Silent => Some("does not answer, though it is connected".to_owned()),
+        Liveness::NotReached => Some("was not reached yet".to_owned()),
+    };
+    let absence = absence.map(|what| {
+        let address = node
+            .description
+            .as_ref()
+            .map(|node| join_host_port(&node.broadcast_address, node.http_port));
+        let address = address.map(|address| format!(" ({address})")).unwrap_or_default();
+        let advice = "Start it again, or mend its network; it catches up by itself.";
+        Problem {
+            since,
+            ..problem(Code::NodeDown, Degraded, format!("{name}{address} {what}"), advice)
+        }
+    });
+    let clock = node.clock_error.map(|error| {
+        let how = match error {
+            ClockError::Ahead(by) => format!("{} s ahead of", by.as_secs()),
+            ClockError::Behind(by) => format!("{} s behind", by.as_secs()),
+        };
+        problem(
+            Code::ClockWrong,
+            Degraded,
+            format!("the clock of {name} is {how} most others'"),
+            "Set it right.",
+        )
+    });
+    let disk = node.is_short_of_space.then(|| {
+        let advice = "Other nodes lead its topics, as long as a majority has space. Free some, or enlarge the disk.";
+        problem(
+            Code::DiskFull,
+            Degraded,
+            format!("the disk of {name} is full, or almost"),
+            advice,
+        )
+    });
+    let database = node.is_damaged.then(|| {
+        let advice = "The node exits when its topics have a majority elsewhere, and joins as a new node at its next \
+                      start; if this message stays, run `nsquorum node drain` before you stop it.";
+        problem(
+            Code::Damaged,
+            Degraded,
+            format!("the database of {name} is damaged"),
+            advice,
+        )
+    });
+    let id = node.node;
+    [absence, clock, disk, database]
+        .into_iter()
+        .flatten()
+        .map(move |problem| about(id, problem))
+}
+
+/// The groups that have a leader and lack a replica in sync; those with the fewest left first.
+fn short_of_replicas(status: &ClusterStatus) -> impl Iterator<Item = Problem> {
+    let mut short: BTreeMap<(usize, usize), Vec<&str>> = BTreeMap::new();
+    for (name, group) in named_groups(status) {
+        if group.leader.is_some() && group.is_under_replicated() {
+            short
+                .entry((group.in_sync(), group.replicas.len()))
+                .or_default()
+                .push(name);
+        }
+    }
+    short.into_iter().map(|((in_sync, replicas), names)| {
+        let (risk, advice) = match in_sync.saturating_sub(replicas / 2 + 1) {
+            0 => ("none of which may be lost".to_owned(), "Do not restart another node."),
+            spare => (format!("{spare} of which may be lost"), ""),
+        };
+        let text = format!(
+            "{} with {in_sync} of {replicas} replicas in sync, {risk}: {}",
+            topics(&names),
+            listed(&names)
+        );
+        problem(Code::UnderReplicated, Degraded, text, advice)
+    })
+}
+
+fn damage(status: &ClusterStatus, name: Naming<'_>) -> impl Iterator<Item = Problem> {
+    let mut damaged: BTreeMap<(NodeId, ReplicaFault, bool), Vec<&str>> = BTreeMap::new();
+    for (topic, group) in &status.topics {
+        for (node, fault) in group
+            .replicas
+            .iter()
+            .filter_map(|replica| Some((replica.node, replica.fault?)))
+        {
+            damaged
+                .entry((node, fault, group.replicas.len() == 1))
+                .or_default()
+                .push(topic.as_str());
+        }
+    }
+    damaged.into_iter().map(move |((node, fault, is_only_one), names)| {
+        let (severity, follows) = match (is_only_one, fault) {
+            (false, _) => (Degraded, "the other nodes serve it"),
+            (true, ReplicaFault::Unreadable) => (Unavailable, "some messages cannot be delivered"),
+            (true, ReplicaFault::Stopped) => (Unavailable, "nothing of it can be served"),
+        };
+        let text = format!(
+            "the data of {} are damaged on {}, {follows}: {}",
+            topics(&names),
+            name(node),
+            listed(&names)
+        );
+        about(
+            node,
+            problem(
+                Code::Damaged,
+                severity,
+                text,
+                "If that stays, run `nsquorum verify` there.",
+            ),
+        )
+    })
+}

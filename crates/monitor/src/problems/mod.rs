@@ -1,0 +1,42 @@
+//! The one list of problems, for the console, `status` and the metrics.
+
+mod cluster;
+mod queues;
+
+pub(crate) use cluster::of_cluster;
+pub(crate) use queues::{of_late_finishes, of_topic};
+
+use nsquorum_api::{Problem, ProblemCode, Severity, Subject};
+
+/// Names that a problem lists; the rest is counted.
+const NAMED_MAX: usize = 5;
+
+/// About the cluster, and since an unknown time.
+pub(crate) fn problem(code: ProblemCode, severity: Severity, text: String, advice: impl Into<String>) -> Problem {
+    Problem {
+        code,
+        severity,
+        subject: Subject::default(),
+        since: None,
+        text,
+        advice: advice.into(),
+    }
+}
+
+/// The first names.
+pub(crate) fn listed(names: &[impl AsRef<str>]) -> String {
+    let first: Vec<&str> = names.iter().take(NAMED_MAX).map(AsRef::as_ref).collect();
+    first.join(", ") + if names.len() > NAMED_MAX { ", …" } else { "" }
+}
+
+/// A problem as one line of `/cluster/status`.
+pub(crate) fn line(problem: &Problem) -> String {
+    let kind = if problem.severity == Severity::Warning {
+        "warning: "
+    } else {
+        ""
+    };
+    let mut advice = problem.advice.trim_end_matches('.').chars();
+    let first = advice.next().map(|first| format!(": {}", first.to_lowercase()));
+    format!("{kind}{}{}{}", problem.text, first.unwrap_or_default(), advice.as_str())
+}

@@ -1,0 +1,153 @@
+//! Problems of topics and channels. All are warnings.
+
+use nsquorum_api::v1::{Channel, ChannelState};
+use nsquorum_api::{Problem, ProblemCode as Code, Severity, Subject, Timestamp};
+use nsquorum_broker::{ChannelFigures, LateChannel};
+use nsquorum_display::{counted, duration, number, visible};
+
+use super::{listed, problem};
+use crate::rows::{Known, idle_since, time_of};
+use crate::wire::Observed;
+
+/// So long messages may wait for a consumer or a channel: a deployment restarts them within this time.
+const GRACE_SECONDS: f64 = 60.0;
+
+fn warning(
+    code: Code,
+    (topic, channel): (&str, Option<&str>),
+    since: Option<Timestamp>,
+    text: String,
+    advice: String,
+) -> Problem {
+    let subject = Subject {
+        node: None,
+        topic: Some(topic.to_owned()),
+        channel: channel.map(str::to_owned),
+    };
+    Problem {
+        subject,
+        since,
+        ..problem(code, Severity::Warning, text, advice)
+    }
+}
+
+fn waiting(count: u64) -> String {
+    format!(
+        "{} wait{}",
+        counted(count, "message"),
+        if count == 1 { "s" } else { "" }
+    )
+}
+
+/// `channels` are the rows of the topic's channels.
+pub(crate) fn of_topic(known: &Known<'_>, channels: &[Channel]) -> Vec<Problem> {
+    let Some(entry) = known.entry.filter(|_| known.is_current) else {
+        return Vec::new();
+    };
+    let (topic, figures, mut problems) = (known.name, &entry.row.figures, Vec::new());
+    let is_exempt = known.settings.audit_topic.as_deref() == Some(topic) || known.may_be_late("");
+    if let Some(since) = time_of(figures.oldest).filter(|_| !is_exempt) {
+        let (age, wait) = (known.now.age_of(since), waiting(figures.held));
+        if channels.is_empty() && age > GRACE_SECONDS {
+            let text = format!("topic {topic} has had no channel for {}", duration(age));
+            let advice = format!("{wait}. Start a consumer, or delete the topic if its name is a mistake.");
+            problems.push(warning(Code::NoChannel, (topic, None), Some(since), text, advice));
+        } else if figures.paused && age > known.settings.late_after.as_secs_f64() {
+            let text = format!(
+                "topic {topic} is paused, and its oldest message is {} old",
+                duration(age)
+            );
+            let advice = format!("{wait}. `nsquorum topic unpause {topic}` lets them go on.");
+            problems.push(warning(Code::Late, (topic, None), Some(since), text, advice));
+        }
+    }
+    if figures.ignored_conflicts > 0 {
+        let count = figures.ignored_conflicts;
+        let text = format!("topic {topic} has dropped {count} messages whose key was stored with another body");
+        let advice = "That is dedup_conflict=ignore. If a producer gives different messages one key, they are lost.";
+        problems.push(warning(
+            Code::IgnoredConflicts,
+            (topic, None),
+            None,
+            text,
+            advice.to_owned(),
+        ));
+    }
+    for ((figures, observed, _), row) in entry.channels().zip(channels) {
+        let (channel, names) = (row.channel.as_str(), (topic, Some(row.channel.as_str())));
+        problems.extend(lateness(known, row, figures, observed));
+        if figures.is_full {
+            let text = format!("channel {channel} of topic {topic} reads no further");
+            let advice =
+                format!("Too many messages wait behind their keys. `nsquorum peek {topic} {channel}` shows what for.");
+            problems.push(warning(Code::KeysFull, names, None, text, advice));
+        }
+        if figures.dead > 0 {
+            let text = format!(
+                "channel {channel} of topic {topic} has dead letters ({})",
+                number(figures.dead)
+            );
+            let parked = (figures.parked > 0).then(|| format!(" {} behind them.", waiting(figures.parked)));
+            let advice = format!(
+                "`nsquorum dead list {topic} {channel}` shows them.{}",
+                parked.unwrap_or_default()
+            );
+            problems.push(warning(Code::DeadLetters, names, None, text, advice));
+        }
+    }
+    problems
+}
+
+/// The first reason for which a channel's messages grow old.
+fn lateness(known: &Known<'_>, row: &Channel, figures: &ChannelFigures, observed: &Observed) -> Option<Problem> {
+    let (topic, channel, oldest) = (known.name, row.channel.as_str(), time_of(figures.oldest));
+    if figures.waiting + figures.in_flight == 0 || known.may_be_late(channel) {
+        return None;
+    }
+    let unread_since = oldest.max(Some(observed.consumers_changed))?;
+    let (names, wait) = ((topic, Some(channel)), waiting(figures.waiting));
+    let time = |since| duration(known.now.age_of(since));
+    let look = format!("`nsquorum channel show {topic} {channel}` shows what each consumer holds.");
+    match row.state {
+        ChannelState::NoConsumer if known.now.age_of(unread_since) > GRACE_SECONDS => {
+            let text = format!("nobody has read {topic} / {channel} for {}", time(unread_since));
+            let last = observed
+                .last_consumer
+                .as_deref()
+                .map(|name| format!(" The last one was {}.", visible(name)));
+            let advice = format!("{wait}. Start a consumer.{}", last.unwrap_or_default());
+            Some(warning(Code::NoConsumer, names, Some(unread_since), text, advice))
+        }
+        ChannelState::Stuck => idle_since(figures, observed).map(|since| {
+            let text = format!(
+                "the consumers of {topic} / {channel} have finished nothing for {}",
+                time(since)
+            );
+            warning(Code::Stuck, names, Some(since), text, format!("{wait}. {look}"))
+        }),
+        state => oldest.filter(|_| known.is_late(row)).map(|since| {
+            let text = format!("{topic} / {channel} is {} late", time(since));
+            let advice = match (state, row.done_in_seconds) {
+                (ChannelState::Paused, _) => "It is paused; unpause it.".to_owned(),
+                (_, Some(seconds)) => format!("It catches up in {}.", duration(seconds)),
+                (_, None) => format!("Add consumers. {look}"),
+            };
+            warning(Code::Late, names, Some(since), text, format!("{wait}. {advice}"))
+        }),
+    }
+}
+
+/// A FIN does not say whether the message succeeded, so the warning does not either.
+pub(crate) fn of_late_finishes(channels: &[LateChannel]) -> Option<Problem> {
+    let named = channels
+        .iter()
+        .map(|late| format!("{} of topic {} ({} so far)", late.channel, late.topic, late.count));
+    let (on, named) = (
+        counted(channels.len() as u64, "channel"),
+        listed(&named.collect::<Vec<_>>()),
+    );
+    let text = format!("messages were finished at their sixth delivery or later on {on}: {named}");
+    let advice = "Either they succeeded then, or the client gave up and they are gone: go-nsq and pynsq do that unless \
+                  MaxAttempts or max_tries is 0.";
+    (!channels.is_empty()).then(|| problem(Code::LateFinishes, Severity::Warning, text, advice))
+}

@@ -1,0 +1,208 @@
+//! From the figures of a topic to the rows of the API, and the state of each channel.
+
+use nsquorum_api::v1::{Channel, ChannelState, NodeName, Topic, TopicState};
+use nsquorum_api::{Id, Timestamp};
+use nsquorum_broker::{ChannelFigures, GroupStatus, Oldest};
+use nsquorum_protocol::ChannelName;
+
+use crate::lists::is_like;
+use crate::settings::Settings;
+use crate::table::{ChannelSamples, Entry, Now};
+use crate::wire::Observed;
+
+/// A channel whose oldest message is younger keeps up.
+const BEHIND_SECONDS: f64 = 5.0;
+
+/// A topic, with all that is known of it.
+pub(crate) struct Known<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) group: &'a GroupStatus,
+    pub(crate) entry: Option<&'a Entry>,
+    pub(crate) measured_at: Option<Timestamp>,
+    pub(crate) is_current: bool,
+    pub(crate) settings: &'a Settings,
+    pub(crate) now: Now,
+}
+
+pub(crate) const fn time_of(oldest: Oldest) -> Option<Timestamp> {
+    match oldest {
+        Oldest::Since(_, time) => Some(time),
+        Oldest::Nothing | Oldest::Unknown | Oldest::Unread(_) => None,
+    }
+}
+
+const fn id_of(oldest: Oldest) -> Option<Id> {
+    match oldest {
+        Oldest::Since(id, _) | Oldest::Unread(id) => Some(id),
+        Oldest::Nothing | Oldest::Unknown => None,
+    }
+}
+
+/// The age in seconds at that time.
+pub(crate) fn age(oldest: Oldest, at: Now) -> Option<f64> {
+    time_of(oldest)
+        .map(|time| at.age_of(time))
+        .or((oldest == Oldest::Nothing).then_some(0.0))
+}
+
+/// Since when nothing was finished although there were consumers and a due message.
+pub(crate) fn idle_since(figures: &ChannelFigures, observed: &Observed) -> Option<Timestamp> {
+    let since = time_of(figures.oldest)?.max(observed.consumers_changed);
+    Some(since.max(observed.last_finish.unwrap_or(observed.since)))
+}
+
+impl Known<'_> {
+    /// Whether nobody expects the channel to keep up.
+    pub(crate) fn may_be_late(&self, channel: &str) -> bool {
+        let fits = |pattern: &String| is_like(pattern, &format!("{}/{channel}", self.name));
+        self.settings.late_after.is_zero()
+            || channel.ends_with("#ephemeral")
+            || self.settings.never_late.iter().any(fits)
+    }
+
+    pub(crate) fn is_late(&self, row: &Channel) -> bool {
+        row.oldest_seconds > Some(self.settings.late_after.as_secs_f64()) && !self.may_be_late(&row.channel)
+    }
+
+    /// A busy topic's oldest message of two seconds ago is finished by now, so ages are those of the report.
+    fn age(&self, oldest: Oldest) -> Option<f64> {
+        age(
+            oldest,
+            Now {
+                wall: self.measured_at?,
+                ..self.now
+            },
+        )
+    }
+
+    /// A channel of which only the name is known.
+    pub(crate) fn unknown_channel(&self, name: &ChannelName) -> Channel {
+        self.bare_channel(name.to_string())
+    }
+
+    fn bare_channel(&self, channel: String) -> Channel {
+        Channel {
+            topic: self.name.to_owned(),
+            channel,
+            state: if self.group.leader.is_some() {
+                ChannelState::Unknown
+            } else {
+                ChannelState::NoLeader
+            },
+            paused: false,
+            oldest_seconds: None,
+            oldest_id: None,
+            waiting: None,
+            in_flight: None,
+            deferred: None,
+            dead: None,
+            parked: None,
+            consumers: None,
+            finished_per_second: None,
+            done_in_seconds: None,
+            last_finish: None,
+            last_consumer: None,
+            replicas: self.group.replicas.len() as u64,
+            in_sync: self.group.leader.map(|_| self.group.in_sync() as u64),
+            measured_at: self.measured_at,
+            current: self.is_current,
+            trend: Vec::new(),
+        }
+    }
+
+    pub(crate) fn channel(&self, figures: &ChannelFigures, observed: &Observed, samples: &ChannelSamples) -> Channel {
+        let mut row = Channel {
+            paused: figures.paused,
+            oldest_seconds: self.age(figures.oldest),
+            oldest_id: id_of(figures.oldest),
+            waiting: Some(figures.waiting),
+            in_flight: Some(figures.in_flight),
+            deferred: Some(figures.deferred),
+            dead: Some(figures.dead),
+            parked: Some(figures.parked),
+            consumers: Some(figures.consumers),
+            finished_per_second: samples.finishes.rate(self.now.at).filter(|_| self.is_current),
+            last_finish: observed.last_finish,
+            last_consumer: observed.last_consumer.clone(),
+            ..self.bare_channel(figures.name.clone())
+        };
+        if !self.is_current {
+            return row;
+        }
+        let is_behind = figures.oldest != Oldest::Nothing && row.oldest_seconds.is_none_or(|age| age > BEHIND_SECONDS);
+        let shrinks = samples
+            .waiting
+            .slope(self.now.at)
+            .filter(|slope| *slope < 0.0 && is_behind);
+        row.done_in_seconds = shrinks.map(|slope| (figures.waiting as f64 / -slope).round());
+        let idle = idle_since(figures, observed).map(|since| self.now.age_of(since));
+        row.state = if figures.paused || self.entry.is_some_and(|entry| entry.row.figures.paused) {
+            ChannelState::Paused
+        } else if figures.consumers == 0 && figures.waiting > figures.parked {
+            ChannelState::NoConsumer
+        } else if figures.consumers > 0 && idle > Some(2.0 * self.settings.message_timeout.as_secs_f64()) {
+            ChannelState::Stuck
+        } else if self.is_late(&row) {
+            ChannelState::Late
+        } else if figures.parked > 0 {
+            ChannelState::Parked
+        } else if shrinks.is_some() {
+            ChannelState::CatchingUp
+        } else if is_behind {
+            ChannelState::Behind
+        } else {
+            ChannelState::KeepsUp
+        };
+        row
+    }
+
+    pub(crate) fn topic(&self, channels: &[Channel], leader: Option<NodeName>, has_problem: bool) -> Topic {
+        let figures = self.entry.map(|entry| &entry.row.figures);
+        let sum = |of: fn(&Channel) -> Option<u64>| figures.and_then(|_| channels.iter().map(of).sum::<Option<u64>>());
+        let is_audit = self.settings.audit_topic.as_deref() == Some(self.name) && channels.is_empty();
+        let held = figures.map(|figures| {
+            if is_audit {
+                (0, Oldest::Nothing)
+            } else {
+                (figures.held, figures.oldest)
+            }
+        });
+        let mut ages = channels.iter().map(|channel| channel.oldest_seconds);
+        let own_age = held.and_then(|(_, oldest)| self.age(oldest));
+        let paused = figures.is_some_and(|figures| figures.paused);
+        Topic {
+            topic: self.name.to_owned(),
+            state: match () {
+                () if leader.is_none() => TopicState::NoLeader,
+                () if !self.is_current => TopicState::Unknown,
+                () if paused => TopicState::Paused,
+                () if channels.is_empty() && held.is_some_and(|(count, _)| count > 0) => TopicState::NoChannel,
+                () if has_problem => TopicState::Attention,
+                () => TopicState::Ok,
+            },
+            paused,
+            protected: figures.is_some_and(|figures| figures.protected),
+            nodes: self
+                .group
+                .replicas
+                .iter()
+                .map(|replica| replica.node.to_string())
+                .collect(),
+            in_sync: leader.as_ref().map(|_| self.group.in_sync() as u64),
+            leader,
+            channels: figures.map(|_| channels.len() as u64),
+            waiting: held
+                .zip(sum(|channel| channel.waiting))
+                .map(|((held, _), waiting)| held + waiting),
+            dead: sum(|channel| channel.dead),
+            oldest_seconds: own_age.and_then(|own| ages.try_fold(own, |oldest, age| Some(oldest.max(age?)))),
+            published_per_second: self
+                .entry
+                .filter(|_| self.is_current)
+                .and_then(|entry| entry.published.rate(self.now.at)),
+            bytes: figures.map(|figures| figures.bytes),
+            measured_at: self.measured_at,
+            current: self.is_current,
+        }
+    }
+}

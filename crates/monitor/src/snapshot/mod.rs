@@ -1,0 +1,185 @@
+//! The whole cluster at one moment, in the rows of the API.
+
+mod answers;
+mod nodes;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use nsquorum_api::cluster::node_name;
+use nsquorum_api::v1::{Channel, Node, NodeName, Topic};
+use nsquorum_api::{Problem, ProblemCode, Severity, State};
+use nsquorum_broker::{ClusterStatus, Health, LateChannel};
+use nsquorum_ids::{GroupId, NodeId};
+use nsquorum_protocol::ChannelName;
+
+use crate::problems::{line, of_cluster, of_late_finishes, of_topic, problem};
+use crate::rows::Known;
+use crate::settings::Settings;
+use crate::table::{Now, Table};
+
+/// Problems of topics and channels that `/cluster/status` names.
+const LISTED_MAX: usize = 20;
+
+/// What a snapshot is made from.
+pub(crate) struct Sources {
+    pub(crate) status: Arc<ClusterStatus>,
+    pub(crate) health: Health,
+    pub(crate) table: Table,
+    pub(crate) late: Vec<LateChannel>,
+    /// What only this node knows: what is wrong, and what to do.
+    pub(crate) own_warnings: Vec<(String, String)>,
+    /// By how many bytes a second the free space of nodes falls.
+    pub(crate) disk_use: BTreeMap<NodeId, f64>,
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) now: Now,
+}
+
+/// See the module documentation.
+pub struct Snapshot {
+    pub(crate) sources: Sources,
+    names: BTreeMap<NodeId, NodeName>,
+    /// The worst first.
+    pub problems: Vec<Problem>,
+    /// By name.
+    pub topics: Vec<Topic>,
+    /// By topic and name.
+    pub channels: Vec<Channel>,
+    /// By name.
+    pub nodes: Vec<Node>,
+}
+
+impl Snapshot {
+    /// `local` names the channels of a group as this node's replica has them.
+    pub(crate) fn of(sources: Sources, local: impl Fn(GroupId) -> Arc<[ChannelName]>) -> Self {
+        let Sources {
+            status,
+            table,
+            settings,
+            now,
+            ..
+        } = &sources;
+        let hosts = status
+            .nodes
+            .iter()
+            .filter_map(|node| Some(node.description.as_ref()?.hostname.as_str()));
+        let names = status.nodes.iter().map(|node| {
+            let host = node.description.as_ref().map(|node| node.hostname.as_str());
+            let name = node_name(node.node.get(), host, hosts.clone());
+            (
+                node.node,
+                NodeName {
+                    id: node.node.to_string(),
+                    name,
+                },
+            )
+        });
+        let names: BTreeMap<NodeId, NodeName> = names.collect();
+        let (mut topics, mut channels, mut of_queues) = (Vec::new(), Vec::new(), Vec::new());
+        for (name, group) in &status.topics {
+            let entry = table
+                .topics
+                .get(name.as_str())
+                .filter(|entry| entry.row.group == group.group.get());
+            let is_current = entry.zip(group.leader).is_some_and(|(entry, leader)| {
+                table.is_current(entry, *now) && entry.row.figures.term >= leader.term.get()
+            });
+            let (entry, measured_at) = (entry.map(|entry| &**entry), entry.map(|entry| table.measured_at(entry)));
+            let known = Known {
+                name: name.as_str(),
+                group,
+                entry,
+                measured_at,
+                is_current,
+                settings,
+                now: *now,
+            };
+            let first = channels.len();
+            match entry {
+                Some(entry) => channels.extend(entry.channels().map(|(a, b, c)| known.channel(a, b, c))),
+                None => {
+                    channels.extend(local(group.group).iter().map(|name| known.unknown_channel(name)));
+                    channels[first..].sort_by(|one: &Channel, other| one.channel.cmp(&other.channel));
+                }
+            }
+            let problems = of_topic(&known, &channels[first..]);
+            let leader = group.leader.map(|leader| name_in(&names, leader.node));
+            topics.push(known.topic(&channels[first..], leader, !problems.is_empty()));
+            of_queues.extend(problems);
+        }
+        of_queues.sort_by_key(|problem| (problem.since.is_none(), problem.since));
+        let mut snapshot = Self {
+            sources,
+            names,
+            problems: Vec::new(),
+            topics,
+            channels,
+            nodes: Vec::new(),
+        };
+        let name = |node| match snapshot.name_of(node) {
+            NodeName { id, name } if id == name => format!("node {id}"),
+            NodeName { name, .. } => name,
+        };
+        snapshot.problems = snapshot.problems_beside(of_queues, &name);
+        snapshot.nodes = nodes::rows(&snapshot);
+        snapshot
+    }
+
+    fn problems_beside(&self, of_queues: Vec<Problem>, name: &dyn Fn(NodeId) -> String) -> Vec<Problem> {
+        let Sources {
+            status,
+            health,
+            table,
+            late,
+            own_warnings,
+            ..
+        } = &self.sources;
+        let mut problems = of_cluster(status, health, &table.down, name);
+        problems.extend(of_late_finishes(late));
+        problems.extend(own_warnings.iter().map(|(text, advice)| {
+            let text = format!("{} {text}", name(status.asked.node));
+            problem(ProblemCode::NodeSetup, Severity::Warning, text, advice)
+        }));
+        problems.extend(of_queues);
+        problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+        problems
+    }
+
+    /// The problems for `/cluster/status`, which names nodes by their ids: as lines, and in parts.
+    pub fn status_problems(&self) -> (Vec<String>, Vec<Problem>) {
+        let of_queues = self.problems.iter().filter(|problem| problem.subject.topic.is_some());
+        let more = of_queues.clone().count().saturating_sub(LISTED_MAX);
+        let problems = self.problems_beside(of_queues.take(LISTED_MAX).cloned().collect(), &|node| {
+            format!("node {node}")
+        });
+        let mut lines: Vec<String> = problems.iter().map(line).collect();
+        lines.extend(
+            (more > 0).then(|| format!("warning: {more} more problems of topics and channels: see `nsquorum top`")),
+        );
+        (lines, self.problems[..problems.len()].to_vec())
+    }
+
+    /// Whether publishes and deliveries work.
+    pub fn state(&self) -> State {
+        State::of(&self.problems)
+    }
+
+    /// The status that it was made from.
+    pub fn status(&self) -> &ClusterStatus {
+        &self.sources.status
+    }
+
+    /// What a node is called.
+    pub fn name_of(&self, node: NodeId) -> NodeName {
+        name_in(&self.names, node)
+    }
+}
+
+fn name_in(names: &BTreeMap<NodeId, NodeName>, node: NodeId) -> NodeName {
+    names.get(&node).cloned().unwrap_or_else(|| NodeName {
+        id: node.to_string(),
+        name: node.to_string(),
+    })
+}

@@ -1,0 +1,94 @@
+//! The rows of nodes, and whether each may be stopped.
+
+use nsquorum_api::v1::{Node, NodeState};
+use nsquorum_broker::{ClusterStatus, GroupStatus, Liveness, NodeStatus};
+use nsquorum_display::counted;
+use nsquorum_ids::NodeId;
+use nsquorum_protocol::join_host_port;
+
+use super::Snapshot;
+use crate::problems::listed;
+
+pub(super) fn rows(snapshot: &Snapshot) -> Vec<Node> {
+    let mut rows: Vec<Node> = snapshot.status().nodes.iter().map(|node| row(snapshot, node)).collect();
+    rows.sort_by(|one, other| one.node.name.cmp(&other.node.name));
+    rows
+}
+
+fn row(snapshot: &Snapshot, node: &NodeStatus) -> Node {
+    let (sources, id, description) = (&snapshot.sources, node.node, node.description.as_ref());
+    let entry = sources.table.nodes.get(&id);
+    let vitals = entry.map(|entry| &*entry.vitals);
+    let current = node.liveness.is_alive() && sources.table.current_node(id, sources.now).is_some();
+    let (state, cause) = match &node.liveness {
+        Liveness::Here | Liveness::Up => (NodeState::Up, None),
+        Liveness::Silent => (NodeState::Silent, None),
+        Liveness::Down(cause) => (NodeState::Down, Some(cause.clone())),
+        Liveness::NotReached => (NodeState::NotReached, None),
+    };
+    let groups = || sources.status.topics.iter().map(|(_, group)| group);
+    let usable = vitals.and_then(|vitals| Some(vitals.disk_free_bytes?.saturating_sub(vitals.disk_reserve_bytes)));
+    let falling = sources.disk_use.get(&id).filter(|rate| **rate > 0.0 && current);
+    Node {
+        node: snapshot.name_of(id),
+        state,
+        cause,
+        down_since: sources.table.down.get(&id).copied().filter(|_| state != NodeState::Up),
+        draining: node.is_draining,
+        leaving: node.is_leaving,
+        unfit_to_lead: node.unfit.map(|why| why.name().to_owned()),
+        must_stay: must_stay(&sources.status, id),
+        http_address: description.map(|node| join_host_port(&node.broadcast_address, node.http_port)),
+        zone: description
+            .map(|node| node.topology_zone.clone())
+            .filter(|zone| !zone.is_empty()),
+        version: description
+            .map(|node| node.release.clone())
+            .or(vitals.map(|vitals| vitals.version.clone())),
+        started_at: vitals.and_then(|vitals| vitals.started_at),
+        leads: groups()
+            .filter(|group| group.leader.is_some_and(|leader| leader.node == id))
+            .count() as u64,
+        replicas: groups()
+            .filter(|group| group.replicas.iter().any(|replica| replica.node == id))
+            .count() as u64,
+        disk_free_bytes: vitals.and_then(|vitals| vitals.disk_free_bytes),
+        disk_size_bytes: vitals.and_then(|vitals| vitals.disk_size_bytes),
+        disk_full_in_seconds: usable.zip(falling).map(|(bytes, rate)| (bytes as f64 / rate).round()),
+        sync_p99_seconds: vitals.and_then(|vitals| vitals.sync_p99_seconds),
+        publish_p99_seconds: vitals.and_then(|vitals| vitals.publish_p99_seconds),
+        clock_error_seconds: vitals.and_then(|vitals| vitals.clock_error_seconds),
+        connections: vitals.and_then(|vitals| vitals.connections),
+        memory_bytes: vitals.and_then(|vitals| vitals.memory_bytes),
+        measured_at: entry.map(|entry| entry.received.wall),
+        current,
+    }
+}
+
+/// A node may stop if each of its groups has a majority of replicas in sync on other nodes that answer.
+fn must_stay(status: &ClusterStatus, node: NodeId) -> Option<String> {
+    let answers = |id: NodeId| {
+        status
+            .nodes
+            .iter()
+            .any(|known| known.node == id && known.liveness.is_alive())
+    };
+    let needs_it = |group: &GroupStatus| {
+        let others = group
+            .replicas
+            .iter()
+            .filter(|replica| replica.node != node && answers(replica.node));
+        let in_sync = others.filter(|replica| replica.progress.is_some_and(|progress| progress.in_sync));
+        group.replicas.iter().any(|replica| replica.node == node) && in_sync.count() * 2 <= group.replicas.len()
+    };
+    let needing = status.topics.iter().filter(|(_, group)| needs_it(group));
+    let names: Vec<&str> = needing.map(|(name, _)| name.as_str()).collect();
+    if !names.is_empty() {
+        let count = counted(names.len() as u64, "topic");
+        return Some(format!(
+            "without it {count} would have no majority in sync: {}",
+            listed(&names)
+        ));
+    }
+    needs_it(&status.metadata).then(|| "without it the metadata would have no majority in sync".to_owned())
+}

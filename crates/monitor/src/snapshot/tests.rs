@@ -1,0 +1,254 @@
+use std::time::Duration;
+
+use nsquorum_api::v1::ChannelState;
+use nsquorum_api::{Id, Timestamp};
+use nsquorum_broker::{
+    ChannelFigures, ClockError, GroupStatus, LeaderLocation, Liveness, NodeIdentity, NodeStatus, Oldest, ReplicaFault,
+    ReplicaProgress, ReplicaStatus, TopicFigures,
+};
+use nsquorum_environment::Monotonic;
+use nsquorum_ids::{FeatureLevel, LogIndex, NodeIncarnation, Term};
+
+use super::*;
+use crate::wire::Report;
+
+fn group(number: u64, leader: Option<u64>, in_sync: [bool; 3]) -> GroupStatus {
+    let replica = |(node, in_sync): (u64, bool)| ReplicaStatus {
+        node: NodeId::new(node),
+        progress: leader.map(|_| ReplicaProgress {
+            lag_entries: Some(if in_sync { 0 } else { 7 }),
+            in_sync,
+        }),
+        fault: None,
+    };
+    GroupStatus {
+        group: GroupId::new(number),
+        leader: leader.map(|node| LeaderLocation {
+            term: Term::new(4),
+            node: NodeId::new(node),
+        }),
+        last: leader.map(|_| LogIndex::new(20)),
+        replicas: (1..=3).zip(in_sync).map(replica).collect(),
+        learners: Vec::new(),
+    }
+}
+
+fn status(liveness: [Liveness; 3], metadata: GroupStatus, topics: Vec<(&str, GroupStatus)>) -> ClusterStatus {
+    let node = |(node, liveness): (u64, Liveness)| NodeStatus {
+        node: NodeId::new(node),
+        liveness,
+        incarnation: Some(NodeIncarnation::of_start(3, 7)),
+        description: None,
+        feature_level: Some(FeatureLevel::FIRST),
+        clock_error: None,
+        is_short_of_space: false,
+        is_damaged: false,
+        is_draining: false,
+        topics_left: None,
+        is_leaving: false,
+        unfit: None,
+    };
+    ClusterStatus {
+        asked: NodeIdentity {
+            node: NodeId::new(1),
+            incarnation: NodeIncarnation::of_start(3, 7),
+        },
+        feature_level: FeatureLevel::FIRST,
+        nodes: (1..=3).zip(liveness).map(node).collect(),
+        metadata,
+        topics: topics
+            .into_iter()
+            .map(|(name, group)| (name.parse().expect("a name"), group))
+            .collect(),
+        incomplete: 0,
+        usual_replicas: 3,
+        refused_leaders: Vec::new(),
+    }
+}
+
+const ALL: [Liveness; 3] = [Liveness::Here, Liveness::Up, Liveness::Up];
+
+fn at(seconds: u64) -> Now {
+    Now {
+        at: Monotonic::START + Duration::from_secs(seconds),
+        wall: Timestamp(seconds * 1_000_000_000),
+    }
+}
+
+fn snapshot(status: ClusterStatus, table: Table, settings: Settings, seconds: u64) -> Snapshot {
+    let sources = Sources {
+        status: Arc::new(status),
+        health: Health::Ok,
+        table,
+        late: Vec::new(),
+        own_warnings: Vec::new(),
+        disk_use: BTreeMap::new(),
+        settings: Arc::new(settings),
+        now: at(seconds),
+    };
+    Snapshot::of(sources, |_| Arc::from(["billing".parse().unwrap()]))
+}
+
+fn lines(status: ClusterStatus) -> (State, Vec<String>) {
+    let snapshot = snapshot(status, Table::default(), Settings::default(), 0);
+    (snapshot.state(), snapshot.status_problems().0)
+}
+
+fn healthy() -> ClusterStatus {
+    status(
+        ALL,
+        group(0, Some(1), [true; 3]),
+        vec![("orders", group(1, Some(2), [true; 3]))],
+    )
+}
+
+/// The topic `orders` has had these figures since second 0.
+fn after(seconds: u64, figures: TopicFigures, settings: Settings) -> Snapshot {
+    let mut table = Table::default();
+    let row = table.own_row("orders".into(), 1, TopicFigures { term: 4, ..figures }, at(0));
+    table.take_row(NodeId::new(2), row, at(0));
+    table.take_report(NodeId::new(2), Report::default(), at(seconds));
+    snapshot(healthy(), table, settings, seconds)
+}
+
+fn codes(snapshot: &Snapshot) -> Vec<ProblemCode> {
+    snapshot.problems.iter().map(|problem| problem.code).collect()
+}
+
+fn backlog(consumers: u64, paused: bool) -> TopicFigures {
+    let oldest = Oldest::Since(Id(1), Timestamp(0));
+    let channel = ChannelFigures {
+        name: "billing".into(),
+        waiting: 5000,
+        consumers,
+        paused,
+        oldest,
+        ..ChannelFigures::default()
+    };
+    TopicFigures {
+        channels: vec![channel],
+        ..TopicFigures::default()
+    }
+}
+
+#[test]
+fn what_no_leader_has_reported_is_unknown_and_no_problem() {
+    let snapshot = snapshot(healthy(), Table::default(), Settings::default(), 0);
+    assert_eq!((snapshot.state(), codes(&snapshot)), (State::Ok, vec![]));
+    assert_eq!(
+        (snapshot.channels[0].state, snapshot.channels[0].waiting),
+        (ChannelState::Unknown, None)
+    );
+    assert_eq!(
+        (snapshot.overview().totals.waiting, snapshot.topics[0].waiting),
+        (None, None)
+    );
+    assert!(snapshot.nodes.iter().all(|node| node.must_stay.is_none()));
+}
+
+#[test]
+fn a_channel_has_the_first_state_that_fits_and_only_warns() {
+    use ChannelState as Is;
+    for (seconds, figures, state, problem) in [
+        (30, backlog(0, false), Is::NoConsumer, None),
+        (61, backlog(0, false), Is::NoConsumer, Some(ProblemCode::NoConsumer)),
+        (1, backlog(1, false), Is::KeepsUp, None),
+        (61, backlog(1, false), Is::Behind, None),
+        (121, backlog(1, false), Is::Stuck, Some(ProblemCode::Stuck)),
+        (299, backlog(1, true), Is::Paused, None),
+        (301, backlog(1, true), Is::Paused, Some(ProblemCode::Late)),
+    ] {
+        let snapshot = after(seconds, figures, Settings::default());
+        assert_eq!(
+            (snapshot.channels[0].state, codes(&snapshot).pop()),
+            (state, problem),
+            "after {seconds} s"
+        );
+        assert_eq!(snapshot.state(), State::Ok);
+    }
+}
+
+#[test]
+fn nightly_channels_and_the_audit_topic_raise_no_problem() {
+    let nightly = Settings {
+        never_late: vec!["*/bill*".into()],
+        ..Settings::default()
+    };
+    assert_eq!(codes(&after(9000, backlog(0, false), nightly)), []);
+    let held = || TopicFigures {
+        held: 3,
+        oldest: Oldest::Since(Id(1), Timestamp(0)),
+        ..TopicFigures::default()
+    };
+    assert_eq!(codes(&after(61, held(), Settings::default())), [ProblemCode::NoChannel]);
+    let audit = Settings {
+        audit_topic: Some("orders".into()),
+        ..Settings::default()
+    };
+    assert_eq!(codes(&after(9000, held(), audit)), []);
+}
+
+#[test]
+fn a_dead_node_and_what_it_costs_are_named_and_the_others_must_stay() {
+    let liveness = [
+        Liveness::Here,
+        Liveness::Up,
+        Liveness::Down("connection refused".into()),
+    ];
+    let status = status(
+        liveness,
+        group(0, Some(1), [true; 3]),
+        vec![("orders", group(1, Some(2), [true, true, false]))],
+    );
+    let (state, problems) = lines(status.clone());
+    assert_eq!((state, problems.len()), (State::Degraded, 2));
+    assert!(
+        problems[0].starts_with("node 3 is down: connection refused"),
+        "{problems:?}"
+    );
+    assert!(problems[1].starts_with("1 topic with 2 of 3 replicas in sync, none of which may be lost: orders"));
+    let nodes = snapshot(status, Table::default(), Settings::default(), 0).nodes;
+    assert_eq!(
+        nodes.iter().map(|node| node.must_stay.is_some()).collect::<Vec<_>>(),
+        [true, true, false]
+    );
+}
+
+#[test]
+fn a_wrong_clock_a_full_disk_and_damage_are_named() {
+    let mut status = healthy();
+    status.nodes[1].is_short_of_space = true;
+    status.nodes[2].clock_error = Some(ClockError::Behind(Duration::from_millis(600_400)));
+    status.topics[0].1.replicas[2].fault = Some(ReplicaFault::Unreadable);
+    let (state, problems) = lines(status.clone());
+    assert_eq!(state, State::Degraded);
+    assert!(problems[0].starts_with("the disk of node 2 is full"), "{problems:?}");
+    assert_eq!(
+        problems[1],
+        "the clock of node 3 is 600 s behind most others': set it right"
+    );
+    assert!(problems[2].starts_with("the data of 1 topic are damaged on node 3, the other nodes serve it: orders"));
+
+    status.topics[0].1.replicas.drain(..2);
+    let (state, problems) = lines(status);
+    assert_eq!(state, State::Unavailable);
+    assert!(
+        problems[0].contains("some messages cannot be delivered"),
+        "{problems:?}"
+    );
+}
+
+#[test]
+fn a_topic_without_a_leader_is_worse_than_a_dead_node() {
+    let liveness = [Liveness::Here, Liveness::Silent, Liveness::NotReached];
+    let (state, problems) = lines(status(
+        liveness,
+        group(0, None, [false; 3]),
+        vec![("orders", group(1, None, [false; 3]))],
+    ));
+    assert_eq!((state, problems.len()), (State::Unavailable, 4), "{problems:?}");
+    assert!(
+        problems[1].contains("without a leader") && problems[2].contains("node 2"),
+        "{problems:?}"
+    );
+}

@@ -1,0 +1,306 @@
+//! The figures of all topics and nodes, as last reported: a state without a clock.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use nsquorum_api::Timestamp;
+use nsquorum_broker::{ChannelFigures, Oldest, TopicFigures};
+use nsquorum_environment::Monotonic;
+use nsquorum_ids::NodeId;
+
+use crate::wire::{Observed, Report, TopicRow, Vitals};
+
+/// Figures are old when their node has missed two reports.
+const CURRENT_FOR: Duration = Duration::from_secs(7);
+/// Rates are means over this time.
+const RATE_WINDOW: Duration = Duration::from_secs(10);
+/// A shorter time gives no rate.
+const RATE_WINDOW_MIN: Duration = Duration::from_secs(1);
+const SAMPLES_MAX: usize = 16;
+
+/// A moment by both clocks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Now {
+    pub(crate) at: Monotonic,
+    pub(crate) wall: Timestamp,
+}
+
+impl Now {
+    /// Seconds since that time; 0 if it is yet to come.
+    pub(crate) fn age_of(self, time: Timestamp) -> f64 {
+        (self.wall.0.saturating_sub(time.0) / 1_000_000) as f64 / 1000.0
+    }
+}
+
+/// The recent values of a figure. Each holds until the next.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Samples(VecDeque<(Monotonic, u64)>);
+
+impl Samples {
+    fn add(&mut self, now: Monotonic, value: u64) {
+        if self.0.back().is_some_and(|(_, last)| *last == value) {
+            return;
+        }
+        if self.0.len() >= SAMPLES_MAX {
+            // Somebody asks often. The older values matter more.
+            self.0.pop_back();
+        }
+        self.0.push_back((now, value));
+        while self.0.get(1).is_some_and(|(at, _)| now.since(*at) >= RATE_WINDOW) {
+            self.0.pop_front();
+        }
+    }
+
+    /// The change a second.
+    pub(crate) fn slope(&self, now: Monotonic) -> Option<f64> {
+        let before_window = self.0.iter().rfind(|(at, _)| now.since(*at) >= RATE_WINDOW);
+        let ((at, first), (_, last)) = (before_window.or(self.0.front())?, self.0.back()?);
+        let time = Some(now.since(*at).min(RATE_WINDOW)).filter(|time| *time >= RATE_WINDOW_MIN)?;
+        Some(((*last as f64 - *first as f64) / time.as_secs_f64() * 100.0).round() / 100.0)
+    }
+
+    /// The same of a counter.
+    pub(crate) fn rate(&self, now: Monotonic) -> Option<f64> {
+        self.slope(now).map(|slope| slope.max(0.0))
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ChannelSamples {
+    pub(crate) finishes: Samples,
+    pub(crate) returns: Samples,
+    pub(crate) waiting: Samples,
+}
+
+/// A topic's last row.
+#[derive(Clone, Debug)]
+pub(crate) struct Entry {
+    pub(crate) row: TopicRow,
+    pub(crate) reporter: NodeId,
+    pub(crate) received: Now,
+    pub(crate) published: Samples,
+    /// One for each channel of the figures.
+    pub(crate) samples: Vec<ChannelSamples>,
+}
+
+impl Entry {
+    pub(crate) fn channels(&self) -> impl Iterator<Item = (&ChannelFigures, &Observed, &ChannelSamples)> {
+        let channels = self.row.figures.channels.iter().zip(&self.row.observed);
+        channels
+            .zip(&self.samples)
+            .map(|((figures, observed), samples)| (figures, observed, samples))
+    }
+
+    /// The place of this channel, unless it was made anew.
+    fn place_of(&self, channel: &ChannelFigures) -> Option<usize> {
+        let channels = &self.row.figures.channels;
+        let place = channels.binary_search_by(|known| known.name.cmp(&channel.name)).ok()?;
+        (channels[place].incarnation == channel.incarnation).then_some(place)
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct NodeEntry {
+    pub(crate) vitals: Arc<Vitals>,
+    pub(crate) unheard: Vec<u64>,
+    pub(crate) received: Now,
+}
+
+/// See the module documentation. A clone shares the rows.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Table {
+    pub(crate) topics: BTreeMap<Arc<str>, Arc<Entry>>,
+    pub(crate) nodes: BTreeMap<NodeId, NodeEntry>,
+    pub(crate) last_backup: Option<Timestamp>,
+    /// The members that do not answer, with when they last did.
+    pub(crate) down: BTreeMap<NodeId, Timestamp>,
+}
+
+impl Table {
+    /// The node's last report, if it is recent.
+    pub(crate) fn current_node(&self, node: NodeId, now: Now) -> Option<&NodeEntry> {
+        self.nodes
+            .get(&node)
+            .filter(|entry| now.at.since(entry.received.at) < CURRENT_FOR)
+    }
+
+    /// Whether the row's sender still leads the topic, and would have said if it had changed.
+    pub(crate) fn is_current(&self, entry: &Entry, now: Now) -> bool {
+        let is_recent = now.at.since(entry.received.at) < CURRENT_FOR;
+        entry.row.is_led && (is_recent || self.current_node(entry.reporter, now).is_some())
+    }
+
+    /// When the row was last known to be true.
+    pub(crate) fn measured_at(&self, entry: &Entry) -> Timestamp {
+        let reported = self.nodes.get(&entry.reporter).filter(|_| entry.row.is_led);
+        reported.map_or(entry.received.wall, |node| node.received.wall.max(entry.received.wall))
+    }
+
+    pub(crate) fn take_report(&mut self, from: NodeId, report: Report, now: Now) {
+        // Before the node counts as current again: a row that follows a silence must not make a rate.
+        report.rows.into_iter().for_each(|row| self.take_row(from, row, now));
+        self.last_backup = self.last_backup.max(report.last_backup);
+        let (vitals, unheard) = (Arc::new(report.vitals), report.unheard);
+        self.nodes.insert(
+            from,
+            NodeEntry {
+                vitals,
+                unheard,
+                received: now,
+            },
+        );
+    }
+
+    /// Keeps a row, unless one of a later leader or of a later topic of the name is there.
+    pub(crate) fn take_row(&mut self, from: NodeId, mut row: TopicRow, now: Now) {
+        let old = self.topics.get(row.topic.as_str());
+        if old.is_some_and(|old| (old.row.group, old.row.figures.term) > (row.group, row.figures.term)) {
+            return;
+        }
+        let is_recent = |old: &&Arc<Entry>| self.is_current(old, now) || now.at.since(old.received.at) < CURRENT_FOR;
+        let old = old.filter(|old| old.row.group == row.group).filter(is_recent);
+        let mut published = old.map(|old| old.published.clone()).unwrap_or_default();
+        published.add(now.at, row.figures.published);
+        let samples = row.figures.channels.iter_mut().map(|channel| {
+            channel.holders = Vec::new();
+            let known = old.and_then(|old| old.samples.get(old.place_of(channel)?));
+            let mut samples = known.cloned().unwrap_or_default();
+            samples.finishes.add(now.at, channel.finishes);
+            samples.returns.add(now.at, channel.returns);
+            samples.waiting.add(now.at, channel.waiting);
+            samples
+        });
+        let samples = samples.collect();
+        let entry = Entry {
+            row,
+            reporter: from,
+            received: now,
+            published,
+            samples,
+        };
+        self.topics.insert(entry.row.topic.as_str().into(), Arc::new(entry));
+    }
+
+    /// The figures, with the times of oldest messages that the row before has.
+    pub(crate) fn with_known_times(&self, topic: &str, group: u64, mut figures: TopicFigures) -> TopicFigures {
+        if let Some(old) = self.topics.get(topic).filter(|old| old.row.group == group) {
+            keep_time(&mut figures.oldest, Some(old.row.figures.oldest));
+            for channel in &mut figures.channels {
+                let before = old
+                    .place_of(channel)
+                    .map(|place| old.row.figures.channels[place].oldest);
+                keep_time(&mut channel.oldest, before);
+            }
+        }
+        figures
+    }
+
+    /// The row of a topic that this node leads: its figures, with what is known from the row before.
+    pub(crate) fn own_row(&self, topic: String, group: u64, figures: TopicFigures, now: Now) -> TopicRow {
+        let mut figures = self.with_known_times(&topic, group, figures);
+        let old = self.topics.get(topic.as_str()).filter(|old| old.row.group == group);
+        let observed = figures.channels.iter_mut().map(|channel| {
+            let before = old.and_then(|old| {
+                let place = old.place_of(channel)?;
+                old.row.figures.channels.get(place).zip(old.row.observed.get(place))
+            });
+            let first = Observed {
+                since: now.wall,
+                last_finish: None,
+                last_consumer: None,
+                consumers_changed: now.wall,
+            };
+            let mut observed = before.map_or(first, |(_, observed)| observed.clone());
+            if before.is_some_and(|(before, _)| before.finishes < channel.finishes) {
+                observed.last_finish = Some(now.wall);
+            }
+            if before.is_some_and(|(before, _)| (before.consumers == 0) != (channel.consumers == 0)) {
+                observed.consumers_changed = now.wall;
+            }
+            observed.last_consumer = channel.consumer.take().or(observed.last_consumer);
+            observed
+        });
+        let observed = observed.collect();
+        TopicRow {
+            topic,
+            group,
+            is_led: true,
+            figures,
+            observed,
+        }
+    }
+}
+
+/// The time of a message is read from the log once.
+fn keep_time(oldest: &mut Oldest, before: Option<Oldest>) {
+    if let (Oldest::Unread(id), Some(Oldest::Since(known, time))) = (*oldest, before)
+        && id == known
+    {
+        *oldest = Oldest::Since(id, time);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(seconds: u64) -> Now {
+        Now {
+            at: Monotonic::START + Duration::from_secs(seconds),
+            wall: Timestamp(seconds * 1_000_000_000),
+        }
+    }
+
+    fn report(table: &mut Table, node: u64, term: u64, published: Option<u64>, seconds: u64) {
+        let figures = |published| TopicFigures {
+            term,
+            published,
+            ..TopicFigures::default()
+        };
+        let row = published.map(|count| table.own_row("orders".into(), 1, figures(count), at(seconds)));
+        let report = Report {
+            rows: row.into_iter().collect(),
+            ..Report::default()
+        };
+        table.take_report(NodeId::new(node), report, at(seconds));
+    }
+
+    fn rate(table: &Table, seconds: u64) -> Option<f64> {
+        table.topics["orders"].published.rate(at(seconds).at)
+    }
+
+    #[test]
+    fn a_rate_is_unknown_at_first_goes_on_with_the_next_leader_and_falls_to_zero() {
+        let mut table = Table::default();
+        report(&mut table, 1, 1, Some(1_000_000), 0);
+        assert_eq!(rate(&table, 0), None);
+        (1..=10).for_each(|step| {
+            report(
+                &mut table,
+                1 + step / 6,
+                1 + step / 6,
+                Some(1_000_000 + 20 * step),
+                2 * step,
+            )
+        });
+        assert_eq!(rate(&table, 20), Some(10.0));
+        (11..=16).for_each(|step| report(&mut table, 2, 2, None, 2 * step));
+        assert_eq!(rate(&table, 32), Some(0.0));
+        assert!(table.is_current(&table.topics["orders"], at(32)));
+    }
+
+    #[test]
+    fn a_silence_makes_figures_old_and_no_spike() {
+        let mut table = Table::default();
+        report(&mut table, 1, 2, Some(5), 0);
+        report(&mut table, 2, 1, Some(3), 1);
+        assert_eq!(
+            table.topics["orders"].row.figures.published, 5,
+            "a former leader is not believed"
+        );
+        assert!(!table.is_current(&table.topics["orders"], at(60)));
+        report(&mut table, 1, 2, Some(600_000), 60);
+        assert_eq!(rate(&table, 62), Some(0.0));
+    }
+}

@@ -1,0 +1,101 @@
+//! What the monitors of a cluster say to each other, as JSON. A field that a node does not know is passed over.
+
+use nsquorum_api::Timestamp;
+use nsquorum_api::v1::{Client, Finding, GetClients};
+use nsquorum_broker::TopicFigures;
+use serde::{Deserialize, Serialize};
+
+/// What a node says of itself.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Vitals {
+    /// Its release.
+    pub version: String,
+    /// When its process began.
+    pub started_at: Option<Timestamp>,
+    /// Free space of its disk.
+    pub disk_free_bytes: Option<u64>,
+    /// The size of its disk.
+    pub disk_size_bytes: Option<u64>,
+    /// With less free space it refuses publishes.
+    pub disk_reserve_bytes: u64,
+    /// Of the last minute, if it had any.
+    pub sync_p99_seconds: Option<f64>,
+    /// The same of publishes.
+    pub publish_p99_seconds: Option<f64>,
+    /// How far its clock is ahead of most others.
+    pub clock_error_seconds: Option<f64>,
+    /// TCP clients.
+    pub connections: Option<u64>,
+    /// Its resident set.
+    pub memory_bytes: Option<u64>,
+    /// The limits that clients notice, as flags. They should be the same on all nodes.
+    pub limits: String,
+    /// Its checks of its machine and its flags.
+    pub findings: Vec<Finding>,
+}
+
+/// A client, with what its topic's leader knows it by.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ClientRow {
+    /// The client.
+    pub client: Client,
+    /// Its subscription on its node.
+    pub subscription: Option<u64>,
+}
+
+/// What was seen of a channel over time. It travels with the figures, so that the next leader goes on with it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Observed {
+    /// When it was first seen.
+    pub(crate) since: Timestamp,
+    pub(crate) last_finish: Option<Timestamp>,
+    pub(crate) last_consumer: Option<String>,
+    /// Since when it has had consumers, or has had none.
+    pub(crate) consumers_changed: Timestamp,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TopicRow {
+    pub(crate) topic: String,
+    pub(crate) group: u64,
+    /// False once the sender leads it no more.
+    pub(crate) is_led: bool,
+    pub(crate) figures: TopicFigures,
+    /// One for each channel of the figures.
+    pub(crate) observed: Vec<Observed>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Report {
+    pub(crate) vitals: Vitals,
+    /// Members from which it has had no answer for a while.
+    pub(crate) unheard: Vec<u64>,
+    pub(crate) last_backup: Option<Timestamp>,
+    pub(crate) rows: Vec<TopicRow>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Question {
+    /// The figures of this topic, if the node leads it.
+    pub(crate) topic: Option<String>,
+    pub(crate) clients: Option<GetClients>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Reply {
+    pub(crate) row: Option<TopicRow>,
+    pub(crate) clients: Vec<ClientRow>,
+    /// Clients that fit, those beyond the limit included.
+    pub(crate) total: u64,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum Message {
+    Report(Box<Report>),
+    Question(u64, Question),
+    Reply(u64, Box<Reply>),
+}

@@ -1,0 +1,145 @@
+//! What all commands share that change something: previews, questions, and the audit trail.
+
+use std::io::{IsTerminal as _, Write as _};
+
+use anyhow::ensure;
+use clap::Args;
+use nsquorum_api::v1::{Action, ActionKind, Answer, Outcome, Route};
+use nsquorum_display::visible;
+use nsquorum_http::Method;
+use nsquorum_protocol::{ChannelName, TopicName};
+
+use super::output::Common;
+use super::reaching::{Nodes, Repeat, in_query, lacks_route, parse};
+use crate::log_output;
+
+/// The manual describes the flags below this heading once, for all commands.
+const HEADING: &str = "Changes";
+
+/// The flags of a command that changes something.
+#[derive(Debug, Args)]
+pub(crate) struct Changing {
+    /// Only say what would happen.
+    #[arg(long, help_heading = HEADING)]
+    pub(super) dry_run: bool,
+    /// Ask no question.
+    #[arg(long, help_heading = HEADING)]
+    yes: bool,
+    /// Why, for the audit trail.
+    #[arg(long, value_name = "TEXT", help_heading = HEADING)]
+    reason: Option<String>,
+    /// Go on although the audit trail cannot be written.
+    #[arg(long, help_heading = HEADING)]
+    unaudited: bool,
+    #[command(flatten)]
+    pub(super) common: Common,
+}
+
+pub(super) fn on_topic(kind: ActionKind, topic: &TopicName) -> Action {
+    Action {
+        topic: Some(topic.to_string()),
+        ..Action::new(kind)
+    }
+}
+
+pub(super) fn on_channel(kind: ActionKind, topic: &TopicName, channel: &ChannelName) -> Action {
+    Action {
+        channel: Some(channel.to_string()),
+        ..on_topic(kind, topic)
+    }
+}
+
+impl Changing {
+    /// A path with a query, and what the audit trail is told.
+    pub(super) fn audited(&self, mut path: String) -> String {
+        path.extend(self.reason.iter().map(|reason| format!("&reason={}", in_query(reason))));
+        path.extend(self.unaudited.then_some("&unaudited=true"));
+        path
+    }
+
+    /// Carries the action out; with `--dry-run` it only says what would happen.
+    pub(super) async fn act(&self, action: Action) -> anyhow::Result<()> {
+        let outcome = self.send(&self.common.nodes()?, action, self.dry_run).await?;
+        let text = match outcome.done {
+            true => format!("{}: done", visible(&outcome.label)),
+            false => format!("{}\nThis was a dry run: nothing has changed.", preview(&outcome)),
+        };
+        self.common.say(&text, &outcome)
+    }
+
+    /// The same for what cannot be undone: it touches only what a preview has shown, and needs a person's word.
+    pub(super) async fn destroy(&self, action: Action) -> anyhow::Result<()> {
+        if self.dry_run {
+            return self.act(action).await;
+        }
+        let outcome = self.send(&self.common.nodes()?, action.clone(), true).await?;
+        if !self.yes {
+            ensure!(
+                has_terminal(),
+                "{} Nothing was done: that needs --yes.",
+                preview(&outcome)
+            );
+            let name = outcome
+                .confirm
+                .as_ref()
+                .or(action.channel.as_ref())
+                .or(action.topic.as_ref());
+            ask(&outcome, name.map_or("yes", String::as_str)).await?;
+        }
+        let as_of = outcome.as_of;
+        self.act(Action { as_of, ..action }).await
+    }
+
+    /// Whether a person is there to be asked.
+    pub(super) fn may_ask(&self) -> bool {
+        !self.yes && has_terminal()
+    }
+
+    /// Shows the preview, and has the person type `name`.
+    pub(super) async fn confirm(&self, nodes: &Nodes, action: Action, name: &str) -> anyhow::Result<()> {
+        match self.send(nodes, action, true).await {
+            Ok(outcome) => ask(&outcome, name).await,
+            // Earlier releases have no previews.
+            Err(error) if lacks_route(&error) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn send(&self, nodes: &Nodes, action: Action, dry_run: bool) -> anyhow::Result<Outcome> {
+        let repeat = match action.kind {
+            ActionKind::EmptyTopic if !dry_run => Repeat::Never,
+            _ => Repeat::Harmless,
+        };
+        let action = Action {
+            dry_run,
+            reason: self.reason.clone(),
+            unaudited: self.unaudited,
+            ..action
+        };
+        let body = serde_json::to_vec(&action)?.into();
+        let (_, answer) = nodes.ask(Method::POST, Route::Actions.path(), body, repeat).await?;
+        Ok(parse::<Answer<Outcome>>(answer)?.content)
+    }
+}
+
+fn preview(outcome: &Outcome) -> String {
+    format!("{}. {}", visible(&outcome.label), visible(&outcome.effect))
+}
+
+fn has_terminal() -> bool {
+    std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
+}
+
+async fn ask(outcome: &Outcome, name: &str) -> anyhow::Result<()> {
+    log_output::flush();
+    write!(
+        std::io::stderr(),
+        "{}\nType {} to go on: ",
+        preview(outcome),
+        visible(name)
+    )?;
+    let typed = tokio::task::spawn_blocking(|| std::io::stdin().lines().next()).await?;
+    let is_confirmed = typed.transpose()?.is_some_and(|line| line.trim() == name);
+    ensure!(is_confirmed, "that is not the name; nothing was done");
+    Ok(())
+}

@@ -1,0 +1,50 @@
+//! `nsquorum client`.
+
+use clap::{Args, Subcommand};
+use nsquorum_api::v1::GetClients;
+
+use super::output::Common;
+use super::reaching::PAGE_ROWS;
+use super::views;
+
+/// Flags of `client`.
+#[derive(Debug, Args)]
+pub(crate) struct ClientCommands {
+    #[command(subcommand)]
+    command: ClientCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum ClientCommand {
+    /// List the TCP connections of all nodes.
+    #[command(visible_alias = "ls")]
+    List {
+        /// Only consumers of this topic.
+        topic: Option<String>,
+        /// Only consumers of this channel of it.
+        channel: Option<String>,
+        /// Only clients with this text in their names, address or topics.
+        #[arg(long = "match", value_name = "TEXT")]
+        matching: Option<String>,
+        #[command(flatten)]
+        common: Common,
+    },
+}
+
+/// Carries the command out.
+pub(crate) async fn run(commands: ClientCommands) -> anyhow::Result<()> {
+    let ClientCommand::List {
+        topic,
+        channel,
+        matching,
+        common,
+    } = commands.command;
+    let page = |after| GetClients {
+        q: matching.clone(),
+        limit: PAGE_ROWS,
+        after,
+        topic: topic.clone(),
+        channel: channel.clone(),
+    };
+    common.list(&common.nodes()?.list(page).await?, "no such clients", views::clients)
+}

@@ -1,0 +1,145 @@
+//! `nsquorum doctor`: whether a cluster, or a machine before its first start, is fit for production.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use bytes::Bytes;
+use clap::Args;
+use futures_util::future::join_all;
+use nsquorum_api::v1::{Finding, GetChannels, GetChecks, GetJobs, GetNodes, GetOverview, GetTopics, Level, Node};
+use nsquorum_display::{counted, visible};
+use nsquorum_http::Method;
+
+use super::output::{Common, paragraphs, table};
+use super::reaching::{Link, Nodes, PAGE_ROWS, Trouble};
+use crate::complaint::complain;
+use crate::exit::Exit;
+use crate::privacy::write_for_owner_only;
+
+/// What `--help` says about them.
+pub(crate) const EXIT_CODES: &str = "\
+Exit codes:
+  0  no warning and no failure
+  1  no node answered
+  3  there are warnings
+  4  there are failures";
+
+/// Flags of `doctor`.
+#[derive(Debug, Args)]
+pub(crate) struct DoctorArgs {
+    /// Check this machine and this directory before a node's first start. No node is asked.
+    #[arg(long, value_name = "DIR")]
+    data_path: Option<PathBuf>,
+    /// Also save the findings and the cluster's figures as JSON, without bodies, keys or secrets.
+    #[arg(long, value_name = "FILE")]
+    bundle: Option<PathBuf>,
+    #[command(flatten)]
+    common: Common,
+}
+
+/// Prints the findings; the exit code tells the worst.
+pub(crate) async fn run(args: DoctorArgs) -> anyhow::Result<Exit> {
+    let (mut findings, nodes) = match args.data_path {
+        Some(path) => {
+            let checking = tokio::task::spawn_blocking(move || crate::machine::check_before_start(&path));
+            (checking.await?, None)
+        }
+        None => {
+            let nodes = args.common.nodes()?;
+            let mut findings = nodes.get(&GetChecks {}).await?.items;
+            let members = nodes.answer(&GetNodes {}).await?.content.items;
+            let pings = members.iter().map(|node| check_address(node, &nodes.link));
+            findings.extend(join_all(pings).await);
+            (findings, Some(nodes))
+        }
+    };
+    findings.sort_by_key(|finding| std::cmp::Reverse(finding.level));
+    args.common.list(&findings, "nothing was checked", text)?;
+    if let Some(file) = &args.bundle {
+        save(file, &findings, nodes.as_ref()).await?;
+    }
+    Ok(match findings.first().map(|finding| finding.level) {
+        Some(Level::Failure) => Exit::Unavailable,
+        Some(Level::Warning) => Exit::Degraded,
+        _ => Exit::Ok,
+    })
+}
+
+/// Only a client can tell whether the address that a node announces leads anywhere.
+async fn check_address(node: &Node, link: &Link) -> Finding {
+    let (level, value) = match &node.http_address {
+        None => (Level::Unknown, "it has announced no address".to_owned()),
+        Some(address) => match link.send(address, Method::GET, "/ping", Bytes::new()).await {
+            Err(Trouble::Connect(why) | Trouble::Lost(why)) => (Level::Warning, format!("{address}: {why}")),
+            _ => (Level::Ok, format!("{address} answers")),
+        },
+    };
+    Finding {
+        check: "address_answers".to_owned(),
+        level,
+        node: Some(node.node.clone()),
+        value,
+        limit: "an answer on this machine".to_owned(),
+        fix: "Start the node, or give it a --broadcast-address that clients reach.".to_owned(),
+    }
+}
+
+/// The verdict, what needs attention with its limit and fix, and then a table of the rest.
+fn text(findings: &[Finding]) -> String {
+    let count = |level| findings.iter().filter(|finding| finding.level == level).count() as u64;
+    let verdict = format!(
+        "{}, {} in {}",
+        counted(count(Level::Failure), "failure"),
+        counted(count(Level::Warning), "warning"),
+        counted(findings.len() as u64, "check"),
+    );
+    let place = |finding: &Finding| finding.node.as_ref().map(|node| node.name.clone());
+    let (bad, rest): (Vec<&Finding>, _) = findings.iter().partition(|finding| finding.level >= Level::Warning);
+    let bad = bad.into_iter().map(|finding| {
+        let on = place(finding).map(|name| format!(" on {name}")).unwrap_or_default();
+        let lines = [
+            format!("{}: {}{on}", finding.level.to_string().to_uppercase(), finding.check),
+            format!("  found   {}", finding.value),
+            format!("  wanted  {}", finding.limit),
+            format!("  fix     {}", finding.fix),
+        ];
+        lines.map(|line| visible(&line).into_owned()).join("\n")
+    });
+    let rows = rest.into_iter().map(|finding| {
+        let node = place(finding).unwrap_or_else(|| "-".to_owned());
+        [
+            finding.level.to_string(),
+            finding.check.clone(),
+            node,
+            finding.value.clone(),
+        ]
+    });
+    let rest = table(["RESULT", "CHECK", "NODE", "FOUND"], rows);
+    paragraphs([verdict].into_iter().chain(bad).chain([rest]))
+}
+
+/// It asks only routes that a viewer may see.
+async fn save(file: &Path, findings: &[Finding], nodes: Option<&Nodes>) -> anyhow::Result<()> {
+    let mut bundle = serde_json::json!({"version": env!("CARGO_PKG_VERSION"), "findings": findings});
+    if let Some(nodes) = nodes {
+        let topics = |after| GetTopics {
+            limit: PAGE_ROWS,
+            after,
+            ..GetTopics::default()
+        };
+        let channels = |after| GetChannels {
+            limit: PAGE_ROWS,
+            after,
+            ..GetChannels::default()
+        };
+        bundle["overview"] = serde_json::to_value(nodes.answer(&GetOverview {}).await?)?;
+        bundle["status"] = serde_json::to_value(nodes.report().await?)?;
+        bundle["jobs"] = serde_json::to_value(nodes.answer(&GetJobs {}).await?.content.items)?;
+        bundle["topics"] = serde_json::to_value(nodes.list(topics).await?)?;
+        bundle["channels"] = serde_json::to_value(nodes.list(channels).await?)?;
+    }
+    write_for_owner_only();
+    std::fs::write(file, format!("{bundle:#}\n")).with_context(|| format!("cannot write {}", file.display()))?;
+    complain(&format!("saved {}", file.display()));
+    Ok(())
+}

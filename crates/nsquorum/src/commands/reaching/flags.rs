@@ -1,0 +1,152 @@
+//! The flags that say where the nodes are, and what to show them.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::anyhow;
+use clap::Args;
+
+use super::address;
+use super::link::{Link, TlsFiles, read_token};
+use super::nodes::Nodes;
+use super::tcp::TcpNodes;
+use crate::cli::parse_duration;
+use crate::commands::up;
+
+/// The manual describes the flags below this heading once, for all commands.
+const HEADING: &str = "Reaching the nodes";
+/// Not read by clap, for which it would conflict with the other flags of addresses.
+const SERVER_VARIABLE: &str = "NSQUORUM_SERVER";
+
+/// What a command shows to nodes, and how long it waits for them.
+#[derive(Debug, Default, Args)]
+pub(crate) struct LinkArgs {
+    /// A file with a token of the nodes' --admin-tokens-file, or with a secret for their auth server.
+    #[arg(long, value_name = "FILE", env = "NSQUORUM_TOKEN_FILE", help_heading = HEADING)]
+    token_file: Option<PathBuf>,
+    /// The authorities that sign the nodes' certificates, in PEM. Without it: those of the system.
+    #[arg(long, value_name = "FILE", env = "NSQUORUM_TLS_CA", help_heading = HEADING)]
+    tls_ca: Option<PathBuf>,
+    /// A client certificate, in PEM.
+    #[arg(long, value_name = "FILE", env = "NSQUORUM_TLS_CERT", requires = "tls_key", help_heading = HEADING)]
+    tls_cert: Option<PathBuf>,
+    /// Its private key, in PEM.
+    #[arg(long, value_name = "FILE", env = "NSQUORUM_TLS_KEY", requires = "tls_cert", help_heading = HEADING)]
+    tls_key: Option<PathBuf>,
+    /// How long a node may take for one answer; 10s if not given.
+    #[arg(long, value_name = "DURATION", env = "NSQUORUM_TIMEOUT", help_heading = HEADING)]
+    #[arg(value_parser = parse_duration)]
+    timeout: Option<Duration>,
+}
+
+impl LinkArgs {
+    /// Reads the files.
+    pub(crate) fn nodes(&self, addresses: Vec<String>) -> anyhow::Result<Nodes> {
+        let files = TlsFiles {
+            authorities: self.tls_ca.clone(),
+            own: self.tls_cert.clone().zip(self.tls_key.clone()),
+        };
+        let token = self.token_file.as_deref().map(read_token).transpose()?;
+        let link = Link::new(&addresses, files, token, self.timeout)?;
+        Ok(Nodes { link, addresses })
+    }
+}
+
+/// `--server`.
+#[derive(Debug, Default, Args)]
+pub(crate) struct ServerArgs {
+    /// URLs or HOST[:PORT] of nodes: the first that answers is asked. Without it: those in NSQUORUM_SERVER.
+    #[arg(long, value_name = "URL,...", value_delimiter = ',', help_heading = HEADING)]
+    #[arg(value_parser = address::parse)]
+    server: Vec<String>,
+}
+
+impl ServerArgs {
+    /// The addresses of this flag or else of `other`, or else of the environment; there may be none.
+    pub(crate) fn or(&self, other: &[String]) -> anyhow::Result<Vec<String>> {
+        if !self.server.is_empty() {
+            return Ok(self.server.clone());
+        }
+        let variable = std::env::var(SERVER_VARIABLE).unwrap_or_default();
+        let given: Vec<&str> = match other.is_empty() {
+            true => variable.split(',').filter(|text| !text.trim().is_empty()).collect(),
+            false => other.iter().map(String::as_str).collect(),
+        };
+        let parse = |text: &str| address::parse(text).map_err(|why| anyhow!("the address {text:?} is wrong: {why}"));
+        given.into_iter().map(parse).collect()
+    }
+}
+
+/// Where a command finds a node that it can ask over HTTP.
+#[derive(Debug, Args)]
+pub(crate) struct AskedArgs {
+    #[command(flatten)]
+    server: ServerArgs,
+    /// The same as --server. Without any address and --dir: those of ./nsquorum-data/cluster.json if that is there,
+    /// else 127.0.0.1:4151, 4251 and 4351, where `nsquorum up` has them.
+    #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', help_heading = HEADING)]
+    #[arg(conflicts_with_all = ["dir", "server"])]
+    http_address: Vec<String>,
+    /// The directory of a cluster that `nsquorum up` runs.
+    #[arg(long, value_name = "DIR", conflicts_with = "server", help_heading = HEADING)]
+    dir: Option<PathBuf>,
+    #[command(flatten)]
+    link: LinkArgs,
+}
+
+impl AskedArgs {
+    /// Empty if neither a flag nor the environment has an address.
+    fn named(&self) -> anyhow::Result<Vec<String>> {
+        match self.dir {
+            Some(_) => Ok(Vec::new()),
+            None => self.server.or(&self.http_address),
+        }
+    }
+
+    /// At least one node.
+    pub(crate) fn nodes(&self) -> anyhow::Result<Nodes> {
+        match self.named()? {
+            named if named.is_empty() => self
+                .link
+                .nodes(up::addresses(self.dir.as_deref(), up::Interface::Http)?),
+            named => self.link.nodes(named),
+        }
+    }
+}
+
+/// Where `pub` and `tail` find a node.
+#[derive(Debug, Args)]
+pub(crate) struct NodeArgs {
+    /// TCP addresses of nodes, tried in this order. Without it the TCP ports of the nodes of --server or --dir.
+    #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', conflicts_with = "dir")]
+    nsqd_tcp_address: Vec<String>,
+    #[command(flatten)]
+    asked: AskedArgs,
+}
+
+impl NodeArgs {
+    /// The nodes over HTTP; there are none if only their TCP addresses are known.
+    pub(crate) fn http(&self) -> anyhow::Result<Nodes> {
+        // The environment may name another cluster than the flag does.
+        let is_named = !self.asked.server.server.is_empty() || !self.asked.http_address.is_empty();
+        match is_named || self.nsqd_tcp_address.is_empty() {
+            true => self.asked.nodes(),
+            false => self.asked.link.nodes(Vec::new()),
+        }
+    }
+
+    /// At least one node.
+    pub(crate) async fn tcp(&self) -> anyhow::Result<TcpNodes> {
+        let http = self.http()?;
+        if !self.nsqd_tcp_address.is_empty() {
+            TcpNodes::at(self.nsqd_tcp_address.clone(), &http.link)
+        } else if self.asked.named()?.is_empty() {
+            TcpNodes::at(
+                up::addresses(self.asked.dir.as_deref(), up::Interface::Tcp)?,
+                &http.link,
+            )
+        } else {
+            TcpNodes::of(&http).await
+        }
+    }
+}

@@ -1,0 +1,235 @@
+//! One request to one node, over HTTP or HTTPS. Certificates are always verified.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow, ensure};
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::Request;
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
+use nsquorum_api::v1;
+use nsquorum_http::{ExchangeError, Method, ServerAnswer, StatusCode, exchange};
+use parking_lot::Mutex;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::{CertificateError, ClientConfig, RootCertStore};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+use super::address;
+use super::trouble::{Refusal, Trouble};
+
+/// The status of thousands of topics, or a part of a backup.
+const ANSWER_BYTES_MAX: usize = 64 << 20;
+const WITHOUT_TLS: &str = " Or show a token (--token-file), or name this machine in the node's --admin-networks.";
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+
+/// Files in PEM.
+#[derive(Default)]
+pub(super) struct TlsFiles {
+    pub(super) authorities: Option<PathBuf>,
+    /// A certificate and its key.
+    pub(super) own: Option<(PathBuf, PathBuf)>,
+}
+
+impl TlsFiles {
+    fn load(&self) -> anyhow::Result<Arc<ClientConfig>> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(match &self.authorities {
+            Some(file) => certificates(file)?,
+            None => rustls_native_certs::load_native_certs().certs,
+        });
+        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let builder = builder
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(roots);
+        Ok(Arc::new(match &self.own {
+            None => builder.with_no_client_auth(),
+            Some((chain, key)) => {
+                let key =
+                    PrivateKeyDer::from_pem_file(key).with_context(|| format!("cannot read {}", key.display()))?;
+                let config = builder.with_client_auth_cert(certificates(chain)?, key);
+                config.context("--tls-cert and --tls-key cannot be used")?
+            }
+        }))
+    }
+}
+
+fn certificates(file: &Path) -> anyhow::Result<Vec<CertificateDer<'static>>> {
+    let found = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    let found = found.with_context(|| format!("cannot read {}", file.display()))?;
+    ensure!(!found.is_empty(), "{} has no certificate in PEM", file.display());
+    Ok(found)
+}
+
+pub(super) fn read_token(file: &Path) -> anyhow::Result<String> {
+    let text = std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
+    let token = text.trim();
+    let is_line = !token.is_empty() && !token.contains(char::is_control);
+    ensure!(is_line, "{} must have one line, with the token alone", file.display());
+    Ok(token.to_owned())
+}
+
+/// What a command shows to nodes, and what it has learned of their ports.
+#[derive(Clone, Default)]
+pub(crate) struct Link(Arc<Parts>);
+
+#[derive(Default)]
+struct Parts {
+    files: TlsFiles,
+    /// Made on first use: reading the system's authorities takes longer than most commands.
+    tls: OnceLock<Result<Arc<ClientConfig>, String>>,
+    token: Option<String>,
+    timeout: Option<Duration>,
+    /// The port of the first `https://` address that was named. With one, the token never travels in the clear.
+    https_port: Option<u16>,
+    /// Where plain addresses speak TLS; at most one entry for each node.
+    upgraded: Mutex<BTreeMap<String, String>>,
+}
+
+impl Link {
+    pub(super) fn new(
+        named: &[String],
+        files: TlsFiles,
+        token: Option<String>,
+        timeout: Option<Duration>,
+    ) -> anyhow::Result<Self> {
+        let secure = named.iter().find(|named| address::is_tls(named));
+        let link = Self(Arc::new(Parts {
+            files,
+            token,
+            timeout,
+            https_port: secure.and_then(|named| address::port(named)),
+            ..Parts::default()
+        }));
+        if link.wants_tls() {
+            link.tls()?;
+        }
+        Ok(link)
+    }
+
+    pub(super) fn tls(&self) -> anyhow::Result<Arc<ClientConfig>> {
+        let load = || self.0.files.load().map_err(|error| format!("{error:#}"));
+        self.0.tls.get_or_init(load).clone().map_err(|why| anyhow!(why))
+    }
+
+    /// Whether a flag, an address or a node has asked for TLS.
+    pub(super) fn wants_tls(&self) -> bool {
+        let Parts { files, https_port, .. } = &*self.0;
+        files.authorities.is_some() || files.own.is_some() || https_port.is_some() || !self.0.upgraded.lock().is_empty()
+    }
+
+    pub(super) fn token(&self) -> Option<&str> {
+        self.0.token.as_deref()
+    }
+
+    /// `--timeout`, if it was given.
+    pub(crate) fn timeout(&self) -> Option<Duration> {
+        self.0.timeout
+    }
+
+    /// The body of an answer with status 200.
+    pub(crate) async fn send(&self, node: &str, method: Method, path: &str, body: Bytes) -> Result<Bytes, Trouble> {
+        let time_max = self.timeout().unwrap_or(TIMEOUT_DEFAULT);
+        self.send_within(time_max, node, method, path, body).await
+    }
+
+    /// The same with another limit of time.
+    pub(crate) async fn send_within(
+        &self,
+        time_max: Duration,
+        node: &str,
+        method: Method,
+        path: &str,
+        body: Bytes,
+    ) -> Result<Bytes, Trouble> {
+        let following = async {
+            let known = self.0.upgraded.lock().get(node).cloned();
+            let first = known.as_deref().unwrap_or(node);
+            let refusal = match self.once(first, &method, path, body.clone()).await {
+                Err(Trouble::Refused(refusal)) if !address::is_tls(first) => refusal,
+                answer => return answer,
+            };
+            // Other nodes announce only their plain ports. They are likely to have the named node's HTTPS port.
+            let lacked_token = refusal.status == StatusCode::UNAUTHORIZED && self.0.token.is_some();
+            let Some(port) = refusal.https_port.or(self.0.https_port.filter(|_| lacked_token)) else {
+                return Err(Trouble::Refused(refusal));
+            };
+            let secure = address::with_tls(node, port);
+            match self.once(&secure, &method, path, body).await {
+                Err(Trouble::Connect(why) | Trouble::Tls(why)) => {
+                    // A plain port that answers anything wants TLS only for the sake of a client certificate.
+                    let is_open = !lacked_token && self.once(node, &Method::GET, "/info", Bytes::new()).await.is_ok();
+                    let other_way = if is_open { WITHOUT_TLS } else { "" };
+                    Err(Trouble::Tls(format!(
+                        "it demands TLS, and at {secure}: {why}{other_way}"
+                    )))
+                }
+                answer => {
+                    self.0.upgraded.lock().insert(node.to_owned(), secure);
+                    answer
+                }
+            }
+        };
+        let answer = tokio::time::timeout(time_max, Box::pin(following)).await;
+        answer.unwrap_or_else(|_| Err(Trouble::Lost(format!("no answer within {time_max:?}"))))
+    }
+
+    async fn once(&self, node: &str, method: &Method, path: &str, body: Bytes) -> Result<Bytes, Trouble> {
+        let (authority, is_tls) = (address::authority(node), address::is_tls(node));
+        let request = Request::builder().method(method).uri(path).header(HOST, authority);
+        // What a browser says of a request that no page has caused.
+        let mut request = request.header("sec-fetch-site", "none");
+        if let Some(token) = self.token().filter(|_| is_tls || self.0.https_port.is_none()) {
+            request = request.header(AUTHORIZATION, format!("Bearer {token}"));
+        }
+        if path == v1::Route::Actions.path() {
+            request = request.header(CONTENT_TYPE, "application/json");
+        }
+        let unsent = |why: &dyn std::fmt::Display| Trouble::Connect(why.to_string());
+        let request = request.body(Full::new(body)).map_err(|why| unsent(&why))?;
+        let stream = TcpStream::connect(authority).await.map_err(|why| unsent(&why))?;
+        stream.set_nodelay(true).map_err(|why| unsent(&why))?;
+        let answer = if is_tls {
+            let host = address::host(node).trim_matches(['[', ']']).to_owned();
+            let name = ServerName::try_from(host).map_err(|why| unsent(&why))?;
+            let connector = TlsConnector::from(self.tls().map_err(|why| unsent(&why))?);
+            let stream = connector.connect(name, stream).await;
+            let stream =
+                stream.map_err(|error| Trouble::Tls(tls_failure(&error).unwrap_or(format!("TLS: {error}"))))?;
+            exchange(stream, request, ANSWER_BYTES_MAX).await
+        } else {
+            exchange(stream, request, ANSWER_BYTES_MAX).await
+        };
+        match answer.map_err(|error| lost(&error))? {
+            ServerAnswer { status, body } if status == StatusCode::OK => Ok(body),
+            ServerAnswer { status, body } => Err(Trouble::Refused(Refusal::parse(status, &body))),
+        }
+    }
+}
+
+/// In TLS 1.3 a node refuses a client's certificate only after the client's handshake is over.
+fn lost(error: &ExchangeError) -> Trouble {
+    let causes = std::iter::successors(Some(error as &dyn std::error::Error), |cause| cause.source());
+    let refused = causes.filter_map(|cause| cause.downcast_ref()).find_map(tls_failure);
+    refused.map_or_else(|| Trouble::Lost(error.to_string()), Trouble::Tls)
+}
+
+/// What went wrong in TLS itself, with the flags that help.
+pub(super) fn tls_failure(error: &std::io::Error) -> Option<String> {
+    let failure: &rustls::Error = error.get_ref()?.downcast_ref()?;
+    let advice = match failure {
+        rustls::Error::InvalidCertificate(CertificateError::Other(_)) => {
+            "A node needs a certificate that is not marked as an authority's (CA:TRUE). Name its signer with --tls-ca."
+        }
+        rustls::Error::InvalidCertificate(_) => {
+            "Name the certificate's authority with --tls-ca, and the node by a name in its certificate."
+        }
+        rustls::Error::AlertReceived(_) => "Show a certificate that the node accepts: --tls-cert, --tls-key.",
+        _ => "This may be a port without TLS.",
+    };
+    Some(format!("{failure}. {advice}"))
+}

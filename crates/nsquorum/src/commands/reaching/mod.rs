@@ -1,0 +1,15 @@
+//! How the client commands reach the nodes: addresses, TLS, tokens, and what a refusal means.
+
+mod address;
+mod flags;
+mod link;
+mod nodes;
+mod tcp;
+mod trouble;
+
+pub(super) use address::in_query;
+pub(super) use flags::{AskedArgs, LinkArgs, NodeArgs, ServerArgs};
+pub(super) use link::Link;
+pub(super) use nodes::{Nodes, PAGE_ROWS, Repeat, if_supported, parse};
+pub(super) use tcp::{TcpNodes, with_advice};
+pub(super) use trouble::{Refusal, Trouble, Unreached, code_of, lacks_route};

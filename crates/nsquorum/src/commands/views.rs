@@ -1,0 +1,196 @@
+//! Tables and pages that several commands show.
+
+use nsquorum_api::v1::{Channel, ChannelDetail, Client, MessageDetail, Node};
+use nsquorum_api::{Problem, SettingValues};
+use nsquorum_display::{Body, bytes, counted, duration, number, rate, shortened, visible};
+
+use super::output::{facts, figure, or_dash, paragraphs, table, time};
+
+/// Of what a client says of itself, in a table.
+const CELL_CHARS_MAX: usize = 40;
+
+pub(super) fn channels(channels: &[Channel]) -> String {
+    let headings = [
+        "TOPIC",
+        "CHANNEL",
+        "STATE",
+        ">OLDEST",
+        ">WAITING",
+        ">IN FLIGHT",
+        ">DEFERRED",
+        ">DEAD",
+        ">CONSUMERS",
+        ">DONE/S",
+    ];
+    let row = |channel: &Channel| {
+        [
+            channel.topic.clone(),
+            channel.channel.clone(),
+            channel.state.to_string(),
+            figure(channel.oldest_seconds, duration),
+            figure(channel.waiting, number),
+            figure(channel.in_flight, number),
+            figure(channel.deferred, number),
+            figure(channel.dead, number),
+            figure(channel.consumers, number),
+            figure(channel.finished_per_second, rate),
+        ]
+    };
+    table(headings, channels.iter().map(row))
+}
+
+/// Empty without clients.
+pub(super) fn clients(clients: &[Client]) -> String {
+    let headings = [
+        "ADDRESS",
+        "CLIENT",
+        "IDENTITY",
+        "NODE",
+        "CONSUMES",
+        ">READY",
+        ">IN FLIGHT",
+        ">FINISHED",
+        ">PUBLISHED",
+        "AGENT",
+    ];
+    let cut = |text: &str| shortened(text, CELL_CHARS_MAX).into_owned();
+    let row = |client: &Client| {
+        let consumed = client.topic.as_ref().zip(client.channel.as_ref());
+        let of_consumer = |count: Option<u64>| consumed.map_or_else(|| "-".to_owned(), |_| figure(count, number));
+        [
+            client.address.clone(),
+            cut(&client.client_id),
+            or_dash(client.identity.as_deref().map(cut)),
+            client.node.name.clone(),
+            or_dash(consumed.map(|(topic, channel)| format!("{topic}/{channel}"))),
+            of_consumer(client.ready),
+            of_consumer(client.in_flight),
+            of_consumer(client.finished),
+            number(client.published),
+            cut(&client.user_agent),
+        ]
+    };
+    match clients.is_empty() {
+        true => String::new(),
+        false => table(headings, clients.iter().map(row)),
+    }
+}
+
+pub(super) fn node_state(node: &Node) -> String {
+    match (node.leaving, node.draining) {
+        (true, _) => format!("{}, leaving", node.state),
+        (false, true) => format!("{}, draining", node.state),
+        (false, false) => node.state.to_string(),
+    }
+}
+
+pub(super) fn nodes(nodes: &[Node]) -> String {
+    let headings = [
+        "NODE",
+        "STATE",
+        ">LEADS",
+        ">REPLICAS",
+        ">DISK FREE",
+        ">SYNC P99",
+        ">CLIENTS",
+        ">MEMORY",
+    ];
+    let row = |node: &Node| {
+        [
+            node.node.name.clone(),
+            node_state(node),
+            number(node.leads),
+            number(node.replicas),
+            figure(node.disk_free_bytes, bytes),
+            figure(node.sync_p99_seconds, duration),
+            figure(node.connections, number),
+            figure(node.memory_bytes, bytes),
+        ]
+    };
+    table(headings, nodes.iter().map(row))
+}
+
+/// A line for each.
+pub(super) fn problems(problems: &[Problem]) -> String {
+    let line = |problem: &Problem| format!("  - {}. {}", visible(&problem.text), visible(&problem.advice));
+    problems.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// ` NAME=VALUE` for each setting that has a value.
+pub(super) fn settings(settings: &SettingValues) -> String {
+    let pair = |(name, value): (&String, &Option<String>)| Some(format!(" {name}={}", value.as_ref()?));
+    visible(&settings.iter().filter_map(pair).collect::<String>()).into_owned()
+}
+
+pub(super) fn channel(detail: &ChannelDetail) -> String {
+    let channel = &detail.channel;
+    let oldest = channel.oldest_id.map(|id| format!(", {id}")).unwrap_or_default();
+    let mut figures = vec![
+        ("oldest", figure(channel.oldest_seconds, duration) + &oldest),
+        ("waiting", figure(channel.waiting, number)),
+        ("in flight", figure(channel.in_flight, number)),
+        ("deferred", figure(channel.deferred, number)),
+        ("dead", figure(channel.dead, number)),
+        ("parked", figure(channel.parked, number)),
+        ("finished/s", figure(channel.finished_per_second, rate)),
+        ("consumers", figure(channel.consumers, number)),
+        (
+            "in sync",
+            format!("{}/{}", figure(channel.in_sync, number), channel.replicas),
+        ),
+        (
+            "settings",
+            figure(detail.settings.as_ref(), |all| settings(all).trim().to_owned()),
+        ),
+    ];
+    figures.extend(channel.done_in_seconds.map(|seconds| ("done in", duration(seconds))));
+    figures.extend(channel.last_finish.map(|finish| ("last finish", time(finish))));
+    figures.extend(channel.last_consumer.clone().map(|name| ("last consumer", name)));
+    let title = format!("channel {}/{}: {}", channel.topic, channel.channel, channel.state);
+    paragraphs([
+        visible(&title).into_owned(),
+        problems(&detail.problems),
+        facts(figures),
+        clients(&detail.consumers),
+    ])
+}
+
+/// A message with its state in each channel, and its body indented.
+pub(super) fn message(detail: &MessageDetail) -> String {
+    let message = &detail.message;
+    let mut about = vec![
+        ("published", time(message.timestamp)),
+        ("size", counted(message.size, "byte")),
+    ];
+    about.extend(message.dedup_key.clone().map(|key| ("dedup key", key)));
+    about.extend(message.order_key.clone().map(|key| ("order key", key)));
+    let rows = detail.channels.iter().map(|place| {
+        let death = place.death.as_ref();
+        [
+            place.channel.clone(),
+            figure(place.state, |state| state.to_string()),
+            or_dash(place.attempts),
+            or_dash(death.map(|death| time(death.time))),
+            or_dash(death.map(|death| &death.cause)),
+            or_dash(death.and_then(|death| death.consumer.as_ref())),
+            or_dash(place.parked),
+        ]
+    });
+    let places = table(
+        ["CHANNEL", "STATE", ">ATTEMPTS", "DIED", "CAUSE", "CONSUMER", ">PARKED"],
+        rows,
+    );
+    let lines = Body::formatted(&message.body).lines.into_iter();
+    let lines = lines.map(|line| line.iter().map(|token| visible(&token.text)).collect::<String>());
+    let is_cut = (message.body.len() as u64) < message.size;
+    let rest = is_cut.then(|| "… `nsquorum peek --raw --id` prints the whole body".to_owned());
+    paragraphs([
+        format!("message {} of {}\n{}", message.id, visible(&detail.topic), facts(about)),
+        if detail.channels.is_empty() {
+            String::new()
+        } else {
+            places
+        },
+        lines.chain(rest).collect::<Vec<_>>().join("\n"),
+    ])
+}

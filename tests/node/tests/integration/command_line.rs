@@ -1,0 +1,297 @@
+//! The client commands against a real node: TLS, tokens, AUTH, and what they show and change.
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use std::io::{Read as _, Seek as _, Write as _};
+use std::net::TcpListener;
+use std::process::Command;
+use std::time::Duration;
+
+use nsquorum_client::{Connection, Event, IdentifyOptions};
+use nsquorum_node_tests::{Node, NodeFlags, get, nsquorum_program, until};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+/// For hanging, not for slowness.
+const DEADLINE: Duration = Duration::from_secs(60);
+
+/// An operator's shell: a directory and an environment.
+struct Shell {
+    dir: TempDir,
+    server: String,
+}
+
+struct Said {
+    code: i32,
+    out: String,
+    err: String,
+}
+
+impl Shell {
+    fn new() -> Self {
+        Self {
+            dir: tempfile::tempdir().unwrap(),
+            server: String::new(),
+        }
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        std::fs::write(self.dir.path().join(name), text).unwrap();
+    }
+
+    /// `DIR` in a flag is the shell's directory.
+    async fn start(&mut self, flags: &str) -> Node {
+        let dir = self.dir.path().to_str().unwrap();
+        let flags = flags.split_whitespace().map(|flag| flag.replace("DIR", dir));
+        let flags = NodeFlags(flags.collect());
+        let node = Node::start(&self.dir.path().join("data"), &flags).await.unwrap();
+        self.server = node.http().to_owned();
+        node
+    }
+
+    fn run_with(&self, words: &str, input: &str) -> Said {
+        let mut file = tempfile::tempfile().unwrap();
+        file.write_all(input.as_bytes()).unwrap();
+        file.rewind().unwrap();
+        let mut command = Command::new(nsquorum_program().unwrap());
+        command.args(words.split_whitespace()).current_dir(self.dir.path());
+        let output = command
+            .env("NSQUORUM_SERVER", &self.server)
+            .stdin(file)
+            .output()
+            .unwrap();
+        Said {
+            code: output.status.code().unwrap(),
+            out: String::from_utf8(output.stdout).unwrap(),
+            err: String::from_utf8(output.stderr).unwrap(),
+        }
+    }
+
+    fn run(&self, words: &str) -> Said {
+        self.run_with(words, "")
+    }
+
+    #[track_caller]
+    fn must(&self, words: &str) -> String {
+        let Said { code, out, err } = self.run(words);
+        assert_eq!(code, 0, "{words}: {out}{err}");
+        out
+    }
+
+    #[track_caller]
+    fn refused(&self, words: &str, why: &str) {
+        let Said { code, err, .. } = self.run(words);
+        let is_refusal = code == 1 && err.contains(why) && !err.contains("no node answers");
+        assert!(is_refusal, "{words}: {code}, {err}");
+    }
+
+    #[track_caller]
+    fn lines(&self, words: &str) -> Vec<Value> {
+        let out = self.must(&format!("{words} --json"));
+        out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    }
+
+    async fn until_shown(&self, words: &str, text: &str) {
+        let shown = until(words, DEADLINE, async || Ok(self.run(words).out.contains(text)));
+        shown.await.unwrap();
+    }
+
+    /// `NAME.pem` and `NAME.key`, valid for 127.0.0.1.
+    fn certificate(&self, name: &str) {
+        let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+        self.write(&format!("{name}.pem"), &made.cert.pem());
+        self.write(&format!("{name}.key"), &made.signing_key.serialize_pem());
+    }
+
+    /// Writes the token into the file `name`, and returns its line.
+    fn token(&self, name: &str, role: &str) -> String {
+        let made = &self.lines(&format!("token new {name} --role {role}"))[0];
+        self.write(name, &format!("{}\n", made["token"].as_str().unwrap()));
+        format!("{}\n", made["line"].as_str().unwrap())
+    }
+}
+
+const TLS: &str = "--https-address=127.0.0.1:0 --tls-cert=DIR/node.pem --tls-key=DIR/node.key --tls-required=true";
+
+#[tokio::test]
+async fn commands_follow_a_node_to_tls_and_have_the_role_of_their_token() {
+    let mut shell = Shell::new();
+    shell.certificate("node");
+    shell.certificate("other");
+    shell.write(
+        "tokens",
+        &(shell.token("ops", "operator") + &shell.token("wall", "viewer")),
+    );
+    let flags = "--admin-tokens-file=DIR/tokens --admin-networks=192.0.2.1 --audit-topic=audit";
+    let node = shell.start(&format!("{TLS} {flags}")).await;
+    shell.must("status --wait --tls-ca node.pem");
+    shell.refused("status", "--tls-ca");
+    assert!(
+        !shell.run("status").err.contains("--admin-networks"),
+        "that would not help"
+    );
+    shell.refused("status --tls-ca other.pem", "certificate");
+
+    let refusal: Value = serde_json::from_str(&get(node.http(), "/info").await.unwrap().text).unwrap();
+    shell.server = format!("https://127.0.0.1:{}", refusal["https_port"]);
+    let create = "topic create orders --tls-ca node.pem";
+    shell.refused(create, "--token-file");
+    shell.refused(&format!("{create} --token-file wall"), "ROLE_TOO_LOW");
+    let ops = "--tls-ca node.pem --token-file ops";
+    shell.must(&format!("topic create orders {ops}"));
+    shell.must(&format!("topic replicas orders 1 --reason a&b=c {ops}"));
+    let record = &shell.lines(&format!("audit orders -n 1 {ops}"))[0];
+    assert_eq!([&record["identity"], &record["reason"]], ["ops", "a&b=c"]);
+
+    shell.must(&format!("pub orders hello {ops}"));
+    assert_eq!(shell.must(&format!("tail orders --channel c -n 1 {ops}")), "hello\n");
+    let backup = &shell.lines(&format!("backup --to backups {ops}"))[0];
+    shell.must(&format!("verify {}", backup["path"].as_str().unwrap()));
+    assert!(shell.lines(&format!("top {ops}"))[0]["overview"]["last_backup"].is_string());
+}
+
+#[tokio::test]
+async fn commands_show_a_certificate_over_http_and_tcp() {
+    let mut shell = Shell::new();
+    shell.certificate("node");
+    shell.certificate("me");
+    let _node = shell.start(&format!("{TLS} --tls-client-auth-policy=require")).await;
+    let me = "--tls-ca node.pem --tls-cert me.pem --tls-key me.key";
+    shell.must(&format!("status --wait {me}"));
+    shell.refused("status --tls-ca node.pem", "--tls-cert");
+    shell.must(&format!("pub orders hello {me}"));
+}
+
+#[tokio::test]
+async fn pub_sends_its_token_with_auth() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let flags = format!("--auth-http-address={}", listener.local_addr().unwrap());
+    let auth_server = std::thread::spawn(move || {
+        let (mut stream, mut request, mut byte) = (listener.accept().unwrap().0, Vec::new(), [0]);
+        while !request.ends_with(b"\r\n\r\n") {
+            stream.read_exact(&mut byte).unwrap();
+            request.extend(byte);
+        }
+        let grant = json!({"topic": ".*", "channels": [".*"], "permissions": ["publish"]});
+        let body = json!({"ttl": 3600, "identity": "me", "authorizations": [grant]}).to_string();
+        write!(
+            stream,
+            "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        )
+        .unwrap();
+        String::from_utf8(request).unwrap()
+    });
+    let mut shell = Shell::new();
+    shell.write("secret", "sesame\n");
+    let node = shell.start(&flags).await;
+    node.until_ping(200).await.unwrap();
+    let publish = format!("pub orders hello --nsqd-tcp-address {}", node.tcp());
+    shell.refused(&publish, "--token-file");
+    shell.must(&format!("{publish} --token-file secret"));
+    assert!(auth_server.join().unwrap().contains("secret=sesame"));
+}
+
+#[tokio::test]
+async fn a_channel_is_emptied_only_when_that_is_meant() {
+    let mut shell = Shell::new();
+    let _node = shell.start("").await;
+    shell.must("status --wait");
+    shell.must("topic create orders");
+    shell.must("channel create orders ledger");
+    assert_eq!(shell.run_with("pub orders --lines", "a\r\n\nb\nc").code, 0);
+    assert_eq!(shell.must("peek orders --raw"), "a\nb\nc");
+    let channel = || shell.lines("channel show orders ledger")[0]["channel"].clone();
+    shell.must("channel pause orders ledger");
+    assert_eq!(channel()["paused"], true);
+    shell.must("channel unpause orders ledger");
+    shell.until_shown("channel ls --json", r#""waiting":3"#).await;
+    shell
+        .until_shown("topic ls --sort waiting --json", r#""waiting":3"#)
+        .await;
+
+    shell.refused("channel empty orders ledger", "--yes");
+    assert_eq!(shell.lines("channel empty orders ledger --dry-run")[0]["count"], 3);
+    assert_eq!(channel()["waiting"], 3);
+    shell.must("channel empty orders ledger --yes");
+    assert_eq!(channel()["waiting"], 0);
+
+    shell.must("topic set orders keep=1h --dry-run");
+    assert_ne!(shell.lines("topic show orders")[0]["settings"]["keep"], "1h");
+    shell.refused("topic delete orders", "--yes");
+    shell.must("topic delete orders --yes");
+    shell.refused("topic show orders", "TOPIC_NOT_FOUND");
+}
+
+#[tokio::test]
+async fn a_dead_letter_is_found_and_whatever_clients_wrote_stays_text() {
+    const HOSTILE: &str = "\u{1b}[2J\u{202e}";
+    let mut shell = Shell::new();
+    let node = shell.start("").await;
+    shell.must("status --wait");
+    shell.must("topic set invoices dedup_key=given");
+    shell.must("channel set invoices billing max_attempts=1");
+    for _ in 0..2 {
+        shell.must(&format!("pub invoices 88213{HOSTILE} --key RE/17{HOSTILE}"));
+    }
+    let options = IdentifyOptions {
+        client_id: format!("worker{HOSTILE}"),
+        ..IdentifyOptions::default()
+    };
+    let (topic, channel) = ("invoices".parse().unwrap(), "billing".parse().unwrap());
+    let connection = Connection::connect(node.tcp(), options).await.unwrap();
+    let mut consumer = connection.subscribe(&topic, &channel, 1).await.unwrap();
+    let Some(Event::Message(message)) = consumer.next().await.unwrap() else {
+        panic!("no message")
+    };
+    consumer.req(message.id, 0).unwrap();
+    shell.until_shown("dead ls invoices billing", "88213").await;
+
+    let by_key = format!("find invoices --key RE/17{HOSTILE}");
+    let pages = [
+        "dead show invoices billing",
+        "find 88213",
+        &by_key,
+        "client ls",
+        "channel show invoices billing",
+    ];
+    for words in pages {
+        let out = shell.must(words);
+        assert!(out.contains("<U+001B>[2J<U+202E>"), "{words}: {out}");
+        assert!(!out.contains(['\u{1b}', '\u{202e}']), "{words}: {out:?}");
+    }
+    assert_eq!(shell.lines("find invoices 88213").len(), 1);
+    assert_eq!(shell.run("find invoices 99999").code, 1);
+    assert_eq!(
+        shell.lines("dead discard invoices billing --all --dry-run")[0]["count"],
+        1
+    );
+    shell.until_shown("status", "dead letter").await;
+    assert_eq!([shell.run("status").code, shell.run("status --strict").code], [0, 3]);
+}
+
+#[tokio::test]
+async fn a_lone_node_must_stay_and_the_doctor_tells_its_worst_finding() {
+    let mut shell = Shell::new();
+    let _node = shell.start("--node-name=ip-10-0-100-200.example.org").await;
+    shell.must("status --wait");
+    shell.must("pub orders confidential");
+    assert_eq!(shell.lines("node ls")[0]["name"], "ip-10-0-100-200");
+    assert!(
+        shell
+            .must("node show ip-10-0-100-200.example.org")
+            .contains("disk free")
+    );
+    assert_eq!(shell.run("node check ip-10-0-100-200").code, 3);
+    assert!(shell.must("top").contains("ip-10-0-100-200"));
+
+    let code = shell.run("doctor --bundle bundle.json").code;
+    let text = std::fs::read_to_string(shell.dir.path().join("bundle.json")).unwrap();
+    let bundle: Value = serde_json::from_str(&text).unwrap();
+    let findings = bundle["findings"].as_array().unwrap();
+    let has = |level: &str| findings.iter().any(|finding| finding["level"] == level);
+    assert!(has("warning") || has("failure"), "a topic has one replica");
+    assert_eq!(code, if has("failure") { 4 } else { 3 });
+    let address = findings.iter().find(|finding| finding["check"] == "address_answers");
+    assert_eq!(address.unwrap()["level"], "ok");
+    assert!(!text.contains("confidential"));
+}
