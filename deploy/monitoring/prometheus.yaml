@@ -1,0 +1,17 @@
+# Scrapes a cluster of three and loads its alerts: prometheus --config.file=prometheus.yaml
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+
+rule_files:
+  - alerts.yaml
+
+scrape_configs:
+  # One job for each cluster, with a name that begins with "nsquorum": alerts and dashboard rely on both.
+  - job_name: nsquorum
+    static_configs:
+      # Every node by itself, never a load balancer.
+      - targets: [queue1.example:4151, queue2.example:4151, queue3.example:4151]
+    # With --tls-required=true, scrape port 4152 and add:
+    # scheme: https
+    # tls_config: {ca_file: ca.pem, cert_file: client.pem, key_file: client.key}

@@ -1,0 +1,380 @@
+# promtool test rules alerts.test.yaml
+# A series has one value a minute. `1x9` is ten values, and `_x5` is five gaps.
+rule_files: [../../deploy/monitoring/alerts.yaml]
+tests:
+  - name: a topic without a leader pages after a minute, until it has one
+    interval: 1m
+    input_series:
+      - series: 'up{job="nsquorum",instance="a"}'
+        values: '1x30'
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="no_leader",severity="unavailable"}'
+        values: '_x5 2x4 stale'
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="node_down",severity="degraded"}'
+        values: '1x30'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumUnavailable",alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumUnavailable",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumUnavailable",alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="page"}', value: 1}
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumUnavailable",alertstate="firing"})
+        eval_time: 11m
+        exp_samples: []
+
+  - name: one node that is not scraped is no outage, and all of them are
+    interval: 1m
+    input_series:
+      - series: 'up{job="nsquorum",instance="a"}'
+        values: '0x20'
+      - series: 'up{job="nsquorum",instance="b"}'
+        values: '1x9 0x10'
+      - series: 'up{job="other",instance="c"}'
+        values: '0x20'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumUnavailable",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumUnavailable",alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="page"}', value: 1}
+
+  - name: a job that is missing pages
+    interval: 1m
+    input_series:
+      - series: 'up{job="other",instance="c"}'
+        values: '1x5'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumUnavailable",alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{severity="page"}', value: 1}
+
+  - name: half a percent of failures is tolerated, and two percent are not
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_frontend_publishes_total{job="nsquorum",instance="a",result="ok"}'
+        values: '0+1000x20'
+      - series: 'nsquorum_frontend_publishes_total{job="nsquorum",instance="a",result="failed"}'
+        values: '0+5x10 70+20x9'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumPublishesFail",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumPublishesFail",alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="page"}', value: 1}
+
+  - name: a cluster without publishes has no failures
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_frontend_publishes_total{job="nsquorum",instance="a",result="ok"}'
+        values: '0x10'
+      - series: 'nsquorum_frontend_publishes_total{job="nsquorum",instance="a",result="failed"}'
+        values: '0x10'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumPublishesFail",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+
+  - name: a channel that goes from stuck to without consumer pages once for all nodes
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="dead_letters",severity="warning"}'
+        values: '1x20'
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="stuck",severity="warning"}'
+        values: '_x10 1x2 stale'
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="no_consumer",severity="warning"}'
+        values: '_x13 1x7'
+      - series: 'nsquorum_problems{job="nsquorum",instance="b",code="no_consumer",severity="warning"}'
+        values: '_x13 1x7'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumChannelLate",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumChannelLate",alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumChannelLate",alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="page"}', value: 1}
+
+  - name: a late channel pages
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="late",severity="warning"}'
+        values: '1x10'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumChannelLate",alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="page"}', value: 1}
+
+  - name: a disk that fills in five hours pages, as does a full one, and one that fills in a day does not
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_storage_free_bytes{job="nsquorum",instance="a"}'
+        values: '4000-10x60'
+      - series: 'nsquorum_storage_free_bytes{job="nsquorum",instance="b"}'
+        values: '4000-2x60'
+      - series: 'nsquorum_storage_free_bytes{job="nsquorum",instance="c"}'
+        values: '900+1x60'
+      - series: 'nsquorum_storage_reserve_bytes{job="nsquorum",instance="a"}'
+        values: '1000x60'
+      - series: 'nsquorum_storage_reserve_bytes{job="nsquorum",instance="b"}'
+        values: '1000x60'
+      - series: 'nsquorum_storage_reserve_bytes{job="nsquorum",instance="c"}'
+        values: '1000x60'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDiskFilling",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDiskFilling",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{job="nsquorum",instance="a",severity="page"}', value: 1}
+          - {labels: '{job="nsquorum",instance="c",severity="page"}', value: 1}
+
+  - name: the first damage of each kind pages at once, and for an hour
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_scrub_damages_total{job="nsquorum",instance="a"}'
+        values: '0x4 1x70'
+      - series: 'nsquorum_quarantined_groups_total{job="nsquorum",instance="b"}'
+        values: '0x4 1x70'
+      - series: 'nsquorum_state_comparisons_total{job="nsquorum",instance="c",outcome="diverged"}'
+        values: '0x4 1x70'
+      - series: 'nsquorum_contradictions_total{job="nsquorum",instance="d",in="topics"}'
+        values: '0x4 1x70'
+      - series: 'nsquorum_problems{job="nsquorum",instance="e",code="lost_commits",severity="unavailable"}'
+        values: '_x5 1x5 stale'
+      - series: 'nsquorum_state_comparisons_total{job="nsquorum",instance="f",outcome="confirmed"}'
+        values: '0+1x75'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDataDamaged",alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDataDamaged",alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{job="nsquorum",instance="a",severity="page"}', value: 1}
+          - {labels: '{job="nsquorum",instance="b",severity="page"}', value: 1}
+          - {labels: '{job="nsquorum",instance="c",severity="page"}', value: 1}
+          - {labels: '{job="nsquorum",instance="d",severity="page"}', value: 1}
+          - {labels: '{job="nsquorum",instance="e",severity="page"}', value: 1}
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDataDamaged",alertstate="firing"})
+        eval_time: 70m
+        exp_samples: []
+
+  - name: a restart does not page, and a replica that stays away does
+    interval: 1m
+    input_series:
+      - series: 'up{job="nsquorum",instance="a"}'
+        values: '1x30'
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="node_down",severity="degraded"}'
+        values: '1x5 stale'
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="moving",severity="degraded"}'
+        values: '1x30'
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="under_replicated",severity="degraded"}'
+        values: '_x15 3x15'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDegraded",alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDegraded",alertstate="firing"})
+        eval_time: 24m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDegraded",alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="page"}', value: 1}
+
+  - name: a node that is not scraped pages
+    interval: 1m
+    input_series:
+      - series: 'up{job="nsquorum",instance="a"}'
+        values: '1x30'
+      - series: 'up{job="nsquorum",instance="b"}'
+        values: '0x30'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDegraded",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDegraded",alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="page"}', value: 1}
+
+  - name: dead letters stay one alert over a change of leader
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_channel_dead{job="nsquorum",instance="a",topic="t",channel="c"}'
+        values: '3x2 stale'
+      - series: 'nsquorum_channel_dead{job="nsquorum",instance="b",topic="t",channel="c"}'
+        values: '_x4 3x4 0x5'
+      - series: 'nsquorum_channel_dead{job="nsquorum",instance="a",topic="t",channel="fine"}'
+        values: '0x15'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDeadLetters",alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDeadLetters",alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{job="nsquorum",topic="t",channel="c",severity="ticket"}', value: 1}
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDeadLetters",alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
+
+  - name: late finishes make a ticket, and a late channel does not
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="late",severity="warning"}'
+        values: '1x20'
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="late_finishes",severity="warning"}'
+        values: '_x10 1x10'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumLateFinishes",alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumLateFinishes",alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
+
+  - name: only the disk with a tenth of its syncs above 50 ms is slow
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_storage_sync_seconds_bucket{job="nsquorum",instance="a",le="0.05"}'
+        values: '0+900x20'
+      - series: 'nsquorum_storage_sync_seconds_bucket{job="nsquorum",instance="a",le="0.1"}'
+        values: '0+1000x20'
+      - series: 'nsquorum_storage_sync_seconds_bucket{job="nsquorum",instance="a",le="+Inf"}'
+        values: '0+1000x20'
+      - series: 'nsquorum_storage_sync_seconds_bucket{job="nsquorum",instance="b",le="0.05"}'
+        values: '0+995x20'
+      - series: 'nsquorum_storage_sync_seconds_bucket{job="nsquorum",instance="b",le="0.1"}'
+        values: '0+1000x20'
+      - series: 'nsquorum_storage_sync_seconds_bucket{job="nsquorum",instance="b",le="+Inf"}'
+        values: '0+1000x20'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumSlowDisk",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumSlowDisk",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{job="nsquorum",instance="a",severity="ticket"}', value: 1}
+
+  - name: one failover and the spreading of leaders are no churn
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_campaigns_total{job="nsquorum",instance="a",why="gone"}'
+        values: '0 500x30'
+      - series: 'nsquorum_leaderships_lost_total{job="nsquorum",instance="a",why="spread"}'
+        values: '0+5x30'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumLeaderChurn",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumLeaderChurn",alertstate="firing"})
+        eval_time: 17m
+        exp_samples: []
+
+  - name: elections that go on are churn
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_campaigns_total{job="nsquorum",instance="a",why="silent"}'
+        values: '0+1x30'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumLeaderChurn",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumLeaderChurn",alertstate="firing"})
+        eval_time: 17m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
+
+  - name: leaders that keep giving up are churn
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_leaderships_lost_total{job="nsquorum",instance="a",why="slow_disk"}'
+        values: '0+1x30'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumLeaderChurn",alertstate="firing"})
+        eval_time: 17m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
+
+  - name: a clock that is two seconds behind is wrong, and half a second ahead is not
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_clock_error_seconds{job="nsquorum",instance="a"}'
+        values: '-2+0x20'
+      - series: 'nsquorum_clock_error_seconds{job="nsquorum",instance="b"}'
+        values: '0.5x20'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumClockWrong",alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumClockWrong",alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{job="nsquorum",instance="a",severity="ticket"}', value: 1}
+
+  - name: the newest backup that any node knows counts. Tests begin at time 0, so the past is negative
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_last_backup_timestamp_seconds{job="nsquorum",instance="a"}'
+        values: '-900000+0x60'
+      - series: 'nsquorum_last_backup_timestamp_seconds{job="nsquorum",instance="b"}'
+        values: '-171000+0x60'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumBackupOld",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumBackupOld",alertstate="firing"})
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
+
+  - name: without any backup the two days count from the start of the nodes
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_build_info{job="nsquorum",instance="a"}'
+        values: '1x60'
+      - series: 'process_start_time_seconds{job="nsquorum",instance="a"}'
+        values: '-171000+0x60'
+      - series: 'process_start_time_seconds{job="other",instance="c"}'
+        values: '-900000+0x60'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumBackupOld",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumBackupOld",alertstate="firing"})
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
+
+  - name: a certificate with 20 days left makes a ticket, and one with 22 does not
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_certificate_expiry_timestamp_seconds{job="nsquorum",instance="a"}'
+        values: '1728000x20'
+      - series: 'nsquorum_certificate_expiry_timestamp_seconds{job="nsquorum",instance="b"}'
+        values: '1900800x20'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumCertificateEnds",alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumCertificateEnds",alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{job="nsquorum",instance="a",severity="ticket"}', value: 1}

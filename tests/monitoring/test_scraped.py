@@ -1,0 +1,113 @@
+"""Three nodes with some traffic, scraped by a Prometheus that has the alert rules."""
+
+import json
+import os
+import pathlib
+import re
+import subprocess
+import tempfile
+import time
+import unittest
+
+import nsq_tcp
+import servers
+
+from prometheus import DEPLOY, ROOT, Prometheus, answers, call, promtool
+
+CERTIFICATE = ROOT / "tests" / "interop" / "certificate"
+FLAGS = [
+    "--log-format=json",
+    "--worker-threads=1",
+    "--https-address=127.0.0.1:0",
+    f"--tls-cert={CERTIFICATE / 'cert.pem'}",
+    f"--tls-key={CERTIFICATE / 'key.pem'}",
+]
+
+
+class Scraped(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        scratch = tempfile.TemporaryDirectory(prefix="monitoring-")
+        cls.addClassCleanup(scratch.cleanup)
+        cls.folder = pathlib.Path(scratch.name)
+        cls.nodes = servers.start_nodes(os.environ["NSQUORUM_BIN"], cls.folder, FLAGS, 3)
+        for node in cls.nodes:
+            cls.addClassCleanup(node.stop)
+        cls.ports = [node.http_port for node in cls.nodes]
+        cls.prometheus = Prometheus(cls.folder, cls.ports)
+        cls.addClassCleanup(cls.prometheus.stop)
+        for port in cls.ports:
+            servers.until(lambda port=port: answers(port, "/ready"), "the start of the cluster")
+        call(cls.ports[0], "POST", "/topic/configure?topic=orders&dedup_key=body")
+        call(cls.ports[0], "POST", "/channel/configure?topic=orders&channel=ledger&max_attempts=1")
+        cls.traffic(b"REQ %b 0")
+        backup = ["backup", f"--to={cls.folder / 'backups'}", f"--http-address=127.0.0.1:{cls.ports[0]}"]
+        done = subprocess.run([os.environ["NSQUORUM_BIN"], *backup], capture_output=True, text=True)
+        assert done.returncode == 0, done.stdout + done.stderr
+        cls.prometheus.wait_until_ready()
+
+    @classmethod
+    def traffic(cls, answer=b"FIN %b"):
+        """Publishes one message through each node, of which two are duplicates, and answers its delivery."""
+        body = str(time.monotonic_ns())
+        for port in cls.ports:
+            call(port, "POST", "/pub?topic=orders", body)
+        with nsq_tcp.Client(cls.nodes[0].tcp_port) as consumer:
+            consumer.ok(b"SUB orders ledger")
+            consumer.command(b"RDY 1")
+            consumer.command(answer % consumer.message()[0])
+            consumer.command(b"CLS")
+            assert consumer.frame() == (nsq_tcp.RESPONSE, b"CLOSE_WAIT")
+
+    def assert_all_give_data(self, expressions):
+        """Keeps up the traffic, because rates and quantiles need events between two scrapes."""
+        left, deadline = set(expressions), time.monotonic() + servers.PATIENCE_S
+        self.assertTrue(left)
+        while left and time.monotonic() < deadline:
+            self.traffic()
+            left = {expression for expression in left if not self.prometheus.values(expression)}
+            time.sleep(0.2)
+        self.assertEqual(left, set())
+
+    def test_promtool_accepts_the_metrics_of_each_node(self):
+        for port in self.ports:
+            promtool("check", "metrics", text=call(port, "GET", "/metrics"))
+
+    def test_each_query_of_the_dashboard_gives_data(self):
+        dashboard = json.loads((DEPLOY / "dashboard.json").read_text())
+        queries = [target["expr"] for panel in dashboard["panels"] for target in panel.get("targets", [])]
+        self.assert_all_give_data(
+            query.replace("$job", "nsquorum").replace("$__rate_interval", "1m") for query in queries
+        )
+        [job] = [variable for variable in dashboard["templating"]["list"] if variable["name"] == "job"]
+        metric, label = re.fullmatch(r"label_values\((\w+), (\w+)\)", job["query"]).groups()
+        self.assertEqual(self.prometheus.get(f"label/{label}/values", **{"match[]": metric}), ["nsquorum"])
+
+    def test_each_series_that_an_alert_reads_exists_before_anything_is_wrong(self):
+        queries = " ".join(rule["query"] for rule in self.prometheus.rules().values())
+        selectors = set(re.findall(r"\b(?:nsquorum|process)_\w+(?:\{.*?\})?", queries))
+        self.assert_all_give_data(selector for selector in selectors if not selector.startswith("nsquorum_problems"))
+
+    def test_alerts_name_only_problems_that_nodes_know(self):
+        schemas = json.loads(call(self.ports[0], "GET", "/api/v1/openapi.json"))["components"]["schemas"]
+        queries = " ".join(rule["query"] for rule in self.prometheus.rules().values())
+        for label, schema in [("code", "ProblemCode"), ("severity", "Severity")]:
+            named = "|".join(re.findall(label + r'=~?"(.*?)"', queries)).split("|")
+            self.assertLessEqual(set(named), set(schemas[schema]["enum"]))
+
+    def test_each_alert_evaluates_and_a_dead_letter_raises_its_own(self):
+        self.assert_all_give_data(
+            ['ALERTS{alertname="NsquorumDeadLetters"}', 'count(nsquorum_problems{code="dead_letters"} == 1) == 3']
+        )
+        rules = self.prometheus.rules()
+        self.assertEqual({rule["health"] for rule in rules.values()}, {"ok"}, rules)
+        [alert] = rules["NsquorumDeadLetters"]["alerts"]
+        self.assertEqual(alert["annotations"]["summary"], "Channel ledger of topic orders has dead letters (1)")
+        self.assertEqual(rules["NsquorumDataDamaged"]["alerts"], [])
+
+    def test_log_lines_are_json(self):
+        for node in self.nodes:
+            lines = node.log.read_text().split("\n")[:-1]
+            self.assertTrue(lines)
+            for line in lines:
+                self.assertLessEqual({"timestamp", "level"}, set(json.loads(line)), line)
