@@ -10,8 +10,8 @@ process_stages=(nodes clusters)
 release_stages=(releases-data releases-interface)
 # These mostly wait, and run two at a time, the long ones first. Each needs ports and folders of its own, and
 # stage_install must install what it uses.
-script_stages=(interop stock-nsqd interop-nodes stock-tools ledger snippets interop-kills migration nsqjs-suite
-    stock-lookup s3 invoices script-tests)
+script_stages=(console interop stock-nsqd interop-nodes stock-tools ledger snippets interop-kills migration nsqjs-suite
+    stock-lookup s3 invoices monitoring script-tests)
 deploy_stages=(docker kubernetes)
 
 stages_needing_release=("${process_stages[@]}" "${release_stages[@]}" "${script_stages[@]}" simulation
@@ -143,6 +143,7 @@ stage_install() {
     python_client examples/ledger/requirements.txt
     node_client tests/interop/node
     node_client tests/interop/nsqjs_suite
+    node_client tests/console
     node_client examples/invoices
     node_client examples/ledger/tests/node
     go_client tests/interop/go
@@ -175,6 +176,8 @@ stage_stock_tools() { tests/stock/tools; }
 stage_s3() { tests/s3/run; }
 stage_invoices() { examples/invoices/run; }
 stage_snippets() { tests/snippets/run; }
+stage_console() { tests/console/run; }
+stage_monitoring() { tests/monitoring/run; }
 
 stage_ledger() {
     examples/ledger/run

@@ -2,11 +2,15 @@
 const js = require("@eslint/js");
 const globals = require("globals");
 
+const browserModules = "crates/console/assets/*.{js,mjs}";
+
 module.exports = [
   {
     // The last pattern is for scripts without an extension.
     files: ["**/*.{js,cjs,mjs}", "**/!(*.*)"],
-    languageOptions: { globals: globals.node },
     rules: { ...js.configs.recommended.rules, "max-len": ["error", 120] },
   },
+  { ignores: [browserModules], languageOptions: { globals: globals.node } },
+  // The console's tests run in Node, and hand functions to the browser.
+  { files: [browserModules, "tests/console/**/*.{js,cjs,mjs}"], languageOptions: { globals: globals.browser } },
 ];

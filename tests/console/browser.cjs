@@ -1,0 +1,99 @@
+// A tab of Chromium that notes every error, and the checks that hold for every view.
+const assert = require("node:assert/strict");
+
+const axe = require("axe-core");
+const { chromium } = require("playwright-core");
+
+const { PATIENCE_MS } = require("./cluster.cjs");
+
+const WIDE = { width: 1360, height: 900 };
+const PHONE = { width: 390, height: 844 };
+
+function launch(executablePath) {
+  return chromium.launch({ executablePath });
+}
+
+class Tab {
+  /** With cookies of its own. */
+  static async open(browser, node, options = {}) {
+    const context = await browser.newContext({ viewport: WIDE, baseURL: `${node.url}/console/`, ...options });
+    context.setDefaultTimeout(PATIENCE_MS);
+    return new Tab(await context.newPage());
+  }
+
+  constructor(page) {
+    this.page = page;
+    this.errors = [];
+    const origin = (url) => new URL(url).hostname;
+    page.on("console", (line) => line.type() === "error" && this.errors.push(`${line.text()} (${page.url()})`));
+    page.on("pageerror", (error) => this.errors.push(String(error)));
+    page.on("dialog", (dialog) => this.errors.push(`a script opened a dialog: ${dialog.message()}`));
+    page.on("request", (request) => origin(request.url()) === "127.0.0.1" || this.errors.push(request.url()));
+  }
+
+  go(view, query = {}) {
+    return this.page.goto(`./${view}?${new URLSearchParams(query)}`);
+  }
+
+  /** Waits until an element holds this text. */
+  sees(text, selector = "main") {
+    assert.ok(text, "without a text any element would do");
+    return this.page.locator(selector).filter({ hasText: text }).first().waitFor();
+  }
+
+  /** Presses Enter on an element, as a user without a mouse does. */
+  async press(locator) {
+    await locator.focus();
+    assert.ok(await locator.evaluate((element) => element === document.activeElement), `no focus on ${locator}`);
+    await this.page.keyboard.press("Enter");
+  }
+
+  /** Presses Enter on an element that loads another page. */
+  async follow(locator) {
+    await Promise.all([this.page.waitForEvent("load"), this.press(locator)]);
+  }
+
+  async signIn(token) {
+    await this.go("sign-in");
+    await this.page.getByLabel("Token").fill(token);
+    await this.follow(this.page.getByRole("button", { name: "Sign in" }));
+  }
+
+  async axeFindings(options) {
+    if (await this.page.evaluate(() => !window.axe)) await this.page.evaluate(axe.source);
+    const run = async (options) => {
+      const { violations } = await window.axe.run({ resultTypes: ["violations"], preload: false, ...options });
+      return violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html} ${node.failureSummary}`));
+    };
+    return this.page.evaluate(run, options);
+  }
+
+  /** No text has become markup or acts on its neighbours, and the browser has logged no error. */
+  async checkText() {
+    const where = this.page.url();
+    assert.equal(await this.page.locator("main img, dialog img, body script, [onerror]").count(), 0, where);
+    const text = await this.page.locator("html").textContent();
+    assert.ok(!text.includes("\u001b") && !text.includes("\u202e"), `hidden characters in ${where}`);
+    assert.deepEqual(this.errors, []);
+  }
+
+  /** Also: axe finds nothing in either theme, and nothing sticks out on a phone. */
+  async checkAll() {
+    const { page } = this;
+    assert.deepEqual(await this.axeFindings({}), [], `${page.url()}, light`);
+    await page.emulateMedia({ colorScheme: "dark" });
+    await page.setViewportSize(PHONE);
+    const overflow = await page.evaluate(() => {
+      // A card clips what does not fit.
+      const boxes = [document.documentElement, ...document.querySelectorAll(".card, dialog[open]")];
+      return boxes.filter((box) => box.scrollWidth > box.clientWidth).map((box) => box.outerHTML.slice(0, 200));
+    });
+    assert.deepEqual(overflow, [], `${page.url()} at ${PHONE.width} px`);
+    await page.setViewportSize(WIDE);
+    assert.deepEqual(await this.axeFindings({ runOnly: ["color-contrast"] }), [], `${page.url()}, dark`);
+    await page.emulateMedia({ colorScheme: "light" });
+    await this.checkText();
+  }
+}
+
+module.exports = { Tab, launch };

@@ -1,0 +1,153 @@
+// Three real nodes on loopback, in a temporary directory that goes with this process.
+const { spawn } = require("node:child_process");
+const crypto = require("node:crypto");
+const { once } = require("node:events");
+const fs = require("node:fs");
+const net = require("node:net");
+const os = require("node:os");
+const path = require("node:path");
+const { setTimeout: sleep } = require("node:timers/promises");
+
+const PATIENCE_MS = 60000;
+const NAMES = ["queue1", "queue2", "queue3"];
+const ROLES = { "on-call": "operator", support: "reader", wall: "viewer" };
+
+/** Waits until the condition gives something true, and returns that. An exception counts as "not yet". */
+async function until(what, condition) {
+  const deadline = Date.now() + PATIENCE_MS;
+  for (let cause; ; await sleep(100)) {
+    try {
+      const value = await condition();
+      if (value) return value;
+    } catch (error) {
+      cause = error;
+    }
+    if (Date.now() > deadline) throw new Error(`waited in vain until ${what}`, { cause });
+  }
+}
+
+/** Below the ports of outgoing connections, so that a node finds its ports free when it returns. */
+async function freePorts(count) {
+  const ports = [];
+  for (let port = crypto.randomInt(20000, 30000); ports.length < count && port < 32768; port++) {
+    const server = net.createServer().listen(port, "127.0.0.1");
+    if (await once(server, "listening").catch(() => false)) {
+      await once(server.close(), "close");
+      ports.push(port);
+    }
+  }
+  return ports;
+}
+
+class Cluster {
+  static async start(binary) {
+    const cluster = new Cluster(binary, await freePorts(3 * NAMES.length));
+    await Promise.all(cluster.nodes.map((node) => cluster.startNode(node)));
+    await cluster.untilState("ok");
+    return cluster;
+  }
+
+  constructor(binary, ports) {
+    this.binary = binary;
+    this.dir = fs.mkdtempSync(path.join(os.tmpdir(), "nsquorum-console-"));
+    this.nodes = NAMES.map((name, place) => {
+      const [tcp, http, peer] = ports.slice(3 * place);
+      return { name, tcp, http, peer, zone: `zone-${"abc"[place]}`, url: `http://127.0.0.1:${http}` };
+    });
+    this.tokens = {};
+    const entries = Object.entries(ROLES).map(([name, role]) => {
+      this.tokens[role] = crypto.randomBytes(24).toString("hex");
+      return `${name} ${role} ${crypto.createHash("sha256").update(this.tokens[role]).digest("hex")}\n`;
+    });
+    fs.writeFileSync(path.join(this.dir, "tokens"), entries.join(""), { mode: 0o600 });
+    fs.writeFileSync(path.join(this.dir, "secret"), crypto.randomBytes(24).toString("hex"), { mode: 0o600 });
+    for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(1));
+    process.once("exit", () => {
+      this.nodes.forEach((node) => node.process?.kill("SIGKILL"));
+      fs.rmSync(this.dir, { recursive: true, force: true, maxRetries: 10 });
+    });
+  }
+
+  async startNode(node) {
+    const settings = {
+      "data-path": path.join(this.dir, node.name),
+      "node-name": node.name,
+      "topology-zone": node.zone,
+      "tcp-address": `127.0.0.1:${node.tcp}`,
+      "http-address": `127.0.0.1:${node.http}`,
+      "peer-address": `127.0.0.1:${node.peer}`,
+      "https-address": "",
+      "lookup-http-address": "",
+      "lookup-tcp-address": "",
+      "broadcast-address": "127.0.0.1",
+      "cluster-seeds": this.nodes.map(({ peer }) => `127.0.0.1:${peer}`).join(),
+      "cluster-secret-file": path.join(this.dir, "secret"),
+      "cluster-name": "payments",
+      "admin-tokens-file": path.join(this.dir, "tokens"),
+      // Not loopback, so a browser without a token is a viewer.
+      "admin-networks": "192.0.2.0/24",
+      "audit-topic": "audit",
+      "worker-threads": 1,
+      "disk-refuse-publishes-below": "64MiB",
+      "disk-refuse-all-below": "32MiB",
+    };
+    fs.mkdirSync(settings["data-path"], { recursive: true });
+    const log = fs.openSync(path.join(this.dir, `${node.name}.log`), "a");
+    const flags = Object.entries(settings).map(([name, value]) => `--${name}=${value}`);
+    node.process = spawn(this.binary, ["serve", ...flags], { stdio: ["ignore", log, log] });
+    fs.closeSync(log);
+    await until(`${node.name} serves`, async () => (await fetch(`${node.url}/api/v1/me`)).ok).catch((error) => {
+      throw new Error(this.logTails(), { cause: error });
+    });
+  }
+
+  async kill(node) {
+    node.process.kill("SIGKILL");
+    await once(node.process, "exit");
+  }
+
+  logTails() {
+    const tail = (name) => fs.readFileSync(path.join(this.dir, `${name}.log`), "utf8").slice(-2000);
+    return NAMES.map((name) => `--- ${name}\n${tail(name)}`).join("\n");
+  }
+
+  /** Asks the first node, as an operator. */
+  async request(route, query, options) {
+    const headers = { authorization: `Bearer ${this.tokens.operator}`, "content-type": "application/json" };
+    const url = `${this.nodes[0].url}${route}?${new URLSearchParams(query)}`;
+    const response = await fetch(url, { headers, signal: AbortSignal.timeout(PATIENCE_MS), ...options });
+    if (!response.ok) throw new Error(`${url}: ${response.status} ${await response.text()}`);
+    return response;
+  }
+
+  async get(route, query = {}) {
+    return (await this.request(`/api/v1/${route}`, query)).json();
+  }
+
+  async act(action) {
+    return (await this.request("/api/v1/actions", {}, { method: "POST", body: JSON.stringify(action) })).json();
+  }
+
+  async publish(query, body) {
+    await (await this.request("/pub", query, { method: "POST", body })).text();
+  }
+
+  /** Returns the id of the message. Only for a topic without other producers. */
+  async publishOne(query, body) {
+    await this.publish(query, body);
+    return (await this.get("messages", { topic: query.topic, from: "end" })).messages.at(-1).id;
+  }
+
+  /** Until the cluster has this state, and every topic has current figures from a leader that is up. */
+  untilState(state) {
+    return until(`the cluster is ${state}`, async () => {
+      const [overview, topics] = await Promise.all([this.get("overview"), this.get("topics", { limit: 1000 })]);
+      const up = overview.nodes.filter((node) => node.state === "up").map((node) => node.name);
+      const running = this.nodes.filter((node) => node.process.signalCode === null);
+      const isLed = topics.items.every((topic) => topic.current && up.includes(topic.leader?.name));
+      return overview.state === state && up.length === running.length && isLed;
+    });
+  }
+}
+
+module.exports = { Cluster, PATIENCE_MS, until };

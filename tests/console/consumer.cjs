@@ -1,0 +1,41 @@
+// As much of an NSQ consumer as the console needs to have something to show.
+const net = require("node:net");
+
+const MESSAGE_FRAME = 2;
+/** Size and type of the frame; then time, attempts and id of the message. */
+const [FRAME_HEAD, ID_AT, BODY_AT] = [8, 18, 34];
+
+/** `answer` gets a body and gives "FIN", "REQ", or nothing to hold the message; also through a promise. */
+function consume(node, { topic, channel, name, agent = "go-nsq/1.1.0", ready = 20, answer = () => "FIN" }) {
+  const socket = net.connect(node.tcp, "127.0.0.1").setNoDelay();
+  const identity = Buffer.from(JSON.stringify({ client_id: name, hostname: name, user_agent: agent }));
+  const size = Buffer.alloc(4);
+  size.writeUInt32BE(identity.length);
+  socket.write(Buffer.concat([Buffer.from("  V2IDENTIFY\n"), size, identity]));
+  socket.write(`SUB ${topic} ${channel}\nRDY ${ready}\n`);
+
+  async function handle(frame) {
+    if (frame.readUInt32BE(4) !== MESSAGE_FRAME) {
+      if (frame.toString("latin1", FRAME_HEAD) === "_heartbeat_") socket.write("NOP\n");
+      return;
+    }
+    const id = frame.toString("latin1", ID_AT, BODY_AT);
+    const command = await answer(frame.toString("utf8", BODY_AT));
+    if (command) socket.write(command === "REQ" ? `REQ ${id} 0\n` : `FIN ${id}\n`);
+  }
+
+  let unread = Buffer.alloc(0);
+  socket.on("data", (bytes) => {
+    unread = Buffer.concat([unread, bytes]);
+    while (unread.length >= 4 && unread.length >= 4 + unread.readUInt32BE(0)) {
+      const end = 4 + unread.readUInt32BE(0);
+      handle(unread.subarray(0, end));
+      unread = unread.subarray(end);
+    }
+  });
+  // Nodes are killed on purpose.
+  socket.on("error", () => socket.destroy());
+  return socket;
+}
+
+module.exports = { consume };

@@ -1,0 +1,93 @@
+// The order of the tests. Arguments: the nsquorum binary, and Chromium.
+const assert = require("node:assert/strict");
+
+const actions = require("./actions.cjs");
+const { Tab, launch } = require("./browser.cjs");
+const { Cluster } = require("./cluster.cjs");
+const views = require("./views.cjs");
+const { fill } = require("./workload.cjs");
+
+async function nodeDies(world) {
+  const { browser, cluster, tab } = world;
+  const victim = cluster.nodes[2];
+  world.orphan = await Tab.open(browser, victim);
+  await world.orphan.go("topics");
+  await tab.go("nodes");
+  await tab.sees("May be restarted");
+  await cluster.kill(victim);
+
+  await tab.sees("1 down", "nav");
+  await tab.sees("Do not restart");
+  await tab.sees("as of", ".old");
+  await world.orphan.sees("This node does not answer", "#banner");
+  const link = world.orphan.page.getByRole("link", { name: "Open queue1" });
+  assert.equal(await link.getAttribute("href"), `${cluster.nodes[0].url}/console/`);
+  assert.deepEqual(await world.orphan.axeFindings({}), []);
+  await cluster.untilState("degraded");
+  await tab.go("");
+  await tab.sees("queue3", ".problem");
+  await tab.sees("queue3", ".chart .event");
+}
+
+async function nodeReturns({ cluster, tab, orphan }) {
+  await tab.go("nodes");
+  await cluster.startNode(cluster.nodes[2]);
+  await tab.sees("3 of 3 nodes up");
+  await orphan.page.locator("#banner").waitFor({ state: "hidden" });
+  await orphan.sees("payments", "tbody");
+  // The browser logs each poll that found no node.
+  assert.deepEqual(orphan.errors.filter((error) => !error.includes("net::ERR_")), []);
+  await orphan.page.context().close();
+  await cluster.untilState("ok");
+  await tab.checkText();
+}
+
+const changesWithoutANode = (view, query) => ["", "nodes"].includes(view) || (view === "topic" && !query.tab);
+
+const STEPS = {
+  "empty views show commands": ({ tab }) => views.emptyViews(tab),
+  "the cluster gets a load": async (world) => Object.assign(world, await fill(world.cluster)),
+  "roles": views.roles,
+  "every view": ({ tab, ids }) => views.visitAll(tab, ids, () => true),
+  "bodies": views.bodies,
+  "search, order and pages of lists": views.lists,
+  "keyboard": views.keyboard,
+  "updates": views.updates,
+  "a node dies": nodeDies,
+  "every view without the node": ({ tab, ids }) => views.visitAll(tab, ids, changesWithoutANode),
+  "actions on a topic": actions.onTopic,
+  "actions on a channel": actions.onChannel,
+  "actions on dead letters": actions.onDeadLetters,
+  "the node returns": nodeReturns,
+  "actions on replicas": actions.onReplicas,
+  "actions on a node": actions.onNode,
+  "no action is left out": actions.noneIsLeftOut,
+};
+
+async function main(binary, chromium) {
+  const [cluster, browser] = await Promise.all([Cluster.start(binary), launch(chromium)]);
+  const tab = await Tab.open(browser, cluster.nodes[0]);
+  const world = { cluster, browser, tab };
+  try {
+    await tab.signIn(cluster.tokens.operator);
+    for (const [name, step] of Object.entries(STEPS)) {
+      const start = Date.now();
+      await step(world);
+      console.log(`ok: ${name} (${((Date.now() - start) / 1000).toFixed(1)} s)`);
+    }
+  } catch (error) {
+    const text = await tab.page.locator("body").innerText();
+    console.error(`${cluster.logTails()}\n--- ${tab.page.url()}\n${text.slice(0, 4000)}`, tab.errors);
+    throw error;
+  } finally {
+    await browser.close();
+  }
+}
+
+main(...process.argv.slice(2)).then(
+  () => process.exit(0),
+  (error) => {
+    console.error("FAILED:", error);
+    process.exit(1);
+  },
+);

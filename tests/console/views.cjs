@@ -1,0 +1,165 @@
+// What each view must show, who may see it, and how it behaves while it is updated.
+const assert = require("node:assert/strict");
+
+const { Tab } = require("./browser.cjs");
+const { BILLING, shown } = require("./workload.cjs");
+
+/** The name of each view, its query, and texts that it must show. */
+function allViews(ids) {
+  const [topic, held] = ["invoices", { topic: "payments", channel: "held" }];
+  return [
+    ["", {}, ["Published", "queue3", "invoices / billing", "dead letter"]],
+    ["problems", {}, ["billing"]],
+    ["topics", {}, ["invoices", "payments"]],
+    ["channels", {}, ["payments / ledger"]],
+    ["topic", { topic }, ["archive", "Guarantees", "Leader", shown("client"), shown("agent")]],
+    ["topic", { topic, tab: "messages" }, [shown("body"), shown("key"), shown("order")]],
+    ["topic", { topic: "payments", tab: "scheduled" }, ["comes in an hour"]],
+    ["topic", { topic, tab: "dead" }, ["Redrive 5…"]],
+    ["topic", { topic, tab: "settings" }, ["dedup_key", "given"]],
+    ["topic", { topic, tab: "audit" }, [shown("reason")]],
+    ["channel", BILLING, [shown("client"), shown("agent"), "max_attempts"]],
+    ["channel", held, ["holder-1", "1 of 1", ids.held]],
+    ["message", { topic, id: ids.hostile }, [shown("body"), shown("key"), shown("order"), "dead letter", "waiting"]],
+    ["message", { topic, id: ids.json }, ['"total": 1190.00', "90071992547409931"]],
+    ["dead", {}, ["invoices / billing"]],
+    ["dead", BILLING, [shown("body"), shown("key"), shown("order"), "INV-parked", "archive waiting"]],
+    ["nodes", {}, ["queue1", "queue2", "queue3", "Largest topics", "sync time"]],
+    ["clients", {}, [shown("client"), shown("agent"), "ledger-1"]],
+    ["audit", { topic }, [shown("reason"), "on-call"]],
+    ["search", { q: "INV-88213" }, [ids.json, "its key"]],
+    ["search", { q: "ledger" }, ["payments / ledger"]],
+    ["sign-in", {}, ["Token"]],
+    ["topic", { topic: "missing" }, ["TOPIC_NOT_FOUND"]],
+  ];
+}
+
+/** `isThorough` says for which views axe and the phone's width are tried too. */
+async function visitAll(tab, ids, isThorough) {
+  for (const [view, query, texts] of allViews(ids)) {
+    await tab.go(view, query);
+    for (const text of texts) await tab.sees(text);
+    await (isThorough(view, query) ? tab.checkAll() : tab.checkText());
+  }
+}
+
+async function emptyViews(tab) {
+  for (const [view, command] of [
+    ["", "nsquorum tail"],
+    ["dead", "max_attempts=5"],
+    ["clients", "nsquorum tail"],
+  ]) {
+    await tab.go(view);
+    await tab.sees(command, ".empty");
+  }
+  await tab.checkAll();
+}
+
+async function roles({ browser, cluster, ids }) {
+  const tab = await Tab.open(browser, cluster.nodes[1]);
+  const { page } = tab;
+  const message = ["message", { topic: "invoices", id: ids.json }];
+  await tab.go(...message);
+  await tab.sees("Your role may not see this", "h1");
+  assert.ok(!(await page.content()).includes("1190"));
+  await tab.checkAll();
+
+  await page.getByLabel("Token").fill(cluster.tokens.reader);
+  await tab.follow(page.getByLabel("Token"));
+  await tab.sees("1190.00");
+  const redrive = page.getByRole("button", { name: "Redrive…" });
+  assert.ok(await redrive.isDisabled());
+  await tab.press(redrive);
+  await tab.sees("needs the role operator", "#toast");
+  assert.equal(await page.locator("dialog[open]").count(), 0);
+
+  // A link on another site: the first request has no cookie.
+  const url = page.url();
+  await page.goto("about:blank");
+  await page.setContent(`<a href="${url}">invoice</a>`);
+  await tab.follow(page.getByRole("link"));
+  await tab.sees("1190.00");
+
+  await tab.follow(page.getByRole("button", { name: "Sign out" }));
+  await tab.go(...message);
+  await tab.sees("Your role may not see this", "h1");
+  await tab.checkText();
+  await page.context().close();
+}
+
+async function bodies({ tab, ids }) {
+  const { page } = tab;
+  await tab.go("message", { topic: "invoices", id: ids.json });
+  await tab.follow(page.getByRole("link", { name: "Raw" }));
+  await tab.sees('{"poison":true,"total":1190.00', "pre");
+  await tab.follow(page.getByRole("link", { name: "Hex" }));
+  await tab.sees("7b 22 70 6f", "pre");
+  await tab.go("message", { topic: "invoices", id: ids.binary });
+  await tab.sees("ff fe 00 41", "pre");
+  const link = page.getByRole("link", { name: "Download" });
+  const [download] = await Promise.all([page.waitForEvent("download"), tab.press(link)]);
+  const bytes = await (await download.createReadStream()).toArray();
+  assert.equal(Buffer.concat(bytes).toString("hex"), "fffe0041");
+}
+
+async function lists({ tab }) {
+  const { page } = tab;
+  const names = () => page.locator("tbody td:first-child").allInnerTexts();
+  await tab.go("topics", { limit: 2 });
+  await tab.follow(page.getByRole("link", { name: "Next page" }));
+  assert.deepEqual(await names(), ["invoices", "payments"]);
+  await tab.follow(page.getByRole("link", { name: "Dead", exact: true }));
+  assert.equal((await names())[0], "invoices");
+  await page.getByLabel("Name").fill("pay");
+  await tab.follow(page.getByLabel("Name"));
+  assert.deepEqual(await names(), ["payments"]);
+}
+
+async function keyboard({ tab, ids }) {
+  const { page } = tab;
+  const focused = () => page.evaluate(() => document.activeElement.textContent);
+  await tab.go("topics");
+  await page.keyboard.press("Tab");
+  assert.equal(await focused(), "Skip to the content");
+  for (const key of "jjjk") await page.keyboard.press(key);
+  assert.equal(await focused(), "audit");
+  await page.keyboard.type("/INV-88213");
+  await Promise.all([page.waitForEvent("load"), page.keyboard.press("Enter")]);
+  await page.keyboard.press("j");
+  await Promise.all([page.waitForEvent("load"), page.keyboard.press("Enter")]);
+  await tab.sees(ids.json, "h1");
+
+  await tab.go("channel", BILLING);
+  await tab.press(page.getByRole("button", { name: "Seek…" }));
+  await tab.sees("Seek", "dialog[open]");
+  await page.keyboard.press("Escape");
+  assert.equal(await focused(), "Seek…");
+  await tab.press(page.getByRole("button", { name: "Light or dark" }));
+  await page.reload();
+  assert.equal(await page.locator("html").getAttribute("data-theme"), "dark");
+  await page.evaluate("localStorage.clear()");
+}
+
+/** An update keeps focus, typed text, selection and the order of the rows under the pointer. */
+async function updates({ tab, cluster }) {
+  const { page } = tab;
+  const names = () => page.locator("tbody td:first-child").allInnerTexts();
+  await tab.go("topics");
+  const before = await names();
+  await page.getByLabel("Name").fill("half typed");
+  await page.locator("tbody tr").first().hover();
+  await cluster.act({ kind: "create_topic", topic: "0-first" });
+  await tab.sees("0-first");
+  assert.deepEqual(await names(), [...before, "0-first"]);
+  assert.equal(await page.evaluate(() => document.activeElement.value), "half typed");
+
+  await page.mouse.move(0, 0);
+  await tab.sees("0-first", "tbody tr:first-child");
+  await page.locator("h1").selectText();
+  await cluster.act({ kind: "delete_topic", topic: "0-first" });
+  await page.getByRole("link", { name: "0-first" }).waitFor({ state: "detached" });
+  assert.equal(await page.evaluate(() => String(getSelection()).trim()), "Topics");
+  await tab.checkText();
+}
+
+module.exports = { bodies, emptyViews, keyboard, lists, roles, updates, visitAll };

@@ -1,0 +1,60 @@
+// Topics, messages and clients for the tests. Every text that a client controls is hostile.
+const { setTimeout: sleep } = require("node:timers/promises");
+
+const { until } = require("./cluster.cjs");
+const { consume } = require("./consumer.cjs");
+
+/** Markup, a terminal escape and a direction mark, behind a word that tells the fields apart. */
+const hostile = (field) => `${field}"'><img src=x onerror=alert(1)>\u001b[2J\u202e</td>&amp;`;
+/** How a page must show that. */
+const shown = (field) => `${field}"'><img src=x onerror=alert(1)>U+001B[2JU+202E</td>&amp;`;
+
+const BILLING = { topic: "invoices", channel: "billing" };
+const DEAD_LETTERS = 5;
+
+async function createTopic(cluster, topic, channels, settings) {
+  await cluster.act({ kind: "create_topic", topic });
+  if (settings) await cluster.act({ kind: "configure_topic", topic, settings });
+  for (const channel of channels) await cluster.act({ kind: "create_channel", topic, channel });
+}
+
+/** Returns the ids of messages that the tests open. */
+async function fill(cluster) {
+  const keys = { dedup_key: "given", order_key: "given", keep: "24h" };
+  await createTopic(cluster, "invoices", ["billing", "archive"], keys);
+  await createTopic(cluster, "payments", ["ledger", "held"]);
+  await createTopic(cluster, "a-long-name-".padEnd(64, "x"), ["another-long-name-".padEnd(58, "y")]);
+  const settings = { order: "on", max_attempts: "2" };
+  await cluster.act({ kind: "configure_channel", ...BILLING, settings, reason: hostile("reason") });
+
+  const invoice = (dedup_key, order_key, body) => cluster.publishOne({ topic: "invoices", dedup_key, order_key }, body);
+  const ids = { hostile: await invoice(hostile("key"), hostile("order"), `poison ${hostile("body")}`) };
+  await invoice("INV-parked", hostile("order"), "waits behind a dead letter");
+  ids.json = await invoice("INV-88213", "C-20417", '{"poison":true,"total":1190.00,"ref":90071992547409931}');
+  for (let number = 2; number < DEAD_LETTERS; number++) await invoice(`INV-${number}`, `C-${number}`, "poison");
+  ids.binary = await invoice("INV-binary", "C-binary", Buffer.from([0xff, 0xfe, 0x00, 0x41]));
+  await cluster.publish({ topic: "payments", defer: 3600000 }, "comes in an hour");
+  ids.held = await cluster.publishOne({ topic: "payments" }, "held by a consumer");
+
+  const [first, second] = cluster.nodes;
+  const answer = (body) => (body.includes("poison") ? "REQ" : "FIN");
+  const billing = consume(second, { ...BILLING, name: hostile("client"), agent: hostile("agent"), answer });
+  consume(first, { topic: "payments", channel: "ledger", name: "ledger-1" });
+  consume(second, { topic: "payments", channel: "held", name: "holder-1", ready: 1, answer: () => undefined });
+  await until("the poisoned invoices are dead", async () => {
+    const { items } = await cluster.get("channels", { dead: true });
+    return items[0]?.dead === DEAD_LETTERS && items[0].parked === 1;
+  });
+  publishForEver(cluster);
+  return { ids, billing };
+}
+
+async function publishForEver(cluster) {
+  for (let number = 0; ; number++) {
+    // A publish may fail while a node dies.
+    await cluster.publish({ topic: "payments" }, `{"payment":${number}}`).catch(() => undefined);
+    await sleep(200);
+  }
+}
+
+module.exports = { BILLING, DEAD_LETTERS, createTopic, fill, hostile, shown };
