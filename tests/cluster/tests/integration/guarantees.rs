@@ -43,7 +43,9 @@ fn refused(http: &str, words: &str, why: &str) {
 
 fn lines(http: &str, words: &str) -> Vec<Value> {
     let text = must(http, &format!("{words} --json"));
-    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    // Standard error names the nodes that are down.
+    let objects = text.lines().filter(|line| !line.starts_with("nsquorum: "));
+    objects.map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 fn invoice(number: u32, customer: &str) -> Vec<u8> {
@@ -250,7 +252,10 @@ async fn an_operator_looks_replays_and_protects() {
     let (_data, node) = lone_node().await;
     let (tcp, http) = (node.tcp(), node.http());
     set_up(tcp, http).await;
-    assert!(must(http, "status").contains("channel billing of topic invoices has dead letters (1)"));
+    let warns = until("the leader has reported the dead letter", DEADLINE, async || {
+        Ok(must(http, "status").contains("channel billing of topic invoices has dead letters (1)"))
+    });
+    warns.await.unwrap();
 
     let second = lines(http, "peek invoices --id 0000000000000002").remove(0);
     let time = second["timestamp"].as_str().unwrap();

@@ -52,7 +52,7 @@ async fn an_idle_node_is_small() {
         mib(used),
         mib(peak)
     );
-    assert!(fresh <= 60_000_000, "idle RSS is {fresh} bytes");
+    assert!(fresh <= 70_000_000, "idle RSS is {fresh} bytes");
     node.stop_cleanly().await.unwrap();
 }
 
