@@ -6,7 +6,7 @@ use std::path::Path;
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Relative to this package, where cargo runs this: clones of the project share their builds, and this program with
     // them.
-    let root = Path::new("../../proto");
+    let root = Path::new("proto");
     let file = root.join("topic.proto");
     println!("cargo::rerun-if-changed={}", file.display());
     let descriptors = protox::compile([&file], [root])?;

@@ -5,7 +5,7 @@ use std::path::Path;
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Relative to this package, where cargo runs this: clones of the project share their builds, and this program with
     // them.
-    let root = Path::new("../../proto");
+    let root = Path::new("proto");
     let files = ["formation.proto", "node.proto", "raft.proto"].map(|name| root.join(name));
     for file in &files {
         println!("cargo::rerun-if-changed={}", file.display());

@@ -25,7 +25,7 @@ use std::ops::RangeInclusive;
 
 use crate::FeatureLevel;
 
-/// The versions of the protocol between nodes (`proto/`) that this release speaks: the present one and at least the
+/// The versions of the protocol between nodes (`*.proto`) that this release speaks: the present one and at least the
 /// one before, so that a cluster can be upgraded node by node.
 ///
 /// A new field needs no new version: a node that does not know it skips it. A new kind of message does, and so does
