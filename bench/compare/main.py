@@ -1,0 +1,160 @@
+"""Compares three nodes of the program in NSQUORUM_BIN with three nodes of Kafka, NATS JetStream and RabbitMQ.
+
+Installs the peers into the cache on first use. Prints a table, and leaves results.jsonl, table.md, chart.svg and the
+servers' logs in a folder. Ends with status 1 if a publish failed or a message was lost.
+"""
+
+import argparse
+import math
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import chart
+import table
+from cluster import Cluster, Failure
+from comparison import Comparison, load_command
+from results import FILE_NAME, Results
+from rows import PEERS, ROWS
+from systems import start_nsquorum
+
+SYSTEMS = ["nsquorum", *PEERS]
+
+
+def some_of(known: list[str]) -> Callable[[str], list[str]]:
+    def names(text: str) -> list[str]:
+        for name in text.split(","):
+            if name not in known:
+                raise argparse.ArgumentTypeError(f"{name!r} is none of {', '.join(known)}")
+        return [name for name in known if name in text.split(",")]
+
+    return names
+
+
+def at_least(least: float) -> Callable[[str], float]:
+    def number(text: str) -> float:
+        if not least <= (value := type(least)(text)) < math.inf:
+            raise argparse.ArgumentTypeError(f"must be at least {least}")
+        return value
+
+    return number
+
+
+def parse() -> argparse.Namespace:
+    rows = [f"  {name:18}{row.title}{'' if row.peers else ' (nsquorum only)'}" for name, row in ROWS.items()]
+    parser = argparse.ArgumentParser(
+        prog="bench/compare/run",
+        description=__doc__,
+        epilog="\n".join(["rows:", *rows]),
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    add = parser.add_argument
+    add("--systems", type=some_of(SYSTEMS), default=SYSTEMS, help=f"some of {','.join(SYSTEMS)} (all)")
+    add("--rows", type=some_of(list(ROWS)), default=list(ROWS), help="some of the rows below, with commas (all)")
+    add("--also", action="append", default=[], metavar="NAME=PATH", help="another build of nsquorum, as a column")
+    add("--rounds", type=at_least(1), default=3, help="measurements of each row and system (%(default)s)")
+    add("--seconds", type=at_least(0.1), default=2, help="length of a measurement (%(default)s)")
+    add("--jvm-warm-up", type=at_least(0.0), default=150, metavar="SECONDS", help="for Kafka (%(default)s)")
+    commands = parser.add_subparsers(dest="command", title="instead of a comparison")
+    again = commands.add_parser("report", help="make the table and the chart again from a run's folder")
+    again.add_argument("folder", type=Path)
+    again.add_argument("--without", action="append", default=[], metavar="COLUMN", help="leave out a column")
+    soaking = commands.add_parser("soak", help="half of the highest rate on 50 topics with keys and changing consumers")
+    soaking.add_argument("--minutes", type=at_least(0.1), default=20, help="length of the load (%(default)s)")
+    for each in (parser, soaking):
+        text = "an empty or new folder on the disk to measure (a new one in the cache)"
+        each.add_argument("--out", type=Path, default=argparse.SUPPRESS, help=text)
+    for each in (parser, again):
+        each.add_argument("--detail", action="store_true", default=argparse.SUPPRESS, help="all figures, with ranges")
+    return parser.parse_args()
+
+
+def program(path: str, source: str) -> str:
+    if not (found := shutil.which(os.path.expanduser(path))):
+        raise Failure(f"{source} must name a build of nsquorum, but {path!r} is no program")
+    return found
+
+
+def main_program() -> str:
+    return program(os.environ.get("NSQUORUM_BIN", ""), "NSQUORUM_BIN")
+
+
+def new_folder(options: argparse.Namespace) -> Path:
+    if "out" in options:
+        folder = options.out.absolute()
+        folder.mkdir(parents=True, exist_ok=True)
+        if any(folder.iterdir()):
+            raise Failure(f"{folder} is not empty: give another --out")
+    else:
+        runs = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "nsquorum/compare"
+        runs.mkdir(parents=True, exist_ok=True)
+        folder = Path(tempfile.mkdtemp(prefix=time.strftime("%Y%m%d-%H%M%S-"), dir=runs))
+    print(f"Results and logs go to {folder}", file=sys.stderr)
+    return folder
+
+
+def report(folder: Path, detail: bool, without: list[str]) -> bool:
+    try:
+        results = Results(folder, without)
+        text = table.markdown(results, detail)
+    except (ValueError, KeyError, TypeError) as error:
+        raise Failure(f"cannot report on {folder / FILE_NAME}: {error}") from error
+    (folder / "table.md").write_text(text, "utf-8")
+    (folder / "chart.svg").write_text(chart.svg(results), "utf-8")
+    print(text, end="")
+    return not results.failures
+
+
+def compare(options: argparse.Namespace) -> bool:
+    programs = {"nsquorum": main_program()} if "nsquorum" in options.systems else {}
+    for text in options.also:
+        name, _, path = text.partition("=")
+        if not re.fullmatch(r"\w[\w.-]*", name) or name in (*SYSTEMS, *programs):
+            raise Failure(f"--also {text}: give NAME=PATH, where NAME is a word that names no other column")
+        programs[name] = program(path, f"--also {name}=PATH")
+    if not programs and not any(ROWS[name].peers for name in options.rows):
+        raise Failure("these rows run only for nsquorum: add it to --systems")
+    folder, peers = new_folder(options), [name for name in options.systems if name in PEERS]
+    Comparison(folder, programs, peers, options.rows, options.rounds, options.seconds, options.jvm_warm_up).run()
+    return report(folder, "detail" in options, [])
+
+
+def soak(options: argparse.Namespace) -> bool:
+    server, folder = main_program(), new_folder(options)
+    with Cluster(folder / "nodes") as cluster, (folder / "soak.md").open("w") as file:
+        start_nsquorum(cluster, server)
+        command = [*load_command(cluster, options.minutes * 60), "-soak"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as load:
+            try:
+                for line in load.stdout or []:
+                    for target in (sys.stdout, file):
+                        print(line, end="", file=target, flush=True)
+                load.wait()
+            finally:
+                load.kill()
+        cluster.check_alive()
+        return load.returncode == 0
+
+
+def main() -> bool:
+    options = parse()
+    # An exit unwinds the stack, which ends the servers.
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda received, _: sys.exit(128 + received))
+    if options.command == "report":
+        return report(options.folder, "detail" in options, options.without)
+    return soak(options) if options.command == "soak" else compare(options)
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(0 if main() else 1)
+    except (Failure, OSError) as error:
+        sys.exit(f"error: {error}")

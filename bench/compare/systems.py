@@ -1,0 +1,126 @@
+"""How each system is configured and started. What is not set here or in a driver has its default."""
+
+import os
+import secrets
+import subprocess
+import urllib.request
+from pathlib import Path
+
+from cluster import NODES, Cluster, Failure, connect, free_addresses, port_of
+
+# As kafka-server-start.sh sets them.
+JVM_FLAGS = (
+    "-Xmx1G -Xms1G -server -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 "
+    "-XX:+ExplicitGCInvokesConcurrent -XX:MaxInlineLevel=15"
+)
+
+
+def output(*command: str, env: dict[str, str] | None = None) -> str:
+    done = subprocess.run(command, env=env, stdout=subprocess.PIPE, text=True)
+    if done.returncode != 0:
+        raise Failure(f"{' '.join(command)} ended with status {done.returncode}\n{done.stdout}")
+    return done.stdout.strip()
+
+
+def install(peer: str) -> Path:
+    return Path(output(str(Path(__file__).parent / "peers/install"), peer))
+
+
+def start_nsquorum(cluster: Cluster, program: str) -> None:
+    cluster.version = output(program, "--version").splitlines()[0]
+    addresses = {name: free_addresses() for name in ["http", "https", "lookup-tcp", "lookup-http", "peer"]}
+    addresses["tcp"] = cluster.addresses
+    workers = max(len(os.sched_getaffinity(0)) // len(NODES), 1)  # as `nsquorum up` shares the cores
+    for node in NODES:
+        command = [program, "serve", f"--data-path={cluster.dirs[node]}", f"--node-name=n{node}"]
+        command += [f"--{name}-address={of_nodes[node]}" for name, of_nodes in addresses.items()]
+        command += ["--broadcast-address=127.0.0.1", f"--cluster-seeds={','.join(addresses['peer'])}"]
+        cluster.spawn_node(node, [*command, f"--cluster-expect={len(NODES)}", f"--worker-threads={workers}"])
+        cluster.flags += [f"-http-addr={addresses['http'][node]}", f"-dir={cluster.dirs[node]}"]
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    cluster.wait_for(addresses["http"], lambda address: direct.open(f"http://{address}/ready", timeout=5))
+
+
+def start_nats(cluster: Cluster) -> None:
+    program = str(install("nats") / "bin/nats-server")
+    cluster.version = "NATS " + output(program, "--version").rpartition("v")[2]
+    routes = free_addresses()
+    for node in NODES:
+        config = cluster.folder / f"n{node}.conf"
+        config.write_text(f"""\
+listen: {cluster.addresses[node]}
+server_name: n{node}
+jetstream {{ store_dir: "{cluster.dirs[node]}", sync_interval: always }}
+cluster {{ name: c, listen: {routes[node]}, routes: [{", ".join(f"nats://{route}" for route in routes)}] }}
+""")
+        cluster.spawn_node(node, [program, "-c", str(config)])
+    cluster.wait_for(cluster.addresses, connect)
+
+
+def start_rabbitmq(cluster: Cluster) -> None:
+    home = install("rabbitmq")
+    epmd, links, cookie = free_addresses()[0], free_addresses(), secrets.token_hex()
+    shared = os.environ | {"PATH": f"{home}/bin:{os.environ['PATH']}", "ERL_EPMD_PORT": port_of(epmd)}
+    cluster.spawn("epmd", ["epmd", "-address", "127.0.0.1"], shared)
+    cluster.wait_for([epmd], connect)
+    for node, directory in enumerate(cluster.dirs):
+        config = cluster.folder / f"n{node}.conf"
+        config.write_text(f"""\
+listeners.tcp.1 = {cluster.addresses[node]}
+distribution.listener.interface = 127.0.0.1
+cluster_formation.peer_discovery_backend = classic_config
+cluster_formation.classic_config.nodes.1 = n0@localhost
+cluster_formation.classic_config.nodes.2 = n1@localhost
+cluster_formation.classic_config.nodes.3 = n2@localhost
+""")
+        (directory / ".erlang.cookie").touch(0o600)
+        (directory / ".erlang.cookie").write_text(cookie)
+        env = shared | {
+            "HOME": str(directory),
+            "RABBITMQ_NODENAME": f"n{node}@localhost",
+            "RABBITMQ_DIST_PORT": port_of(links[node]),
+            "RABBITMQ_MNESIA_BASE": str(directory / "data"),
+            "RABBITMQ_LOG_BASE": str(cluster.folder),
+            "RABBITMQ_CONFIG_FILE": str(config),
+            "RABBITMQ_ENABLED_PLUGINS_FILE": str(directory / "plugins"),
+            # The script then becomes the server instead of starting a child, so the right process is measured.
+            "RABBITMQ_ALLOW_INPUT": "1",
+            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-noinput",
+        }
+        cluster.spawn_node(node, [f"{home}/server/sbin/rabbitmq-server"], env)
+    cluster.wait_for(cluster.addresses, connect)
+    # A queue that is declared before all nodes have joined gets fewer replicas.
+    output(f"{home}/server/sbin/rabbitmqctl", "await_online_nodes", str(len(NODES)), env=env)
+    version = next(home.glob("server/plugins/rabbit-[0-9]*")).name.removeprefix("rabbit-")
+    erlang = output("erl", "-noshell", "-eval", "io:put_chars(erlang:system_info(otp_release)), halt().", env=env)
+    cluster.version = f"RabbitMQ {version} on Erlang {erlang}"
+
+
+def start_kafka(cluster: Cluster) -> None:
+    """Each node is broker and controller. Whether Kafka syncs is a setting of the topic."""
+    jars, controllers = install("kafka"), free_addresses()
+    version = next(jars.glob("kafka_2*.jar")).stem.partition("-")[2]
+    cluster.version = f"Kafka {version} on Java {output('java', '--version').split()[1]}"
+    java = ["java", "-XX:-UsePerfData", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", f"{jars}/*"]
+    configs = [cluster.folder / f"n{node}.properties" for node in NODES]
+    for node, config in enumerate(configs):
+        config.write_text(f"""\
+process.roles=broker,controller
+node.id={node}
+controller.quorum.voters={",".join(f"{voter}@{controllers[voter]}" for voter in NODES)}
+listeners=PLAINTEXT://{cluster.addresses[node]},CONTROLLER://{controllers[node]}
+advertised.listeners=PLAINTEXT://{cluster.addresses[node]}
+controller.listener.names=CONTROLLER
+log.dirs={cluster.dirs[node]}
+min.insync.replicas=2
+offsets.topic.num.partitions=3
+group.initial.rebalance.delay.ms=0
+""")
+        tool = [*java, "-XX:TieredStopAtLevel=1", "kafka.tools.StorageTool"]
+        output(*tool, "format", "--cluster-id", "cGVlcmJlbmNoLWthZmthMQ", "--config", str(config))
+    for node, config in enumerate(configs):
+        cluster.spawn_node(node, [*java, *JVM_FLAGS.split(), "kafka.Kafka", str(config)])
+    cluster.wait_for(cluster.addresses, connect)
+
+
+STARTERS = {"kafka": start_kafka, "kafka-no-fsync": start_kafka, "nats": start_nats, "rabbitmq": start_rabbitmq}

@@ -1,0 +1,91 @@
+"""The results as one Markdown table, with notes."""
+
+import statistics
+import textwrap
+from collections.abc import Iterator
+
+from results import FIGURES, Results, number, quotient
+from rows import PEERS, ROWS, SYNCING_PEERS
+
+KEEPS_UP_SHARE = 0.97
+KEEPS_UP_P99_MS = 1000
+
+
+def cell(results: Results, name: str, column: str, figure: str, detail: bool) -> str:
+    row = ROWS[name]
+    first = row.figures.split()[0]
+    own = results.median(name, column, first)
+    if results.failed(name, column):
+        return "**failed**" if figure == first else ""
+    if own is None or (column in PEERS and figure in ("best", "unsynced")):
+        return ""
+    if figure == "keeps_up":
+        p99 = statistics.median(results.values(name, column, "p99_ms"))
+        return "yes" if own >= KEEPS_UP_SHARE * row.rate and p99 < KEEPS_UP_P99_MS else "no"
+    if figure == "best":
+        value = quotient(own, best_peer(results, name, first))
+    elif figure == "unsynced":
+        value = quotient(own, results.median(name, "kafka-no-fsync", first))
+    elif figure == "baseline" and row.baseline:
+        value = quotient(own, results.median(row.baseline[0], column, first))
+    else:
+        value = results.median(name, column, figure)
+    if value is None:
+        return ""
+    values = results.values(name, column, figure)
+    return number(value) + (f" ({number(min(values))}–{number(max(values))})" if detail and len(values) > 1 else "")
+
+
+def best_peer(results: Results, name: str, figure: str) -> float | None:
+    """Unknown if a peer has failed, because that peer might have been the best."""
+    medians = [median for peer in SYNCING_PEERS if (median := results.median(name, peer, figure)) is not None]
+    if not medians or any(results.failed(name, peer) for peer in SYNCING_PEERS):
+        return None
+    return max(medians) if figure == "rate" else min(medians)
+
+
+def lines(results: Results, name: str, detail: bool) -> Iterator[list[str]]:
+    row = ROWS[name]
+    first, *others = row.figures.split()
+    labels = FIGURES | {
+        "best": f"{first.removesuffix('_ms')} ÷ the best peer's with fsync",
+        "baseline": row.baseline[1] if row.baseline else "",
+        "unsynced": "rate ÷ Kafka's without fsync",
+        "keeps_up": "keeps up",
+    }
+    for figure in dict.fromkeys([first, "best", "baseline", *others, *(FIGURES if detail else [])]):
+        cells = [cell(results, name, column, figure, detail) for column in results.columns]
+        if any(cells):
+            yield [row.title if figure == first else "", labels[figure], *cells]
+
+
+def notes(results: Results) -> Iterator[str]:
+    setup = results.setup
+    yield (
+        f"Medians of interleaved rounds, {setup['rounds']} × {setup['seconds']:g} s. "
+        f"Three nodes and the client share {setup['machine']}."
+    )
+    versions = [text if name in (*PEERS, "nsquorum") else f"{name}: {text}" for name, text in results.versions.items()]
+    yield f"Servers: {'; '.join(dict.fromkeys(versions))}."
+    yield f"Clients: {', '.join(setup['clients'])}."
+    if any("keeps_up" in ROWS[name].figures for name in results.rows):
+        yield f"To keep up is to deliver {KEEPS_UP_SHARE:.0%} of the rate, with p99 below {KEEPS_UP_P99_MS:,} ms."
+    measured = [each["figures"] for each in results.measurements if "figures" in each]
+    if shares := [each["jit_cpu_us"] / each["cpu_us"] for each in measured if "jit_cpu_us" in each]:
+        yield f"In the median round, Kafka spent {statistics.median(shares):.0%} of its time on JIT compilation."
+    for name in results.rows:
+        for column in results.columns:
+            if 0 < (count := len(results.rounds(name, column))) < setup["rounds"]:
+                yield f"{name}, {column}: only {count} of the rounds ran."
+            if moved := sum(results.values(name, column, "leaders_moved")):
+                yield f"{name}, {column}: the leader changed in {moved:g} of the topics, and clients did not follow."
+    for each in results.failures:
+        yield f"**Failed:** {each['row']}, {each['column']}, round {each['round'] + 1}: {each['error']}"
+
+
+def markdown(results: Results, detail: bool) -> str:
+    head = ["work", "figure", *(PEERS.get(column, column) for column in results.columns)]
+    table = [head, ["---", "---", *["---:"] * len(results.columns)]]
+    table += [line for name in results.rows for line in lines(results, name, detail)]
+    below = [textwrap.fill(f"- {note}", 120, subsequent_indent="  ") for note in notes(results)]
+    return "\n".join([*(f"| {' | '.join(line)} |" for line in table), "", *below, ""])
