@@ -4,7 +4,7 @@ module nsquorum/load
 go 1.19
 
 require (
-	github.com/nats-io/nats.go v1.37.0
+	github.com/nats-io/nats.go v1.28.0
 	github.com/nsqio/go-nsq v1.1.0
 	github.com/rabbitmq/amqp091-go v1.10.0
 	github.com/twmb/franz-go v1.16.1
