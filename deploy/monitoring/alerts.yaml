@@ -1,5 +1,6 @@
 # Prometheus' alert rules. A job is a cluster, and its name begins with "nsquorum".
 # Every node reports nsquorum_problems for the whole cluster, so rules take the maximum and not the sum.
+# After a change, make the copy for Kubernetes again: see the program prometheus-rule.
 groups:
   - name: nsquorum
     rules:

@@ -8,6 +8,7 @@ resources:
 - service.yaml
 - statefulset.yaml
 - poddisruptionbudget.yaml
+- networkpolicy.yaml
 labels:
 - pairs: {app.kubernetes.io/name: nsquorum}
   includeTemplates: true

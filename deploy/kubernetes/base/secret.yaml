@@ -2,5 +2,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: nsquorum
-stringData:
-  secret: "" # from ../settings
+stringData: # from ../settings
+  secret: ""
+  token: ""
+  tokens: operator operator HASH

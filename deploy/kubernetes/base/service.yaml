@@ -27,6 +27,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: nsquorum-headless
+  labels: {app.kubernetes.io/component: headless}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

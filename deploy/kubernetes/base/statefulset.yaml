@@ -4,7 +4,6 @@ metadata:
   name: nsquorum
 spec:
   serviceName: nsquorum-headless
-  replicas: 1
   podManagementPolicy: Parallel # a cluster is founded when all its nodes are there
   selector:
     matchLabels: {app.kubernetes.io/name: nsquorum}
@@ -36,8 +35,6 @@ spec:
         - --cluster-seeds=$(CLUSTER_SEEDS)
         - --peer-broadcast-address=$(POD_NAME).nsquorum-headless:4170
         - --cluster-secret-file=/etc/nsquorum/secret
-        # nsqadmin and whatever else administers is in another pod, whose address is not known before.
-        - --admin-networks=all
         env:
         - name: CLUSTER_SEEDS
           value: nsquorum-0.nsquorum-headless:4170
@@ -45,6 +42,10 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: POD_NAMESPACE
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+        # `kubectl exec` and `port-forward`. Not `cluster`: the address of a deleted pod goes to some other pod.
+        - {name: NSQUORUM_ADMIN_NETWORKS, value: local}
+        - {name: NSQUORUM_ADMIN_TOKENS_FILE, value: /etc/nsquorum/tokens}
+        - {name: NSQUORUM_AUDIT_TOPIC, value: nsquorum-audit}
         ports:
         - {name: tcp, containerPort: 4150}
         - {name: http, containerPort: 4151}

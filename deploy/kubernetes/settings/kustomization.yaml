@@ -5,6 +5,8 @@
 #   storageSize=100Gi                         of each volume; every node of nsquorum keeps all messages
 #   secret=...                                encrypts what nodes say to each other, and keeps others out:
 #                                             `openssl rand -hex 32`
+#   token=...                                 lets other pods administer and back up: `openssl rand -hex 32`
+#   tokenHash=...                             its SHA-256: `printf %s TOKEN | openssl sha256 -r | cut -c1-64`
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 configMapGenerator:
@@ -29,3 +31,12 @@ replacements:
   targets:
   - select: {kind: Secret, name: nsquorum}
     fieldPaths: [stringData.secret]
+- source: {kind: ConfigMap, name: settings, fieldPath: data.token}
+  targets:
+  - select: {kind: Secret, name: nsquorum}
+    fieldPaths: [stringData.token]
+- source: {kind: ConfigMap, name: settings, fieldPath: data.tokenHash}
+  targets:
+  - select: {kind: Secret, name: nsquorum}
+    fieldPaths: [stringData.tokens]
+    options: {delimiter: " ", index: 2}

@@ -1,0 +1,18 @@
+# Only nodes reach the peer port. To restrict the clients too, give the first rule a `from`.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: nsquorum
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: nsquorum}
+  policyTypes: [Ingress]
+  ingress:
+  - ports: [{port: 4150}, {port: 4151}, {port: 4152}, {port: 4160}, {port: 4161}]
+  - from:
+    - podSelector:
+        matchLabels: {app.kubernetes.io/name: nsquorum}
+  - from:
+    - podSelector:
+        matchLabels: {app.kubernetes.io/name: nsquorum-backup}
+    ports: [{port: 4151}, {port: 4152}]

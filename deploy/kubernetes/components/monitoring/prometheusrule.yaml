@@ -1,0 +1,124 @@
+# Generated from deploy/monitoring/alerts.yaml. Edit that file, then run:
+#   deploy/monitoring/prometheus-rule > deploy/kubernetes/components/monitoring/prometheusrule.yaml
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: nsquorum
+  namespace: nsquorum
+spec:
+  groups:
+    - name: nsquorum
+      rules:
+        - alert: NsquorumUnavailable
+          expr: |
+            max by (job) (nsquorum_problems{severity="unavailable"}) > 0
+            or max by (job) (up{job=~"nsquorum.*"}) == 0
+            or absent(up{job=~"nsquorum.*"})
+          for: 1m
+          labels: {severity: page}
+          annotations:
+            summary: "Topics of {{ $labels.job }} have no leader, or no node is scraped"
+            manual: docs/operating/monitoring.md#nsquorumunavailable
+        - alert: NsquorumPublishesFail
+          expr: |
+            sum by (job) (rate(nsquorum_frontend_publishes_total{result="failed"}[2m]))
+            / sum by (job) (rate(nsquorum_frontend_publishes_total[2m])) > 0.01
+          for: 2m
+          labels: {severity: page}
+          annotations:
+            summary: "{{ $value | humanizePercentage }} of the publishes to {{ $labels.job }} fail"
+            manual: docs/operating/monitoring.md#nsquorumpublishesfail
+        - alert: NsquorumChannelLate
+          expr: max by (job) (nsquorum_problems{code=~"late|stuck|no_consumer"}) > 0
+          for: 5m
+          labels: {severity: page}
+          annotations:
+            summary: "Channels of {{ $labels.job }} are late, stuck or without a consumer"
+            manual: docs/operating/monitoring.md#nsquorumchannellate
+        - alert: NsquorumDiskFilling
+          expr: |
+            predict_linear(nsquorum_storage_free_bytes[1h], 6 * 3600) < nsquorum_storage_reserve_bytes
+            or nsquorum_storage_free_bytes < nsquorum_storage_reserve_bytes
+          for: 15m
+          labels: {severity: page}
+          annotations:
+            summary: "The disk of {{ $labels.instance }} is full, or will be within 6 hours"
+            manual: docs/operating/monitoring.md#nsquorumdiskfilling
+        - alert: NsquorumDataDamaged
+          expr: |
+            sum by (job, instance) (
+              increase(nsquorum_scrub_damages_total[1h]) > 0
+              or increase(nsquorum_quarantined_groups_total[1h]) > 0
+              or increase(nsquorum_state_comparisons_total{outcome=~"diverged|disputed"}[1h]) > 0
+              or increase(nsquorum_contradictions_total[1h]) > 0
+              or nsquorum_problems{code=~"damaged|lost_commits"} > 0
+            )
+          labels: {severity: page}
+          annotations:
+            summary: "{{ $labels.instance }} has found damaged data, or replicas that disagree"
+            manual: docs/operating/monitoring.md#nsquorumdatadamaged
+        - alert: NsquorumDegraded
+          expr: |
+            max by (job) (nsquorum_problems{code=~"node_down|under_replicated"}) > 0
+            or min by (job) (up{job=~"nsquorum.*"}) == 0
+          for: 10m
+          labels: {severity: page}
+          annotations:
+            summary: "A node or a replica of {{ $labels.job }} is missing"
+            manual: docs/operating/monitoring.md#nsquorumdegraded
+        - alert: NsquorumDeadLetters
+          expr: max by (job, topic, channel) (max_over_time(nsquorum_channel_dead[2m])) > 0
+          for: 5m
+          labels: {severity: ticket}
+          annotations:
+            summary: "Channel {{ $labels.channel }} of topic {{ $labels.topic }} has dead letters ({{ $value }})"
+            manual: docs/operating/monitoring.md#nsquorumdeadletters
+        - alert: NsquorumLateFinishes
+          expr: max by (job) (nsquorum_problems{code="late_finishes"}) > 0
+          for: 5m
+          labels: {severity: ticket}
+          annotations:
+            summary: "Clients of {{ $labels.job }} may be dropping messages that keep failing"
+            manual: docs/operating/monitoring.md#nsquorumlatefinishes
+        - alert: NsquorumSlowDisk
+          expr: |
+            histogram_quantile(0.99, sum by (job, instance, le) (rate(nsquorum_storage_sync_seconds_bucket[5m]))) > 0.05
+          for: 15m
+          labels: {severity: ticket}
+          annotations:
+            summary: "One in a hundred syncs of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
+            manual: docs/operating/monitoring.md#nsquorumslowdisk
+        - alert: NsquorumLeaderChurn
+          expr: |
+            sum by (job) (increase(nsquorum_campaigns_total[5m])) > 0
+            or sum by (job) (increase(nsquorum_leaderships_lost_total{why=~"silence|slow_disk"}[5m])) > 0
+          for: 15m
+          labels: {severity: ticket}
+          annotations:
+            summary: "Topics of {{ $labels.job }} keep losing their leaders"
+            manual: docs/operating/monitoring.md#nsquorumleaderchurn
+        - alert: NsquorumClockWrong
+          expr: abs(nsquorum_clock_error_seconds) > 1
+          for: 15m
+          labels: {severity: ticket}
+          annotations:
+            summary: "The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
+            manual: docs/operating/monitoring.md#nsquorumclockwrong
+        - alert: NsquorumBackupOld
+          expr: |
+            time() - (
+              max by (job) (nsquorum_last_backup_timestamp_seconds)
+              or min by (job) (process_start_time_seconds and on (job, instance) nsquorum_build_info)
+            ) > 2 * 86400
+          for: 15m
+          labels: {severity: ticket}
+          annotations:
+            summary: "No backup of {{ $labels.job }} is known from the last two days"
+            manual: docs/operating/monitoring.md#nsquorumbackupold
+        - alert: NsquorumCertificateEnds
+          expr: nsquorum_certificate_expiry_timestamp_seconds - time() < 21 * 86400
+          for: 15m
+          labels: {severity: ticket}
+          annotations:
+            summary: "The TLS certificate of {{ $labels.instance }} has ended, or ends within 21 days"
+            manual: docs/operating/monitoring.md#nsquorumcertificateends
