@@ -28,6 +28,8 @@ const (
 	lastDelivery = 90 * time.Second // longer than a message's timeout
 )
 
+var authority = flag.String("tls-root-ca-file", "", "with it go-nsq uses TLS")
+
 type journal struct {
 	mutex        sync.Mutex
 	happens      string
@@ -43,6 +45,14 @@ func (j *journal) produce(name string, publish func(body string) error, stop <-c
 	for number := 0; ; number++ {
 		select {
 		case <-stop:
+			if failure != "" {
+				// A producer that no longer gets through loses nothing, and must not pass for that.
+				if time.Since(last) > lastDelivery {
+					log.Fatalf("%s does not recover: %s", name, failure)
+				}
+				time.Sleep(rest)
+				break
+			}
 			fmt.Printf("figure: %s: %d messages, %d errors, at most %.1f s without an OK\n", name, number, errors, longest.Seconds())
 			return
 		case <-time.After(rest):
@@ -96,6 +106,10 @@ func config() *nsq.Config {
 	config.LookupdPollInterval = 5 * time.Second
 	config.MaxAttempts = 0
 	config.MaxInFlight = 100
+	if *authority != "" {
+		config.TlsV1 = true
+		check(config.Set("tls_root_ca_file", *authority))
+	}
 	return config
 }
 
