@@ -40,10 +40,12 @@ pub enum Route {
     Sweep,
     /// Answers a [`Count`](crate::Count). Only a node asks it.
     Release,
+    /// Answers a [`Count`](crate::Count). Only a node asks it.
+    DropHeld,
 }
 
 impl Route {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 11] = [
         Self::ShowSettings,
         Self::ConfigureTopic,
         Self::ConfigureChannel,
@@ -54,6 +56,7 @@ impl Route {
         Self::Finish,
         Self::Sweep,
         Self::Release,
+        Self::DropHeld,
     ];
 
     /// Its path.
@@ -69,6 +72,7 @@ impl Route {
             Self::Finish => "/channel/finish",
             Self::Sweep => "/channel/sweep",
             Self::Release => "/topic/release",
+            Self::DropHeld => "/topic/drop_held",
         }
     }
 
@@ -123,6 +127,8 @@ pub enum Operation {
     /// Lets the messages of a topic without channels stop waiting for one, if all of them are kept. They then expire
     /// with `keep`.
     Release,
+    /// Drops the messages that no channel has yet. Refused unless the topic's next message gets this id.
+    DropHeld(Id),
 }
 
 /// What a [`Sweep`] does.
@@ -281,6 +287,7 @@ impl Request {
                 },
             ),
             Route::Release => Operation::Release,
+            Route::DropHeld => Operation::DropHeld(given.required("end")?),
         };
         match given.0.first() {
             Some((name, _)) => Err(invalid(format!(
@@ -304,6 +311,7 @@ impl Request {
             Operation::Finish(..) => Route::Finish,
             Operation::Sweep(..) => Route::Sweep,
             Operation::Release => Route::Release,
+            Operation::DropHeld(_) => Route::DropHeld,
         }
     }
 }
@@ -324,6 +332,7 @@ impl fmt::Display for Request {
         query.text("topic", Some(&self.topic));
         match &self.operation {
             Operation::ShowSettings | Operation::Release => {}
+            Operation::DropHeld(end) => query.text("end", Some(end)),
             Operation::Configure {
                 channel,
                 settings,

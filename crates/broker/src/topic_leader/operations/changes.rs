@@ -120,7 +120,7 @@ fn begin(operation: &Operation, leader: &mut Leader<'_>) -> Result<(Work, Option
     let (state, ids) = (&leader.topic.state, &leader.context.ids);
     if matches!(
         operation,
-        Operation::Discard(..) | Operation::Seek { .. } | Operation::Finish(..)
+        Operation::Discard(..) | Operation::Seek { .. } | Operation::Finish(..) | Operation::DropHeld(_)
     ) {
         check_unprotected(state)?;
     }
@@ -179,6 +179,14 @@ fn begin(operation: &Operation, leader: &mut Leader<'_>) -> Result<(Work, Option
         Operation::Release => {
             let is_kept = state.channels().len() == 0 && state.kept_from() <= state.purge_floor();
             let count = if is_kept { state.held_count() } else { 0 };
+            Ok((Work::Finished(count), (count > 0).then_some(Event::EmptyTopic)))
+        }
+        Operation::DropHeld(end) => {
+            // The event has no bound: it drops every message that is ahead of it in the pipeline, applied or not.
+            if ids.of(leader.pipeline.admitted_end()) != end.0 || leader.pipeline.to_judge().next().is_some() {
+                return Err(ErrorCode::Changed.because("messages were published since the preview"));
+            }
+            let count = state.held_count();
             Ok((Work::Finished(count), (count > 0).then_some(Event::EmptyTopic)))
         }
     }

@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use nsquorum_api::v1::{About, Action, ActionKind as Kind, Outcome, Route};
-use nsquorum_api::{Error, ErrorCode, Id, Operation, Peek, Position, Request, Selection, Sweep, SweepKind, Swept};
+use nsquorum_api::{
+    Count, Error, ErrorCode, Id, Operation, Peek, Position, Request, Selection, Sweep, SweepKind, Swept,
+};
 use nsquorum_broker::{AdminAction, NodeChange, NodeId, TopicMove, check_settings};
 use nsquorum_http::{Described, StatusCode};
 use nsquorum_protocol::TopicName;
@@ -194,9 +196,18 @@ impl HttpFrontend {
         } else {
             Effect::default()
         };
-        if !action.dry_run {
-            self.broker.administer(topic, admin).await?;
+        if action.dry_run {
+            return Ok(effect);
         }
+        if action.kind == Kind::EmptyTopic && action.as_of.is_some() {
+            // Only the leader knows of publishes that are under way.
+            let dropped = self.operate_on(topic, Operation::DropHeld(Id(effect.next_id))).await?;
+            let Count { count } =
+                serde_json::from_slice(&dropped).map_err(|why| ErrorCode::Unavailable.because(why))?;
+            let count = Some(count);
+            return Ok(Effect { count, ..effect });
+        }
+        self.broker.administer(topic, admin).await?;
         Ok(effect)
     }
 

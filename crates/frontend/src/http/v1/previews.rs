@@ -83,7 +83,7 @@ fn words(action: &Action, effect: &Effect) -> (String, String) {
         ),
         Kind::EmptyTopic => (
             format!("Drop {messages}"),
-            format!("No channel of {topic} has them yet. What comes as you confirm goes too. This cannot be undone."),
+            format!("No channel of {topic} has them yet. If more come first, none is dropped. This cannot be undone."),
         ),
         Kind::DeleteTopic => (format!("Delete {topic} with {messages}"), deletion),
         Kind::ConfigureTopic => (format!("Change {topic}"), settings(action)),

@@ -2,7 +2,7 @@
 
 use nsquorum_api::{ErrorCode, Id, Swept};
 
-use super::rig::{NOTHING, REQ, Rig};
+use super::rig::{DEDUP, NOTHING, REQ, Rig};
 use crate::figures::Oldest;
 use crate::topic_input::ChannelChange;
 
@@ -126,4 +126,42 @@ fn a_seek_to_the_previewed_end_drops_no_later_message() {
         (rig.refusal(&seek(2)), rig.unfinished("billing")),
         (ErrorCode::NotKept, vec![2])
     );
+}
+
+fn drop_held(end: u64) -> String {
+    format!("/topic/drop_held?end={}", Id(end))
+}
+
+#[test]
+fn emptying_a_topic_is_refused_behind_a_publish_that_its_preview_has_not_counted() {
+    let stages: [fn(&mut Rig); 3] = [|_| {}, Rig::propose, Rig::settle];
+    for settings in ["protect=off", DEDUP] {
+        for advance in stages {
+            let mut rig = without_channel(settings);
+            rig.publish("a");
+            let mut racing = rig.start_publish("b", 0);
+            advance(&mut rig);
+            assert_eq!(rig.refusal(&drop_held(2)), ErrorCode::Changed);
+            assert!(racing.try_recv().unwrap().is_ok());
+            assert_eq!((rig.count(&drop_held(3)), rig.figures().held), (2, 0));
+        }
+    }
+    let mut rig = without_channel("protect=on");
+    rig.publish("a");
+    assert_eq!(rig.refusal(&drop_held(2)), ErrorCode::Protected);
+}
+
+#[test]
+fn emptying_a_topic_spares_a_later_publish_also_if_it_is_proposed_again() {
+    for refusals in [0, 1] {
+        let mut rig = without_channel("protect=off");
+        rig.publish("a");
+        rig.refusals = refusals;
+        let mut emptied = rig.start(&drop_held(2));
+        rig.propose();
+        let mut later = rig.start_publish("b", 0);
+        rig.rest();
+        assert!(emptied.try_recv().unwrap().is_ok() && later.try_recv().unwrap().is_ok());
+        assert_eq!(rig.figures().held, 1, "after {refusals} refusals");
+    }
 }
