@@ -57,12 +57,9 @@ impl Snapshot {
     }
 
     fn node_checks(&self, node: &Node) -> Vec<Finding> {
-        let entry = node
-            .node
-            .id
-            .parse()
-            .ok()
-            .and_then(|id| self.sources.table.nodes.get(&NodeId::new(id)));
+        let id = node.node.id.parse().ok().map(NodeId::new);
+        let entry = id.and_then(|id| self.sources.table.nodes.get(&id));
+        let has_history = id.is_some_and(|id| self.sources.disk_use.contains_key(&id));
         let Some(entry) = entry.filter(|_| node.current) else {
             let fix = "Start the node, or upgrade it.";
             return vec![finding(
@@ -116,8 +113,18 @@ impl Snapshot {
             ),
             finding(
                 "disk_forecast",
-                (Some(full.is_none_or(|time| time > 7.0 * DAY_SECONDS)), Level::Warning),
-                shown(full, "it does not fill"),
+                (
+                    has_history.then(|| full.is_none_or(|time| time > 7.0 * DAY_SECONDS)),
+                    Level::Warning,
+                ),
+                shown(
+                    full,
+                    if has_history {
+                        "it does not fill"
+                    } else {
+                        "too little history"
+                    },
+                ),
                 "not full within a week",
                 "`nsquorum topic list --sort bytes` shows what takes the space.",
             ),

@@ -49,24 +49,31 @@ pub(crate) fn page<'a, T: Clone + 'a>(
 ) -> Result<List<T>, Error> {
     // Figures are not negative, so their bits have their order.
     let rank = |row: &T| figure(row).map_or(0, |figure| u64::MAX - figure.max(0.0).to_bits());
-    let mut rows: Vec<(u64, &T)> = rows.map(|row| (rank(row), row)).collect();
-    rows.sort_by_key(|(rank, _)| *rank);
-    let start = match after.map(|after| after.splitn(3, '/').collect::<Vec<_>>()).as_deref() {
-        None => Some(0),
-        Some(&[rank, first, second]) => {
-            let last = u64::from_str_radix(rank, 16).ok().map(|rank| (rank, [first, second]));
-            last.map(|last| rows.partition_point(|(rank, row)| (*rank, name(row)) <= last))
-        }
-        Some(_) => None,
-    };
-    let start = start.ok_or_else(|| ErrorCode::InvalidRequest.because("after is not from a page before"))?;
-    let end = rows.len().min(start + limit_of(limit)?);
-    let last = rows[start..end].last().filter(|_| end < rows.len());
+    let mut rows: Vec<(u64, usize, &T)> = rows.enumerate().map(|(place, row)| (rank(row), place, row)).collect();
+    let (total, limit) = (rows.len() as u64, limit_of(limit)?);
+    if let Some(after) = after {
+        let last = cursor(after).ok_or_else(|| ErrorCode::InvalidRequest.because("after is not from a page before"))?;
+        rows.retain(|(rank, _, row)| (*rank, name(row)) > last);
+    }
+    // Only the page is sorted: each open console asks for a few of thousands of rows, again and again.
+    let (order, has_more) = (|row: &(u64, usize, &T)| (row.0, row.1), rows.len() > limit);
+    if has_more {
+        rows.select_nth_unstable_by_key(limit, order);
+        rows.truncate(limit);
+    }
+    rows.sort_unstable_by_key(order);
+    let last = rows.last().filter(|_| has_more);
     Ok(List {
-        items: rows[start..end].iter().map(|(_, row)| (*row).clone()).collect(),
-        total: rows.len() as u64,
-        next: last.map(|(rank, row)| format!("{rank:x}/{}", name(row).join("/"))),
+        items: rows.iter().map(|(.., row)| (*row).clone()).collect(),
+        total,
+        next: last.map(|(rank, _, row)| format!("{rank:x}/{}", name(row).join("/"))),
     })
+}
+
+/// The rank and name of a page's last row.
+fn cursor(after: &str) -> Option<(u64, [&str; 2])> {
+    let (rank, name) = after.split_once('/')?;
+    Some((u64::from_str_radix(rank, 16).ok()?, name.split_once('/')?.into()))
 }
 
 #[cfg(test)]

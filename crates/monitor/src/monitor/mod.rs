@@ -22,9 +22,11 @@ use crate::table::{Now, Table};
 use crate::wire::ClientRow;
 use exchange::Calls;
 
-/// So long one snapshot answers all requests, and one status of the replicas serves all snapshots.
-const SNAPSHOT_FOR: Duration = Duration::from_secs(1);
-const STATUS_FOR: Duration = Duration::from_secs(2);
+/// So long one snapshot answers all requests, and one status of the replicas serves all snapshots. Each takes
+/// time for every topic, and nodes report their figures no more often.
+const REUSED_FOR: Duration = Duration::from_secs(2);
+/// With more topics than this, both are reused twice as long, so that open consoles stay cheap.
+const MANY_TOPICS: usize = 1000;
 /// Up to this age a status is used while the next one is gathered, which may take two seconds.
 const STATUS_AGE_MAX: Duration = Duration::from_secs(6);
 /// Minutes of history that a forecast of a disk needs.
@@ -151,6 +153,13 @@ impl Monitor {
         self.last_snapshot()
     }
 
+    fn reused_for(&self) -> Duration {
+        match self.0.broker.topic_count() > MANY_TOPICS {
+            true => 2 * REUSED_FOR,
+            false => REUSED_FOR,
+        }
+    }
+
     fn last_snapshot(&self) -> Option<Arc<Snapshot>> {
         self.0.cache.lock().snapshot.clone()
     }
@@ -161,7 +170,7 @@ impl Monitor {
         let _building = self.0.building.lock().await;
         let is_recent = |snapshot: &Arc<Snapshot>| {
             Arc::ptr_eq(&snapshot.sources.status, &status)
-                && self.now().at.since(snapshot.sources.now.at) < SNAPSHOT_FOR
+                && self.now().at.since(snapshot.sources.now.at) < self.reused_for()
         };
         if let Some(snapshot) = self.last_snapshot().filter(is_recent) {
             return Ok(snapshot);
@@ -199,7 +208,7 @@ impl Monitor {
 
     /// A recent status of nodes and replicas.
     pub async fn status(&self) -> Result<Arc<ClusterStatus>, Error> {
-        if let Some(status) = self.status_within(STATUS_FOR) {
+        if let Some(status) = self.status_within(self.reused_for()) {
             return Ok(status);
         }
         let Some(older) = self.status_within(STATUS_AGE_MAX) else {

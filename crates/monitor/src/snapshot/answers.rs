@@ -73,7 +73,7 @@ impl Snapshot {
             ),
         };
         let (topics, nodes) = (&self.topics, &self.nodes);
-        let totals = Totals {
+        let totals = self.totals.get_or_init(|| Totals {
             topics: topics.len() as u64,
             topics_unknown: topics.iter().filter(|topic| !topic.current).count() as u64,
             channels: self.channels.len() as u64,
@@ -87,7 +87,7 @@ impl Snapshot {
                 .filter(|node| node.current)
                 .filter_map(|node| node.publish_p99_seconds)
                 .reduce(f64::max),
-        };
+        });
         Overview {
             cluster_name: self.sources.settings.cluster_name.clone(),
             time: self.sources.now.wall,
@@ -96,7 +96,7 @@ impl Snapshot {
             advice: advice.to_owned(),
             problems: self.problems.iter().take(OVERVIEW_PROBLEMS_MAX).cloned().collect(),
             problem_count: warnings,
-            totals,
+            totals: totals.clone(),
             nodes: nodes.clone(),
             last_backup: self.last_backup(),
             audit_topic: self.sources.settings.audit_topic.clone(),

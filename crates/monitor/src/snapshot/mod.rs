@@ -6,10 +6,10 @@ mod nodes;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use nsquorum_api::cluster::node_name;
-use nsquorum_api::v1::{Channel, Node, NodeName, Topic};
+use nsquorum_api::v1::{Channel, Node, NodeName, Topic, Totals};
 use nsquorum_api::{Problem, ProblemCode, Severity, State};
 use nsquorum_broker::{ClusterStatus, Health, LateChannel};
 use nsquorum_ids::{GroupId, NodeId};
@@ -41,6 +41,8 @@ pub(crate) struct Sources {
 pub struct Snapshot {
     pub(crate) sources: Sources,
     names: BTreeMap<NodeId, NodeName>,
+    /// Every page of the console asks for these sums over all rows.
+    totals: OnceLock<Totals>,
     /// The worst first.
     pub problems: Vec<Problem>,
     /// By name.
@@ -113,6 +115,7 @@ impl Snapshot {
         let mut snapshot = Self {
             sources,
             names,
+            totals: OnceLock::new(),
             problems: Vec::new(),
             topics,
             channels,
