@@ -53,6 +53,8 @@ const STEPS = {
   "search, order and pages of lists": views.lists,
   "keyboard": views.keyboard,
   "updates": views.updates,
+  "following a topic": views.follow,
+  "a page of 50 topics is small": views.pageSize,
   "a node dies": nodeDies,
   "every view without the node": ({ tab, ids }) => views.visitAll(tab, ids, changesWithoutANode),
   "actions on a topic": actions.onTopic,

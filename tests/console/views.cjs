@@ -4,6 +4,8 @@ const assert = require("node:assert/strict");
 const { Tab } = require("./browser.cjs");
 const { BILLING, shown } = require("./workload.cjs");
 
+const PAGE_BYTES_MAX = 30000;
+
 /** The name of each view, its query, and texts that it must show. */
 function allViews(ids) {
   const [topic, held] = ["invoices", { topic: "payments", channel: "held" }];
@@ -12,9 +14,9 @@ function allViews(ids) {
     ["problems", {}, ["billing"]],
     ["topics", {}, ["invoices", "payments"]],
     ["channels", {}, ["payments / ledger"]],
-    ["topic", { topic }, ["archive", "Guarantees", "Leader", shown("client"), shown("agent")]],
+    ["topic", { topic }, ["archive", "Guarantees", "for 7 days", "Leader", shown("client"), shown("agent")]],
     ["topic", { topic, tab: "messages" }, [shown("body"), shown("key"), shown("order")]],
-    ["topic", { topic: "payments", tab: "scheduled" }, ["comes in an hour"]],
+    ["topic", { topic: "payments", tab: "scheduled" }, ["comes in an hour", "Scheduled 1"]],
     ["topic", { topic, tab: "dead" }, ["Redrive 5…"]],
     ["topic", { topic, tab: "settings" }, ["dedup_key", "given"]],
     ["topic", { topic, tab: "audit" }, [shown("reason")]],
@@ -24,10 +26,10 @@ function allViews(ids) {
     ["message", { topic, id: ids.json }, ['"total": 1190.00', "90071992547409931"]],
     ["dead", {}, ["invoices / billing"]],
     ["dead", BILLING, [shown("body"), shown("key"), shown("order"), "INV-parked", "archive waiting"]],
-    ["nodes", {}, ["queue1", "queue2", "queue3", "Largest topics", "sync time"]],
+    ["nodes", {}, ["queue1", "queue2", "queue3", "Largest topics", "sync time", "queue1, queue2, queue3"]],
     ["clients", {}, [shown("client"), shown("agent"), "ledger-1"]],
-    ["audit", { topic }, [shown("reason"), "on-call"]],
-    ["search", { q: "INV-88213" }, [ids.json, "its key"]],
+    ["audit", { topic }, [shown("reason"), "on-call", /Read/]],
+    ["search", { q: "INV-88213" }, [ids.json, "its key", "Found 1 message"]],
     ["search", { q: "ledger" }, ["payments / ledger"]],
     ["sign-in", {}, ["Token"]],
     ["topic", { topic: "missing" }, ["TOPIC_NOT_FOUND"]],
@@ -46,6 +48,7 @@ async function visitAll(tab, ids, isThorough) {
 async function emptyViews(tab) {
   for (const [view, command] of [
     ["", "nsquorum tail"],
+    ["problems", "nsquorum doctor"],
     ["dead", "max_attempts=5"],
     ["clients", "nsquorum tail"],
   ]) {
@@ -96,6 +99,7 @@ async function bodies({ tab, ids }) {
   await tab.sees("7b 22 70 6f", "pre");
   await tab.go("message", { topic: "invoices", id: ids.binary });
   await tab.sees("ff fe 00 41", "pre");
+  assert.deepEqual(await page.locator(".parts").first().locator("span").allInnerTexts(), ["acme", "INV-binary"]);
   const link = page.getByRole("link", { name: "Download" });
   const [download] = await Promise.all([page.waitForEvent("download"), tab.press(link)]);
   const bytes = await (await download.createReadStream()).toArray();
@@ -162,4 +166,35 @@ async function updates({ tab, cluster }) {
   await tab.checkText();
 }
 
-module.exports = { bodies, emptyViews, keyboard, lists, roles, updates, visitAll };
+/** A list of messages stands still until Follow is chosen. Then new messages that fit the filter come at its top. */
+async function follow({ tab, cluster }) {
+  const { page } = tab;
+  const topic = "followed";
+  await cluster.publish({ topic }, "wanted 1");
+  await tab.go("topic", { topic, tab: "messages" });
+  await tab.sees("Snapshot", "#liveness");
+  await page.getByLabel("Contains").fill("wanted");
+  await page.getByLabel("Follow").press("Space");
+  await tab.follow(page.getByRole("button", { name: "Filter" }));
+  await tab.sees("Live", "#liveness");
+  for (const body of ["other", "wanted 2"]) await cluster.publish({ topic }, body);
+  await tab.sees("wanted 2");
+  assert.deepEqual(await page.locator(".excerpt").allInnerTexts(), ["wanted 2", "wanted 1"]);
+  const after = await cluster.get("topic", { topic });
+  assert.deepEqual([after.topic.waiting, after.channels], [3, []]);
+  await tab.checkText();
+  await tab.go("topics");
+  await cluster.act({ kind: "delete_topic", topic });
+}
+
+async function pageSize({ tab, cluster }) {
+  const topics = Array.from({ length: 50 }, (_, number) => `invoices.${10000 + number}`);
+  for (const topic of topics) await cluster.publish({ topic }, "waits");
+  await cluster.untilState("ok");
+  const { length } = await (await tab.go("topics", { q: "invoices.*" })).body();
+  assert.equal(await tab.page.locator("tbody tr").count(), topics.length);
+  assert.ok(length <= PAGE_BYTES_MAX, `the page has ${length} bytes`);
+  for (const topic of topics) await cluster.act({ kind: "delete_topic", topic });
+}
+
+module.exports = { bodies, emptyViews, follow, keyboard, lists, pageSize, roles, updates, visitAll };

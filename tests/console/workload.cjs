@@ -32,7 +32,7 @@ async function fill(cluster) {
   await invoice("INV-parked", hostile("order"), "waits behind a dead letter");
   ids.json = await invoice("INV-88213", "C-20417", '{"poison":true,"total":1190.00,"ref":90071992547409931}');
   for (let number = 2; number < DEAD_LETTERS; number++) await invoice(`INV-${number}`, `C-${number}`, "poison");
-  ids.binary = await invoice("INV-binary", "C-binary", Buffer.from([0xff, 0xfe, 0x00, 0x41]));
+  ids.binary = await invoice("acme\nINV-binary", "C-binary", Buffer.from([0xff, 0xfe, 0x00, 0x41]));
   await cluster.publish({ topic: "payments", defer: 3600000 }, "comes in an hour");
   ids.held = await cluster.publishOne({ topic: "payments" }, "held by a consumer");
 

@@ -13,7 +13,10 @@ use crate::widgets::table::Table;
 pub(super) fn table(context: &Context<'_>, records: &[AuditRecord]) -> Block {
     let mut table = Table::new("Audit", "When|Who|What|~Reason|~Outcome");
     for record in records {
+        // A read is recorded before its answer, and never gets a status.
+        let is_read = record.status.is_none() && record.what.starts_with("GET ");
         let outcome = match record.status {
+            None if is_read => tag("dim", "Read"),
             None => tag("warn", "Unknown"),
             Some(..300) => tag("ok", "Done"),
             Some(status @ ..500) => tag("bad", format!("Refused, {status}")),
@@ -21,13 +24,15 @@ pub(super) fn table(context: &Context<'_>, records: &[AuditRecord]) -> Block {
         };
         let who = record.identity.as_ref().map(bold).unwrap_or_default() + record.address.as_ref().map(dim);
         let cells = vec![
-            text(context.moment(record.time)) + small(format!("at {}", record.node)).class("wide"),
+            text(context.moment(record.time))
+                + small(format!("at {}", record.node)).class("wide")
+                + wrapped("narrow", outcome.clone()),
             wrapped("free", who),
             code(&record.what).class("free long"),
             text(record.reason.as_deref().unwrap_or_default()).class("free"),
             outcome,
         ];
-        table.row(&record.request, "", cells);
+        table.row(&record.request, if is_read { "dim" } else { "" }, cells);
     }
     Block::table_or_empty(
         table,

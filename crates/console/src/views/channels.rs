@@ -6,8 +6,7 @@ use nsquorum_display::{duration, number};
 use super::parts::{self, as_of, channel_href, channel_name, count, per_second, row_class};
 use crate::context::Context;
 use crate::widgets::block::{Block, View};
-use crate::widgets::form::Field;
-use crate::widgets::inline::{Line, dim, link, spark, tag, text};
+use crate::widgets::inline::{Line, dim, link, small, spark, tag, text};
 use crate::widgets::plot::Plot;
 use crate::widgets::table::Table;
 
@@ -21,7 +20,10 @@ pub(super) fn state(context: &Context<'_>, channel: &Channel) -> Line {
         State::Paused => tag("dim", "Paused"),
         State::NoConsumer => tag("warn", "No consumer"),
         State::Stuck => tag("bad", "Stuck"),
-        State::Late => tag("warn", "Late"),
+        State::Late => {
+            let estimate = channel.done_in_seconds.map(duration);
+            tag("warn", "Late") + estimate.map(|time| small(format!("catches up in {time}")))
+        }
         State::Parked => tag(
             "warn",
             format!("{} parked", channel.parked.map_or("Some".to_owned(), number)),
@@ -118,6 +120,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     parts::sortable(context, &mut table, sort, &columns);
     let states = [
         "no_leader",
+        "unknown",
         "paused",
         "no_consumer",
         "stuck",
@@ -127,21 +130,12 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         "behind",
         "keeps_up",
     ];
-    let filter = vec![
-        Field::text("q", "Name", "A part of a name, or invoices.*", query.text("q")),
-        Field::select("state", "State", query.text("state"), parts::options("any", &states)),
-        Field::hidden("sort", query.text("sort")),
-    ];
-    let summary = format!("{} of {}", list.items.len(), number(list.total));
-    let card = Block::untitled(vec![
-        Block::Filter(filter),
-        Block::table_or_empty(
-            table,
-            "No channel fits. A consumer makes one:",
-            "nsquorum tail TOPIC --channel NAME",
-        ),
-        parts::pager(context, summary, "after", list.next),
-    ]);
+    let table = Block::table_or_empty(
+        table,
+        "No channel fits. A consumer makes one:",
+        "nsquorum tail TOPIC --channel NAME",
+    );
+    let card = parts::filtered_list(context, list, &states, table);
     Ok(View::new(
         "Channels",
         text("Each channel gets its own copy of a topic's messages."),

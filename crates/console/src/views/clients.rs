@@ -52,8 +52,9 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
             .iter()
             .map(|topic| link(topic_href(topic, ""), text(topic)));
         let targets = (!client.publishes_to.is_empty()).then(|| dim("publishes to") + targets.collect::<Line>());
-        let about = small(&client.hostname)
-            + client.identity.as_ref().map(|identity| small(format!("· {identity}")))
+        let about = Line::default()
+            + (client.hostname != client.client_id).then(|| small(&client.hostname))
+            + client.identity.as_ref().map(|identity| small(format!("as {identity}")))
             + client.tls.then(|| tag("ok", "TLS"));
         let if_consumer = |line: Line| consumed.map(|_| line).unwrap_or_default();
         let cells = vec![

@@ -197,8 +197,8 @@ fn letter_rows(context: &Context<'_>, letter: &Message, parked: Option<&Vec<Mess
     let cells = |message: &Message, last: Line| {
         let name = message
             .dedup_key
-            .as_ref()
-            .map_or_else(|| messages::excerpt(message), text);
+            .as_deref()
+            .map_or_else(|| messages::excerpt(message), parts::key);
         name.class("subject")
             + message_id(message.id).class("wide")
             + code(context.moment(message.timestamp)).class("dim")
@@ -211,7 +211,7 @@ fn letter_rows(context: &Context<'_>, letter: &Message, parked: Option<&Vec<Mess
     let key = letter
         .order_key
         .as_ref()
-        .map(|key| wrapped("group row", bold(key) + behind));
+        .map(|key| wrapped("group row", parts::key(key).class("b") + behind));
     let cause = tag("bad", letter.death.as_ref().map_or("Failed", message::cause));
     let own = nav_link(
         context.query.with("id", &letter.id.to_string()),

@@ -7,7 +7,7 @@ use nsquorum_display::{Body, BodyForm, TokenKind, bytes, counted};
 use super::parts::{self, channel_href, message_id, topic_href};
 use crate::context::Context;
 use crate::widgets::block::{Block, View};
-use crate::widgets::inline::{Line, bold, code, copy, dim, joined, link, small, styled, tag, text, wrapped};
+use crate::widgets::inline::{Line, bold, copy, dim, joined, link, small, styled, tag, text, wrapped};
 use crate::widgets::table::Table;
 
 /// 64 KiB of line ends would be that many lines. The hex form of 64 KiB fits.
@@ -32,7 +32,7 @@ pub(super) fn state_tag(state: Option<State>) -> Line {
 
 pub(super) fn cause(death: &Death) -> &str {
     match death.cause.as_str() {
-        "requeue" => "Requeued",
+        "requeue" => "Failed",
         "timeout" => "Timed out",
         "disconnect" => "Disconnected",
         other => other,
@@ -91,7 +91,7 @@ fn channel_row(context: &Context<'_>, detail: &MessageDetail, place: &Whereabout
         text(format!("{} at {}", cause(death), context.moment(death.time))) + death.consumer.as_ref().map(dim)
     });
     let parked = place.parked.filter(|parked| *parked > 0);
-    let parked = parked.map(|parked| small(format!("{} parked behind it", counted(parked, "message"))));
+    let parked = parked.map(|parked| small(format!("{} parked behind it", counted(parked, "message"))).class("block"));
     vec![
         link(
             channel_href("channel", &detail.topic, &place.channel),
@@ -124,7 +124,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         table.row(&place.channel, "", channel_row(context, &detail, place));
     }
     let channels = Block::table_or_empty(table, "The topic has no channel.", "nsquorum channel create TOPIC NAME");
-    let key = |key: &Option<String>| key.as_ref().map_or_else(|| dim("none"), code);
+    let key = |key: &Option<String>| key.as_deref().map_or_else(|| dim("none"), parts::key);
     let facts = Block::Facts(vec![
         ("Dedup key", key(&message.dedup_key)),
         ("Order key", key(&message.order_key)),

@@ -25,7 +25,11 @@ pub(super) fn excerpt(message: &Message) -> Line {
 pub(super) fn keys(message: &Message) -> Line {
     wrapped(
         "free",
-        message.dedup_key.as_ref().map(text).unwrap_or_default() + message.order_key.as_ref().map(dim),
+        message.dedup_key.as_deref().map(parts::key).unwrap_or_default()
+            + message
+                .order_key
+                .as_deref()
+                .map(|key| parts::key(key).class("small block")),
     )
 }
 

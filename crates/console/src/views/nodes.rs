@@ -182,25 +182,45 @@ fn jobs(jobs: &[Job]) -> Block {
     )
 }
 
+/// What one check has found: once if all its nodes agree, and otherwise for each node.
+fn found(alike: &[Finding]) -> Line {
+    if alike.iter().all(|finding| finding.value == alike[0].value) {
+        return prose(&alike[0].value);
+    }
+    let of_node = |finding: &Finding| {
+        let node = finding.node.as_ref().map(|node| dim(format!("on {}", node.name)));
+        wrapped("block", prose(&finding.value) + node)
+    };
+    alike.iter().map(of_node).collect()
+}
+
+/// Nodes share a row if a check gives them the same result and advice.
 fn checks(mut findings: Vec<Finding>) -> Block {
-    findings.sort_by_key(|finding| Reverse(finding.level));
+    fn row_of(finding: &Finding) -> (Reverse<Level>, [&str; 3]) {
+        (Reverse(finding.level), [&finding.check, &finding.limit, &finding.fix])
+    }
+    findings.sort_by(|one, other| row_of(one).cmp(&row_of(other)));
     let mut table = Table::new("Checks", "Check|Result|Found|~Wanted");
-    for finding in findings {
+    for alike in findings.chunk_by(|one, other| row_of(one) == row_of(other)) {
+        let finding = &alike[0];
         let result = match finding.level {
             Level::Ok => tag("ok", "Fine"),
             Level::Unknown => tag("dim", "Unknown"),
             Level::Warning => tag("warn", "Warning"),
             Level::Failure => tag("bad", "Failure"),
         };
-        let node = finding.node.map(|node| node.name).unwrap_or_default();
+        let nodes = alike
+            .iter()
+            .filter_map(|finding| Some(finding.node.as_ref()?.name.as_str()));
+        let nodes = nodes.collect::<Vec<_>>().join(", ");
         let fix = (finding.level > Level::Unknown).then(|| prose(&finding.fix).class("small block"));
         let cells = vec![
-            bold(finding.check.replace('_', " ")) + dim(&node),
+            bold(finding.check.replace('_', " ")) + small(&nodes).class("free"),
             result,
-            wrapped("free long", prose(&finding.value) + fix),
+            wrapped("free long", found(alike) + fix),
             prose(&finding.limit).class("dim free"),
         ];
-        table.row(format!("{} {node}", finding.check), "", cells);
+        table.row(format!("{} {nodes}", finding.check), "", cells);
     }
     Block::Table(table)
 }
@@ -227,6 +247,14 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
             vec![running.map_or_else(failed, |list| jobs(&list.items))],
         ),
     ];
+    let verdict = findings.as_ref().ok().map(|list| {
+        let count = |level| list.items.iter().filter(|finding| finding.level == level).count() as u64;
+        let (failures, warnings) = (
+            counted(count(Level::Failure), "failure"),
+            counted(count(Level::Warning), "warning"),
+        );
+        text(format!("The checks below have found {failures} and {warnings}."))
+    });
     let findings = findings.map_or_else(failed, |list| checks(list.items));
     let blocks = vec![
         Block::Group("nodes", nodes.iter().map(|node| card(context, node)).collect()),
@@ -242,7 +270,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         tools: last_backup(context),
         ..View::new(
             "Nodes",
-            text(format!("{up} of {} up.", counted(nodes.len() as u64, "node"))),
+            text(format!("{up} of {} up.", counted(nodes.len() as u64, "node"))) + verdict,
             blocks,
         )
     })

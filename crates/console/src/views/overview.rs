@@ -87,6 +87,14 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
 pub(super) async fn all_problems(context: &Context<'_>) -> Result<View, Failure> {
     let after = context.query.get("after");
     let list = context.get(GetProblems { limit: None, after }).await?;
+    if list.total == 0 {
+        let hint = Block::empty(
+            "This checks whether the cluster is also fit for production:",
+            "nsquorum doctor",
+        );
+        let lead = text("Nothing needs attention.");
+        return Ok(View::new("Problems", lead, vec![Block::untitled(vec![hint])]));
+    }
     let summary = format!("{}, the worst first.", counted(list.total, "problem"));
     let pager = parts::pager(
         context,

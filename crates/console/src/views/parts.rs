@@ -1,12 +1,13 @@
 //! Figures, links and cards that several views show.
 
-use nsquorum_api::v1::{Failure, History, Sort};
+use nsquorum_api::v1::{Failure, History, List, Sort};
 use nsquorum_api::{Id, Problem, ProblemCode, Severity, Timestamp};
 use nsquorum_display::{duration, number, rate};
 
 use crate::context::{Context, href};
 use crate::widgets::block::Block;
 use crate::widgets::chart::{Chart, Series, Unit};
+use crate::widgets::form::Field;
 use crate::widgets::inline::{Line, bold, code, dim, icon, joined, link, prose, small, styled, text, wrapped};
 use crate::widgets::table::Table;
 
@@ -79,6 +80,11 @@ pub(super) fn message_id(id: Id) -> Line {
     joined(code(zeros).class("dim zeros") + code(rest)).class("id")
 }
 
+/// A dedup key or an order key. Line feeds join the parts of a key, so they are no cause for a mark.
+pub(super) fn key(key: &str) -> Line {
+    wrapped("parts", key.split('\n').map(text).collect())
+}
+
 pub(super) fn message_link(topic: &str, id: Id) -> Line {
     link(
         href("message", &[("topic", topic), ("id", &id.to_string())]),
@@ -123,6 +129,18 @@ pub(super) fn pager(context: &Context<'_>, summary: String, cursor: &str, next: 
     let first = (!context.query.text(cursor).is_empty()).then(|| step("", "First page"));
     let steps = Line::default() + first + next.map(|next| step(&next, "Next page"));
     Block::Row("bar row", small(summary) + wrapped("row end", steps))
+}
+
+/// A page of topics or channels, between its filter and its pager.
+pub(super) fn filtered_list<Row>(context: &Context<'_>, list: List<Row>, states: &[&str], table: Block) -> Block {
+    let query = &context.query;
+    let filter = Block::Filter(vec![
+        Field::text("q", "Name", "A part of a name, or invoices.*", query.text("q")),
+        Field::select("state", "State", query.text("state"), options("any", states)),
+        Field::hidden("sort", query.text("sort")),
+    ]);
+    let summary = format!("{} of {}", list.items.len(), number(list.total));
+    Block::untitled(vec![filter, table, pager(context, summary, "after", list.next)])
 }
 
 /// Values and labels for a filter, from the words of the API.

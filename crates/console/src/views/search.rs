@@ -80,8 +80,12 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         .as_ref()
         .map_or_else(|failure| vec![parts::failed(failure)], |found| hits(context, found));
     blocks.push(Block::Card("Messages", Line::default(), messages));
+    let hits = found
+        .as_ref()
+        .map(|found| counted(found.hits.len() as u64, "message") + ", ");
     let names = format!(
-        "{} and {} fit",
+        "Found {}{} and {} for",
+        hits.unwrap_or_default(),
         counted(topics.total, "topic"),
         counted(channels.total, "channel")
     );

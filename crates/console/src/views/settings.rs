@@ -55,6 +55,13 @@ fn key_words(rule: &str) -> String {
     }
 }
 
+/// `7 days` for `168h`. A span that is no whole number of days stays as it is.
+fn span_words(span: &str) -> String {
+    let hours = span.strip_suffix('h').and_then(|hours| hours.parse::<u64>().ok());
+    let whole_days = hours.filter(|hours| hours.is_multiple_of(24));
+    whole_days.map_or_else(|| span.to_owned(), |hours| counted(hours / 24, "day"))
+}
+
 pub(super) fn table(settings: Option<&SettingValues>) -> Block {
     let Some(settings) = settings else {
         return Block::Row("bar", unknown());
@@ -109,7 +116,7 @@ pub(super) fn guarantees(detail: &TopicDetail) -> Block {
         Some(found.collect::<Vec<_>>().join(", ")).filter(|list| !list.is_empty())
     };
     let once = value(settings, "dedup_key").map(|rule| {
-        let window = value(settings, "dedup_window").unwrap_or("the default time");
+        let window = span_words(value(settings, "dedup_window").unwrap_or("the default time"));
         let duplicates = detail
             .duplicates
             .map(|count| small(format!("· {}", counted(count, "duplicate"))));
@@ -122,7 +129,7 @@ pub(super) fn guarantees(detail: &TopicDetail) -> Block {
     let dead = channels_with("max_attempts", |channel, limit| {
         format!("after attempt {limit} on {channel}")
     });
-    let kept = value(settings, "keep").map(|span| prose(&format!("for {span} after publication")));
+    let kept = value(settings, "keep").map(|span| prose(&format!("for {} after publication", span_words(span))));
     let facts = vec![
         (
             "Stored once",

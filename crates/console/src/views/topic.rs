@@ -82,14 +82,15 @@ fn tools(context: &Context<'_>, detail: &TopicDetail) -> Line {
 }
 
 fn tabs(detail: &TopicDetail, open: &str) -> Block {
-    let deferred: u64 = detail.channels.iter().filter_map(|channel| channel.deferred).sum();
+    // The tab opens with the fullest channel. A sum would count a message once for each channel.
+    let deferred = detail.channels.iter().filter_map(|channel| channel.deferred).max();
     let dead = detail.topic.dead.filter(|dead| *dead > 0);
     let tabs = [
         ("", text("Channels")),
         ("messages", text("Messages")),
         (
             "scheduled",
-            text("Scheduled") + (deferred > 0).then(|| small(number(deferred))),
+            text("Scheduled") + deferred.filter(|count| *count > 0).map(number).map(small),
         ),
         (
             "dead",

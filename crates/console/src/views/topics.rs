@@ -1,12 +1,11 @@
 //! Lists of topics.
 
 use nsquorum_api::v1::{ActionKind, Failure, GetTopics, Sort, Topic, TopicState as State};
-use nsquorum_display::{bytes, counted, number};
+use nsquorum_display::{bytes, counted};
 
 use super::parts::{self, as_of, count, known, per_second, row_class, seconds, topic_href};
 use crate::context::{Context, href};
 use crate::widgets::block::{Block, View};
-use crate::widgets::form::Field;
 use crate::widgets::inline::{Line, bold, dim, link, tag, text};
 use crate::widgets::table::Table;
 
@@ -68,21 +67,12 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     ];
     parts::sortable(context, &mut table, sort, &columns);
     let states = ["no_leader", "unknown", "paused", "no_channel", "attention", "ok"];
-    let filter = vec![
-        Field::text("q", "Name", "A part of a name, or invoices.*", query.text("q")),
-        Field::select("state", "State", query.text("state"), parts::options("any", &states)),
-        Field::hidden("sort", query.text("sort")),
-    ];
-    let summary = format!("{} of {}", list.items.len(), number(list.total));
-    let card = Block::untitled(vec![
-        Block::Filter(filter),
-        Block::table_or_empty(
-            table,
-            "No topic fits. The first message makes one:",
-            "echo hello | nsquorum pub TOPIC",
-        ),
-        parts::pager(context, summary, "after", list.next),
-    ]);
+    let table = Block::table_or_empty(
+        table,
+        "No topic fits. The first message makes one:",
+        "echo hello | nsquorum pub TOPIC",
+    );
+    let card = parts::filtered_list(context, list, &states, table);
     let totals = &context.overview.totals;
     let lead = format!(
         "{} with {}.",

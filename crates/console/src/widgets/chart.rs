@@ -27,10 +27,11 @@ impl Unit {
 
     /// A round distance between lines of the grid that leaves room for this value.
     fn band(self, highest: f64) -> f64 {
+        // Labels are rounded to whole minutes, hours or days, so a line at 150 s would read 2 min.
         let unit = match (self, highest) {
-            (Self::Seconds, 259_200.0..) => 86_400.0,
-            (Self::Seconds, 10_800.0..) => 3600.0,
-            (Self::Seconds, 180.0..) => 60.0,
+            (Self::Seconds, 108_000.0..) => 86_400.0,
+            (Self::Seconds, 5400.0..) => 3600.0,
+            (Self::Seconds, 90.0..) => 60.0,
             _ => 1.0,
         };
         let least = (highest / unit / BANDS).max(1.0);
@@ -132,5 +133,16 @@ fn drop_crowded_texts(events: &mut [Label]) {
         } else {
             event.text.clear();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{BANDS, Unit};
+
+    #[test]
+    fn the_lines_of_a_time_axis_lie_where_their_labels_say() {
+        let tops = [140.0, 8000.0, 200_000.0].map(|highest| (Unit::Seconds.band(highest) * BANDS) as u64);
+        assert_eq!(tops, [3 * 60, 3 * 3600, 3 * 86_400]);
     }
 }

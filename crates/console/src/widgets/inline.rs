@@ -18,9 +18,35 @@ impl Text {
     }
 }
 
+/// The attribute `class` with a space before it, or nothing if there are no classes.
+#[derive(Clone, Template)]
+#[template(
+    ext = "html",
+    source = r#"{% if !names.is_empty() %} class="{{ names }}"{% endif %}"#
+)]
+pub(crate) struct Classes {
+    names: String,
+}
+
+impl Classes {
+    pub(super) fn of(names: &str) -> Self {
+        Self {
+            names: names.to_owned(),
+        }
+    }
+
+    pub(super) fn add(&mut self, names: &str) {
+        self.names
+            .extend((!self.names.is_empty() && !names.is_empty()).then_some(' '));
+        self.names.push_str(names);
+    }
+}
+
 #[derive(Clone)]
 enum Shape {
     Text(Text),
+    /// Without an element of its own.
+    Bare(Text),
     Code(Text),
     /// Without spaces between its parts.
     Joined(Vec<Inline>),
@@ -42,7 +68,7 @@ enum Shape {
 #[derive(Clone, Template)]
 #[template(path = "inline.html", whitespace = "suppress")]
 pub(crate) struct Inline {
-    class: String,
+    class: Classes,
     shape: Shape,
 }
 
@@ -58,7 +84,7 @@ pub(crate) struct Line {
 
 impl Line {
     fn of(class: &str, shape: Shape) -> Self {
-        let class = class.to_owned();
+        let class = Classes::of(class);
         Self {
             parts: vec![Inline { class, shape }],
         }
@@ -67,7 +93,18 @@ impl Line {
     /// Adds CSS classes to the first part.
     pub(crate) fn class(mut self, class: &str) -> Self {
         if let Some(first) = self.parts.first_mut() {
-            first.class = format!("{} {class}", first.class);
+            first.class.add(class);
+        }
+        self
+    }
+
+    /// A lone plain or grey text needs no element inside a table's cell: the cell takes its class.
+    pub(super) fn merged_into(mut self, cell: &mut Classes) -> Self {
+        if let [Inline { class, shape }] = &mut self.parts[..]
+            && let ("" | "dim", Shape::Text(text)) = (class.names.as_str(), &*shape)
+        {
+            cell.add(&class.names);
+            *shape = Shape::Bare(text.clone());
         }
         self
     }

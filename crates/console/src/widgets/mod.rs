@@ -21,6 +21,7 @@ embeddable!(
     block::Block,
     chart::Chart,
     form::Field,
+    inline::Classes,
     inline::Inline,
     inline::Line,
     inline::Text,

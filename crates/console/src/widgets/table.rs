@@ -2,11 +2,11 @@
 
 use askama::Template;
 
-use super::inline::{Line, link, text};
+use super::inline::{Classes, Line, link, text};
 
 struct Column {
     name: &'static str,
-    class: String,
+    class: Classes,
     heading: Line,
     /// The value of `aria-sort`.
     order: Option<&'static str>,
@@ -14,8 +14,8 @@ struct Column {
 
 struct Row {
     key: String,
-    class: &'static str,
-    cells: Vec<Line>,
+    class: Classes,
+    cells: Vec<(Classes, Line)>,
 }
 
 #[derive(Template)]
@@ -38,7 +38,7 @@ impl Table {
             let name = heading.trim_start_matches(['>', '~']);
             Column {
                 name,
-                class: classes.join(" "),
+                class: Classes::of(&classes.join(" ")),
                 heading: text(name),
                 order: None,
             }
@@ -61,6 +61,12 @@ impl Table {
     /// The key tells the row from the others when the page is updated.
     pub(crate) fn row(&mut self, key: impl Into<String>, class: &'static str, cells: Vec<Line>) {
         let key = nsquorum_display::visible(&key.into()).into_owned();
+        let cells = cells.into_iter().zip(&self.columns).map(|(cell, column)| {
+            let mut class = column.class.clone();
+            let cell = cell.merged_into(&mut class);
+            (class, cell)
+        });
+        let (class, cells) = (Classes::of(class), cells.collect());
         self.rows.push(Row { key, class, cells });
     }
 
