@@ -27,6 +27,8 @@ use crate::complaint::complain;
 
 /// For one request: two parts of 10 MiB at once get through 300 kbit/s. `AWS_TIMEOUT` replaces it.
 const REQUEST_TIME_MAX: &str = "10m";
+/// Includes the lookup of the name, in which one silent name server uses up the library's 5 s.
+const CONNECT_TIME_MAX: &str = "35s";
 /// Outlasts about a minute of errors.
 const RETRIES: RetryConfig = RetryConfig {
     backoff: BackoffConfig {
@@ -75,6 +77,10 @@ impl Bucket {
         let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(RETRIES);
         if std::env::var_os("AWS_TIMEOUT").is_none() {
             builder = builder.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), REQUEST_TIME_MAX);
+        }
+        if std::env::var_os("AWS_CONNECT_TIMEOUT").is_none() {
+            let key = AmazonS3ConfigKey::Client(ClientConfigKey::ConnectTimeout);
+            builder = builder.with_config(key, CONNECT_TIME_MAX);
         }
         if with_checksums {
             builder = builder.with_checksum_algorithm(Checksum::SHA256);
