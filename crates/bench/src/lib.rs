@@ -27,7 +27,7 @@ mod window;
 
 use std::fs;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
@@ -36,29 +36,12 @@ use nsquorum_protocol::TopicName;
 
 use self::case::{Case, Settings};
 use self::report::{CaseReport, RawFigures, Report, RunFigures};
-use self::target::Target;
-use self::usage::Server;
+pub use self::target::Target;
+pub use self::usage::{HttpNode, Server};
 
 /// Measure a running server: publish rates and latencies, delivery latency, draining.
 #[derive(Clone, Debug, Args)]
 pub struct BenchArgs {
-    /// The server's TCP address.
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:4150")]
-    nsqd_tcp_address: String,
-
-    /// The server's HTTP address: to read /metrics and to delete the topics afterwards.
-    #[arg(long, value_name = "HOST:PORT")]
-    http_address: Option<String>,
-
-    /// The server's process on this machine: to read its CPU time and memory.
-    #[arg(long, value_name = "PID")]
-    server_pid: Option<u32>,
-
-    /// A cluster on this machine instead of one server: the directory of `nsquorum up`. Clients use the first node, CPU
-    /// time and syncs are those of all, and as many raw loops as nodes run side by side.
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["nsqd_tcp_address", "http_address", "server_pid"])]
-    cluster_dir: Option<PathBuf>,
-
     /// Where the raw loop writes; should be on the server's disk.
     #[arg(long, value_name = "DIR", default_value = ".")]
     raw_dir: PathBuf,
@@ -108,20 +91,6 @@ pub struct BenchArgs {
     json: Option<PathBuf>,
 }
 
-/// A node of a cluster on this machine.
-#[derive(Clone, Debug)]
-pub struct MeasuredNode {
-    /// Its process, if one runs.
-    pub pid: Option<u32>,
-    /// Its TCP address.
-    pub tcp_address: String,
-    /// Its HTTP address.
-    pub http_address: String,
-}
-
-/// Finds the nodes of a cluster that runs in a directory.
-pub type FindNodes = fn(&Path) -> anyhow::Result<Vec<MeasuredNode>>;
-
 /// A duration in seconds that a clock can hold.
 fn seconds(text: &str) -> Result<f64, String> {
     let value: f64 = text.parse().map_err(|error| format!("{error}"))?;
@@ -132,15 +101,14 @@ fn seconds(text: &str) -> Result<f64, String> {
     }
 }
 
-/// Runs the benchmark and prints its table to standard output; progress goes to standard error. `find_nodes` is asked
-/// for the nodes of `--cluster-dir`.
+/// Runs the benchmark and prints its table to standard output; progress goes to standard error.
 ///
 /// # Errors
 /// If the server cannot be reached, refuses a command, loses a message or does not deliver it in time, or if the raw
 /// directory or the JSON file cannot be written.
-pub async fn run(args: BenchArgs, find_nodes: FindNodes) -> anyhow::Result<()> {
+pub async fn run(args: BenchArgs, target: Target) -> anyhow::Result<()> {
     // A thread and a runtime of its own: the caller's runtime has other threads, which would take the server's cores.
-    let report = tokio::task::spawn_blocking(move || measure(&args, find_nodes)).await??;
+    let report = tokio::task::spawn_blocking(move || measure(&args, target)).await??;
     std::io::stdout()
         .lock()
         .write_all(table::render(&report).as_bytes())
@@ -148,10 +116,10 @@ pub async fn run(args: BenchArgs, find_nodes: FindNodes) -> anyhow::Result<()> {
 }
 
 /// Runs all cases and writes the JSON. Blocks.
-fn measure(args: &BenchArgs, find_nodes: FindNodes) -> anyhow::Result<Report> {
+fn measure(args: &BenchArgs, target: Target) -> anyhow::Result<Report> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let settings = args.settings();
-    let (target, nodes) = args.target(find_nodes)?;
+    let nodes = target.nodes;
     let server_version = runtime.block_on(target.connect())?.settings().version.clone();
     let cases = if args.cases.is_empty() {
         Case::ALL.to_vec()
@@ -165,7 +133,7 @@ fn measure(args: &BenchArgs, find_nodes: FindNodes) -> anyhow::Result<Report> {
         .as_secs();
     for run in 1..=args.runs {
         for (case, figures) in cases.iter().zip(&mut figures) {
-            let one = measure_case(args, &runtime, &target, nodes, *case, &settings, run)
+            let one = measure_case(args, &runtime, &target, *case, &settings, run)
                 .with_context(|| format!("case {}, run {run}", case.name()))?;
             progress(&format!(
                 "run {run}/{} {}: {:.0} msg/s, p50 {:.0} us, {:.2} x raw",
@@ -212,14 +180,13 @@ fn measure_case(
     args: &BenchArgs,
     runtime: &tokio::runtime::Runtime,
     target: &Target,
-    nodes: usize,
     case: Case,
     settings: &Settings,
     run: u32,
 ) -> anyhow::Result<RunFigures> {
     let (message_bytes, command_bytes) = (case.message_bytes(settings), case.command_bytes(settings));
     let raw_seconds = Duration::from_secs_f64(args.raw_seconds);
-    let raw_loop = |bytes| raw::run_side_by_side(nodes, &args.raw_dir, bytes, raw_seconds);
+    let raw_loop = |bytes| raw::run_side_by_side(target.nodes, &args.raw_dir, bytes, raw_seconds);
     // One message per record, and where a command has several, also one command per record.
     let raw_loops = || -> anyhow::Result<_> {
         let command = if command_bytes == message_bytes {
@@ -264,26 +231,6 @@ impl BenchArgs {
             stall_max: Duration::from_secs_f64(self.stall_seconds),
         }
     }
-
-    /// What is measured, and how many nodes on this machine it has.
-    fn target(&self, find_nodes: FindNodes) -> anyhow::Result<(Target, usize)> {
-        let Some(dir) = &self.cluster_dir else {
-            let server = Server {
-                http_addresses: self.http_address.iter().cloned().collect(),
-                pids: self.server_pid.iter().copied().collect(),
-            };
-            let tcp_address = self.nsqd_tcp_address.clone();
-            return Ok((Target { tcp_address, server }, 1));
-        };
-        let nodes = find_nodes(dir)?;
-        let first = nodes.first().context("the cluster has no nodes")?;
-        let server = Server {
-            http_addresses: nodes.iter().map(|node| node.http_address.clone()).collect(),
-            pids: nodes.iter().filter_map(|node| node.pid).collect(),
-        };
-        let tcp_address = first.tcp_address.clone();
-        Ok((Target { tcp_address, server }, nodes.len()))
-    }
 }
 
 #[cfg(test)]
@@ -301,12 +248,21 @@ mod tests {
 
     fn args(server: &MemoryServer, more: &[&str]) -> BenchArgs {
         let raw_dir = server.dir();
-        let own = ["bench", "--nsqd-tcp-address", server.address(), "--raw-dir", raw_dir];
+        let own = ["bench", "--raw-dir", raw_dir];
         Cli::try_parse_from(own.iter().chain(more)).unwrap().bench
     }
 
-    fn no_cluster(_dir: &Path) -> anyhow::Result<Vec<MeasuredNode>> {
-        unreachable!("one server is measured")
+    fn target(server: &MemoryServer) -> Target {
+        Target {
+            tcp_address: server.address().to_owned(),
+            options: nsquorum_client::IdentifyOptions::default(),
+            credentials: nsquorum_client::Credentials::default(),
+            nodes: 1,
+            server: Server {
+                http: Vec::new(),
+                pids: vec![std::process::id()],
+            },
+        }
     }
 
     const SHORT: [&str; 8] = [
@@ -324,10 +280,9 @@ mod tests {
     fn every_case_gives_figures_and_the_json_has_them_all() {
         let server = MemoryServer::start();
         let json_path = format!("{}/report.json", server.dir());
-        let pid = std::process::id().to_string();
         let mut more = SHORT.to_vec();
-        more.extend(["--runs", "2", "--json", &json_path, "--server-pid", &pid]);
-        let report = measure(&args(&server, &more), no_cluster).unwrap();
+        more.extend(["--runs", "2", "--json", &json_path]);
+        let report = measure(&args(&server, &more), target(&server)).unwrap();
         let json: serde_json::Value = serde_json::from_slice(&fs::read(&json_path).unwrap()).unwrap();
         assert_eq!(json["server_version"], "memory");
         let cases = json["cases"].as_array().unwrap();
@@ -370,7 +325,7 @@ mod tests {
         ] {
             let mut more = SHORT.to_vec();
             more.extend(["--case", case, "--stall-seconds", "2"]);
-            let error = measure(&args(&server, &more), no_cluster).unwrap_err();
+            let error = measure(&args(&server, &more), target(&server)).unwrap_err();
             assert!(format!("{error:#}").contains(text), "{error:#}");
         }
     }
@@ -378,9 +333,9 @@ mod tests {
     #[test]
     fn an_unreachable_server_is_named() {
         let server = MemoryServer::start();
-        let mut args = args(&server, &SHORT);
-        args.nsqd_tcp_address = "127.0.0.1:1".to_owned();
-        let error = measure(&args, no_cluster).unwrap_err();
+        let mut target = target(&server);
+        target.tcp_address = "127.0.0.1:1".to_owned();
+        let error = measure(&args(&server, &SHORT), target).unwrap_err();
         assert!(format!("{error:#}").contains("127.0.0.1:1"), "{error:#}");
     }
 

@@ -1,7 +1,7 @@
 //! The server under test.
 
 use anyhow::Context as _;
-use nsquorum_client::{Connection, Consumer, IdentifyOptions};
+use nsquorum_client::{Connection, Consumer, Credentials, IdentifyOptions};
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::usage::Server;
@@ -10,11 +10,17 @@ use super::usage::Server;
 const IN_FLIGHT_MAX: u32 = 65_536;
 
 /// Where to connect, and what to observe meanwhile.
-#[derive(Clone, Debug)]
-pub(super) struct Target {
+pub struct Target {
     /// `host:port` of the TCP interface.
-    pub(super) tcp_address: String,
-    pub(super) server: Server,
+    pub tcp_address: String,
+    /// The settings of each connection, except its name and its commands in flight.
+    pub options: IdentifyOptions,
+    /// TLS and the secret for AUTH.
+    pub credentials: Credentials,
+    /// How many nodes share the disk. As many raw loops run side by side.
+    pub nodes: usize,
+    /// What is observed.
+    pub server: Server,
 }
 
 impl Target {
@@ -23,9 +29,9 @@ impl Target {
         let options = IdentifyOptions {
             client_id: "nsquorum-bench".to_owned(),
             in_flight_max: IN_FLIGHT_MAX,
-            ..IdentifyOptions::default()
+            ..self.options.clone()
         };
-        Ok(Connection::connect(&self.tcp_address, options).await?)
+        Ok(Box::pin(Connection::connect_with(&self.tcp_address, options, &self.credentials)).await?)
     }
 
     /// A consumer with the highest RDY that the server takes, up to `ready`.

@@ -3,12 +3,13 @@
 //! machine, is measured without it.
 
 use std::fs;
+use std::pin::Pin;
 use std::time::Duration;
 
 use anyhow::Context as _;
 
 use bytes::Bytes;
-use nsquorum_http::{Method, ask_node};
+use nsquorum_http::Method;
 
 /// The metric with the number of syncs.
 const FSYNCS_METRIC: &str = "nsquorum_storage_fsyncs_total";
@@ -29,13 +30,15 @@ const FRAMES_METRIC: &str = "nsquorum_link_sent_frames_total";
 /// The unit of CPU times in `/proc`: USER_HZ, 100 per second on every Linux ABI that this builds for.
 const TICK: Duration = Duration::from_millis(10);
 
+/// Sends a request with this path to one node, and returns the body of an answer with status 200.
+pub type HttpNode = Box<dyn Fn(Method, String) -> Pin<Box<dyn Future<Output = anyhow::Result<Bytes>>>> + Send + Sync>;
+
 /// Where to look.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Server {
-    /// `host:port` of the HTTP interface of each of its nodes.
-    pub(super) http_addresses: Vec<String>,
+pub struct Server {
+    /// The HTTP interface of each of its nodes.
+    pub http: Vec<HttpNode>,
     /// Its processes on this machine.
-    pub(super) pids: Vec<u32>,
+    pub pids: Vec<u32>,
 }
 
 /// Running totals at one moment.
@@ -57,9 +60,10 @@ impl Server {
     /// The totals now.
     pub(super) async fn usage(&self) -> Usage {
         // The server's metrics before the client's CPU: reading them is not to count as the load's cost twice.
-        let mut metrics = Vec::with_capacity(self.http_addresses.len());
-        for address in &self.http_addresses {
-            metrics.push(ask_node(address, Method::GET, "/metrics", Bytes::new()).await.ok());
+        let mut metrics = Vec::with_capacity(self.http.len());
+        for ask in &self.http {
+            let answer = ask(Method::GET, "/metrics".to_owned()).await.ok();
+            metrics.push(answer.map(|text| String::from_utf8_lossy(&text).into_owned()));
         }
         let metric_of_all = |name| {
             sum(metrics
@@ -102,15 +106,10 @@ impl Server {
 
     /// Removes a topic of the benchmark with its messages, where the HTTP address is known.
     pub(super) async fn delete_topic(&self, topic: &str) -> anyhow::Result<()> {
-        if let Some(address) = self.http_addresses.first() {
-            ask_node(
-                address,
-                Method::POST,
-                &format!("/topic/delete?topic={topic}"),
-                Bytes::new(),
-            )
-            .await
-            .with_context(|| format!("cannot delete the topic {topic}"))?;
+        if let Some(ask) = self.http.first() {
+            ask(Method::POST, format!("/topic/delete?topic={topic}"))
+                .await
+                .with_context(|| format!("cannot delete the topic {topic}"))?;
         }
         Ok(())
     }

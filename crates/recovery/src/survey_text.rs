@@ -21,6 +21,17 @@ impl Survey {
         let addresses: BTreeSet<&str> = missing.into_values().collect();
         addresses.into_iter().map(str::to_owned).collect()
     }
+
+    /// Warnings about outdated directories, and about what each topic will lack.
+    pub fn warnings(&self) -> Vec<String> {
+        let outdated = self.survivors.iter().filter_map(|survivor| {
+            let (path, why) = (survivor.path.display(), survivor.identity.retired.as_ref()?);
+            Some(format!("{path} does not have the newest data of its node: {why}"))
+        });
+        outdated
+            .chain(self.topics().iter().flat_map(TopicRemains::warnings))
+            .collect()
+    }
 }
 
 impl TopicRemains {

@@ -13,6 +13,9 @@ pub(crate) struct AuditArgs {
     topic: Option<String>,
     /// Only requests about this channel of it.
     channel: Option<String>,
+    /// The same as TOPIC.
+    #[arg(long = "topic", value_name = "TOPIC", conflicts_with = "topic")]
+    topic_flag: Option<String>,
     /// At most so many, the newest first.
     #[arg(long, short = 'n', value_name = "COUNT", default_value_t = 50)]
     count: usize,
@@ -24,7 +27,7 @@ pub(crate) struct AuditArgs {
 pub(crate) async fn run(args: AuditArgs) -> anyhow::Result<()> {
     let (nodes, mut records) = (args.common.nodes()?, Vec::new());
     let mut query = GetAudit {
-        topic: args.topic,
+        topic: args.topic.or(args.topic_flag),
         channel: args.channel,
         ..GetAudit::default()
     };

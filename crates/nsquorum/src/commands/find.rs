@@ -5,7 +5,8 @@ use nsquorum_api::Id;
 use nsquorum_api::v1::{GetFound, GetMessage, Hit};
 use nsquorum_display::{counted, shortened};
 
-use super::output::{Common, table, time};
+use super::output::{Common, print, table, time};
+use super::reaching::if_supported;
 use super::views;
 use crate::complaint::complain;
 use crate::exit::Exit;
@@ -52,6 +53,13 @@ pub(crate) async fn run(args: FindArgs) -> anyhow::Result<Exit> {
     let found = nodes.get(&GetFound { q, topic }).await?;
     let scanned = counted(found.scanned, "message");
     common.list(&found.hits, &format!("not found in {scanned}"), hits)?;
+    if let ([hit], false) = (&found.hits[..], common.json) {
+        let (topic, id) = (hit.topic.clone(), Some(hit.message.id));
+        // A consumer may have finished the message since the search, which has succeeded all the same.
+        if let Some(detail) = if_supported(nodes.answer(&GetMessage { topic, id, key: None }).await) {
+            print(&format!("\n{}", views::message(&detail.content)))?;
+        }
+    }
     if !found.complete {
         complain(&format!("the search ended after {scanned}, so there may be more"));
     }

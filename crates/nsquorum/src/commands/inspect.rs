@@ -7,6 +7,7 @@ use clap::Args;
 use nsquorum_storage::inspect::{Repair, RepairError};
 use nsquorum_storage::{ErrorClass, IDENTITY_FILE, StorageError};
 use nsquorum_verify::{Outcome, Report, VerifyOptions};
+use serde_json::{Value, json};
 
 use crate::commands::backup;
 use crate::complaint::complain;
@@ -32,6 +33,9 @@ pub(crate) struct VerifyArgs {
 pub(crate) struct RepairArgs {
     /// The data directory; no node may be using it.
     directory: PathBuf,
+    /// Print the result as one JSON object.
+    #[arg(long)]
+    json: bool,
 }
 
 /// Reads everything in the directory and writes nothing; `Exit::ImpossibleData` if anything is damaged.
@@ -85,17 +89,24 @@ fn show(report: &Report, args: &VerifyArgs) -> Exit {
 
 /// Cuts unsynced bytes behind the durable mark; refuses if acknowledged data would be lost.
 pub(crate) fn repair(args: &RepairArgs) -> Exit {
+    let say = |text: &str, cut: Value| match args.json {
+        true => print(&json!({"cut": cut}).to_string()),
+        false => print(text),
+    };
     match nsquorum_storage::inspect::repair(&args.directory) {
-        Ok(Repair::Nothing) => print("nothing to repair"),
+        Ok(Repair::Nothing) => say("nothing to repair", Value::Null),
         Ok(Repair::Cut {
             file,
             offset,
             bytes,
             kept,
-        }) => print(&format!(
-            "{file}: {bytes} bytes cut at {offset}; they are kept in {}",
-            kept.display()
-        )),
+        }) => {
+            let kept = kept.to_string_lossy();
+            say(
+                &format!("{file}: {bytes} bytes cut at {offset}; they are kept in {kept}"),
+                json!({"file": file, "offset": offset, "bytes": bytes, "kept_in": kept}),
+            )
+        }
         Err(RepairError::Storage(error)) => refused("repair", &args.directory, &error),
         Err(error @ RepairError::Refused(_)) => {
             complain(&error.to_string());

@@ -1,14 +1,17 @@
 //! Requests about settings, messages and dead letters, sent to the first node that answers.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use nsquorum_api::v1::{Action, ActionKind};
-use nsquorum_api::{Operation, Request, Selection};
+use nsquorum_api::{ErrorCode, Operation, Request, Selection};
 use nsquorum_http::Method;
 use nsquorum_protocol::TopicName;
 use serde::de::DeserializeOwned;
 
 use super::changing::{Changing, on_channel, on_topic};
-use super::reaching::{Nodes, Repeat, parse};
+use super::reaching::{Nodes, Repeat, code_of, parse};
+use crate::complaint::complain;
 
 /// The body of the answer to a request that changes nothing.
 pub(super) async fn ask(nodes: &Nodes, topic: &TopicName, operation: Operation) -> anyhow::Result<Bytes> {
@@ -73,4 +76,16 @@ fn action_of(topic: &TopicName, operation: Operation) -> anyhow::Result<Action> 
         Operation::Discard(channel, which) => selecting(which, on_channel(ActionKind::Discard, topic, &channel)),
         _ => anyhow::bail!("this request has no dry run"),
     })
+}
+
+/// Tells the user if publishing or subscribing will create the topic, whose name may be a typing error. Says nothing
+/// if no node answers in time.
+pub(super) async fn announce_creation(nodes: &Nodes, topic: &TopicName) {
+    const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+    let asked = Box::pin(ask(nodes, topic, Operation::ShowSettings));
+    if let Ok(Err(error)) = tokio::time::timeout(ANSWER_WITHIN, asked).await
+        && code_of(&error) == Some(ErrorCode::TopicNotFound)
+    {
+        complain(&format!("there is no topic {topic} yet: creating it"));
+    }
 }

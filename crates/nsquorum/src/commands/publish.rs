@@ -12,6 +12,7 @@ use nsquorum_protocol::TopicName;
 use tokio::sync::mpsc;
 
 use crate::cli::parse_duration;
+use crate::commands::operating::announce_creation;
 use crate::commands::reaching::{NodeArgs, Repeat, in_query, with_advice};
 use crate::complaint::complain;
 
@@ -74,6 +75,7 @@ impl PubArgs {
 /// Returns when all messages are safe.
 pub(crate) async fn run(args: PubArgs) -> anyhow::Result<()> {
     let failed = || format!("cannot publish to {}", args.topic);
+    announce_creation(&args.nodes.http()?, &args.topic).await;
     if args.key.is_some() || args.order_key.is_some() {
         return with_keys(&args).await.with_context(failed);
     }

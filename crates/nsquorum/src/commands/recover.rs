@@ -5,8 +5,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use nsquorum_environment::Environment;
-use nsquorum_recovery::{NewCluster, Occasion, RecoveryError, Survey, begin_anew};
+use nsquorum_recovery::{NewCluster, Occasion, RecoveryError, Remains, Survey, TopicRemains, begin_anew};
 use nsquorum_storage::Identity;
+use serde_json::{Value, json};
 
 use crate::backup_guard::refuse_as_data_path;
 use crate::complaint::complain;
@@ -26,6 +27,40 @@ pub(crate) struct RecoverArgs {
     /// Do it without asking.
     #[arg(long)]
     yes: bool,
+    #[command(flatten)]
+    output: NewClusterOutput,
+}
+
+/// What `recover` and `restore` print.
+#[derive(Debug, Args)]
+pub(super) struct NewClusterOutput {
+    /// Print the new cluster as one JSON object, and all other text on standard error.
+    #[arg(long)]
+    json: bool,
+}
+
+impl NewClusterOutput {
+    /// Prints text for people. A failed write must not interrupt the work, whose result the exit code tells.
+    pub(super) fn say(&self, text: &str) {
+        _ = match self.json {
+            true => writeln!(io::stderr().lock(), "{text}"),
+            false => writeln!(io::stdout().lock(), "{text}"),
+        };
+    }
+
+    /// With `--json`, prints the new cluster. `fields` is an object with what only one of the commands knows.
+    pub(super) fn report(&self, new: &NewCluster, topics: &[TopicRemains], mut fields: Value) {
+        if !self.json {
+            return;
+        }
+        let kept = topics.iter().filter(|topic| topic.remains != Remains::LeftOut);
+        fields["cluster"] = json!(new.cluster.to_string());
+        fields["node"] = json!(new.node.to_string());
+        fields["data_path"] = json!(new.directory.to_string_lossy());
+        fields["peer_address"] = json!(new.address);
+        fields["topics"] = kept.map(|topic| topic.name.as_str()).collect();
+        _ = writeln!(io::stdout().lock(), "{fields}");
+    }
 }
 
 /// Says what is left and what will happen, asks, and does it.
@@ -39,7 +74,8 @@ pub(crate) fn run(args: &RecoverArgs) -> Exit {
         complain(&refused.cause.to_string());
         return refused.exit;
     }
-    say("Reading and checking all data. Nothing is changed before you say yes.\n");
+    let output = &args.output;
+    output.say("Reading and checking all data. Nothing is changed before you say yes.\n");
     let survey = match Survey::of(&args.data_path, &args.without) {
         Ok(survey) => survey,
         Err(error) => {
@@ -48,14 +84,17 @@ pub(crate) fn run(args: &RecoverArgs) -> Exit {
             return exit_of(&error);
         }
     };
-    say(&format!("{survey}\n\n{}", consequences(args, &survey)));
-    if !args.yes && !is_wanted() {
+    output.say(&format!("{survey}\n\n{}", consequences(args, &survey)));
+    if !args.yes && !is_wanted(output) {
         complain("nothing was changed");
         return Exit::Failed;
     }
+    let topics = survey.topics().to_vec();
+    let fields = json!({"missing_nodes": survey.missing_nodes(), "warnings": survey.warnings()});
     match begin_anew(survey, Occasion::LostMajority, &Environment::system()) {
         Ok(new) => {
-            say(&next_steps(&new));
+            output.say(&next_steps(&new));
+            output.report(&new, &topics, fields);
             Exit::Ok
         }
         Err(error) => {
@@ -88,9 +127,9 @@ fn consequences(args: &RecoverArgs, survey: &Survey) -> String {
     )
 }
 
-/// Whether somebody types that it is to be done. Without somebody there it is not.
-fn is_wanted() -> bool {
-    say("Type \"yes\" to go on (--yes does not ask):");
+/// Asks for confirmation. Returns false if there is no input.
+fn is_wanted(output: &NewClusterOutput) -> bool {
+    output.say("Type \"yes\" to go on (--yes does not ask):");
     let mut answer = String::new();
     io::stdin().read_line(&mut answer).is_ok() && answer.trim() == "yes"
 }
@@ -122,9 +161,4 @@ fn exit_of(error: &RecoveryError) -> Exit {
         | RecoveryError::UnknownTopic(_) => Exit::Usage,
         RecoveryError::Changed(_) => Exit::Failed,
     }
-}
-
-fn say(text: &str) {
-    // Without standard output nobody can read it; the exit code says the rest.
-    _ = writeln!(io::stdout().lock(), "{text}");
 }

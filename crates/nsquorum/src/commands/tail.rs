@@ -10,7 +10,7 @@ use nsquorum_client::{ClientError, Consumer, Event};
 use nsquorum_environment::Environment;
 use nsquorum_protocol::{ChannelName, LOOKING_CHANNEL_PREFIX, TopicName};
 
-use super::operating::ask;
+use super::operating::{announce_creation, ask};
 use super::peek::{next_page, whole_body};
 use crate::commands::reaching::{NodeArgs, Nodes, TcpNodes, Unreached, parse};
 use crate::complaint::complain;
@@ -47,9 +47,11 @@ pub(crate) struct TailArgs {
 /// Prints each message as one line (its bytes and a newline) and finishes it. Goes on at another node when one dies;
 /// ends after the count or by SIGINT.
 pub(crate) async fn run(args: TailArgs) -> anyhow::Result<()> {
+    let http = args.nodes.http()?;
+    announce_creation(&http, &args.topic).await;
     let peek_at = match args.channel {
         Some(_) => Nodes::default(),
-        None => args.nodes.http()?,
+        None => http,
     };
     let channel = match args.channel {
         Some(channel) => channel,

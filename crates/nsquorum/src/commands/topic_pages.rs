@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use nsquorum_api::Operation;
 use nsquorum_api::cluster::Topic;
-use nsquorum_api::v1::{self, GetTopic, GetTopics, Sort, TopicDetail};
+use nsquorum_api::v1::{self, GetNodes, GetTopic, GetTopics, Sort, TopicDetail};
 use nsquorum_display::{bytes, duration, number, rate};
 use nsquorum_protocol::TopicName;
 use serde_json::{Value, json};
@@ -45,14 +45,16 @@ pub(super) async fn list(common: &Common, sort: Sort) -> anyhow::Result<()> {
         return topics.try_for_each(|topic| common.say("", &json_of(topic, figures_of(topic))));
     }
     let names = Names::of(&report.nodes);
+    let disks = match sort {
+        Sort::Bytes => views::disks(&nodes.answer(&GetNodes {}).await?.content.items),
+        _ => String::new(),
+    };
     common.list(&report.topics, "there are no topics", |topics| {
         let headings = [
             "TOPIC", "STATE", "LEADER", "IN SYNC", ">WAITING", ">OLDEST", ">BYTES", "NODES",
         ];
-        table(
-            headings,
-            topics.iter().map(|topic| row(topic, figures_of(topic), &names)),
-        )
+        let rows = topics.iter().map(|topic| row(topic, figures_of(topic), &names));
+        paragraphs([table(headings, rows), disks])
     })
 }
 

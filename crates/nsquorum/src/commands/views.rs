@@ -21,6 +21,7 @@ pub(super) fn channels(channels: &[Channel]) -> String {
         ">DEAD",
         ">CONSUMERS",
         ">DONE/S",
+        ">DONE IN",
     ];
     let row = |channel: &Channel| {
         [
@@ -34,6 +35,7 @@ pub(super) fn channels(channels: &[Channel]) -> String {
             figure(channel.dead, number),
             figure(channel.consumers, number),
             figure(channel.finished_per_second, rate),
+            or_dash(channel.done_in_seconds.map(duration)),
         ]
     };
     table(headings, channels.iter().map(row))
@@ -152,7 +154,30 @@ pub(super) fn channel(detail: &ChannelDetail) -> String {
         problems(&detail.problems),
         facts(figures),
         clients(&detail.consumers),
+        oldest_held(&detail.consumers),
     ])
+}
+
+/// A line for each consumer that holds a message.
+fn oldest_held(consumers: &[Client]) -> String {
+    let line = |client: &Client| {
+        let (name, id) = (shortened(&client.client_id, CELL_CHARS_MAX), client.oldest_held?);
+        Some(visible(&format!("the oldest message of {name} at {} is {id}", client.address)).into_owned())
+    };
+    consumers.iter().filter_map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// The free space of each node, and when it will be used up.
+pub(super) fn disks(nodes: &[Node]) -> String {
+    let row = |node: &Node| {
+        [
+            node.node.name.clone(),
+            figure(node.disk_free_bytes, bytes),
+            node.disk_full_in_seconds
+                .map_or_else(|| "no forecast".to_owned(), duration),
+        ]
+    };
+    table(["NODE", ">DISK FREE", ">FULL IN"], nodes.iter().map(row))
 }
 
 /// A message with its state in each channel, and its body indented.

@@ -6,10 +6,13 @@
 )]
 
 use std::collections::BTreeSet;
+use std::io::{BufRead as _, BufReader};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use nsquorum_cluster_tests::Cluster;
-use nsquorum_node_tests::{get, post, until};
+use nsquorum_cluster_tests::{Cluster, metric};
+use nsquorum_node_tests::{get, nsquorum_program, post, until};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 /// For hanging, not for slowness.
@@ -145,4 +148,46 @@ async fn leaders_dead_nodes_and_missing_replicas_are_shown_and_all_is_well_again
     cluster.stop().await.unwrap();
     let (code, text) = cluster.status(&["--http-address", &asked]).unwrap();
     assert_eq!(code, 1, "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_leads_nothing_any_more_counts_no_under_replicated_group() {
+    let cluster = Cluster::start(3).await.unwrap();
+    let nodes = cluster.nodes().unwrap();
+    until_status(&cluster, &nodes[0].http, 0, |_| true).await;
+    let gauges = async |node: usize| {
+        let metrics = get(&nodes[node].http, "/metrics").await.unwrap().text;
+        ["nsquorum_groups_led", "nsquorum_groups_under_replicated"].map(|name| metric(&metrics, name))
+    };
+    cluster.stop_supervising().unwrap();
+    cluster.kill(2).unwrap();
+    let mut leader = 0;
+    let counted = until("the metadata's leader lacks a replica", DEADLINE, async || {
+        leader = 1 - leader;
+        Ok(gauges(leader).await == [Some(1); 2])
+    });
+    counted.await.unwrap();
+
+    cluster.kill(1 - leader).unwrap();
+    let cleared = until("both gauges are 0", DEADLINE, async || {
+        Ok(gauges(leader).await == [Some(0); 2])
+    });
+    cleared.await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn up_prints_its_nodes_as_json_once_they_serve() {
+    let mut cluster = Cluster::start(1).await.unwrap();
+    cluster.stop().await.unwrap();
+    let mut command = Command::new(nsquorum_program().unwrap());
+    command.args(["up", "--json", "--dir"]).arg(cluster.dir());
+    let mut up = command.stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(up.stdout.take().unwrap()).lines();
+    let (first, file) = (
+        lines.next(),
+        std::fs::read_to_string(cluster.dir().join("cluster.json")),
+    );
+    kill_process(Pid::from_child(&up), Signal::TERM).unwrap();
+    assert!(up.wait().unwrap().success());
+    assert_eq!((first.unwrap().unwrap(), lines.count()), (file.unwrap(), 0));
 }

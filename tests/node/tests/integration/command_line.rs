@@ -111,6 +111,7 @@ impl Shell {
 }
 
 const TLS: &str = "--https-address=127.0.0.1:0 --tls-cert=DIR/node.pem --tls-key=DIR/node.key --tls-required=true";
+const BENCH: &str = "bench --case drain --drain-messages 100 --raw-seconds 0.01";
 
 #[tokio::test]
 async fn commands_follow_a_node_to_tls_and_have_the_role_of_their_token() {
@@ -147,6 +148,14 @@ async fn commands_follow_a_node_to_tls_and_have_the_role_of_their_token() {
     let backup = &shell.lines(&format!("backup --to backups {ops}"))[0];
     shell.must(&format!("verify {}", backup["path"].as_str().unwrap()));
     assert!(shell.lines(&format!("top {ops}"))[0]["overview"]["last_backup"].is_string());
+    assert!(shell.lines(&format!("audit --topic other {ops}")).is_empty());
+
+    shell.refused(BENCH, "--tls-ca");
+    shell.must(&format!("{BENCH} {ops} --json bench.json"));
+    let report: Value = serde_json::from_slice(&std::fs::read(shell.dir.path().join("bench.json")).unwrap()).unwrap();
+    assert_eq!(report["nsqd_tcp_address"], node.tcp());
+    assert!(report["cases"][0]["runs"][0]["fsyncs_per_1000_messages"].is_number());
+    assert!(!shell.must(&format!("topic ls {ops}")).contains("bench-"));
 }
 
 #[tokio::test]
@@ -159,6 +168,7 @@ async fn commands_show_a_certificate_over_http_and_tcp() {
     shell.must(&format!("status --wait {me}"));
     shell.refused("status --tls-ca node.pem", "--tls-cert");
     shell.must(&format!("pub orders hello {me}"));
+    shell.must(&format!("{BENCH} --server {} {me}", shell.server));
 }
 
 #[tokio::test]
@@ -243,6 +253,12 @@ async fn a_dead_letter_is_found_and_whatever_clients_wrote_stays_text() {
     let Some(Event::Message(message)) = consumer.next().await.unwrap() else {
         panic!("no message")
     };
+    let held = shell.must("channel show invoices billing");
+    assert!(
+        held.ends_with(&format!(" is {}\n", message.id)) && !held.contains('\u{1b}'),
+        "{held}"
+    );
+    assert!(shell.must("find 88213").contains("in_flight"));
     consumer.req(message.id, 0).unwrap();
     shell.until_shown("dead ls invoices billing", "88213").await;
 
@@ -282,6 +298,7 @@ async fn a_lone_node_must_stay_and_the_doctor_tells_its_worst_finding() {
             .contains("disk free")
     );
     assert_eq!(shell.run("node check ip-10-0-100-200").code, 3);
+    assert!(shell.must("topic ls --sort bytes").contains("no forecast"));
     assert!(shell.must("top").contains("ip-10-0-100-200"));
 
     let code = shell.run("doctor --bundle bundle.json").code;
@@ -293,5 +310,51 @@ async fn a_lone_node_must_stay_and_the_doctor_tells_its_worst_finding() {
     assert_eq!(code, if has("failure") { 4 } else { 3 });
     let address = findings.iter().find(|finding| finding["check"] == "address_answers");
     assert_eq!(address.unwrap()["level"], "ok");
+    let forecast = |finding: &&Value| finding["check"] == "disk_forecast";
+    assert!(
+        findings
+            .iter()
+            .filter(forecast)
+            .all(|finding| finding["level"] == "unknown"),
+        "it has no history"
+    );
     assert!(!text.contains("confidential"));
+}
+
+#[tokio::test]
+async fn pub_and_tail_say_when_they_create_a_topic() {
+    let mut shell = Shell::new();
+    let _node = shell.start("").await;
+    shell.must("status --wait");
+    for (words, topic) in [("pub orders hello", "orders"), ("tail bills --channel c -n 0", "bills")] {
+        let (first, second) = (shell.run(words), shell.run(words));
+        assert!(first.err.contains(&format!("no topic {topic} yet")), "{}", first.err);
+        assert_eq!((first.code, &*first.out, second.code, &*second.err), (0, "", 0, ""));
+    }
+    assert_eq!(shell.lines("topic empty orders --yes")[0]["count"], 2);
+}
+
+#[tokio::test]
+async fn restore_repair_and_recover_print_only_json_when_asked() {
+    let mut shell = Shell::new();
+    let node = shell.start("").await;
+    shell.must("status --wait");
+    shell.must("pub orders hello");
+    shell.must("backup --to backups");
+    node.stop_cleanly().await.unwrap();
+    assert_eq!(shell.lines("repair data"), [json!({"cut": null})]);
+
+    let unconfirmed = shell.run("recover --data-path data --json");
+    assert_eq!((unconfirmed.code, &*unconfirmed.out), (1, ""));
+    assert!(unconfirmed.err.contains("orders") && unconfirmed.err.contains("--yes"));
+    for (words, path) in [("restore --from backups", "restored"), ("recover --yes", "data")] {
+        let [new] = <[Value; 1]>::try_from(shell.lines(&format!("{words} --data-path {path}"))).unwrap();
+        assert_eq!([&new["topics"], &new["warnings"]], [&json!(["orders"]), &json!([])]);
+        assert!(new["data_path"].as_str().unwrap().ends_with(path), "{new}");
+        assert!(
+            shell
+                .must(&format!("verify {path}"))
+                .contains(new["cluster"].as_str().unwrap())
+        );
+    }
 }

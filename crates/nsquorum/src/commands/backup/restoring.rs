@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
+use nsquorum_display::counted;
 use nsquorum_environment::Environment;
 use nsquorum_recovery::{Occasion, RESTORE, Survey, TopicRemains, begin_anew};
 use nsquorum_storage::{DirectoryLock, IDENTITY_FILE, Identity, create_folder, mark_unfinished};
@@ -14,7 +15,7 @@ use nsquorum_storage::{DirectoryLock, IDENTITY_FILE, Identity, create_folder, ma
 use super::catalog::Choice;
 use super::manifest::{FileEntry, MANIFEST_FILE};
 use super::place::{BUCKET_SCHEME, Bucket, catalog_of};
-use super::progress::say;
+use crate::commands::recover::NewClusterOutput;
 use crate::complaint::{complain, explain};
 use crate::exit::Exit;
 use crate::privacy::{is_root, refuse_other_owner, write_for_owner_only};
@@ -35,6 +36,8 @@ pub(crate) struct RestoreArgs {
     /// Give up this topic, whose data in the backup are damaged; may be repeated.
     #[arg(long, value_name = "TOPIC")]
     without: Vec<String>,
+    #[command(flatten)]
+    output: NewClusterOutput,
 }
 
 const COPY_BYTES: usize = 1 << 20;
@@ -81,7 +84,7 @@ fn restored_from(backup: &Path, choice: Choice, args: &RestoreArgs) -> anyhow::R
     let manifest = choice.manifest;
     let (first, others) = manifest.nodes.split_first().context("the backup has no node")?;
     let folder = |node: u64| backup.join(node.to_string());
-    say(&format!(
+    args.output.say(&format!(
         "{} of cluster {}, as of {}",
         backup.display(),
         first.cluster,
@@ -89,18 +92,15 @@ fn restored_from(backup: &Path, choice: Choice, args: &RestoreArgs) -> anyhow::R
     ));
     make_room(&args.data_path, first.files.iter().map(|file| file.bytes).sum())?;
     copy_node(&first.files, &folder(first.node), &args.data_path)?;
-    say("Everything is copied. Checking it.");
+    args.output.say("Everything is copied. Checking it.");
     let mut directories = vec![args.data_path.clone()];
     directories.extend(others.iter().map(|node| folder(node.node)));
     let survey = Survey::of(&directories, &args.without)?;
     let warnings = survey.topics().iter().flat_map(TopicRemains::warnings);
-    for warning in warnings.chain(manifest.warning()).chain(choice.passed_over) {
-        complain(&warning);
-    }
-    let topics = match survey.topics().len() {
-        1 => "1 topic".to_owned(),
-        count => format!("{count} topics"),
-    };
+    let warnings: Vec<String> = warnings.chain(manifest.warning()).chain(choice.passed_over).collect();
+    warnings.iter().for_each(|warning| complain(warning));
+    let topics = survey.topics().to_vec();
+    let count = counted(topics.len() as u64, "topic");
     let address = args.peer_broadcast_address.clone();
     let new = begin_anew(survey, Occasion::Restore { address }, &Environment::system())?;
     let path = args.data_path.display();
@@ -113,12 +113,14 @@ fn restored_from(backup: &Path, choice: Choice, args: &RestoreArgs) -> anyhow::R
         Some(address) => format!("with the flags of the node at {address}"),
         None => "without --cluster-seeds".to_owned(),
     };
-    say(&format!(
-        "Done: {topics} in the new cluster {}. Start its node, {start}:\n  \
+    args.output.say(&format!(
+        "Done: {count} in the new cluster {}. Start its node, {start}:\n  \
          nsquorum serve --data-path {path} …{owner}\n\
          Do not restore on other nodes: each would be a cluster of its own. They join with empty directories.",
         new.cluster
     ));
+    let fields = serde_json::json!({"taken_at": manifest.taken_at, "warnings": warnings});
+    args.output.report(&new, &topics, fields);
     Ok(())
 }
 

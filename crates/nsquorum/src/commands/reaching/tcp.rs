@@ -16,8 +16,8 @@ use super::trouble::Unreached;
 #[derive(Default)]
 pub(crate) struct TcpNodes {
     pub(crate) addresses: Vec<String>,
-    options: IdentifyOptions,
-    credentials: Credentials,
+    pub(crate) options: IdentifyOptions,
+    pub(crate) credentials: Credentials,
 }
 
 /// Of the answer to `/info`.
@@ -42,7 +42,7 @@ impl TcpNodes {
     }
 
     /// Those of these nodes that tell their TCP port now.
-    pub(super) async fn of(nodes: &Nodes) -> anyhow::Result<Self> {
+    pub(crate) async fn of(nodes: &Nodes) -> anyhow::Result<Self> {
         let asked = nodes.addresses.iter();
         let answers = join_all(asked.map(|node| nodes.link.send(node, Method::GET, "/info", Bytes::new()))).await;
         let (mut addresses, mut unreached) = (Vec::new(), Unreached::default());

@@ -4,7 +4,6 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use nsquorum_bench::MeasuredNode;
 use serde::{Deserialize, Serialize};
 
 use super::plan::{NODES, NodePlan, Plan};
@@ -18,15 +17,15 @@ const NAME: &str = "cluster.json";
 
 /// A node as the file of a running cluster names it.
 #[derive(Debug, Deserialize)]
-struct ListedNode {
+pub(crate) struct ListedNode {
     /// `None` while no process runs.
-    pid: Option<u32>,
-    tcp: String,
-    http: String,
+    pub(crate) pid: Option<u32>,
+    pub(crate) tcp: String,
+    pub(crate) http: String,
 }
 
 /// The nodes that the file of a running cluster names.
-fn listed_nodes(dir: &Path) -> anyhow::Result<Vec<ListedNode>> {
+pub(crate) fn listed_nodes(dir: &Path) -> anyhow::Result<Vec<ListedNode>> {
     #[derive(Deserialize)]
     struct All {
         nodes: Vec<ListedNode>,
@@ -35,16 +34,6 @@ fn listed_nodes(dir: &Path) -> anyhow::Result<Vec<ListedNode>> {
     let text = std::fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
     let all: All = serde_json::from_slice(&text).with_context(|| format!("cannot read {}", path.display()))?;
     Ok(all.nodes)
-}
-
-/// The same for the benchmark.
-pub(crate) fn measured_nodes(dir: &Path) -> anyhow::Result<Vec<MeasuredNode>> {
-    let measured = |node: ListedNode| MeasuredNode {
-        pid: node.pid,
-        tcp_address: node.tcp,
-        http_address: node.http,
-    };
-    Ok(listed_nodes(dir)?.into_iter().map(measured).collect())
 }
 
 /// What a client command connects to.
@@ -157,8 +146,8 @@ impl<'a> ClusterFile<'a> {
             .all(|(_, process)| matches!(process, Process::Serving(_)))
     }
 
-    /// Writes the file so that a reader never sees half of it.
-    pub(super) fn write(&self) -> anyhow::Result<()> {
+    /// The file's content, on one line.
+    pub(super) fn json(&self) -> anyhow::Result<String> {
         let nodes = self.nodes.iter().enumerate().map(|(index, (plan, _))| Node {
             id: plan.number,
             pid: self.pid(index),
@@ -170,9 +159,13 @@ impl<'a> ClusterFile<'a> {
             data_dir: &plan.data_dir,
             argv: &plan.argv,
         });
-        let text = serde_json::to_vec(&Nodes { nodes: nodes.collect() })?;
+        Ok(serde_json::to_string(&Nodes { nodes: nodes.collect() })?)
+    }
+
+    /// Writes the file so that a reader never sees half of it.
+    pub(super) fn write(&self) -> anyhow::Result<()> {
         let temporary = self.path.with_extension("json.tmp");
-        std::fs::write(&temporary, text)
+        std::fs::write(&temporary, self.json()?)
             .and_then(|()| std::fs::rename(&temporary, &self.path))
             .with_context(|| format!("cannot write {}", self.path.display()))
     }

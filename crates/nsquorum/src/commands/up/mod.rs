@@ -27,7 +27,7 @@ use tokio::task::JoinSet;
 use crate::complaint::complain;
 use crate::exit::Exit;
 use cluster_file::{ClusterFile, DIRECTORY, left_behind};
-pub(crate) use cluster_file::{Interface, addresses, measured_nodes};
+pub(crate) use cluster_file::{Interface, addresses, listed_nodes};
 use plan::{NodePlan, Plan};
 use process::{Happening, Supervision, supervise};
 
@@ -50,6 +50,9 @@ pub(crate) struct UpArgs {
     /// Leave a node that dies as it is, instead of starting it again.
     #[arg(long)]
     no_restart: bool,
+    /// When all nodes serve, print the content of cluster.json on one line instead of the summary.
+    #[arg(long)]
+    json: bool,
     /// Flags for every node's `serve`.
     #[arg(last = true, value_name = "SERVE FLAGS")]
     serve_flags: Vec<String>,
@@ -127,7 +130,7 @@ pub(crate) async fn run(args: UpArgs) -> anyhow::Result<()> {
         }
         if !welcomed && file.all_serve() {
             welcomed = true;
-            page::print(&plan, &file, &dir)?;
+            page::print(&plan, &file, &dir, args.json)?;
         }
     };
 

@@ -10,8 +10,11 @@ use super::shell;
 
 const WIDTH: usize = 80;
 
-/// Prints the page.
-pub(super) fn print(plan: &Plan, file: &ClusterFile<'_>, dir: &Path) -> anyhow::Result<()> {
+/// Prints the page, or for programs the content of the file.
+pub(super) fn print(plan: &Plan, file: &ClusterFile<'_>, dir: &Path, json: bool) -> anyhow::Result<()> {
+    if json {
+        return Ok(writeln!(std::io::stdout().lock(), "{}", file.json()?)?);
+    }
     let pids: Vec<u32> = (0..plan.nodes.len()).filter_map(|node| file.pid(node)).collect();
     let path = std::env::var_os("PATH");
     let program = Path::new(&plan.nodes[0].argv[0]);
