@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use nsquorum_protocol::{ChannelName, Frame, FrameDecoder, TopicName, encode};
@@ -30,7 +31,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Connects to `host:port` and identifies, within `options.connect_timeout`.
+    /// Resolves `host:port`, then connects and identifies within `options.connect_timeout`.
     ///
     /// # Errors
     /// [`ClientError::Connect`], [`ClientError::HandshakeTimeout`], [`ClientError::Handshake`], or
@@ -49,7 +50,20 @@ impl Connection {
         credentials: &Credentials,
     ) -> Result<Self, ClientError> {
         let after = options.connect_timeout;
-        match tokio::time::timeout(after, Box::pin(Self::handshake(address, options, credentials))).await {
+        let connect_error = |source| ClientError::Connect {
+            address: address.to_owned(),
+            source: Arc::new(source),
+        };
+        let addresses = nsquorum_dial::resolve(address).await.map_err(connect_error)?;
+        let connecting = async {
+            let (stream, _) = nsquorum_dial::connect_any(&addresses, Duration::MAX)
+                .await
+                .map_err(connect_error)?;
+            // Every wait of this protocol is for a small frame: Nagle's delay would add to each.
+            stream.set_nodelay(true).map_err(connect_error)?;
+            Self::handshake(stream, address, options, credentials).await
+        };
+        match tokio::time::timeout(after, Box::pin(connecting)).await {
             Ok(connected) => connected,
             Err(_) => Err(ClientError::HandshakeTimeout {
                 address: address.to_owned(),
@@ -59,17 +73,11 @@ impl Connection {
     }
 
     async fn handshake(
+        stream: TcpStream,
         address: &str,
         options: IdentifyOptions,
         credentials: &Credentials,
     ) -> Result<Self, ClientError> {
-        let connect_error = |source| ClientError::Connect {
-            address: address.to_owned(),
-            source: Arc::new(source),
-        };
-        let stream = TcpStream::connect(address).await.map_err(connect_error)?;
-        // Every wait of this protocol is for a small frame: Nagle's delay would add to each.
-        stream.set_nodelay(true).map_err(connect_error)?;
         let mut outgoing = BytesMut::from(&encode::MAGIC_V2[..]);
         encode::identify(&mut outgoing, &options.body(credentials.tls.is_some()));
         let mut connection = Self {

@@ -26,7 +26,7 @@ mod transport;
 pub use audit::AuditTrail;
 #[cfg(any(test, fuzzing))]
 pub use auth::hostile;
-pub use auth::{AuthMethod, AuthSettings, HttpAuthority};
+pub use auth::{AuthMethod, AuthSettings, HttpAuthority, without_password};
 pub use client_memory::ClientMemory;
 pub use config::{Corruption, CorruptionHook, FrontendConfig};
 pub use http::{Freeze, HttpFrontend};

@@ -1,16 +1,16 @@
 //! The other side: one request over a connection of its own.
 
 use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1;
-use hyper::header::HOST;
+use hyper::header::{HOST, HeaderValue, LOCATION};
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 
 /// The longest answer of a server of others, in bytes: of nsqlookupds and auth servers.
 pub const SMALL_ANSWER_BYTES_MAX: usize = 1 << 20;
@@ -24,6 +24,8 @@ const NODE_ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 pub struct ServerAnswer {
     /// Its status.
     pub status: StatusCode,
+    /// Where a redirect leads.
+    pub location: Option<HeaderValue>,
     /// Its whole body.
     pub body: Bytes,
 }
@@ -53,9 +55,10 @@ where
     let exchanging = async {
         let response = sender.send_request(request).await?;
         let status = response.status();
+        let location = response.headers().get(LOCATION).cloned();
         let body = Limited::new(response.into_body(), body_bytes_max).collect().await;
         let body = body.map_err(ExchangeError::Body)?.to_bytes();
-        Ok(ServerAnswer { status, body })
+        Ok(ServerAnswer { status, location, body })
     };
     // The connection's future moves the bytes; what goes wrong in it reaches the exchange too.
     let mut exchanging = std::pin::pin!(exchanging);
@@ -123,16 +126,28 @@ pub async fn ask_node_within(
     body: Bytes,
 ) -> Result<Bytes, NodeError> {
     let request = format!("{method} http://{address}{path}");
-    let answer = tokio::time::timeout(time_max, ask(address, method, path, body)).await;
-    let answer = answer.unwrap_or(Err(NodeErrorCause::TimedOut(time_max)));
+    let answer = match nsquorum_dial::resolve(address).await {
+        Ok(at) => tokio::time::timeout(time_max, ask(address, &at, method, path, body))
+            .await
+            .unwrap_or(Err(NodeErrorCause::TimedOut(time_max))),
+        Err(error) => Err(NodeErrorCause::Connect(error)),
+    };
     answer.map_err(|cause| NodeError { request, cause })
 }
 
-async fn ask(address: &str, method: Method, path: &str, body: Bytes) -> Result<Bytes, NodeErrorCause> {
+async fn ask(
+    address: &str,
+    at: &[SocketAddr],
+    method: Method,
+    path: &str,
+    body: Bytes,
+) -> Result<Bytes, NodeErrorCause> {
     let request = Request::builder().method(method).uri(path).header(HOST, address);
     let request = request.body(Full::new(body))?;
-    let stream = TcpStream::connect(address).await.map_err(NodeErrorCause::Connect)?;
-    let ServerAnswer { status, body } = exchange(stream, request, NODE_ANSWER_BYTES_MAX).await?;
+    let (stream, _) = nsquorum_dial::connect_any(at, Duration::MAX)
+        .await
+        .map_err(NodeErrorCause::Connect)?;
+    let ServerAnswer { status, body, .. } = exchange(stream, request, NODE_ANSWER_BYTES_MAX).await?;
     match status {
         StatusCode::OK => Ok(body),
         status => Err(NodeErrorCause::Refused {

@@ -14,6 +14,7 @@ mod body;
 mod client;
 mod expectations;
 mod gate;
+mod handshake;
 mod places;
 mod remote;
 mod reply;
@@ -35,6 +36,7 @@ pub use client::{
     ExchangeError, NodeError, NodeErrorCause, SMALL_ANSWER_BYTES_MAX, ServerAnswer, ask_node, ask_node_within, exchange,
 };
 pub use gate::Gate;
+pub use handshake::{RenewableAcceptor, log_failed_handshake};
 pub use nsquorum_protocol::{InvalidQuery, Query};
 pub use places::{ClientMachine, Place};
 pub use remote::RemoteClient;

@@ -13,11 +13,11 @@ use hyper::header::{CONNECTION, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use tokio_rustls::TlsAcceptor;
 
 use crate::accepting::accept;
 use crate::body::drain;
 use crate::expectations::{answered_by_go, still_waits};
+use crate::handshake::{RenewableAcceptor, log_failed_handshake};
 use crate::remote::Connection;
 use crate::requests::{BUFFER_BYTES_MAX, Requests};
 use crate::{HttpError, Place, Port, Request, Response, StopSignal};
@@ -56,7 +56,12 @@ pub async fn serve<S: Service>(port: impl Into<Port>, service: Arc<S>, stop: Sto
 }
 
 /// As [`serve`], over TLS.
-pub async fn serve_tls<S: Service>(port: impl Into<Port>, acceptor: TlsAcceptor, service: Arc<S>, stop: StopSignal) {
+pub async fn serve_tls<S: Service>(
+    port: impl Into<Port>,
+    acceptor: RenewableAcceptor,
+    service: Arc<S>,
+    stop: StopSignal,
+) {
     let connection_stop = stop.clone();
     accept(port.into(), STOP_TIME_MAX, stop, move |socket, _, place| {
         let (acceptor, service, stop) = (acceptor.clone(), Arc::clone(&service), connection_stop.clone());
@@ -64,7 +69,7 @@ pub async fn serve_tls<S: Service>(port: impl Into<Port>, acceptor: TlsAcceptor,
             let serving = async {
                 match tokio::time::timeout(HANDSHAKE_TIME_MAX, acceptor.accept(socket)).await {
                     Ok(Ok(stream)) => serve_connection(stream, Arc::clone(&place), service, stop).await,
-                    Ok(Err(error)) => tracing::debug!(%error, "a TLS handshake failed"),
+                    Ok(Err(error)) => log_failed_handshake(&error),
                     Err(_) => tracing::debug!("a TLS handshake took too long"),
                 }
             };

@@ -3,13 +3,14 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 
 use metrics_exporter_prometheus::PrometheusHandle;
 use nsquorum_api::Timestamp;
 use nsquorum_api::v1::{Finding, Level};
 use nsquorum_display::duration;
 use nsquorum_environment::{Environment, WallTime};
-use nsquorum_frontend::tls::certificate_end;
+use nsquorum_frontend::tls::ServerTls;
 use nsquorum_monitor::{Vitals, finding};
 
 use crate::cli::ServeArgs;
@@ -18,6 +19,21 @@ use crate::machine;
 /// Readings over which a percentile is taken: a minute.
 const READINGS_MAX: usize = 31;
 const DAY_SECONDS: u64 = 86_400;
+
+/// One for the process, like the recorder of metrics.
+static TLS: OnceLock<ServerTls> = OnceLock::new();
+
+/// Names the server whose certificate the vitals and the metrics describe.
+pub(crate) fn report_expiry_of(tls: ServerTls) {
+    TLS.get_or_init(|| tls);
+}
+
+/// The end of the certificate that clients see, which the file may no longer hold. Sets the metric.
+fn measure_certificate_end() -> Option<u64> {
+    let end = TLS.get()?.certificate_end()?;
+    metrics::gauge!("nsquorum_certificate_expiry_timestamp_seconds").set(end as f64);
+    Some(end)
+}
 
 /// The upper bounds of a histogram's buckets, each with how many values were at most that.
 type Buckets = Vec<(f64, f64)>;
@@ -67,7 +83,6 @@ pub(crate) struct VitalsReader {
     directory: PathBuf,
     /// What does not change.
     fixed: Vitals,
-    certificate_end: Option<u64>,
     /// The passes of the scrub so far, and when that number last changed.
     scrubs: (f64, u64),
     syncs: Recent,
@@ -84,10 +99,7 @@ impl VitalsReader {
     ) -> Self {
         let (process, started) = (metrics_process::Collector::default(), environment.clock.wall());
         process.describe();
-        let certificate_end = args.tls.tls_cert.as_deref().and_then(certificate_end);
-        if let Some(end) = certificate_end {
-            metrics::gauge!("nsquorum_certificate_expiry_timestamp_seconds").set(end as f64);
-        }
+        measure_certificate_end();
         metrics::gauge!("nsquorum_storage_reserve_bytes").set(reserve_bytes as f64);
         let mut findings = machine::check(&args.data_path, args.memory_budget);
         findings.extend(args.access.findings(args.tls.tls_cert.is_some()));
@@ -114,7 +126,6 @@ impl VitalsReader {
             process,
             directory: args.data_path.clone(),
             fixed,
-            certificate_end,
             scrubs: (0.0, started.as_secs()),
             syncs: Recent::default(),
             publishes: Recent::default(),
@@ -165,7 +176,7 @@ impl VitalsReader {
             "one within two days",
             "Lower --scrub-interval.",
         );
-        let certificate = self.certificate_end.map(|end| {
+        let certificate = measure_certificate_end().map(|end| {
             let left = end.saturating_sub(now.as_secs());
             let verdict = (
                 Some(left > 21 * DAY_SECONDS),
@@ -176,7 +187,7 @@ impl VitalsReader {
                 verdict,
                 format!("{} left", duration(left as f64)),
                 "more than 21 days",
-                "Renew it, and restart the node.",
+                "Renew it. If the node does not use the new files, its log says why.",
             )
         });
         certificate.into_iter().chain([scrub])

@@ -4,32 +4,34 @@ use std::io;
 
 use bytes::Bytes;
 use http_body_util::Full;
-use hyper::{Request, Uri};
+use hyper::Request;
 use nsquorum_http::{SMALL_ANSWER_BYTES_MAX, ServerAnswer};
 use rustls::pki_types::ServerName;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
+use url::Url;
 
 use super::{AuthError, AuthSettings};
 
 pub(super) async fn exchange(
     settings: &AuthSettings,
-    uri: &Uri,
+    url: &Url,
     request: Request<Full<Bytes>>,
 ) -> Result<ServerAnswer, AuthError> {
-    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-    let encrypted = uri.scheme_str() == Some("https");
-    let port = uri.port_u16().unwrap_or(if encrypted { 443 } else { 80 });
-    let connecting = timeout(settings.connect_timeout, TcpStream::connect((host, port)));
-    let stream = connecting
-        .await
-        .map_err(|_| AuthError::TimedOut)?
-        .map_err(AuthError::Connect)?;
+    let host = url.host_str().unwrap_or_default();
+    let address = format!("{host}:{}", url.port_or_known_default().unwrap_or_default());
+    let stream = nsquorum_dial::connect(&address, settings.connect_timeout).await;
+    let stream = stream.map_err(|error| match error.kind() {
+        io::ErrorKind::TimedOut => AuthError::TimedOut,
+        _ => AuthError::Connect(error),
+    })?;
     let answering = async {
-        let answer = if encrypted {
-            let name = ServerName::try_from(host.to_owned())
+        let answer = if url.scheme() == "https" {
+            let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
                 .map_err(|error| AuthError::Connect(io::Error::new(io::ErrorKind::InvalidInput, error)))?;
-            let stream = settings.tls.connector().connect(name, stream).await;
+            let tls = settings.tls.clone();
+            let connector = tokio::task::spawn_blocking(move || tls.connector()).await;
+            let connector = connector.map_err(|error| AuthError::Connect(error.into()))??;
+            let stream = connector.connect(name, stream).await;
             nsquorum_http::exchange(stream.map_err(AuthError::Connect)?, request, SMALL_ANSWER_BYTES_MAX).await
         } else {
             nsquorum_http::exchange(stream, request, SMALL_ANSWER_BYTES_MAX).await

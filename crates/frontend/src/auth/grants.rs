@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use nsquorum_protocol::{ChannelName, TopicName};
-use regex::Regex;
 use serde::{Deserialize, Deserializer};
+use serde_json::Value;
 
 use super::AuthError;
+use super::patterns::{Pattern, compile};
 
 /// The permissions of a client.
 #[derive(Clone, Debug)]
@@ -20,8 +21,8 @@ pub(crate) struct Grants {
 /// Some topics and channels, and what may be done there. The patterns match anywhere in a name, as Go's do.
 #[derive(Clone, Debug)]
 struct Grant {
-    topic: Regex,
-    channels: Vec<Regex>,
+    topic: Pattern,
+    channels: Vec<Pattern>,
     may_subscribe: bool,
     may_publish: bool,
 }
@@ -53,10 +54,22 @@ fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(deserial
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
+/// Go ignores the case of keys. The parser has bounded the depth.
+fn lower_case_keys(value: Value) -> Value {
+    match value {
+        Value::Object(fields) => fields
+            .into_iter()
+            .map(|(key, value)| (key.to_ascii_lowercase(), lower_case_keys(value)))
+            .collect(),
+        Value::Array(values) => values.into_iter().map(lower_case_keys).collect(),
+        other => other,
+    }
+}
+
 impl Grants {
     /// Reads an auth server's answer. One fault makes all of it worthless: what it was meant to allow cannot be known.
     pub(crate) fn parse(json: &[u8]) -> Result<Self, AuthError> {
-        let answer: AuthServerAnswer = serde_json::from_slice(json)?;
+        let answer: AuthServerAnswer = serde_json::from_value(lower_case_keys(serde_json::from_slice(json)?))?;
         let seconds = u64::try_from(answer.ttl).ok().filter(|seconds| *seconds > 0);
         Ok(Self {
             time_to_live: Duration::from_secs(seconds.ok_or(AuthError::TimeToLive(answer.ttl))?),
@@ -85,8 +98,8 @@ impl Grants {
                 None => grant.may_publish,
             };
             permitted
-                && grant.topic.is_match(topic.as_str())
-                && grant.channels.iter().any(|pattern| pattern.is_match(name))
+                && grant.topic.is_match(topic.as_str().as_bytes())
+                && grant.channels.iter().any(|pattern| pattern.is_match(name.as_bytes()))
         })
     }
 }
@@ -103,11 +116,11 @@ impl Grant {
         }
         let has = |permission: &str| authorization.permissions.iter().any(|has| has == permission);
         Ok(Self {
-            topic: Regex::new(&authorization.topic)?,
+            topic: compile(&authorization.topic)?,
             channels: authorization
                 .channels
                 .iter()
-                .map(|pattern| Regex::new(pattern))
+                .map(|pattern| compile(pattern))
                 .collect::<Result<_, _>>()?,
             may_subscribe: has("subscribe"),
             may_publish: has("publish"),

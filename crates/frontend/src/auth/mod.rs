@@ -4,19 +4,22 @@
 //! the connection and asked for again when it is needed and has expired. Clients of the HTTP ports send the same secret
 //! with each request that changes something ([`HttpAuthority`]).
 
+mod address;
 mod exchange;
 mod grants;
 #[cfg(any(test, fuzzing))]
 pub mod hostile;
 mod over_http;
+mod patterns;
 mod query;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
-use crate::tls::ClientTls;
+use crate::tls::{ClientTls, TlsError};
 
+pub use address::without_password;
 pub(crate) use grants::Grants;
 pub use over_http::HttpAuthority;
 pub(crate) use query::{Credentials, ask};
@@ -39,7 +42,7 @@ pub struct AuthSettings {
     pub addresses: Vec<String>,
     /// How.
     pub method: AuthMethod,
-    /// How long a TCP connection may take to be made.
+    /// How long a TCP connection may take to be made, once the name is resolved.
     pub connect_timeout: Duration,
     /// How long all that follows may take.
     pub request_timeout: Duration,
@@ -52,6 +55,10 @@ pub struct AuthSettings {
 pub(crate) enum AuthError {
     #[error("{0} is no address of an auth server")]
     Address(String),
+    #[error("a redirect is not followed: {0}")]
+    Redirect(&'static str),
+    #[error("{0}. Name the auth server's authority with --tls-root-ca-file")]
+    Roots(#[from] TlsError),
     #[error("no answer in time")]
     TimedOut,
     #[error("cannot connect: {0}")]

@@ -82,7 +82,8 @@ fn an_answer_with_a_fault_is_worth_nothing() {
 }
 
 /// Answers every request with the same bytes and remembers it.
-async fn server(answer: &'static str) -> (String, Arc<Mutex<Vec<String>>>) {
+async fn server(answer: &str) -> (String, Arc<Mutex<Vec<String>>>) {
+    let answer = answer.to_owned();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound").to_string();
     let requests = Arc::new(Mutex::new(Vec::new()));
@@ -237,4 +238,80 @@ async fn a_connection_that_nobody_takes_is_given_up() {
     .await;
     let error = asked.expect("it is given up").expect_err("nobody answers");
     assert!(matches!(error, AuthError::TimedOut), "{error}");
+}
+
+#[test]
+fn keys_may_have_capitals_and_values_keep_theirs() {
+    let json = br#"{"TTL":9,"Authorizations":[{"Topic":"^T$","Channels":[".*"],"PERMISSIONS":["publish"]}]}"#;
+    let grants = Grants::parse(json).expect("valid");
+    assert_eq!(grants.time_to_live.as_secs(), 9);
+    assert!(grants.allow(&topic("T"), None) && !grants.allow(&topic("t"), None));
+}
+
+async fn post_to(address: String) -> Result<Grants, AuthError> {
+    ask(
+        &settings(vec![address], AuthMethod::Post),
+        &credentials(),
+        &SeededRandom::new(1),
+    )
+    .await
+}
+
+fn redirect(status: u16, location: &str) -> String {
+    format!("HTTP/1.1 {status} Moved\r\nLocation: {location}\r\nContent-Length: 0\r\n\r\n")
+}
+
+#[tokio::test]
+async fn redirects_are_followed_and_the_password_stays_with_its_server() {
+    for (status, method) in [(301, "GET"), (302, "GET"), (303, "GET"), (307, "POST"), (308, "POST")] {
+        let (target, arrived) = server(GOOD).await;
+        let (first, asked) = server(&redirect(status, &format!("http://{target}/new?x=1"))).await;
+        assert_eq!(post_to(format!("me:w%40rd@{first}")).await.expect("granted").count(), 1);
+        let asked = headers(&asked.lock().expect("no panic")[0]);
+        assert_eq!(
+            (&*asked["authorization"], &asked["host"]),
+            ("Basic bWU6d0ByZA==", &first)
+        );
+        let arrived = &arrived.lock().expect("no panic")[0];
+        assert!(arrived.starts_with(&format!("{method} /new?x=1 ")), "{arrived}");
+        assert_eq!(arrived.contains("secret"), method == "POST");
+        assert!(!headers(arrived).contains_key("authorization"));
+    }
+}
+
+#[tokio::test]
+async fn redirects_end_and_never_leave_tls() {
+    let (address, requests) = server(&redirect(307, "again")).await;
+    assert!(matches!(
+        post_to(format!("me:word@{address}")).await,
+        Err(AuthError::Redirect(_))
+    ));
+    let requests = requests.lock().expect("no panic");
+    assert_eq!(requests.len(), 10);
+    assert!(requests[9].starts_with("POST /again ") && headers(&requests[9]).contains_key("authorization"));
+    let from = "https://a.test/".parse().expect("a URL");
+    for (location, is_followed) in [
+        ("https://b.test/", true),
+        ("http://a.test/", false),
+        ("ftp://a.test/", false),
+    ] {
+        assert_eq!(
+            query::redirected(&from, location.parse().ok().as_ref()).is_ok(),
+            is_followed
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_password_is_never_shown() {
+    for (address, shown) in [
+        ("a:1", "a:1"),
+        ("https://me:word@a/auth", "https://me:xxxxx@a/auth"),
+        ("me:w@r://d#@a:1", "me:xxxxx@a:1"),
+        ("http://token@a", "http://xxxxx@a"),
+    ] {
+        assert_eq!(without_password(address), shown);
+    }
+    let error = post_to("ftp://me:word@a".to_owned()).await.expect_err("no HTTP");
+    assert_eq!(error.to_string(), "ftp://me:xxxxx@a is no address of an auth server");
 }

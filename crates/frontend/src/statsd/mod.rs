@@ -21,8 +21,6 @@ use tokio::time::{Instant, MissedTickBehavior};
 use crate::http::memory::Memory;
 use figures::{Collected, Figures};
 
-/// How long the server's name may take to be resolved.
-const RESOLVE_TIME_MAX: Duration = Duration::from_secs(1);
 /// Packets are spread over the interval but for this rest, as in nsqd.
 const REST: Duration = Duration::from_secs(1);
 
@@ -61,6 +59,8 @@ impl StatsdSettings {
 pub struct StatsdPusher {
     settings: StatsdSettings,
     figures: Figures,
+    /// Pushes that were refused. Each moves on to the next address of the name.
+    refusals: usize,
 }
 
 impl StatsdPusher {
@@ -68,7 +68,11 @@ impl StatsdPusher {
     /// zero.
     pub fn new(broker: &Broker, settings: StatsdSettings) -> Self {
         let figures = Figures::new(broker.topics());
-        Self { settings, figures }
+        Self {
+            settings,
+            figures,
+            refusals: 0,
+        }
     }
 
     /// Pushes until `stop`. What cannot be sent is lost, as always with statsd; the next push goes on from there.
@@ -101,20 +105,28 @@ impl StatsdPusher {
     }
 
     /// Sends the packets spread over the interval; once the node stops, the rest at once.
-    async fn send(&self, packets: &[Vec<u8>], stop: &mut StopSignal) -> io::Result<()> {
-        let socket = connect(&self.settings.address).await?;
+    async fn send(&mut self, packets: &[Vec<u8>], stop: &mut StopSignal) -> io::Result<()> {
+        let addresses = tokio::select! {
+            biased;
+            addresses = nsquorum_dial::resolve_or_last(&self.settings.address) => addresses?,
+            () = stop.stopped() => return Ok(()),
+        };
+        let socket = connect_any(addresses, self.refusals).await?;
         let count = u32::try_from(packets.len()).unwrap_or(u32::MAX).max(1);
         let pause = self.settings.interval.saturating_sub(REST) / count;
-        let mut is_stopping = false;
+        let (mut is_stopping, mut was_refused) = (false, false);
         for packet in packets {
             match socket.send(packet).await {
                 // Nobody listened there when an earlier packet arrived; that is no reason to withhold this one.
-                Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {}
+                Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => was_refused = true,
                 result => drop(result?),
             }
             if !is_stopping {
                 is_stopping = tokio::time::timeout(pause, stop.stopped()).await.is_ok();
             }
+        }
+        if was_refused || socket.take_error()?.is_some() {
+            self.refusals += 1;
         }
         Ok(())
     }
@@ -130,12 +142,21 @@ async fn collect(broker: &Broker) -> Collected {
     }
 }
 
-async fn connect(address: &str) -> io::Result<UdpSocket> {
-    let resolved = tokio::time::timeout(RESOLVE_TIME_MAX, tokio::net::lookup_host(address)).await;
-    let mut addresses = resolved.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-    let address = addresses
-        .next()
-        .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the host has no address"))?;
+/// A socket for the first address that has a route, after `skipped` others.
+async fn connect_any(mut addresses: Vec<SocketAddr>, skipped: usize) -> io::Result<UdpSocket> {
+    // The same order at every push, and IPv4 first: UDP does not always tell that nobody listens.
+    addresses.sort_unstable();
+    let mut failure = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
+    for place in 0..addresses.len() {
+        match connect(addresses[(skipped + place) % addresses.len()]).await {
+            Ok(socket) => return Ok(socket),
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
+}
+
+async fn connect(address: SocketAddr) -> io::Result<UdpSocket> {
     let any: SocketAddr = match address {
         SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
         SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, 0).into(),

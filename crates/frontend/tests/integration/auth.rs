@@ -6,11 +6,11 @@ use std::time::Duration;
 use bytes::BytesMut;
 use nsquorum_frontend::tls::{ClientAuth, ClientTls, MinVersion, ServerTls};
 use nsquorum_frontend::{AuthMethod, AuthSettings, TcpServer};
+use nsquorum_http::RenewableAcceptor;
 use nsquorum_http::{ListenAddress, Listener};
 use nsquorum_protocol::{Frame, encode};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, UnixStream};
-use tokio_rustls::TlsAcceptor;
 
 use crate::http::request;
 use crate::node::{Client, Settings, TestNode, ok, publish};
@@ -50,7 +50,7 @@ impl AuthServer {
     }
 
     /// With TLS, if there is something to shake hands with.
-    async fn over(acceptor: Option<TlsAcceptor>) -> Self {
+    async fn over(acceptor: Option<RenewableAcceptor>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let server = Self {
             address: listener.local_addr().expect("bound").to_string(),

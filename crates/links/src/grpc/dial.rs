@@ -62,6 +62,41 @@ struct Attempt {
 
 /// Makes a link to whoever answers at the address, who must be `expected` if that is given.
 pub(super) async fn dial(core: &Arc<Core>, address: &str, expected: Option<NodeId>) -> Result<Established, Evidence> {
+    let mut addresses = nsquorum_dial::resolve_or_last(address).await.map_err(|error| {
+        debug!(address, "address not resolved: {error}");
+        Evidence::Unreachable
+    })?;
+    addresses.retain(|address| core.options.secret.is_some() || is_local(address.ip()));
+    if addresses.is_empty() {
+        return Err(Evidence::Rejected(Rejection::SecretRequired));
+    }
+    // An address of the name may lead to this node, to another node or to another program. What was heard there says
+    // more than a failure to connect to the remaining addresses.
+    let mut heard = None;
+    loop {
+        let (socket, at) = connect_tcp(core, &addresses)
+            .await
+            .map_err(|evidence| heard.unwrap_or(evidence))?;
+        match link(core, socket, at, expected).await {
+            Ok(link) => return Ok(link),
+            Err(evidence @ Evidence::Rejected(Rejection::SecondAddress)) => return Err(evidence),
+            Err(evidence) => {
+                heard = heard
+                    .filter(|first| *first != Evidence::Rejected(Rejection::Myself))
+                    .or(Some(evidence))
+            }
+        }
+        addresses.retain(|address| *address != at);
+    }
+}
+
+/// Both connections of a link go to one address; `socket` is the first.
+async fn link(
+    core: &Arc<Core>,
+    socket: TcpStream,
+    address: SocketAddr,
+    expected: Option<NodeId>,
+) -> Result<Established, Evidence> {
     let sever = CancellationToken::new();
     let guard = sever.clone().drop_guard();
     let mut attempt = Attempt {
@@ -72,8 +107,9 @@ pub(super) async fn dial(core: &Arc<Core>, address: &str, expected: Option<NodeI
         sever,
         permit: None,
     };
-    let (peer, version, control) = attempt.connect(address, Class::Control).await?;
-    let (same, same_version, bulk) = attempt.connect(address, Class::Bulk).await?;
+    let (peer, version, control) = attempt.enter(socket, address, Class::Control).await?;
+    let (socket, _) = connect_tcp(core, &[address]).await?;
+    let (same, same_version, bulk) = attempt.enter(socket, address, Class::Bulk).await?;
     if (same, same_version) != (peer, version) {
         // It was restarted in between.
         return Err(Evidence::Reset);
@@ -93,13 +129,17 @@ pub(super) async fn dial(core: &Arc<Core>, address: &str, expected: Option<NodeI
 }
 
 impl Attempt {
-    async fn connect(&mut self, address: &str, class: Class) -> Result<(PeerIdentity, u32, Stream), Evidence> {
-        let socket = connect_tcp(&self.core, address).await?;
+    async fn enter(
+        &mut self,
+        socket: TcpStream,
+        address: SocketAddr,
+        class: Class,
+    ) -> Result<(PeerIdentity, u32, Stream), Evidence> {
         let handshake_timeout = self.core.options.handshake_timeout;
         let shaken = async {
             let stream = self.core.tls.dial(socket).await;
             let stream = stream.map_err(|error| {
-                debug!(address, "no encryption: {error}");
+                debug!(%address, "no encryption: {error}");
                 tls::evidence(&error)
             })?;
             self.shake(Severable::new(stream, self.sever.clone()), class).await
@@ -175,33 +215,14 @@ impl Attempt {
     }
 }
 
-async fn connect_tcp(core: &Core, address: &str) -> Result<TcpStream, Evidence> {
-    let addresses = async { Ok::<Vec<SocketAddr>, io::Error>(tokio::net::lookup_host(address).await?.collect()) };
-    let addresses = match timeout(core.options.connect_timeout, addresses).await {
-        Ok(Ok(addresses)) => addresses,
-        Ok(Err(error)) => {
-            debug!(address, "address not resolved: {error}");
-            return Err(Evidence::Unreachable);
-        }
-        Err(_) => return Err(Evidence::Unreachable),
-    };
-    let mut evidence = Evidence::Unreachable;
-    for address in addresses {
-        if core.options.secret.is_none() && !is_local(address.ip()) {
-            return Err(Evidence::Rejected(Rejection::SecretRequired));
-        }
-        evidence = match timeout(core.options.connect_timeout, TcpStream::connect(address)).await {
-            Ok(Ok(socket)) => return Ok(socket),
-            Ok(Err(error)) => match error.kind() {
-                io::ErrorKind::ConnectionRefused => Evidence::Refused,
-                io::ErrorKind::ConnectionReset | io::ErrorKind::ConnectionAborted => Evidence::Reset,
-                io::ErrorKind::TimedOut => Evidence::TimedOut,
-                _ => Evidence::Unreachable,
-            },
-            Err(_) => Evidence::TimedOut,
-        };
-    }
-    Err(evidence)
+async fn connect_tcp(core: &Core, addresses: &[SocketAddr]) -> Result<(TcpStream, SocketAddr), Evidence> {
+    let connected = nsquorum_dial::connect_any(addresses, core.options.connect_timeout).await;
+    connected.map_err(|error| match error.kind() {
+        io::ErrorKind::ConnectionRefused => Evidence::Refused,
+        io::ErrorKind::ConnectionReset | io::ErrorKind::ConnectionAborted => Evidence::Reset,
+        io::ErrorKind::TimedOut => Evidence::TimedOut,
+        _ => Evidence::Unreachable,
+    })
 }
 
 async fn next(answers: &mut Streaming<Answered>) -> Result<answered::Say, Evidence> {

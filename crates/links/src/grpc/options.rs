@@ -28,7 +28,7 @@ pub struct GrpcOptions {
     /// A peer that says nothing for this long is taken for dead; each end speaks four times as often. Holds for the
     /// control class; bulk gets four times as long.
     pub silence_max: Duration,
-    /// For a TCP connection to be made.
+    /// For a TCP connection to one address, once the name is resolved.
     pub connect_timeout: Duration,
     /// For a handshake, from the TCP connection on.
     pub handshake_timeout: Duration,

@@ -10,7 +10,6 @@ use nsquorum_broker::ChannelSource;
 use nsquorum_http::{ExchangeError, SMALL_ANSWER_BYTES_MAX, StatusCode};
 use nsquorum_protocol::{ChannelName, TopicName};
 use serde::Deserialize;
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -118,7 +117,8 @@ impl Questions {
 }
 
 async fn ask(address: &str, connect_max: Duration, topic: &TopicName) -> Result<Vec<ChannelName>, Unknown> {
-    let stream = timeout(connect_max, TcpStream::connect(address)).await??;
+    let addresses = nsquorum_dial::resolve_or_last(address).await?;
+    let (stream, _) = nsquorum_dial::connect_any(&addresses, connect_max).await?;
     let request = Request::get(format!("/channels?topic={}", topic.as_str().replace('#', "%23")))
         .header(HOST, address)
         .header(ACCEPT, "application/vnd.nsq; version=1.0")

@@ -113,7 +113,7 @@ impl Peer {
     }
 
     async fn connect(&self) -> Result<TcpStream, Lost> {
-        let mut connection = timeout(STEP_MAX, TcpStream::connect(&self.address)).await??;
+        let mut connection = nsquorum_dial::connect(&self.address, STEP_MAX).await?;
         connection.set_nodelay(true)?;
         let body = self.identify();
         let length = u32::try_from(body.len()).expect("a description of a node is short");
@@ -129,6 +129,8 @@ impl Peer {
             "connected to an nsqlookupd"
         );
         if !info.broadcast_address.is_empty() {
+            // The first publish to a topic cannot wait for a slow resolver.
+            nsquorum_dial::prefetch(&info.broadcast_address);
             let http_address = join_host_port(&info.broadcast_address, info.http_port);
             self.announcer.registered(&self.address, http_address);
         }

@@ -1,7 +1,7 @@
 //! Addresses: what to listen on, what it became, and who we are.
 
 use std::fmt;
-use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::net::{SocketAddr, ToSocketAddrs as _, UdpSocket};
 use std::path::Path;
 
 use anyhow::Context as _;
@@ -98,13 +98,25 @@ pub(crate) fn listen_for_peers(address: &str, flag: &str) -> anyhow::Result<TcpL
     nsquorum_http::bind(first).with_context(failed)
 }
 
-/// The first address of `HOST:PORT`.
+/// The address of `HOST:PORT` to listen on.
 pub(crate) fn resolve(address: &str) -> anyhow::Result<SocketAddr> {
     let address = match address.strip_prefix(':') {
         Some(port) => format!("0.0.0.0:{port}"),
         None => address.to_owned(),
     };
-    address.to_socket_addrs()?.next().context("the host has no address")
+    choose(address.to_socket_addrs()?.collect(), is_own).context("the host has no address")
+}
+
+/// An address of this machine, and IPv4 before IPv6 as in nsqd.
+fn choose(addresses: Vec<SocketAddr>, is_own: impl Fn(SocketAddr) -> bool) -> Option<SocketAddr> {
+    addresses
+        .into_iter()
+        .min_by_key(|address| (!is_own(*address), address.is_ipv6()))
+}
+
+fn is_own(mut address: SocketAddr) -> bool {
+    address.set_port(0);
+    UdpSocket::bind(address).is_ok()
 }
 
 /// Writes the addresses so that a reader never sees half of the file.
@@ -120,9 +132,12 @@ pub(crate) fn write_ports_file(path: &Path, addresses: &Addresses) -> anyhow::Re
 
 /// The name of this machine.
 pub(crate) fn host_name() -> String {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    match name.trim() {
-        "" => "localhost".to_owned(),
+    // Not from /proc, which a sandbox may hide.
+    match rustix::system::uname().nodename().to_string_lossy().trim() {
+        "" | "(none)" => {
+            tracing::warn!("this machine has no host name and calls itself localhost: set --broadcast-address");
+            "localhost".to_owned()
+        }
         name => name.to_owned(),
     }
 }
@@ -174,5 +189,14 @@ mod tests {
         assert_eq!((address.port(), address.to_string()), (None, name.to_owned()));
         let tcp = listen_anywhere("127.0.0.1:0", "--tcp-address").unwrap();
         assert!(Address::of(&tcp).unwrap().port().is_some());
+    }
+
+    #[test]
+    fn of_several_addresses_an_own_one_is_chosen_and_ipv4_first() {
+        let [six, foreign, four] = ["[::1]:1", "192.0.2.1:1", "127.0.0.1:1"].map(|text| text.parse().unwrap());
+        let chosen = |addresses| choose(addresses, |address| address != foreign);
+        assert_eq!(chosen(vec![six, foreign, four]), Some(four));
+        assert_eq!(chosen(vec![foreign, six]), Some(six));
+        assert_eq!(chosen(vec![foreign]), Some(foreign));
     }
 }

@@ -11,12 +11,12 @@ use http_body_util::Full;
 use hyper::Request;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use nsquorum_api::v1;
+use nsquorum_frontend::tls::{certified_key, root_store};
 use nsquorum_http::{ExchangeError, Method, ServerAnswer, StatusCode, exchange};
 use parking_lot::Mutex;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{CertificateError, ClientConfig, RootCertStore};
-use tokio::net::TcpStream;
+use rustls::pki_types::ServerName;
+use rustls::sign::SingleCertAndKey;
+use rustls::{CertificateError, ClientConfig};
 use tokio_rustls::TlsConnector;
 
 use super::address;
@@ -37,11 +37,7 @@ pub(super) struct TlsFiles {
 
 impl TlsFiles {
     fn load(&self) -> anyhow::Result<Arc<ClientConfig>> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(match &self.authorities {
-            Some(file) => certificates(file)?,
-            None => rustls_native_certs::load_native_certs().certs,
-        });
+        let roots = root_store(self.authorities.as_deref()).context("--tls-ca must name the nodes' authorities")?;
         let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
         let builder = builder
             .with_safe_default_protocol_versions()?
@@ -49,25 +45,16 @@ impl TlsFiles {
         Ok(Arc::new(match &self.own {
             None => builder.with_no_client_auth(),
             Some((chain, key)) => {
-                let key =
-                    PrivateKeyDer::from_pem_file(key).with_context(|| format!("cannot read {}", key.display()))?;
-                let config = builder.with_client_auth_cert(certificates(chain)?, key);
-                config.context("--tls-cert and --tls-key cannot be used")?
+                let own = certified_key(chain, key).context("--tls-cert and --tls-key cannot be used")?;
+                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)))
             }
         }))
     }
 }
 
-fn certificates(file: &Path) -> anyhow::Result<Vec<CertificateDer<'static>>> {
-    let found = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let found = found.with_context(|| format!("cannot read {}", file.display()))?;
-    ensure!(!found.is_empty(), "{} has no certificate in PEM", file.display());
-    Ok(found)
-}
-
 pub(super) fn read_token(file: &Path) -> anyhow::Result<String> {
     let text = std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
-    let token = text.trim();
+    let token = text.trim_start_matches('\u{feff}').trim();
     let is_line = !token.is_empty() && !token.contains(char::is_control);
     ensure!(is_line, "{} must have one line, with the token alone", file.display());
     Ok(token.to_owned())
@@ -146,6 +133,12 @@ impl Link {
         path: &str,
         body: Bytes,
     ) -> Result<Bytes, Trouble> {
+        // A slow resolver must not use up the node's time. The connections below reuse its answer.
+        let resolving = nsquorum_dial::resolve(address::authority(node));
+        tokio::time::timeout(self.timeout().unwrap_or(Duration::MAX), resolving)
+            .await
+            .map_err(|_| Trouble::Connect("the name was not resolved within --timeout".to_owned()))?
+            .map_err(|why| Trouble::Connect(why.to_string()))?;
         let following = async {
             let known = self.0.upgraded.lock().get(node).cloned();
             let first = known.as_deref().unwrap_or(node);
@@ -191,7 +184,9 @@ impl Link {
         }
         let unsent = |why: &dyn std::fmt::Display| Trouble::Connect(why.to_string());
         let request = request.body(Full::new(body)).map_err(|why| unsent(&why))?;
-        let stream = TcpStream::connect(authority).await.map_err(|why| unsent(&why))?;
+        let stream = nsquorum_dial::connect(authority, Duration::MAX)
+            .await
+            .map_err(|why| unsent(&why))?;
         stream.set_nodelay(true).map_err(|why| unsent(&why))?;
         let answer = if is_tls {
             let host = address::host(node).trim_matches(['[', ']']).to_owned();
@@ -205,8 +200,8 @@ impl Link {
             exchange(stream, request, ANSWER_BYTES_MAX).await
         };
         match answer.map_err(|error| lost(&error))? {
-            ServerAnswer { status, body } if status == StatusCode::OK => Ok(body),
-            ServerAnswer { status, body } => Err(Trouble::Refused(Refusal::parse(status, &body))),
+            ServerAnswer { status, body, .. } if status == StatusCode::OK => Ok(body),
+            ServerAnswer { status, body, .. } => Err(Trouble::Refused(Refusal::parse(status, &body))),
         }
     }
 }

@@ -1,0 +1,151 @@
+//! TLS towards auth servers.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::crypto::ring;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
+use tokio_rustls::TlsConnector;
+use x509_cert::der::oid::db::rfc5280::ID_KP_SERVER_AUTH;
+
+use super::files::{certificates, is_pipe, store_of, system_roots};
+use super::settings::{MinVersion, TlsError, versions};
+use super::trust::verify_own_root;
+
+/// A TLS client; clones share it.
+#[derive(Clone)]
+pub struct ClientTls {
+    root_ca: Option<PathBuf>,
+    min_version: MinVersion,
+    /// The system's roots are read on first use: a node whose auth servers have no TLS needs none.
+    in_use: Arc<Mutex<Option<Trusted>>>,
+}
+
+struct Trusted {
+    roots: Vec<CertificateDer<'static>>,
+    connector: TlsConnector,
+}
+
+impl ClientTls {
+    /// Trusts the roots in a file, or, without one, those of the system.
+    ///
+    /// # Errors
+    /// The file is missing or has no roots.
+    pub fn load(root_ca: Option<&Path>, min_version: MinVersion) -> Result<Self, TlsError> {
+        let trusted = root_ca
+            .map(|path| Trusted::new(certificates(path)?, min_version))
+            .transpose()?;
+        Ok(Self {
+            root_ca: root_ca.map(Path::to_owned),
+            min_version,
+            in_use: Arc::new(Mutex::new(trusted)),
+        })
+    }
+
+    /// Trusts the roots that the file has now, so this touches the disk.
+    pub(crate) fn connector(&self) -> Result<TlsConnector, TlsError> {
+        let mut in_use = self.in_use.lock();
+        let trusted = match &mut *in_use {
+            Some(trusted) => trusted,
+            none => none.insert(Trusted::new(system_roots()?, self.min_version)?),
+        };
+        if let Some(path) = self.root_ca.as_deref().filter(|path| !is_pipe(path))
+            && let Err(error) = trusted.reload(path, self.min_version)
+        {
+            tracing::warn!(%error, "auth servers are still verified by the previous roots");
+        }
+        Ok(trusted.connector.clone())
+    }
+}
+
+impl Trusted {
+    fn new(roots: Vec<CertificateDer<'static>>, min_version: MinVersion) -> Result<Self, TlsError> {
+        let provider = Arc::new(ring::default_provider());
+        let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(store_of(&roots)?), Arc::clone(&provider));
+        let verifier = ServerVerifier {
+            webpki: webpki.build().map_err(|error| TlsError::Root(error.to_string()))?,
+            roots: roots.clone(),
+        };
+        let config = ClientConfig::builder_with_provider(provider)
+            .with_protocol_versions(&versions(min_version))
+            .map_err(TlsError::Key)?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_no_client_auth();
+        Ok(Self {
+            roots,
+            connector: Arc::new(config).into(),
+        })
+    }
+
+    fn reload(&mut self, path: &Path, min_version: MinVersion) -> Result<(), TlsError> {
+        let roots = certificates(path)?;
+        if roots != self.roots {
+            *self = Self::new(roots, min_version)?;
+        }
+        Ok(())
+    }
+}
+
+/// As webpki, and accepts a certificate that is itself one of the roots.
+#[derive(Debug)]
+struct ServerVerifier {
+    webpki: Arc<WebPkiServerVerifier>,
+    roots: Vec<CertificateDer<'static>>,
+}
+
+impl ServerCertVerifier for ServerVerifier {
+    fn verify_server_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        match self
+            .webpki
+            .verify_server_cert(end_entity, intermediates, name, ocsp, now)
+        {
+            Err(_) if self.roots.contains(end_entity) => {
+                verify_own_root(end_entity, ID_KP_SERVER_AUTH, now)?;
+                verify_server_name(&ParsedCertificate::try_from(end_entity)?, name)?;
+                Ok(ServerCertVerified::assertion())
+            }
+            verdict => verdict,
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.webpki.verify_tls12_signature(message, certificate, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.webpki.verify_tls13_signature(message, certificate, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.webpki.supported_verify_schemes()
+    }
+}
+
+impl std::fmt::Debug for ClientTls {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("ClientTls")
+    }
+}

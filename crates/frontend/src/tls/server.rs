@@ -1,0 +1,120 @@
+//! The node's certificate and its clients' roots, which may be renewed while it serves.
+
+use std::sync::Arc;
+
+use nsquorum_http::RenewableAcceptor;
+use parking_lot::Mutex;
+use rustls::ServerConfig;
+use rustls::crypto::ring;
+use rustls::pki_types::CertificateDer;
+use rustls::server::NoServerSessionStorage;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use x509_cert::der::Decode as _;
+
+use super::client_auth::ClientVerifier;
+use super::files::{certificates, certified_key, is_pipe};
+use super::settings::{ClientAuth, TlsError, TlsSettings, versions};
+
+/// A TLS server; clones share it.
+#[derive(Clone)]
+pub struct ServerTls(Arc<Shared>);
+
+struct Shared {
+    settings: TlsSettings,
+    acceptor: RenewableAcceptor,
+    in_use: Mutex<Contents>,
+}
+
+/// What the files hold.
+struct Contents {
+    own: Arc<CertifiedKey>,
+    /// Only if clients are verified.
+    roots: Option<Vec<CertificateDer<'static>>>,
+}
+
+impl ServerTls {
+    /// Reads the files.
+    ///
+    /// # Errors
+    /// A file is missing, has not what it should have, or contradicts another.
+    pub fn load(settings: &TlsSettings) -> Result<Self, TlsError> {
+        let contents = Contents::read(settings)?;
+        Ok(Self(Arc::new(Shared {
+            settings: settings.clone(),
+            acceptor: RenewableAcceptor::new(contents.config(settings)?),
+            in_use: Mutex::new(contents),
+        })))
+    }
+
+    /// Reads the files again, for all later handshakes. Returns whether anything has changed.
+    ///
+    /// # Errors
+    /// As [`ServerTls::load`]. The server then keeps all that it had.
+    pub fn reload(&self) -> Result<bool, TlsError> {
+        let Shared {
+            settings,
+            acceptor,
+            in_use,
+        } = &*self.0;
+        if is_pipe(&settings.certificate) || is_pipe(&settings.key) || settings.root_ca.as_deref().is_some_and(is_pipe)
+        {
+            return Ok(false);
+        }
+        let contents = Contents::read(settings)?;
+        let mut in_use = in_use.lock();
+        if contents.own.cert == in_use.own.cert && contents.roots == in_use.roots {
+            return Ok(false);
+        }
+        acceptor.renew(contents.config(settings)?);
+        *in_use = contents;
+        Ok(true)
+    }
+
+    /// What performs handshakes. It follows every reload.
+    pub fn acceptor(&self) -> RenewableAcceptor {
+        self.0.acceptor.clone()
+    }
+
+    /// When the certificate in use ends, in seconds since 1970; `None` if that cannot be read.
+    pub fn certificate_end(&self) -> Option<u64> {
+        let certificate = x509_cert::Certificate::from_der(self.0.in_use.lock().own.cert.first()?).ok()?;
+        let end = certificate.tbs_certificate.validity.not_after;
+        Some(end.to_unix_duration().as_secs())
+    }
+}
+
+impl Contents {
+    fn read(settings: &TlsSettings) -> Result<Self, TlsError> {
+        Ok(Self {
+            own: Arc::new(certified_key(&settings.certificate, &settings.key)?),
+            roots: match settings.client_auth {
+                ClientAuth::Verified => Some(certificates(settings.root_ca.as_deref().ok_or(TlsError::NoRoots)?)?),
+                ClientAuth::NotAsked | ClientAuth::Any => None,
+            },
+        })
+    }
+
+    fn config(&self, settings: &TlsSettings) -> Result<ServerConfig, TlsError> {
+        let provider = Arc::new(ring::default_provider());
+        let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
+            .with_protocol_versions(&versions(settings.min_version))
+            .map_err(TlsError::Key)?;
+        let builder = match settings.client_auth {
+            ClientAuth::NotAsked => builder.with_no_client_auth(),
+            ClientAuth::Any | ClientAuth::Verified => {
+                builder.with_client_cert_verifier(Arc::new(ClientVerifier::new(provider, self.roots.as_deref())?))
+            }
+        };
+        let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&self.own))));
+        // NSQ's connections are few and long: tickets would only be more bytes to write and to keep.
+        config.send_tls13_tickets = 0;
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        Ok(config)
+    }
+}
+
+impl std::fmt::Debug for ServerTls {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("ServerTls")
+    }
+}
