@@ -64,6 +64,11 @@ impl DeliveryReceiver {
         self.0.poll_recv(cx)
     }
 
+    /// Whether every event that has come so far was taken.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// The next event.
     pub async fn next(&mut self) -> Option<SubscriptionEvent> {
         self.0.recv().await

@@ -6,6 +6,7 @@
 //!
 //! A lone node is a cluster of one: the same code, with one voter. It has links if it may get company.
 
+mod activity;
 mod attention;
 mod beginning_anew;
 mod channels;
@@ -43,6 +44,7 @@ mod status;
 mod topic_groups;
 mod wall_clocks;
 
+pub use activity::{BUSY_FROM_TOPICS, BUSY_LINGER};
 pub use beginning_anew::{NewBeginning, only_replica};
 pub use channels::ChannelNames;
 pub use cluster::{Cluster, NodeChange, PlacementChange};

@@ -14,6 +14,7 @@ use nsquorum_storage::{GroupStore, Member, SpaceState, StorageError};
 use nsquorum_topic::Seq;
 use tokio::sync::{Semaphore, mpsc, watch};
 
+use crate::activity::Activity;
 use crate::channels::ChannelNames;
 use crate::cluster::{Cluster, NodeChange, PlacementChange};
 use crate::command_proposals::propose_commands;
@@ -58,6 +59,8 @@ pub struct ConsensusOptions {
     pub checkpoint_bytes: u64,
     /// A node that has not answered for so long is removed, if the others can take over what it has. Zero: never.
     pub replace_after: Duration,
+    /// The node is busy while it proposes to so many topics within 100 ms. FINs and news of commits wait longer then.
+    pub busy_from_topics: usize,
 }
 
 /// What a node of several needs beside its own options.
@@ -191,6 +194,7 @@ impl ClusterNode {
                 .as_ref()
                 .zip(calls.as_ref())
                 .map(|(peers, calls)| peer_context(peers, calls, announcements_sender, &spaces, &environment.clock)),
+            activity: Activity::new(&environment.clock, options.busy_from_topics),
             config: GroupContext::raft_config(),
         };
         let machine = MetadataMachine::new(published, applied_sender);
@@ -425,6 +429,11 @@ impl ClusterNode {
             return Ok(());
         }
         self.commands.clone().until_applied(command).await
+    }
+
+    /// Hands every leadership over, for at most two seconds. The groups go on running.
+    pub async fn hand_over(&self) {
+        crate::hand_over::hand_over_all(&self.status.registry, &self.status.quorum).await;
     }
 
     /// Hands every leadership over (for at most two seconds), then stops every group. What was acknowledged is on disk

@@ -45,6 +45,7 @@ struct Changing {
     tls: Option<Arc<TlsSession>>,
     compression: Option<Compression>,
     identity: Option<Arc<Identity>>,
+    ready: u32,
     consumes: Option<(TopicName, ChannelName)>,
     published: BTreeMap<TopicName, u64>,
 }
@@ -71,6 +72,8 @@ pub struct ConnectionView {
     pub compression: Option<Compression>,
     /// Who an auth server says it is, if one was asked.
     pub identity: Option<Arc<Identity>>,
+    /// Its last RDY. The leader knows a higher one while messages are prefetched.
+    pub ready: u32,
     /// The channel to which it has subscribed.
     pub consumes: Option<(TopicName, ChannelName)>,
     /// Messages published by it and answered with `OK`, by topic. The first topic is always there, further ones within
@@ -116,6 +119,7 @@ impl ConnectionRecord {
             tls: None,
             compression: None,
             identity: None,
+            ready: 0,
             consumes: None,
             published,
         };
@@ -133,6 +137,10 @@ impl ConnectionRecord {
     /// IDENTIFY changes who it is.
     pub(crate) fn update_client(&self, update: impl FnOnce(&mut ClientDescription)) {
         update(Arc::make_mut(&mut self.changing.lock().client));
+    }
+
+    pub(crate) fn set_ready(&self, count: u32) {
+        self.changing.lock().ready = count;
     }
 
     pub(crate) fn set_state(&self, state: ConnectionState) {
@@ -184,6 +192,7 @@ impl ConnectionRecord {
             tls: changing.tls.clone(),
             compression: changing.compression,
             identity: changing.identity.clone(),
+            ready: changing.ready,
             consumes: changing.consumes.clone(),
             published: changing.published.clone(),
         }

@@ -281,7 +281,11 @@ impl Broker {
         match answered.await {
             Ok(Ok(())) => Ok(Subscription {
                 deliveries: DeliveryReceiver(receiver),
-                handle: SubscriptionHandle { id, task },
+                handle: SubscriptionHandle {
+                    id,
+                    topic: topic.clone(),
+                    task,
+                },
                 ids: self.message_ids(topic),
             }),
             Ok(Err(error)) => Err(error),

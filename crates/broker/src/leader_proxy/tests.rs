@@ -191,6 +191,7 @@ impl Leader {
             body: Bytes::from_static(b"body"),
             crc32c: 0,
             attempts_max: None,
+            allows_prefetch: false,
         };
         let subscription = SUBSCRIPTION;
         self.say(proxy, FromLeader::Deliver { subscription, delivery }, now);

@@ -206,6 +206,7 @@ mod tests {
             body: Bytes::from_static(b"x"),
             crc32c: 0,
             attempts_max: None,
+            allows_prefetch: false,
         }
     }
 

@@ -91,6 +91,8 @@ impl TopicLeader {
         self.remove_consumers(id);
         self.reclaim(Some(id), &claim.held, &claim.events, now);
         if !claim.events.is_empty() {
+            // These have waited at another leader already.
+            self.pipeline.hurry();
             self.mark(EventsMark {
                 proxy,
                 last: claim.last_event,

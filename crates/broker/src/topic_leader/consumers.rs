@@ -326,6 +326,8 @@ impl TopicLeader {
 
     /// A consumer at another node has disconnected, maybe before it was attached.
     pub(super) fn unsubscribe(&mut self, id: ConsumerId) {
+        // Its node may be stopping, and then waits for the FINs.
+        self.pipeline.hurry();
         for waiting in self.attaching.values_mut() {
             waiting.retain(|attaching| match attaching {
                 Attaching::Node(node, subscriber) => {

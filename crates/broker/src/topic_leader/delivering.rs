@@ -117,6 +117,7 @@ impl TopicLeader {
                 body: message.body,
                 crc32c: message.crc32c,
                 attempts_max,
+                allows_prefetch: false,
             };
             let weight_bytes = sent.weight_bytes();
             match consumer.recipient() {

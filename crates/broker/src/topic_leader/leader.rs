@@ -394,6 +394,11 @@ impl TopicLeader {
         }
     }
 
+    /// Whether this node proposes to many topics, as last looked at.
+    pub(crate) fn set_node_busy(&mut self, is_busy: bool) {
+        self.pipeline.is_node_busy = is_busy;
+    }
+
     /// Bytes of recent entries held.
     pub(crate) fn window_bytes(&self) -> usize {
         self.topic.window.bytes()

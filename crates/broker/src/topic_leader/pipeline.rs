@@ -12,6 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use nsquorum_consensus::BUSY_LINGER;
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::Term;
 use nsquorum_protocol::ChannelName;
@@ -29,6 +30,8 @@ use crate::topic_input::{Publish, PublishAnswer};
 /// takes them along. Without this each FIN of a slow consumer would be a sync of its own, which the next publish would
 /// wait for.
 pub(super) const FINISH_LINGER: Duration = Duration::from_millis(5);
+/// On a busy node so many FINs wait for [`BUSY_LINGER`]. More are worth an entry, and too many to lose in a crash.
+pub(super) const BUSY_FINISHES_MAX: usize = 16;
 /// How long nothing is proposed after a refusal. A lease that has run out takes a moment to come back, and trying in a
 /// loop would keep a core busy.
 pub(super) const REFUSAL_PAUSE: Duration = Duration::from_millis(5);
@@ -72,6 +75,9 @@ pub(super) struct Pipeline {
     finishes: BTreeMap<ChannelIncarnation, Vec<Seq>>,
     finish_count: usize,
     finishes_since: Option<Monotonic>,
+    /// Somebody waits for the FINs.
+    is_hurried: bool,
+    pub(super) is_node_busy: bool,
     requeues: VecDeque<Event>,
     under_way: VecDeque<Proposed>,
     /// A proposal was refused or void: wait until nothing is under way, then propose again.
@@ -324,9 +330,7 @@ impl Pipeline {
 
     /// Proposes waiting FINs without delay.
     pub(super) fn hurry(&mut self) {
-        if self.finishes_since.is_some() {
-            self.finishes_since = Some(Monotonic::START);
-        }
+        self.is_hurried = self.finish_count > 0;
     }
 
     /// Whether a publish of many messages waits or is under way.
@@ -375,16 +379,30 @@ impl Pipeline {
     /// When [`next`](Self::next) has a batch, if nothing happens before. `None` while as many batches as allowed are
     /// under way.
     pub(super) fn ready_at(&self, under_way_max: usize) -> Option<Monotonic> {
-        if self.is_stalled || self.under_way.len() >= under_way_max {
+        if self.is_stalled || self.under_way.len() >= under_way_max || self.is_emptying() {
             return None;
         }
         let urgent = self.has_urgent().then_some(Monotonic::START);
-        let lingered = urgent.or(self.finishes_since.map(|since| since + FINISH_LINGER))?;
+        let may_wait_long = self.is_node_busy && self.finish_count <= BUSY_FINISHES_MAX;
+        let linger = if may_wait_long { BUSY_LINGER } else { FINISH_LINGER };
+        let lingered = urgent.or(self.finishes_since.map(|since| since + linger))?;
         Some(lingered.max(self.not_before))
     }
 
+    /// Whether the last proposal empties the topic and has no messages. If it were refused, a batch behind it would
+    /// still count, and the repeated proposal would drop that batch's messages.
+    fn is_emptying(&self) -> bool {
+        let empties =
+            |request: &Request| matches!(request, Request::Command { event, .. } if *event == Event::EmptyTopic);
+        let last = self.under_way.back();
+        last.is_some_and(|last| last.first_seq == self.next_seq && last.content.requests.iter().any(empties))
+    }
+
     fn has_urgent(&self) -> bool {
-        !self.requests.is_empty() || !self.requeues.is_empty() || self.finish_count >= FINISHES_WAITING_MAX
+        !self.requests.is_empty()
+            || !self.requeues.is_empty()
+            || self.is_hurried
+            || self.finish_count >= FINISHES_WAITING_MAX
     }
 
     /// The next batch, if something waits that should go now and no more than `under_way_max` are under way.
@@ -477,7 +495,7 @@ impl Pipeline {
         }
         self.finish_count = self.finishes.values().map(Vec::len).sum();
         if self.finish_count == 0 {
-            self.finishes_since = None;
+            (self.finishes_since, self.is_hurried) = (None, false);
         }
         let requeues = self.requeues.len().min(room);
         content.requeues.extend(self.requeues.drain(..requeues));
@@ -608,9 +626,7 @@ impl Pipeline {
             self.finish_count += seqs.len();
             self.finishes.entry(channel).or_default().extend(seqs);
         }
-        if self.finish_count > 0 {
-            self.finishes_since.get_or_insert(Monotonic::START);
-        }
+        self.hurry();
     }
 
     /// The leadership has ended, and another node may lead. Returns the publishes of this node's clients, in their

@@ -241,6 +241,13 @@ impl TopicRoles {
         }
     }
 
+    /// Whether this node proposes to many topics, as last looked at.
+    pub(crate) fn set_node_busy(&mut self, is_busy: bool) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.set_node_busy(is_busy);
+        }
+    }
+
     /// Free disk space, as last looked at.
     pub(crate) fn set_space(&mut self, space: SpaceState) {
         if let Some(context) = self.context_mut() {

@@ -279,6 +279,7 @@ impl TopicTask {
         }
         if let Some(term) = roles.leads() {
             roles.set_confirmed(log.leads(term), log.is_only_replica());
+            roles.set_node_busy(log.is_node_busy());
         }
     }
 

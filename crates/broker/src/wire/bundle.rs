@@ -125,6 +125,7 @@ mod tests {
             body: vec![byte; bytes].into(),
             crc32c: 0,
             attempts_max: None,
+            allows_prefetch: false,
         };
         let content = FromLeader::Deliver {
             subscription: SubscriptionId(1),

@@ -75,6 +75,7 @@ impl FromLeader {
                     attempts_max: deliver
                         .attempts_max
                         .map(|max| Attempts::new(max.try_into().unwrap_or(u16::MAX))),
+                    allows_prefetch: false,
                 },
             },
             Content::Emptied(messages::Subscription { subscription }) => Self::Emptied {

@@ -279,7 +279,7 @@ impl FromLeader {
     pub(crate) const fn class(&self) -> Class {
         match self {
             Self::Subscribed { .. } | Self::Deliver { .. } | Self::Emptied { .. } | Self::Ended { .. } => Class::Bulk,
-            // It may hold megabytes of messages.
+            // It may hold megabytes of messages. `SubscriptionHandle::round_trip` needs it behind the deliveries.
             Self::Reply {
                 reply: Reply::Operation(_),
                 ..

@@ -264,6 +264,7 @@ fn every_from_leader() -> Vec<FromLeader> {
                 crc32c: 9,
                 body,
                 attempts_max: None,
+                allows_prefetch: false,
             },
         });
     }

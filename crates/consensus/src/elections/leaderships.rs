@@ -21,6 +21,8 @@ const LEAD_INTERVAL: Duration = Duration::from_millis(300);
 /// A group into which something is proposed as often as this keeps openraft's own lease alive, so that the next
 /// proposal need not ask first.
 const ACTIVE_FOR: Duration = Duration::from_secs(3);
+/// Entries renew that lease too. One that is younger is still good for a proposal at the next look.
+const LEASE_RENEWED_AT: Duration = Duration::from_millis(400);
 /// Between two attempts to hand a leadership over.
 const HAND_OVER_RETRY: Duration = Duration::from_millis(500);
 /// Attempts before the leader steps down. Four reach every other voter in a group of five.
@@ -142,7 +144,9 @@ impl Elections {
             return None;
         } else if is_time {
             self.probe(&handle, now);
-            if holds && (handle.liveness.is_active(now, ACTIVE_FOR) || handle.replica.awaits_confirmation()) {
+            let needs_lease = handle.liveness.is_active(now, ACTIVE_FOR)
+                && handle.replica.lease_age().is_none_or(|age| age > LEASE_RENEWED_AT);
+            if holds && (needs_lease || handle.replica.awaits_confirmation()) {
                 self.environment.spawn.spawn(handle.replica.renew_lease());
             }
         }

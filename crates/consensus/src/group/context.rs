@@ -9,6 +9,7 @@ use nsquorum_storage::GroupStore;
 use openraft::{Config, SnapshotPolicy, StepDownPolicy};
 use tokio::sync::{mpsc, watch};
 
+use crate::activity::Activity;
 use crate::channels::ChannelNames;
 use crate::disk_space::DiskSpaces;
 use crate::identity::NodeIdentity;
@@ -48,6 +49,7 @@ pub(crate) struct GroupContext {
     pub(crate) placement: Arc<dyn ReplicaPlacement>,
     /// `None` in a cluster of one.
     pub(crate) peers: Option<PeerContext>,
+    pub(crate) activity: Arc<Activity>,
     pub(crate) config: Arc<Config>,
 }
 

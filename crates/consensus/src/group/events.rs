@@ -62,6 +62,11 @@ pub trait TopicLog: Send + Sync {
         true
     }
 
+    /// Whether this node proposes to many topics at this moment. Cheap.
+    fn is_node_busy(&self) -> bool {
+        false
+    }
+
     /// Whether no other replica has a vote at this moment: nobody else could lead. Cheap.
     fn is_only_replica(&self) -> bool {
         false

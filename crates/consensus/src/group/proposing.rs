@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nsquorum_ids::{LogIndex, Term};
-use openraft::async_runtime::{Instant as _, WatchReceiver};
+use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardReason};
 use openraft::raft::ClientWriteResult;
 use openraft::{Raft, ReadPolicy, ServerState};
@@ -35,12 +35,8 @@ pub(super) async fn prepare(raft: &Raft<RaftTypes, GroupStateMachine>, handle: &
     if handle.decides_alone() {
         return;
     }
-    let Ok(leader) = raft.as_leader() else { return };
     // A fresh leader has no answer yet; its first one is under way already.
-    let Some(answered) = leader.last_quorum_acked() else {
-        return;
-    };
-    if answered.elapsed() > LEASE_WORTH_RENEWING {
+    if handle.replica.lease_age().is_some_and(|age| age > LEASE_WORTH_RENEWING) {
         // Without a majority the proposal is refused, and the caller tries again later.
         drop(tokio::time::timeout(LEASE_RENEWAL_MAX, raft.get_read_log_id(ReadPolicy::ReadIndex)).await);
     }

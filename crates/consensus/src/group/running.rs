@@ -147,6 +147,7 @@ pub(crate) async fn open_topic(
         .run_blocking(move || store.open_group(group))
         .await?;
     let log = Arc::new(ReplicatedTopicLog {
+        activity: Arc::clone(&context.activity),
         raft: running.raft.clone(),
         condition: Condition::new(context.registry.faults().clone(), group, name.clone().into()),
         handle: Arc::clone(&running.handle),
@@ -204,6 +205,7 @@ async fn start(
     let peers = context.peers.as_ref().map(|peers| peers.network.clone());
     let confirmations = Confirmations::new(peers.as_ref().map(|peers| Arc::clone(&peers.calls)));
     let network = PeerNetworkFactory {
+        activity: Arc::clone(&context.activity),
         group,
         nodes: nodes.clone(),
         membership: known_membership.clone(),

@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 
 use super::events::{TopicEvent, TopicLog};
 use super::proposing::{prepare, propose};
+use crate::activity::Activity;
 use crate::faults::{Condition, ReplicaFault};
 use crate::liveness::QuorumClock;
 use crate::raft::{GroupStateMachine, Proposal, RaftTypes};
@@ -19,6 +20,7 @@ use crate::registry::GroupHandle;
 
 pub(super) struct ReplicatedTopicLog {
     pub(super) raft: Raft<RaftTypes, GroupStateMachine>,
+    pub(super) activity: Arc<Activity>,
     pub(super) condition: Condition,
     pub(super) handle: Arc<GroupHandle>,
     pub(super) quorum: Arc<QuorumClock>,
@@ -28,6 +30,7 @@ pub(super) struct ReplicatedTopicLog {
 
 impl TopicLog for ReplicatedTopicLog {
     fn propose(&self, term: Term, kind: EntryKind, buffer: BytesMut, ticket: u64) -> BoxFuture<'_, ()> {
+        self.activity.proposed(self.handle.group);
         let events = self.events.clone();
         Box::pin(async move {
             prepare(&self.raft, &self.handle).await;
@@ -43,6 +46,10 @@ impl TopicLog for ReplicatedTopicLog {
     fn leads(&self, term: Term) -> bool {
         let liveness = &self.handle.liveness;
         liveness.serving() == Some(term) && self.handle.holds(&self.quorum, liveness.elected_at())
+    }
+
+    fn is_node_busy(&self) -> bool {
+        self.activity.is_busy()
     }
 
     fn is_only_replica(&self) -> bool {

@@ -284,7 +284,7 @@ impl MetadataState {
     }
 
     /// Where peers reach the storage nodes, as far as those have said so.
-    pub(crate) fn addresses(&self) -> impl Iterator<Item = (NodeId, &str)> + '_ {
+    pub fn addresses(&self) -> impl Iterator<Item = (NodeId, &str)> + '_ {
         let addresses = self.addresses.iter().filter(|(_, address)| !address.is_empty());
         addresses.map(|(node, address)| (NodeId::new(*node), address.as_str()))
     }

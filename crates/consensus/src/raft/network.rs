@@ -8,7 +8,7 @@
 //!
 //! A request without entries only tells followers how far the log is committed, and the next entries tell the same. It
 //! waits for them up to [`NOTICE_HELD_MAX`]: a lone publisher would otherwise cost each follower two requests a message
-//! instead of one.
+//! instead of one. On a [busy](crate::activity) node, news of a batch of messages wait up to [`BUSY_LINGER`].
 //!
 //! A peer that does not have what it confirmed to this very leader has lost data. openraft checks that in debug builds
 //! only: in others leader and follower would ask and refuse each other for ever. So it is noticed here, and the peer is
@@ -31,7 +31,7 @@ use futures_util::{FutureExt, Stream, StreamExt};
 use nsquorum_environment::{Clock, Monotonic};
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_links::{Class, LinkEpoch};
-use nsquorum_storage::Entry;
+use nsquorum_storage::{Entry, EntryKind};
 use openraft::entry::RaftEntry;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::v2::RaftNetworkV2;
@@ -56,6 +56,7 @@ use super::snapshots::OutgoingSnapshot;
 use super::state_machine::SnapshotBytes;
 use super::types::RaftTypes;
 use super::wire::{NoReplica, RaftAnswer, RaftLogId, RaftRequest};
+use crate::activity::{Activity, BUSY_LINGER};
 use crate::disk_space::DiskSpaces;
 use crate::membership::Membership;
 use crate::replica_id::{ReplicaId, ReplicaNodes};
@@ -100,6 +101,7 @@ pub(crate) struct PeerNetworkFactory {
     pub(crate) peers: Option<Peers>,
     pub(crate) confirmations: Confirmations,
     pub(crate) holds: LogHolds,
+    pub(crate) activity: Arc<Activity>,
     /// Bytes of entries that this replica has applied: how fast the log grows.
     pub(crate) applied_bytes: Arc<AtomicU64>,
 }
@@ -118,6 +120,7 @@ impl PeerNetworkFactory {
             copying: Copying::default(),
             allowance: Allowance::default(),
             holds: self.holds.clone(),
+            activity: Arc::clone(&self.activity),
             applied_bytes: Arc::clone(&self.applied_bytes),
         }
     }
@@ -150,6 +153,7 @@ pub(crate) struct PeerNetwork {
     copying: Copying,
     allowance: Allowance,
     holds: LogHolds,
+    activity: Arc<Activity>,
     applied_bytes: Arc<AtomicU64>,
 }
 
@@ -344,6 +348,7 @@ impl RaftNetworkV2<RaftTypes> for PeerNetwork {
                 input: Some(input),
                 under_way: VecDeque::new(),
                 agreed: false,
+                sent_batches_last: false,
                 held: None,
                 unpaid: None,
             };
@@ -429,6 +434,8 @@ struct Appends<'s, S> {
     /// Whether the peer has accepted a request of this stream: before that an empty request is a question, not a
     /// notice.
     agreed: bool,
+    /// Whether the last entries were batches of a topic, and neither a membership nor the start of a term.
+    sent_batches_last: bool,
     /// News of a commit that wait for entries.
     held: Option<HeldRequest>,
     /// Entries that wait for the copy budget.
@@ -476,7 +483,7 @@ where
             match polled {
                 Poll::Ready(Some(request)) if self.may_wait(&request) => {
                     let until = self.held.take().map_or_else(
-                        || Box::pin(tokio::time::sleep(NOTICE_HELD_MAX)),
+                        || Box::pin(tokio::time::sleep(self.notice_held_max())),
                         |earlier| earlier.until,
                     );
                     self.held = Some(HeldRequest { request, until });
@@ -521,11 +528,25 @@ where
         self.agreed && request.entries.is_empty() && self.network.group != GroupId::METADATA
     }
 
+    fn notice_held_max(&self) -> Duration {
+        match self.sent_batches_last && self.network.activity.is_busy() {
+            true => BUSY_LINGER,
+            false => NOTICE_HELD_MAX,
+        }
+    }
+
     fn send(&mut self, request: AppendEntriesRequest<RaftTypes>) {
         if let Err(wait) = self.network.pay_for(&request) {
             let until = Box::pin(tokio::time::sleep(wait));
             self.unpaid = Some(HeldRequest { request, until });
             return;
+        }
+        if !request.entries.is_empty() {
+            let is_batch = |entry: &Entry| entry.header().kind == EntryKind::TopicBatch;
+            self.sent_batches_last = request
+                .entries
+                .iter()
+                .all(|entry| entry.as_stored().is_some_and(is_batch));
         }
         let previous = request.prev_log_id;
         let last = request.entries.last().map(RaftEntry::log_id).or(previous);

@@ -164,7 +164,11 @@ async fn pair(group: GroupId) -> (Pair, PeerNetwork) {
     mesh.run(&Environment::system());
     let (sender, lost) = mpsc::unbounded_channel();
     let (membership, applied_bytes) = (watch::Sender::default(), Arc::default());
+    let still: Arc<dyn nsquorum_environment::Clock> = Arc::new(nsquorum_environment::ManualClock::new(
+        nsquorum_environment::WallTime::from_nanos(0),
+    ));
     let mut factory = PeerNetworkFactory {
+        activity: crate::activity::Activity::new(&still, 1),
         group,
         nodes: ReplicaNodes::new(group, Arc::new(NumbersOfNodes)),
         membership: membership.subscribe(),
@@ -423,4 +427,31 @@ async fn an_answer_waits_for_the_connection_that_it_needs() {
     mesh.heal(NodeId::new(1), NodeId::new(2));
     let call = tokio::time::timeout(Duration::from_secs(60), answered.recv()).await;
     assert!(call.expect("an answer") == Some(CallId(7)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_busy_node_holds_the_news_of_a_batch_longer_but_not_for_ever() {
+    let (pair, mut network) = pair(TOPIC).await;
+    pair.factory.activity.proposed(TOPIC);
+    let (sender, mut answers) = appending(&mut network).await;
+    for (index, kind, held) in [
+        (5, EntryKind::TopicBatch, crate::BUSY_LINGER),
+        (6, EntryKind::Blank, NOTICE_HELD_MAX),
+    ] {
+        let room = BytesMut::zeroed(ENTRY_HEADER_BYTES);
+        let entry = Entry::seal(room, kind, TOPIC, Term::new(TERM), LogIndex::new(index));
+        let entries = vec![LogEntry::stored(entry).unwrap()];
+        let begun = Instant::now();
+        for request in [
+            AppendEntriesRequest {
+                entries,
+                ..append(None, index - 1, index - 1)
+            },
+            append(None, index, index),
+        ] {
+            sender.send(request).unwrap();
+            assert!(matches!(answers.next().await, Some(Ok(Ok(_)))));
+        }
+        assert!((held..3 * held).contains(&begun.elapsed()), "{kind:?}");
+    }
 }

@@ -301,6 +301,13 @@ impl Replica {
         Box::pin(async move { drop(raft.trigger().refresh_server_state(None, None).await) })
     }
 
+    /// How long ago a majority last answered this leader.
+    pub(crate) fn lease_age(&self) -> Option<Duration> {
+        Some(openraft::Instant::elapsed(
+            &self.raft.as_leader().ok()?.last_quorum_acked()?,
+        ))
+    }
+
     /// One heartbeat to every other replica, which renews the lease that openraft wants for writes.
     pub(crate) fn renew_lease(&self) -> BoxFuture<'static, ()> {
         let raft = self.raft.clone();

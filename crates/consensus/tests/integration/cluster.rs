@@ -244,6 +244,7 @@ impl<D: Disk> TestCluster<D> {
             identity,
             checkpoint_bytes: self.checkpoint_bytes,
             replace_after: self.replace_after,
+            busy_from_topics: nsquorum_consensus::BUSY_FROM_TOPICS,
         };
         let told_of_loss = self.told_of_loss.clone();
         let peers = ClusterPeers {

@@ -121,7 +121,7 @@ impl Machine {
     pub(crate) fn subscription_event(&mut self, event: SubscriptionEvent, now: Monotonic) -> Result<(), Corruption> {
         let consumer = self.consumer.as_mut().expect("events arrive only on a subscription");
         match event {
-            SubscriptionEvent::Deliver(delivery) => consumer.arrived(delivery),
+            SubscriptionEvent::Deliver(delivery) => consumer.arrived(delivery, now),
             SubscriptionEvent::Emptied => consumer.emptied(),
             SubscriptionEvent::TooLate(event) => {
                 let command = match event.outcome {
@@ -144,6 +144,13 @@ impl Machine {
             consumer.deliver(delivery, &mut self.output, &*self.random)?;
         }
         Ok(())
+    }
+
+    /// See [`Consumer::recalled`].
+    pub(crate) fn recalled(&mut self) {
+        if let Some(consumer) = &mut self.consumer {
+            consumer.recalled();
+        }
     }
 
     /// What is to be sent to the topic leader.

@@ -21,6 +21,7 @@ use nsquorum_protocol::{ChannelName, MessageId, TopicName, frame};
 use nsquorum_topic::{MessageIds, Seq};
 
 use super::output::Output;
+use super::prefetch::{self, Prefetch};
 use crate::config::Corruption;
 
 /// How long deliveries beyond a lowered RDY wait for room. Longer than it takes to reach the leader, wherever that is:
@@ -35,7 +36,7 @@ const WRITTEN_BYTES_TOLD: u64 = UNWRITTEN_BYTES_MAX / 4;
 pub(crate) enum Room {
     /// Fewer messages are held than RDY says: it can be written.
     Free,
-    /// None, but RDY was lowered a moment ago.
+    /// None, but RDY was lowered a moment ago, or the delivery is prefetched.
     Awaited,
     /// None: it goes back.
     None,
@@ -60,6 +61,8 @@ pub(crate) struct ConsumerUpdate {
     pub(crate) events: Vec<LeaseEvent>,
     /// Bytes of deliveries that do not wait here any more.
     pub(crate) written_bytes: u64,
+    /// Whether a round trip to the leader has to follow, and then [`Consumer::recalled`].
+    pub(crate) recalls: bool,
 }
 
 /// The state of one subscription.
@@ -69,16 +72,21 @@ pub(crate) struct Consumer {
     channel: ChannelName,
     ids: MessageIds,
     sample_rate: u8,
-    /// What the leader knows: the client's RDY, or 0 while the consumer is paused.
+    /// The client's RDY, or 0 while the consumer is paused.
     ready: u32,
     /// The client's RDY.
     wished_ready: u32,
     paused_since: Option<Monotonic>,
     /// When RDY was last lowered, until what is beyond it goes back.
     lowered_at: Option<Monotonic>,
-    /// From the leader, and neither taken nor given back. Bounded by RDY and [`UNWRITTEN_BYTES_MAX`], beyond which the
-    /// leader sends nothing.
-    arrived: VecDeque<Delivery>,
+    prefetch: Prefetch,
+    /// As the last delivery said.
+    allows_prefetch: bool,
+    /// Until when the FINs in `to_leader` may wait for more.
+    gather_until: Option<Monotonic>,
+    /// From the leader, and neither taken nor given back; each with the time at which it came. Bounded by the RDY that
+    /// the leader knows and by [`UNWRITTEN_BYTES_MAX`].
+    arrived: VecDeque<(Delivery, Monotonic)>,
     arrived_bytes: u64,
     /// How many deliveries at the front of `arrived` have a copied body.
     copied_count: usize,
@@ -101,6 +109,9 @@ impl Consumer {
             wished_ready: 0,
             paused_since: None,
             lowered_at: None,
+            prefetch: Prefetch::OFF,
+            allows_prefetch: false,
+            gather_until: None,
             arrived: VecDeque::new(),
             arrived_bytes: 0,
             copied_count: 0,
@@ -172,23 +183,38 @@ impl Consumer {
     pub(crate) fn close(&mut self) {
         self.wished_ready = 0;
         self.ready = 0;
+        self.prefetch = Prefetch::OFF;
         self.lowered_at = None;
         self.to_leader.ready = Some(0);
     }
 
     pub(crate) fn room(&self) -> Room {
-        if self.leases.len() + self.unwritten.len() < self.ready as usize {
-            Room::Free
-        } else if self.lowered_at.is_some() {
-            Room::Awaited
-        } else {
-            Room::None
+        let is_free = self.leases.len() + self.unwritten.len() < self.ready as usize;
+        match self.prefetch {
+            Prefetch::Off { .. } | Prefetch::On if is_free => Room::Free,
+            Prefetch::Off { .. } if self.lowered_at.is_none() => Room::None,
+            _ => Room::Awaited,
         }
     }
 
-    pub(crate) fn arrived(&mut self, delivery: Delivery) {
+    pub(crate) fn arrived(&mut self, delivery: Delivery, now: Monotonic) {
+        self.allows_prefetch = delivery.allows_prefetch;
         self.arrived_bytes += delivery.weight_bytes();
-        self.arrived.push_back(delivery);
+        self.arrived.push_back((delivery, now));
+    }
+
+    fn recall_at(&self) -> Option<Monotonic> {
+        let (_, since) = self.arrived.front().filter(|_| self.prefetch == Prefetch::On)?;
+        Some(*since + prefetch::WAIT_MAX)
+    }
+
+    /// The round trip of a recall is over, and every delivery before it has arrived.
+    pub(crate) fn recalled(&mut self) {
+        while let Some(delivery) = self.next_arrived() {
+            self.written_bytes += delivery.weight_bytes();
+            self.to_leader.events.push(returned(&delivery));
+        }
+        self.prefetch = Prefetch::Recalled;
     }
 
     /// Copies the bodies that wait. Each is a slice of an entry or a frame, and would keep all of that in memory.
@@ -196,9 +222,9 @@ impl Consumer {
         let bytes = self
             .arrived
             .range(self.copied_count..)
-            .map(|delivery| delivery.body.len());
+            .map(|(delivery, _)| delivery.body.len());
         let mut copies = BytesMut::with_capacity(bytes.sum());
-        for delivery in self.arrived.range_mut(self.copied_count..) {
+        for (delivery, _) in self.arrived.range_mut(self.copied_count..) {
             copies.extend_from_slice(&delivery.body);
             delivery.body = copies.split().freeze();
         }
@@ -207,7 +233,7 @@ impl Consumer {
 
     /// The next delivery to be taken or given back.
     pub(crate) fn next_arrived(&mut self) -> Option<Delivery> {
-        let delivery = self.arrived.pop_front()?;
+        let (delivery, _) = self.arrived.pop_front()?;
         self.arrived_bytes -= delivery.weight_bytes();
         self.copied_count = self.copied_count.saturating_sub(1);
         if self.arrived.is_empty() && self.arrived.capacity() > 64 {
@@ -297,8 +323,14 @@ impl Consumer {
         self.unwritten.clear();
     }
 
-    pub(crate) fn finish(&mut self, seq: Seq) -> Result<(), NotHeld> {
+    pub(crate) fn finish(&mut self, seq: Seq, now: Monotonic) -> Result<(), NotHeld> {
         let event = self.leases.finish(seq)?;
+        if self.allows_prefetch && (1..=prefetch::MESSAGES).contains(&self.ready) && self.prefetch.finished(now) {
+            self.to_leader.ready = Some(self.ready);
+        }
+        if self.prefetch == Prefetch::On && self.to_leader.events.is_empty() {
+            self.gather_until = Some(now + prefetch::FINS_GATHER);
+        }
         self.to_leader.events.push(event);
         Ok(())
     }
@@ -316,16 +348,39 @@ impl Consumer {
     pub(crate) fn expire(&mut self, now: Monotonic) {
         self.to_leader.events.extend(self.leases.expire(now));
         self.lowered_at = self.lowered_at.filter(|at| *at + RETURN_AFTER > now);
+        self.gather_until.take_if(|until| *until <= now);
+        if self.recall_at().is_some_and(|at| at <= now) {
+            self.prefetch = Prefetch::Recalling;
+            (self.to_leader.ready, self.to_leader.recalls) = (Some(0), true);
+        }
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Monotonic> {
         let go_back = self.lowered_at.map(|at| at + RETURN_AFTER);
-        self.leases.next_deadline().into_iter().chain(go_back).min()
+        [
+            self.leases.next_deadline(),
+            go_back,
+            self.gather_until,
+            self.recall_at(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// What is to be sent to the topic leader now.
     pub(crate) fn take_to_leader(&mut self) -> ConsumerUpdate {
+        let has_plenty = self.arrived.len() > prefetch::MESSAGES as usize / 2;
+        if self.gather_until.is_some() && has_plenty && self.to_leader.ready.is_none() {
+            return ConsumerUpdate::default();
+        }
+        self.gather_until = None;
         let mut to_leader = std::mem::take(&mut self.to_leader);
+        to_leader.ready = to_leader.ready.map(|count| self.prefetch.ready_for_leader(count));
+        if self.prefetch == Prefetch::Recalled {
+            self.prefetch = Prefetch::OFF;
+            self.to_leader.ready = Some(self.ready);
+        }
         if self.written_bytes >= WRITTEN_BYTES_TOLD {
             to_leader.written_bytes = std::mem::take(&mut self.written_bytes);
         }
@@ -336,10 +391,15 @@ impl Consumer {
     pub(crate) fn end(mut self) -> (Vec<LeaseEvent>, OrphanedLeases) {
         let mut events = self.to_leader.events;
         let unwritten = self.unwritten.drain(..).map(|unwritten| unwritten.delivery);
-        events.extend(unwritten.chain(self.arrived).map(|delivery| LeaseEvent {
-            token: delivery.token,
-            outcome: LeaseOutcome::Returned,
-        }));
+        let arrived = self.arrived.into_iter().map(|(delivery, _)| delivery);
+        events.extend(unwritten.chain(arrived).map(|delivery| returned(&delivery)));
         (events, self.leases.disconnect())
+    }
+}
+
+fn returned(delivery: &Delivery) -> LeaseEvent {
+    LeaseEvent {
+        token: delivery.token,
+        outcome: LeaseOutcome::Returned,
     }
 }

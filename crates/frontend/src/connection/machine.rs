@@ -44,6 +44,8 @@ const COMMAND_TIME_MAX: Duration = Duration::from_secs(60);
 const COMMAND_RATE_MIN: u64 = 16 * 1024;
 /// What the last answers may take beyond the publish timeout once the connection is to end.
 const FINISH_GRACE: Duration = Duration::from_secs(5);
+/// How long a client may take to read its output when the node stops.
+const STOP_GRACE: Duration = Duration::from_millis(500);
 
 /// Both kinds of time, read once per round.
 #[derive(Clone, Copy, Debug)]
@@ -316,7 +318,7 @@ impl Machine {
                 ));
             }
             Command::Fin(id) => self.lease_command(LeaseCommand::Fin, id, now.monotonic, |consumer, seq| {
-                consumer.finish(seq)
+                consumer.finish(seq, now.monotonic)
             }),
             Command::Req { id, timeout_ms } => {
                 let delay_ms = u32::try_from(timeout_ms).unwrap_or(u32::MAX);
@@ -331,6 +333,7 @@ impl Machine {
             }
             Command::Rdy(count) => {
                 if let Some(consumer) = &mut self.consumer {
+                    self.record.set_ready(count);
                     consumer.set_ready(count, now.monotonic);
                 }
             }
@@ -494,6 +497,18 @@ impl Machine {
             let by = now + self.config.publish_timeout + FINISH_GRACE;
             self.phase = Phase::Finishing { end, by };
             self.tell_failure(now);
+        }
+    }
+
+    /// The node stops, or needs the connection's place. Only a client that waits for an answer gets the full time:
+    /// messages that a consumer has not read go to another one.
+    pub(crate) fn stop(&mut self, now: Monotonic) {
+        self.finish(End::Close, now);
+        if let Phase::Finishing { by, .. } = &mut self.phase
+            && self.replies.is_empty()
+            && self.admitting.is_none()
+        {
+            *by = (*by).min(now + STOP_GRACE);
         }
     }
 

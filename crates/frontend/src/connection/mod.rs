@@ -14,6 +14,7 @@ mod input;
 mod layers;
 mod machine;
 mod output;
+mod prefetch;
 mod replies;
 mod request;
 mod shell;

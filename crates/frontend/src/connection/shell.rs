@@ -143,6 +143,8 @@ struct Shell {
     /// The results of the machine's publishes, in their order.
     tickets: VecDeque<PublishTicket>,
     question: Option<Waiting<bool>>,
+    /// The round trip before prefetched messages go back.
+    recall: Option<Waiting<()>>,
     admitting: Option<Admitting>,
     /// Room for the large command that is arriving.
     room: Option<Arriving>,
@@ -210,6 +212,7 @@ impl Shell {
             input_ended: false,
             tickets: VecDeque::new(),
             question: None,
+            recall: None,
             admitting: None,
             room: None,
             waiting_for_room: None,
@@ -263,7 +266,7 @@ impl Shell {
                 Some(transport)
             }
             Err(failed) => {
-                tracing::debug!(error = %failed.cause, "a TLS handshake failed");
+                nsquorum_http::log_failed_handshake(&failed.cause);
                 self.upgraded(Upgrade::Tls, Err(failed.cause));
                 Some(failed.transport)
             }
@@ -289,8 +292,9 @@ impl Shell {
             progress |= self.poll_commands(cx, now);
             let taken = self.machine.take_deliveries();
             self.intact(taken, now);
+            progress |= self.poll_recall(cx);
             // The leader gets the FINs before the questions about other messages.
-            self.tell_leader();
+            progress |= self.tell_leader();
             progress |= self.poll_answers(cx, now);
             progress |= self.poll_write(transport, cx, now)?;
             progress |= self.machine.limit_unread(now.monotonic);
@@ -318,7 +322,7 @@ impl Shell {
             && stop.as_mut().poll(cx).is_ready()
         {
             self.stop = None;
-            self.machine.finish(End::Close, self.now().monotonic);
+            self.machine.stop(self.now().monotonic);
         }
     }
 
@@ -527,8 +531,26 @@ impl Shell {
         }
     }
 
-    fn tell_leader(&mut self) {
-        let Some(handle) = &self.handle else { return };
+    fn poll_recall(&mut self, cx: &mut Context<'_>) -> bool {
+        if self
+            .recall
+            .take_if(|recall| recall.as_mut().poll(cx).is_ready())
+            .is_none()
+        {
+            return false;
+        }
+        if self.deliveries.as_ref().is_none_or(DeliveryReceiver::is_empty) {
+            self.machine.recalled();
+        } else {
+            // The next round takes what came just before the answer.
+            self.recall = Some(Box::pin(std::future::ready(())));
+        }
+        true
+    }
+
+    /// Returns whether a recall has begun.
+    fn tell_leader(&mut self) -> bool {
+        let Some(handle) = &self.handle else { return false };
         let to_leader = self.machine.take_to_leader();
         if let Some(count) = to_leader.ready {
             handle.ready(count);
@@ -537,6 +559,10 @@ impl Shell {
         if to_leader.written_bytes > 0 {
             handle.written(to_leader.written_bytes);
         }
+        if to_leader.recalls {
+            self.recall = Some(Box::pin(handle.clone().round_trip()));
+        }
+        to_leader.recalls
     }
 
     fn poll_write(&mut self, transport: &mut Transport, cx: &mut Context<'_>, now: Now) -> io::Result<bool> {

@@ -73,10 +73,20 @@ impl HttpFrontend {
         let report = move || {
             let views = registry.views().into_iter();
             let connections = views.map(|view| (view.client.remote_address.clone(), view));
-            let snapshot = Snapshot {
+            let mut snapshot = Snapshot {
                 connections: connections.collect(),
                 ..snapshot
             };
+            let channels = snapshot
+                .topics
+                .iter_mut()
+                .flatten()
+                .flat_map(|topic| &mut topic.channels);
+            for consumer in channels.flat_map(|channel| &mut channel.clients) {
+                if let Some(view) = snapshot.connections.get(&consumer.client.remote_address) {
+                    consumer.ready_count = consumer.ready_count.min(view.ready);
+                }
+            }
             if is_json {
                 snapshot.to_json()
             } else {
@@ -196,6 +206,7 @@ mod tests {
             tls: None,
             compression: None,
             identity: None,
+            ready: 7,
             consumes: None,
             published: BTreeMap::from([(name.clone(), 1)]),
         };

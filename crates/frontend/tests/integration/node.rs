@@ -108,6 +108,7 @@ impl TestNode {
             identity,
             checkpoint_bytes: 64 << 20,
             replace_after: Duration::ZERO,
+            busy_from_topics: nsquorum_consensus::BUSY_FROM_TOPICS,
         };
         let cluster = ClusterNode::start(options, Arc::new(broker.clone()))
             .await

@@ -52,6 +52,7 @@ async fn node_knowing(known_channels: Option<Arc<dyn ChannelSource>>) -> Broker 
         },
         checkpoint_bytes: 1 << 20,
         replace_after: Duration::ZERO,
+        busy_from_topics: nsquorum_consensus::BUSY_FROM_TOPICS,
     };
     let cluster = ClusterNode::start(options, Arc::new(broker.clone())).await.unwrap();
     broker.connect(Arc::new(cluster));

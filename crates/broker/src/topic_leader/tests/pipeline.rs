@@ -11,7 +11,7 @@ use crate::administration::AdminError;
 use crate::publish::PublishError;
 use crate::topic_input::{BodyRoom, Publish};
 use crate::topic_leader::batch_content::{EventsMark, Mark, Stored};
-use crate::topic_leader::pipeline::{FINISH_LINGER, Pipeline, REFUSAL_PAUSE, Ready};
+use crate::topic_leader::pipeline::{BUSY_FINISHES_MAX, FINISH_LINGER, Pipeline, REFUSAL_PAUSE, Ready};
 
 const NOW: Monotonic = Monotonic::from_nanos(1_000_000_000);
 const BYTES_MAX: usize = 1 << 20;
@@ -517,4 +517,21 @@ fn a_pause_and_the_end_of_a_channel_stand_behind_messages_for_one_channel_and_no
     assert_eq!(batches, 2);
     drop(answer);
     drop(answers);
+}
+
+#[test]
+fn on_a_busy_node_a_few_finished_numbers_wait_longer_unless_somebody_waits_for_them() {
+    let busy = || {
+        let mut pipeline = started();
+        pipeline.is_node_busy = true;
+        (1..=BUSY_FINISHES_MAX as u64).for_each(|seq| pipeline.finish(FIRST, Seq::new(seq), NOW));
+        pipeline
+    };
+    assert_eq!(busy().ready_at(8), Some(NOW + nsquorum_consensus::BUSY_LINGER));
+    let (mut many, mut hurried) = (busy(), busy());
+    many.finish(FIRST, Seq::new(99), NOW);
+    assert_eq!(many.ready_at(8), Some(NOW + FINISH_LINGER));
+    hurried.hurry();
+    assert!(next_at(&mut hurried, NOW).is_some());
+    assert_eq!(hurried.ready_at(8), None);
 }

@@ -66,6 +66,7 @@ impl Node {
             },
             checkpoint_bytes,
             replace_after: Duration::ZERO,
+            busy_from_topics: nsquorum_consensus::BUSY_FROM_TOPICS,
         };
         let cluster = ClusterNode::start(options, Arc::new(broker.clone()))
             .await

@@ -115,6 +115,7 @@ impl TestCluster {
                 identity,
                 checkpoint_bytes: 1 << 20,
                 replace_after: Duration::ZERO,
+                busy_from_topics: nsquorum_consensus::BUSY_FROM_TOPICS,
             };
             let peers = ClusterPeers {
                 links: shared,

@@ -3,6 +3,7 @@
 mod authority;
 mod commands;
 mod consuming;
+mod prefetching;
 mod publishing;
 mod timing;
 mod upgrades;
@@ -231,6 +232,7 @@ pub(super) fn delivery(seq: u64, attempts: u16, body: &'static [u8]) -> Delivery
         body: Bytes::from_static(body),
         crc32c: crc32c::crc32c(body),
         attempts_max: None,
+        allows_prefetch: false,
     }
 }
 

@@ -185,3 +185,22 @@ fn a_large_command_has_its_time_from_the_moment_when_there_is_room() {
     script.advance(Duration::from_millis(1));
     assert_eq!(script.machine.ended(), Some(End::Close));
 }
+
+#[test]
+fn a_stop_does_not_wait_for_a_consumer_that_reads_nothing() {
+    let mut script = Script::subscribed(1);
+    script.deliver(1, b"x");
+    script.machine.stop(script.now);
+    assert_eq!(script.machine.ended(), None);
+    script.advance(SECOND / 2);
+    assert_eq!(script.machine.ended(), Some(End::Close));
+}
+
+#[test]
+fn a_stop_waits_for_the_answer_to_a_publish() {
+    let mut script = Script::open();
+    script.send(b"PUB t\n\0\0\0\x01x");
+    script.machine.stop(script.now);
+    script.advance(2 * SECOND);
+    assert_eq!(script.machine.ended(), None);
+}

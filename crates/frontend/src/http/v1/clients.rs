@@ -107,7 +107,7 @@ fn row(view: &ConnectionView, stats: Option<&SubscriptionStats>) -> ClientRow {
         connected_at: Timestamp(view.client.connected_at.as_nanos()),
         topic,
         channel,
-        ready: stats.map(|stats| stats.ready_count.into()),
+        ready: stats.map(|stats| stats.ready_count.min(view.ready).into()),
         in_flight: stats.map(|stats| stats.in_flight_count),
         oldest_held: None,
         finished: stats.map(|stats| stats.finish_count),
