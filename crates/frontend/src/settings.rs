@@ -73,7 +73,7 @@ pub enum Setting {
 pub struct EffectiveSettings(Arc<Shared>);
 
 struct Shared {
-    fixed: BTreeMap<&'static str, Setting>,
+    fixed: BTreeMap<String, Setting>,
     log_level: Mutex<LogLevel>,
     set_log_level: Box<dyn Fn(LogLevel) + Send + Sync>,
     lookupd_addresses: watch::Sender<Vec<String>>,
@@ -91,16 +91,17 @@ pub enum SettingError {
 }
 
 impl EffectiveSettings {
-    /// `fixed` are the settings that cannot be changed. `set_log_level` is called for every new level before the change
-    /// is answered; whoever registers the node with nsqlookupds watches `lookupd_addresses`.
+    /// `fixed` are the settings that cannot be changed; of two with one name the later counts. `set_log_level` is
+    /// called for every new level before the change is answered; whoever registers the node with nsqlookupds watches
+    /// `lookupd_addresses`.
     pub fn new(
-        fixed: impl IntoIterator<Item = (&'static str, Setting)>,
+        fixed: impl IntoIterator<Item = (impl Into<String>, Setting)>,
         log_level: LogLevel,
         set_log_level: impl Fn(LogLevel) + Send + Sync + 'static,
         lookupd_addresses: watch::Sender<Vec<String>>,
     ) -> Self {
         Self(Arc::new(Shared {
-            fixed: fixed.into_iter().collect(),
+            fixed: fixed.into_iter().map(|(name, value)| (name.into(), value)).collect(),
             log_level: Mutex::new(log_level),
             set_log_level: Box::new(set_log_level),
             lookupd_addresses,

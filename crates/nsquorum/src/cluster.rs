@@ -5,9 +5,11 @@
 //! the directory has.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use nsquorum_consensus::{
@@ -17,6 +19,7 @@ use nsquorum_environment::{Environment, Spawn};
 use nsquorum_ids::{ClusterId, FEATURE_LEVEL, GroupId, NodeId, NodeIncarnation};
 use nsquorum_links::{
     ClusterSecret, GrpcLinks, GrpcOptions, IncarnationRecord, KnownIncarnations, Links, PeerAddress, PeerIdentity,
+    PeerState,
 };
 use nsquorum_storage::{
     Founding, Identity, Member, NodeDirectory, StoreOptions, has_no_peers, note_start, read_peer_incarnations,
@@ -24,24 +27,20 @@ use nsquorum_storage::{
 };
 use tokio::net::TcpListener;
 
+use crate::beginning::Beginning;
 use crate::cli::ServeArgs;
 use crate::descriptors::DescriptorShares;
-use crate::exit::Exit;
 use crate::peer_port;
 use crate::privacy::read_cluster_secret;
 use crate::retiring::{retire_when_outdated, retire_when_outgrown, retire_when_sought};
 use crate::stopped::Stopped;
+use crate::systemd;
 
-/// Where a node with an empty directory gets its cluster from. One that has a cluster needs this no more.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Beginning {
-    /// It is a cluster of one.
-    Alone,
-    /// It founds one together with the nodes at these addresses, its own included.
-    Seeds(BTreeSet<String>),
-    /// It joins that of a node at one of these addresses.
-    Member(BTreeSet<String>),
-}
+/// How long a founder looks for a cluster at the addresses of `--join` before it founds one.
+const LOOK_BEFORE_FOUNDING: Duration = Duration::from_secs(5);
+/// A node that has no majority after this time says so, and then again and again.
+const WAITING_AFTER: Duration = Duration::from_secs(3);
+const SAY_WAITING_EVERY: Duration = Duration::from_secs(10);
 
 /// What a node was told on its command line about others.
 pub(crate) struct PeerSetup {
@@ -55,44 +54,6 @@ pub(crate) struct PeerSetup {
     pub(crate) environment: Environment,
 }
 
-fn usage(complaint: String) -> Stopped {
-    Stopped {
-        exit: Exit::Usage,
-        cause: anyhow::Error::msg(complaint),
-    }
-}
-
-impl Beginning {
-    /// Checks the flags. `address` is the node's own.
-    fn of(args: &ServeArgs, address: &str) -> Result<Self, Stopped> {
-        let seeds: BTreeSet<String> = args.cluster_seeds.iter().cloned().collect();
-        if seeds.is_empty() {
-            let members: BTreeSet<String> = args.join.iter().filter(|member| *member != address).cloned().collect();
-            return match (members.is_empty(), args.join.is_empty()) {
-                (false, _) => Ok(Self::Member(members)),
-                (true, true) => Ok(Self::Alone),
-                (true, false) => Err(usage(format!("--join {address} names this node itself; name a member"))),
-            };
-        }
-        if !seeds.contains(address) {
-            let seeds = args.cluster_seeds.join(",");
-            return Err(usage(format!(
-                "this node's own address {address} is not one of --cluster-seeds {seeds}; \
-                 name it with --peer-broadcast-address"
-            )));
-        }
-        if let Some(expect) = args.cluster_expect
-            && expect != seeds.len()
-        {
-            let found = seeds.len();
-            return Err(usage(format!(
-                "--cluster-expect {expect}, but --cluster-seeds names {found} nodes"
-            )));
-        }
-        Ok(Self::Seeds(seeds))
-    }
-}
-
 impl PeerSetup {
     /// Checks the flags. `listener` is the peer port, open; without it the node stays alone.
     pub(crate) fn new(
@@ -102,12 +63,7 @@ impl PeerSetup {
         environment: Environment,
     ) -> Result<Option<Self>, Stopped> {
         let Some(listener) = listener else {
-            return match args.has_company() {
-                true => Err(usage(
-                    "--peer-address must not be empty: other nodes need it".to_owned(),
-                )),
-                false => Ok(None),
-            };
+            return Ok(None);
         };
         let local = listener.local_addr().context("cannot read a socket's address")?;
         let address = peer_port::address(args, local);
@@ -119,7 +75,7 @@ impl PeerSetup {
             beginning,
             secret: secret
                 .transpose()
-                .map_err(|error: anyhow::Error| usage(format!("{error:#}")))?,
+                .map_err(|error: anyhow::Error| Stopped::usage(format!("{error:#}")))?,
             strangers_max: shares.unproven_peers,
             listener,
             environment,
@@ -155,12 +111,8 @@ impl PeerSetup {
     }
 
     /// The peer addresses on the command line.
-    pub(crate) fn named_addresses(&self) -> &BTreeSet<String> {
-        static NONE: BTreeSet<String> = BTreeSet::new();
-        match &self.beginning {
-            Beginning::Alone => &NONE,
-            Beginning::Seeds(addresses) | Beginning::Member(addresses) => addresses,
-        }
+    pub(crate) fn named_addresses(&self) -> BTreeSet<String> {
+        self.beginning.addresses()
     }
 
     /// Returns when the directory has a cluster, or will have one of its own when it is opened with these options.
@@ -182,8 +134,14 @@ impl PeerSetup {
             return Ok(());
         };
         let identity = directory.identity().clone();
-        let links = self.links_to(&identity, addresses);
-        let (cluster, members) = self.ask_for_cluster(&links).await?;
+        let awaited = addresses.iter().filter(|address| **address != self.address);
+        let awaited: Vec<&str> = awaited.map(String::as_str).collect();
+        if !awaited.is_empty() {
+            systemd::started(&format!("waiting for {}", awaited.join(", ")));
+        }
+        let is_founder = self.is_founder(&identity).await?;
+        let links = self.links_to(&identity, &addresses);
+        let (cluster, members) = self.ask_for_cluster(&links, is_founder).await?;
         tracing::info!(%cluster, node = identity.node.get(), "found the cluster");
         let written = tokio::task::spawn_blocking(move || directory.found(cluster, members)).await;
         written.context("writing the directory's identity failed")??;
@@ -191,12 +149,47 @@ impl PeerSetup {
         Ok(())
     }
 
-    async fn ask_for_cluster(&self, links: &Arc<GrpcLinks>) -> anyhow::Result<(ClusterId, Vec<Member>)> {
+    /// Whether this node is a seed, and no node of `--join` has a cluster. Without that look, a cluster's only seed
+    /// would found another cluster when it has lost its disk.
+    async fn is_founder(&self, identity: &Identity) -> anyhow::Result<bool> {
+        let Beginning { seeds, join } = &self.beginning;
+        if !seeds.contains(&self.address) {
+            let (address, at) = (&self.address, self.named_addresses());
+            tracing::info!(
+                address,
+                ?at,
+                "this node is not among the seeds, so it asks to join a cluster"
+            );
+            return Ok(false);
+        }
+        // Seeds never found a cluster while one of them has one.
+        if join.is_subset(seeds) {
+            return Ok(true);
+        }
+        tracing::info!(at = ?join, "looking for a cluster before founding one");
+        // A slow name server must not use up the time. The links find the answers in the cache.
+        futures_util::future::join_all(join.iter().map(|address| nsquorum_dial::resolve(address))).await;
+        let links = self.links_to(identity, join);
+        links.start(self.listener()?);
+        let has_cluster =
+            |peer: &PeerState| matches!(peer, PeerState::Up { identity, .. } if identity.cluster.is_some());
+        let mut peers = links.peers();
+        let found = peers.wait_for(|peers| peers.values().any(has_cluster));
+        let is_founder = tokio::time::timeout(LOOK_BEFORE_FOUNDING, found).await.is_err();
+        links.stop();
+        Ok(is_founder)
+    }
+
+    async fn ask_for_cluster(
+        &self,
+        links: &Arc<GrpcLinks>,
+        is_founder: bool,
+    ) -> anyhow::Result<(ClusterId, Vec<Member>)> {
         let listener = self.listener()?;
         let start = || links.start(listener);
         let (shared, address) = (Arc::clone(links) as Arc<dyn Links>, self.address.clone());
-        if let Beginning::Seeds(seeds) = &self.beginning {
-            let seeds = seeds.clone();
+        if is_founder {
+            let seeds = self.beginning.seeds.clone();
             let found = find_cluster(shared, start, address, seeds, FEATURE_LEVEL, &self.environment);
             match found.await {
                 FoundCluster::Founded(founded) => return Ok((founded.cluster, founded.members)),
@@ -207,44 +200,14 @@ impl PeerSetup {
         Ok((joined.cluster, joined.others))
     }
 
-    /// Refuses a directory that is not the one that the command line means.
-    fn check(&self, identity: &Identity) -> Result<(), Stopped> {
-        let own = identity
-            .members
-            .iter()
-            .find(|member| member.node == identity.node.get());
-        let is_elsewhere = own.is_some_and(|own| own.address != self.address);
-        let complaint = match &self.beginning {
-            Beginning::Seeds(_) if identity.members.is_empty() => {
-                "the data directory is a cluster of one; start it without --cluster-seeds, and let the others join it"
-                    .to_owned()
-            }
-            Beginning::Seeds(_) if is_elsewhere => {
-                format!(
-                    "the data directory is not that of the node at {}; if it was moved there, start it without \
-                     --cluster-seeds",
-                    self.address
-                )
-            }
-            // Right for the first node of a cluster, which others have joined.
-            Beginning::Member(_) if identity.members.is_empty() => {
-                tracing::info!("the data directory has a cluster, in which this node was the first: it stays there");
-                return Ok(());
-            }
-            // It would wait for the others for ever, since these do not find it.
-            Beginning::Alone if is_elsewhere && identity.members.len() > 1 => return refuse_member(identity),
-            _ => return Ok(()),
-        };
-        Err(usage(complaint))
-    }
-
     /// The node's place in the cluster that its directory names. Reads and writes the directory's record of other
     /// nodes' incarnations.
     pub(crate) fn peering(&self, directory: &Path, identity: &Identity) -> Result<Peering, Stopped> {
         let cluster = identity
             .cluster
             .context("a node that is given its peers has found its cluster")?;
-        self.check(identity)?;
+        let has_no_peers = has_no_peers(directory, identity);
+        self.beginning.check(identity, &self.address, has_no_peers)?;
         let me = identity.node;
         let mut members = identity.members.clone();
         if members.is_empty() {
@@ -270,30 +233,14 @@ impl PeerSetup {
             links,
             incarnations,
             directory: directory.to_owned(),
-            has_no_peers: has_no_peers(directory, identity),
-            named: match &self.beginning {
-                Beginning::Member(addresses) => addresses.clone(),
-                Beginning::Alone | Beginning::Seeds(_) => BTreeSet::new(),
-            },
+            has_no_peers,
+            named: self.beginning.join.clone(),
             address: self.address.clone(),
             known: members.clone(),
             founded: is_founder.then_some(Founded { cluster, members }),
             listener: parking_lot::Mutex::new(Some(self.listener()?)),
         })
     }
-}
-
-/// Refuses the directory of a cluster's member for a node that was started without its cluster: it would wait for the
-/// others for ever.
-pub(crate) fn refuse_member(identity: &Identity) -> Result<(), Stopped> {
-    if identity.members.is_empty() {
-        return Ok(());
-    }
-    let addresses: Vec<_> = identity.members.iter().map(|member| member.address.as_str()).collect();
-    Err(usage(format!(
-        "the data directory belongs to a cluster; start the node with --cluster-seeds {}",
-        addresses.join(",")
-    )))
 }
 
 /// The directory of a node that has links. Once another node knows of this one, the directory is that of a member:
@@ -372,6 +319,30 @@ impl Peering {
     pub(crate) fn start(&self) {
         if let Some(listener) = self.listener.lock().take() {
             self.links.start(listener);
+        }
+    }
+
+    /// Says in the log, and to systemd, which nodes this one does not reach.
+    pub(crate) async fn say_who_is_awaited(&self, cluster: &ClusterNode) -> Infallible {
+        tokio::time::sleep(WAITING_AFTER).await;
+        loop {
+            let (metadata, peers) = (cluster.metadata().borrow().clone(), self.links.peers().borrow().clone());
+            let known = self
+                .known
+                .iter()
+                .map(|member| (NodeId::new(member.node), member.address.as_str()));
+            let mut missing: BTreeMap<NodeId, &str> = known.chain(metadata.addresses()).collect();
+            missing.retain(|node, _| {
+                let is_linked = peers.get(node).is_some_and(|peer| peer.epoch().is_some());
+                !is_linked && *node != cluster.identity().node && !metadata.is_removed(*node)
+            });
+            let status = match Vec::from_iter(missing.into_values()).join(", ").as_str() {
+                "" => "waiting for the cluster's metadata; all known nodes are linked".to_owned(),
+                missing => format!("waiting for a majority of the nodes; no link to {missing}"),
+            };
+            tracing::info!("{status}");
+            systemd::started(&status);
+            tokio::time::sleep(SAY_WAITING_EVERY).await;
         }
     }
 

@@ -15,9 +15,28 @@ pub(crate) fn explain(error: &anyhow::Error) -> String {
     parts.join(": ")
 }
 
+/// The text without the middle of very long lines, and of very many. A complaint may quote its input, and its cause
+/// follows the quote.
+pub(crate) fn abridged(text: &str) -> String {
+    let cut = |text: &str, kept_bytes: usize| {
+        if text.len() <= 2 * kept_bytes {
+            return text.to_owned();
+        }
+        let (head, tail) = (
+            text.floor_char_boundary(kept_bytes),
+            text.ceil_char_boundary(text.len() - kept_bytes),
+        );
+        format!("{}…{}", &text[..head], &text[tail..])
+    };
+    cut(
+        &text.lines().map(|line| cut(line, 1000)).collect::<Vec<_>>().join("\n"),
+        16_000,
+    )
+}
+
 /// One line on standard error.
 pub(crate) fn complain(text: &str) {
-    log_output::write_line(&format!("nsquorum: {text}"));
+    log_output::write_line(&format!("nsquorum: {}", abridged(text)));
 }
 
 #[cfg(test)]
@@ -45,5 +64,11 @@ mod tests {
             of(&["no start", "cannot open a", "denied"]),
             "no start: cannot open a: denied"
         );
+    }
+
+    #[test]
+    fn a_long_quote_loses_its_middle() {
+        let short = abridged(&format!("value {}: too long\nusage", "ä".repeat(1 << 20)));
+        assert!(short.len() < 2100 && short.starts_with("value ä") && short.ends_with("ä: too long\nusage"));
     }
 }

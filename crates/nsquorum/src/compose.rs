@@ -13,8 +13,9 @@ use nsquorum_ids::FEATURE_LEVEL;
 use nsquorum_monitor::Monitor;
 use nsquorum_storage::{Neighbours, NodeStore as _, RocksStore, StorageError, StoreOptions};
 
+use crate::beginning::refuse_member;
 use crate::cli::ServeArgs;
-use crate::cluster::{PeerSetup, Peering, refuse_member};
+use crate::cluster::{PeerSetup, Peering};
 use crate::exit::Exit;
 use crate::memory_limit;
 use crate::rejoining::{DamageNotes, delete_former_nodes, rejoin_as_new_node};
@@ -28,8 +29,8 @@ pub(crate) struct NodeSettings {
     memory_budget: u64,
     open_files_max: usize,
     publish_timeout: Duration,
-    refuse_publishes_below: Option<u64>,
-    refuse_all_below: Option<u64>,
+    refuse_publishes_below: u64,
+    refuse_all_below: u64,
     latency: Option<LatencySettings>,
     ephemeral_depth_max: u64,
     topics_max: u64,
@@ -94,12 +95,8 @@ impl NodeSettings {
         let mut options = StoreOptions::new(&self.data_path, environment).memory_budget(self.memory_budget / 2);
         options.neighbours = self.neighbours;
         options.open_files_max = self.open_files_max;
-        if let Some(bytes) = self.refuse_publishes_below {
-            options.refuse_publishes_below_bytes = bytes;
-        }
-        if let Some(bytes) = self.refuse_all_below {
-            options.refuse_all_below_bytes = bytes;
-        }
+        options.refuse_publishes_below_bytes = self.refuse_publishes_below;
+        options.refuse_all_below_bytes = self.refuse_all_below;
         let damage_notes = self.damage_notes.clone();
         options.on_fatal = Arc::new(move |error: &StorageError| {
             tracing::error!(%error, "a write failed: the node stops, because nothing may be acknowledged any more");
@@ -183,6 +180,7 @@ impl Node {
             // The log that is not covered by a checkpoint is what memtables hold on to: it follows the same budget.
             checkpoint_bytes: (settings.memory_budget / 4).clamp(CHECKPOINT_BYTES_MIN, CHECKPOINT_BYTES_MAX),
             replace_after: settings.replace_after,
+            busy_from_topics: nsquorum_consensus::BUSY_FROM_TOPICS,
         };
         let host = Arc::new(broker.clone());
         let (cluster, peering) = match peers {
@@ -216,6 +214,7 @@ impl Node {
             tokio::select! {
                 announced = cluster.announce(description) => announced?,
                 () = removed(&cluster, peering) => return Err(was_removed()),
+                never = peering.say_who_is_awaited(&cluster) => match never {},
             }
             peering.confirm(&cluster, environment.spawn.as_ref()).await;
         }
@@ -288,6 +287,11 @@ impl Node {
     pub(crate) fn freeze(&self) -> Freeze {
         let store = self.store.clone();
         Arc::new(move || store.freeze())
+    }
+
+    /// Gives the leaderships to other nodes. This one goes on serving through them.
+    pub(crate) async fn hand_over(&self) {
+        self.cluster.hand_over().await;
     }
 
     /// Stops the groups and closes the store. What was answered OK is on disk already.

@@ -35,6 +35,8 @@ struct Waiting {
     /// Lines that found no room and have not been told of.
     lost: u64,
     is_writing: bool,
+    /// The system has refused the thread, so whoever logs writes.
+    lacks_thread: bool,
 }
 
 impl LogOutput {
@@ -44,8 +46,8 @@ impl LogOutput {
             let output = Self::default();
             let writer = output.clone();
             let thread = std::thread::Builder::new().name("log-output".to_owned());
-            // Without the thread nothing is logged. The node serves all the same.
-            drop(thread.spawn(move || writer.write_to(&mut io::stderr(), &tell_lost)));
+            let started = thread.spawn(move || writer.write_to(&mut io::stderr(), &tell_lost));
+            output.0.waiting.lock().lacks_thread = started.is_err();
             output
         };
         OUTPUT.get_or_init(start).clone()
@@ -54,6 +56,9 @@ impl LogOutput {
     /// Takes a whole line, or loses it.
     fn take(&self, line: &[u8]) {
         let mut waiting = self.0.waiting.lock();
+        if waiting.lacks_thread {
+            return drop(write_all(&mut io::stderr(), line));
+        }
         if waiting.bytes.len() + line.len() > WAITING_BYTES_MAX {
             waiting.lost += 1;
             drop(waiting);

@@ -5,11 +5,13 @@
 //! Here everything is put together; what it does is in the libraries.
 
 mod backup_guard;
+mod beginning;
 mod cli;
 mod cluster;
 mod commands;
 mod complaint;
 mod compose;
+mod config;
 mod descriptors;
 mod exit;
 mod log_output;
@@ -23,6 +25,8 @@ mod rejoining;
 mod retiring;
 mod serve;
 mod stopped;
+mod systemd;
+mod threads;
 mod vitals;
 
 use std::process::ExitCode;

@@ -151,6 +151,7 @@ const WATCHED_BY_LABEL: &[(&str, &str, &[&str])] = &[
     ]),
     ("nsquorum_requests_refused_total", "why", &[
         "network", "foreign_page", "foreign_host", "role", "certificate", "auth", "auth_failed", "register",
+        "unaudited",
     ]),
 ];
 

@@ -9,9 +9,9 @@ use anyhow::Context as _;
 use tokio::net::TcpListener;
 
 use crate::cli::ServeArgs;
+use crate::cli::address::PEER_PORT as PORT;
 use crate::serve::{host_name, listen_for_peers};
 
-const PORT: u16 = 4170;
 const EVERYWHERE: &str = "0.0.0.0";
 const HERE: &str = "127.0.0.1";
 

@@ -100,7 +100,7 @@ pub(crate) async fn rejoin_as_new_node(
         "the data of this node cannot be used: asking its cluster to let it in as a new node"
     );
     let members = unusable.former().members.iter().map(|member| &member.address);
-    let links = peers.links_to(unusable.new_identity(), members.chain(known));
+    let links = peers.links_to(unusable.new_identity(), members.chain(&known));
     let listener = peers.listener()?;
     let newcomer = Newcomer {
         former: Some(former),

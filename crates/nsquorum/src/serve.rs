@@ -2,11 +2,13 @@
 //!
 //! The sockets are opened first and the data recovered behind them: supervisors and clients find the ports at once, and
 //! wait until the node has recovered, over HTTP for a few seconds, over TCP in the kernel's queue. Stopping goes the
-//! other way: no more connections, publishes in progress are answered, consumers are closed, then the groups and the
-//! store.
+//! other way: leaderships go to other nodes, publishes in progress are answered, consumers are closed, then the groups
+//! and the store.
 
 mod addresses;
+mod certificates;
 mod operators;
+mod plain_port;
 mod settings;
 mod signals;
 
@@ -30,6 +32,7 @@ use crate::backup_guard::refuse_as_data_path;
 use crate::cli::{LogFilter, ServeArgs, TlsRequirement};
 use crate::cluster::PeerSetup;
 use crate::compose::{Node, NodeSettings, was_removed};
+use crate::config::Configuration;
 use crate::descriptors::DescriptorShares;
 use crate::exit::Exit;
 use crate::metric_help;
@@ -37,6 +40,7 @@ use crate::peer_port;
 use crate::privacy::{warn_of_open_key, write_for_owner_only};
 use crate::rejoining::DamageNotes;
 use crate::stopped::Stopped;
+use crate::{systemd, threads};
 use addresses::{Address, Addresses, write_ports_file};
 pub(crate) use addresses::{host_name, listen_for_peers, resolve};
 pub(crate) use signals::Signals;
@@ -53,8 +57,13 @@ const BUDGET_BYTES_PER_CLIENT: u64 = 16 << 10;
 const PANIC_REPORT_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Runs a node until a signal or a failure.
-pub(crate) fn run(args: &ServeArgs, log_filter: LogFilter) -> Result<(), Stopped> {
+pub(crate) fn run(configuration: &Configuration, log_filter: LogFilter) -> Result<(), Stopped> {
+    let args = &configuration.args;
+    for warning in &configuration.warnings {
+        tracing::warn!("{warning}");
+    }
     stop_on_panic();
+    threads::check(args.worker_threads)?;
     refuse_as_data_path(&args.data_path)?;
     // Before the node may take the directory for damaged and put its data aside.
     refuse_later_release(&args.data_path)?;
@@ -66,7 +75,7 @@ pub(crate) fn run(args: &ServeArgs, log_filter: LogFilter) -> Result<(), Stopped
         runtime.worker_threads(threads.get());
     }
     let runtime = runtime.enable_all().build().context("cannot start")?;
-    let ending = runtime.block_on(serve(args, shares, log_filter));
+    let ending = runtime.block_on(serve(configuration, shares, log_filter));
     ending.inspect_err(|stopped| DamageNotes::of(args).note_cause(stopped))
 }
 
@@ -75,10 +84,16 @@ pub(crate) fn run(args: &ServeArgs, log_filter: LogFilter) -> Result<(), Stopped
 fn stop_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
+        let lacks_threads = panic.payload_as_str().is_some_and(threads::is_shortage);
+        let exit = if lacks_threads {
+            Exit::Failed
+        } else {
+            Exit::ImpossibleData
+        };
         // The report is written here, and whoever should read it may hang.
-        Exit::ImpossibleData.end_within(PANIC_REPORT_TIME_MAX);
+        exit.end_within(PANIC_REPORT_TIME_MAX);
         report(panic);
-        Exit::ImpossibleData.now()
+        exit.now()
     }));
 }
 
@@ -105,10 +120,12 @@ struct Gates {
     lookup_http: Arc<Gate<LookupFrontend>>,
 }
 
-async fn serve(args: &ServeArgs, shares: DescriptorShares, log_filter: LogFilter) -> Result<(), Stopped> {
+async fn serve(configuration: &Configuration, shares: DescriptorShares, log_filter: LogFilter) -> Result<(), Stopped> {
+    let args = &configuration.args;
     let mut signals = Signals::new()?;
     let environment = Environment::system();
     let config = Arc::new(config(args, &environment)?);
+    certificates::follow(config.tls.clone(), &environment)?;
     operators::recognise(args, &config, &environment)?;
     let listeners = Listeners::open(args, shares, config.tls.is_some())?;
     // Behind the listeners: sockets in the file system are for whom the operator's umask lets in.
@@ -153,7 +170,7 @@ async fn serve(args: &ServeArgs, shares: DescriptorShares, log_filter: LogFilter
     let http = HttpFrontend::new(
         broker.clone(),
         Arc::clone(&config),
-        settings::effective(args, &config, &description, log_filter, lookupd_addresses),
+        settings::effective(configuration, &description, log_filter, lookupd_addresses),
         registry.clone(),
         Some(prometheus.clone()),
         ports,
@@ -182,6 +199,7 @@ async fn serve(args: &ServeArgs, shares: DescriptorShares, log_filter: LogFilter
         write_ports_file(path, &addresses)?;
     }
     tracing::info!(data_path = %args.data_path.display(), "serving");
+    systemd::started("serving");
 
     let ending = tokio::select! {
         () = signals.received() => Ok(()),
@@ -189,6 +207,9 @@ async fn serve(args: &ServeArgs, shares: DescriptorShares, log_filter: LogFilter
         damage = node.due_for_replacement(), if DamageNotes::of(args).is_replaceable() => Err(damage),
     };
     tracing::info!("stopping");
+    systemd::stopping();
+    // First, because a supervisor may kill the process while it waits for its clients.
+    node.hand_over().await;
     stop.stop();
     while servers.join_next().await.is_some() {}
     node.stop().await?;
@@ -266,8 +287,9 @@ fn open_http(
     match (ports.http, tls_required) {
         (None, _) => {}
         (Some(port), TlsRequirement::Everybody) => {
-            let refusal = Arc::new(TlsRequired { https_port });
-            servers.spawn(nsquorum_http::serve(port, refusal, stopped.clone()));
+            let (service, refusal) = (Arc::clone(&gates.http), TlsRequired { https_port });
+            let service = Arc::new(plain_port::ReadinessOnly { service, refusal });
+            servers.spawn(nsquorum_http::serve(port, service, stopped.clone()));
         }
         (Some(port), TlsRequirement::TcpClients | TlsRequirement::Nobody) => {
             servers.spawn(nsquorum_http::serve(port, Arc::clone(&gates.http), stopped.clone()));
@@ -304,7 +326,7 @@ fn config(args: &ServeArgs, environment: &Environment) -> anyhow::Result<Fronten
     let https_port = || resolve(&args.https_address).map_or(0, |address| address.port());
     let certificate_at = args.tls.needs_client_certificates().then(https_port);
     Ok(FrontendConfig {
-        limits: args.limits().map_err(anyhow::Error::msg)?,
+        limits: args.limits(),
         features: args.session.features(),
         tls: tls
             .map(|settings| ServerTls::load(&settings))

@@ -11,6 +11,16 @@ pub(crate) struct Stopped {
     pub(crate) cause: anyhow::Error,
 }
 
+impl Stopped {
+    /// The settings cannot be obeyed.
+    pub(crate) fn usage(complaint: String) -> Self {
+        Self {
+            exit: Exit::Usage,
+            cause: anyhow::Error::msg(complaint),
+        }
+    }
+}
+
 impl From<anyhow::Error> for Stopped {
     fn from(cause: anyhow::Error) -> Self {
         Self {

@@ -30,11 +30,20 @@ impl Named {
     /// # Errors
     /// If it cannot be started.
     pub fn start(name: &str, directory: &Path, arguments: &[&str]) -> Result<Self> {
+        Self::start_with(name, directory, arguments, &[])
+    }
+
+    /// The same with these variables.
+    ///
+    /// # Errors
+    /// If it cannot be started.
+    pub fn start_with(name: &str, directory: &Path, arguments: &[&str], variables: &[(&str, &str)]) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let link = folder.path().join(name);
         std::os::unix::fs::symlink(std::fs::canonicalize(nsquorum_program()?)?, &link)?;
         let child = Command::new(link)
             .args(arguments)
+            .envs(variables.iter().copied())
             .current_dir(directory)
             .stdin(Stdio::null())
             .stdout(File::create(folder.path().join("out"))?)

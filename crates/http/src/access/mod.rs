@@ -218,6 +218,7 @@ impl Access {
             Occasion::Read
         };
         if !auditor.record(&mut described, occasion).await {
+            Refusal::Unaudited.note(&described.client, &described.path);
             return Err(Refusal::Unaudited);
         }
         Ok(Permit(

@@ -10,26 +10,24 @@ use nsquorum_frontend::{AuthSettings, HttpAuthority};
 use nsquorum_http::{Access, AccessSettings, Authority, Network};
 use nsquorum_monitor::finding;
 
+use super::heading;
+
 /// Flags about who may do what over HTTP and at the lookup service.
 #[derive(Debug, Args)]
 pub(crate) struct AccessArgs {
     /// From where topics and channels may be created, deleted, emptied, paused and tombstoned, producers registered
     /// and settings changed: `local` is this machine, `cluster` the other nodes, `all` everywhere; or addresses and
     /// networks such as 10.0.0.0/8, which need neither AUTH nor a certificate for it.
-    #[arg(
-        long,
-        value_name = "NETWORK,...",
-        value_delimiter = ',',
-        default_value = "local,cluster"
-    )]
-    admin_networks: Vec<Network>,
+    #[arg(long, value_name = "NETWORK,...", value_delimiter = ',', default_value = "local,cluster",
+        help_heading = heading::ACCESS)]
+    pub(crate) admin_networks: Vec<Network>,
     /// A file with a line `NAME ROLE SHA256` for each token or client certificate that has a role: viewer, reader or
     /// operator. `nsquorum token new` makes one. Changes count within two seconds.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::ACCESS)]
     pub(crate) admin_tokens_file: Option<PathBuf>,
     /// Host names under which browsers without a token may see bodies and change things, beside addresses and
     /// localhost [default: the broadcast address].
-    #[arg(long, value_name = "HOST,...", value_delimiter = ',')]
+    #[arg(long, value_name = "HOST,...", value_delimiter = ',', help_heading = heading::ACCESS)]
     pub(crate) admin_hosts: Vec<String>,
     /// Everybody may do everything over HTTP, as in nsqd.
     #[arg(skip)]
@@ -39,7 +37,7 @@ pub(crate) struct AccessArgs {
 impl AccessArgs {
     /// What `doctor` says of these flags.
     pub(crate) fn findings(&self, has_tls: bool) -> [Finding; 2] {
-        let is_open = self.is_as_in_nsqd || self.admin_networks.contains(&Network::All);
+        let is_open = self.admin_networks.contains(&Network::All);
         let is_plain = self.admin_tokens_file.is_some() && !has_tls;
         let word = |is_so: bool, so: &str, otherwise: &str| if is_so { so } else { otherwise }.to_owned();
         [

@@ -6,26 +6,29 @@ use clap::Args;
 use nsquorum_monitor::Settings;
 use nsquorum_protocol::TopicName;
 
-use super::{boolean, duration};
+use super::{boolean, duration, heading};
 
 /// See the module documentation.
 #[derive(Debug, Args)]
 pub(crate) struct ConsoleArgs {
-    /// Whether the web console is served at /console/.
+    /// Whether the web console is served at /console/. /api/v1 is served in any case.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "true",
-        default_missing_value = "true", value_parser = boolean::parse, action = clap::ArgAction::Set)]
+        default_missing_value = "true", value_parser = boolean::parse, action = clap::ArgAction::Set,
+        help_heading = heading::CONSOLE)]
     pub(crate) console: bool,
     /// What the console calls the cluster.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = heading::CONSOLE)]
     cluster_name: Option<String>,
     /// A channel whose oldest unfinished message is older is late; 0s for never.
-    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration::parse,
+        help_heading = heading::CONSOLE)]
     late_after: Duration,
-    /// Channels that may be late and without consumers, such as those of nightly jobs. `*` stands for anything.
-    #[arg(long, value_name = "TOPIC/CHANNEL,...", value_delimiter = ',', value_parser = parse_pattern)]
+    /// Channels that may be late, stuck or without consumers, such as those of nightly jobs. `*` stands for anything.
+    #[arg(long, value_name = "TOPIC/CHANNEL,...", value_delimiter = ',', value_parser = parse_pattern,
+        help_heading = heading::CONSOLE)]
     never_late: Vec<String>,
     /// Record changes, refusals and reads of bodies in this topic, for 400 days. The same on all nodes.
-    #[arg(long, value_name = "TOPIC", value_parser = parse_audit_topic)]
+    #[arg(long, value_name = "TOPIC", value_parser = parse_audit_topic, help_heading = heading::ACCESS)]
     pub(crate) audit_topic: Option<TopicName>,
 }
 

@@ -6,37 +6,45 @@ use clap::Args;
 use nsquorum_broker::{LatencySettings, Quantile};
 use nsquorum_frontend::StatsdSettings;
 
-use super::{boolean, duration};
+use super::{address, boolean, bytes, duration, heading};
 
 /// Flags of metrics.
 #[derive(Debug, Args)]
 pub(crate) struct MetricsArgs {
     /// HOST:PORT of a statsd server to which figures are pushed over UDP; empty for none.
-    #[arg(long, value_name = "HOST:PORT", default_value = "")]
+    #[arg(long, value_name = "HOST:PORT", default_value = "", value_parser = address::of_other_service::<8125>,
+        help_heading = heading::STATISTICS)]
     pub(crate) statsd_address: String,
     /// Time between two pushes.
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse,
+        help_heading = heading::STATISTICS)]
     pub(crate) statsd_interval: Duration,
     /// Whether figures about memory are pushed, too.
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "true", default_missing_value = "true",
-        value_parser = boolean::parse, action = clap::ArgAction::Set)]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "true",
+        default_missing_value = "true", value_parser = boolean::parse, action = clap::ArgAction::Set,
+        help_heading = heading::STATISTICS)]
     pub(crate) statsd_mem_stats: bool,
-    /// What stands before the name of every figure; %s is this node's host and HTTP port.
-    #[arg(long, value_name = "PREFIX", default_value = "nsq.%s")]
+    /// What stands before the name of every figure. %s is the broadcast address and the HTTP port, with `_` for dots
+    /// and colons.
+    #[arg(long, value_name = "PREFIX", default_value = "nsq.%s", help_heading = heading::STATISTICS)]
     pub(crate) statsd_prefix: String,
     /// Longest packet in bytes.
-    #[arg(long, value_name = "BYTES", default_value_t = 508)]
+    #[arg(long, value_name = "BYTES", default_value_t = 508, value_parser = bytes::parse_length,
+        help_heading = heading::STATISTICS)]
     pub(crate) statsd_udp_packet_size: usize,
     /// Whether topics and channels that end with #ephemeral are left out.
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "false", default_missing_value = "true",
-        value_parser = boolean::parse, action = clap::ArgAction::Set)]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "false",
+        default_missing_value = "true", value_parser = boolean::parse, action = clap::ArgAction::Set,
+        help_heading = heading::STATISTICS)]
     pub(crate) statsd_exclude_ephemeral: bool,
     /// Shares of messages, above 0 and at most 1, whose time from publish to FIN is shown in /stats; repeat it, or
     /// separate them with commas.
-    #[arg(long, value_name = "SHARE,...", value_delimiter = ',')]
+    #[arg(long, value_name = "SHARE,...", value_delimiter = ',', alias = "e2e-processing-latency-percentiles",
+        help_heading = heading::STATISTICS)]
     pub(crate) e2e_processing_latency_percentile: Vec<f64>,
-    /// How far back those times are looked at.
-    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse)]
+    /// The time window of the latency percentiles.
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse,
+        help_heading = heading::STATISTICS)]
     pub(crate) e2e_processing_latency_window_time: Duration,
 }
 

@@ -1,11 +1,13 @@
 //! The flags of a node, their forms, and its log.
 
 mod access_args;
+pub(crate) mod address;
 pub(crate) mod boolean;
 mod bytes;
 mod console_args;
 pub(crate) mod duration;
 mod folding;
+pub(crate) mod heading;
 pub(crate) mod log_lines;
 pub(crate) mod logging;
 mod lookup_args;

@@ -9,64 +9,75 @@ use nsquorum_frontend::tls::{ClientTls, TlsError};
 use nsquorum_frontend::{AuthMethod, AuthSettings};
 use nsquorum_protocol::{Limits, ServerFeatures};
 
-use super::boolean;
 use super::duration::{self, millis};
+use super::{boolean, bytes, heading};
 
 /// Flags of sessions.
 #[derive(Debug, Args)]
 pub(crate) struct SessionArgs {
     /// Whether clients may use deflate.
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "true", default_missing_value = "true",
-        value_parser = boolean::parse, action = clap::ArgAction::Set)]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "true",
+        default_missing_value = "true", value_parser = boolean::parse, action = clap::ArgAction::Set,
+        help_heading = heading::MESSAGES)]
     pub(crate) deflate: bool,
     /// Highest deflate level that clients are granted, 1 to 9.
-    #[arg(long, value_name = "LEVEL", default_value_t = 6, value_parser = clap::value_parser!(u32).range(1..=9))]
+    #[arg(long, value_name = "LEVEL", default_value_t = 6, value_parser = clap::value_parser!(u32).range(1..=9),
+        help_heading = heading::MESSAGES)]
     pub(crate) max_deflate_level: u32,
     /// Whether clients may use snappy.
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "true", default_missing_value = "true",
-        value_parser = boolean::parse, action = clap::ArgAction::Set)]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "true",
+        default_missing_value = "true", value_parser = boolean::parse, action = clap::ArgAction::Set,
+        help_heading = heading::MESSAGES)]
     pub(crate) snappy: bool,
     /// Largest output buffer that a client may ask for, in bytes. What is ready is never held back; the value is
     /// negotiated all the same.
-    #[arg(long, value_name = "BYTES", default_value_t = 64 * 1024)]
+    #[arg(long, value_name = "BYTES", default_value_t = 64 * 1024, value_parser = bytes::parse_length,
+        help_heading = heading::MESSAGES)]
     pub(crate) max_output_buffer_size: usize,
     /// Longest flush period that a client may ask for.
-    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse,
+        help_heading = heading::MESSAGES)]
     pub(crate) max_output_buffer_timeout: Duration,
     /// Shortest flush period that a client may ask for.
-    #[arg(long, value_name = "DURATION", default_value = "25ms", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", default_value = "25ms", value_parser = duration::parse,
+        help_heading = heading::MESSAGES)]
     pub(crate) min_output_buffer_timeout: Duration,
     /// Flush period of clients that ask for none.
-    #[arg(long, value_name = "DURATION", default_value = "250ms", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", default_value = "250ms", value_parser = duration::parse,
+        help_heading = heading::MESSAGES)]
     pub(crate) output_buffer_timeout: Duration,
     /// Most consumers of one channel on this node; 0 for any number.
-    #[arg(long, value_name = "COUNT", default_value_t = 0)]
+    #[arg(long, value_name = "COUNT", default_value_t = 0, help_heading = heading::MESSAGES)]
     pub(crate) max_channel_consumers: usize,
     /// Messages that an `#ephemeral` channel keeps for consumers that are not ready; beyond it the oldest are dropped.
     /// (Others keep all, in the log.)
-    #[arg(long, value_name = "COUNT", default_value_t = 10_000)]
+    #[arg(long, value_name = "COUNT", default_value_t = 10_000, help_heading = heading::MESSAGES)]
     pub(crate) mem_queue_size: u64,
     /// An auth server, HOST:PORT or a complete URL; repeat for several. Clients then have to AUTH.
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", alias = "auth-http-addresses", help_heading = heading::ACCESS)]
     pub(crate) auth_http_address: Vec<String>,
     /// How auth servers are asked.
-    #[arg(long, value_name = "METHOD", value_enum, default_value = "get")]
+    #[arg(long, value_name = "METHOD", value_enum, default_value = "get", help_heading = heading::ACCESS)]
     pub(crate) auth_http_request_method: Method,
-    /// How long a connection to an auth server may take to be made.
-    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration::parse)]
+    /// How long a connection to an auth server or an nsqlookupd may take to be made.
+    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration::parse,
+        help_heading = heading::ACCESS)]
     pub(crate) http_client_connect_timeout: Duration,
-    /// How long an auth server may take to answer.
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration::parse)]
+    /// How long an auth server or an nsqlookupd may take to answer.
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration::parse,
+        help_heading = heading::ACCESS)]
     pub(crate) http_client_request_timeout: Duration,
-    /// The region of this node.
-    #[arg(long, value_name = "REGION", default_value = "")]
+    /// The region of this node, as clients and lookup services are told.
+    #[arg(long, value_name = "REGION", default_value = "", help_heading = heading::MESSAGES)]
     pub(crate) topology_region: String,
-    /// The zone of this node.
-    #[arg(long, value_name = "ZONE", default_value = "")]
+    /// The zone of this node, as clients and lookup services are told.
+    #[arg(long, value_name = "ZONE", default_value = "", help_heading = heading::MESSAGES)]
     pub(crate) topology_zone: String,
     /// Whether consumers that say in IDENTIFY that they are in this node's zone, or else in its region, get messages
     /// before others.
-    #[arg(long)]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "false",
+        default_missing_value = "true", value_parser = boolean::parse, action = clap::ArgAction::Set,
+        help_heading = heading::MESSAGES)]
     pub(crate) topology_aware_consumption: bool,
 }
 

@@ -5,43 +5,33 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use nsquorum_frontend::tls::{ClientAuth, MinVersion, TlsSettings};
 
-use super::boolean;
+use super::{boolean, heading};
 
 /// Flags of TLS.
 #[derive(Debug, Args)]
 pub(crate) struct TlsArgs {
     /// The node's certificate, with those that lead to its root, as PEM.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::ACCESS)]
     pub(crate) tls_cert: Option<PathBuf>,
     /// The certificate's key as PEM.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::ACCESS)]
     pub(crate) tls_key: Option<PathBuf>,
     /// What clients must show: `require` any certificate, `require-verify` one that the root CA file has signed.
     /// Implies --tls-required.
-    #[arg(long, value_name = "POLICY", default_value = "", value_parser = parse_policy)]
+    #[arg(long, value_name = "POLICY", default_value = "", value_parser = parse_policy,
+        help_heading = heading::ACCESS)]
     pub(crate) tls_client_auth_policy: ClientAuth,
-    /// Root certificates as PEM: of clients, and of auth servers with https.
-    #[arg(long, value_name = "FILE")]
+    /// Root certificates as PEM: of clients, and of auth servers with https, which default to the system's roots.
+    #[arg(long, value_name = "FILE", help_heading = heading::ACCESS)]
     pub(crate) tls_root_ca_file: Option<PathBuf>,
-    /// Whether clients must use TLS: `true`, `false`, or `tcp-https` for TCP only.
-    #[arg(
-        long,
-        value_name = "WHO",
-        num_args = 0..=1,
-        require_equals = false,
-        default_value = "false",
-        default_missing_value = "true",
-        value_parser = parse_requirement
-    )]
+    /// Whether clients must use TLS: `true` (plain HTTP answers 403, except for /ready), `false`, or `tcp-https` for
+    /// TCP only.
+    #[arg(long, value_name = "WHO", num_args = 0..=1, require_equals = false, default_value = "false",
+        default_missing_value = "true", value_parser = parse_requirement, help_heading = heading::ACCESS)]
     pub(crate) tls_required: TlsRequirement,
     /// The oldest version of TLS. Versions before 1.2 are accepted as values, and mean 1.2.
-    #[arg(
-        long,
-        value_name = "VERSION",
-        value_enum,
-        default_value = "tls1.0",
-        ignore_case = true
-    )]
+    #[arg(long, value_name = "VERSION", value_enum, default_value = "tls1.0", ignore_case = true,
+        help_heading = heading::ACCESS)]
     pub(crate) tls_min_version: TlsVersion,
 }
 
@@ -96,15 +86,6 @@ impl TlsArgs {
         match self.tls_min_version {
             TlsVersion::V1_0 | TlsVersion::V1_1 | TlsVersion::V1_2 => MinVersion::Tls12,
             TlsVersion::V1_3 => MinVersion::Tls13,
-        }
-    }
-
-    /// What clients must show, as it is written.
-    pub(crate) const fn policy(&self) -> &'static str {
-        match self.tls_client_auth_policy {
-            ClientAuth::NotAsked => "",
-            ClientAuth::Any => "require",
-            ClientAuth::Verified => "require-verify",
         }
     }
 

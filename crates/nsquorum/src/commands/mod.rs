@@ -3,9 +3,11 @@
 
 mod audit;
 mod backup;
+mod bench;
 mod changing;
 mod channels;
 mod clients;
+mod config;
 mod copy_progress;
 mod dead;
 mod doctor;
@@ -22,6 +24,7 @@ mod output;
 mod peek;
 mod publish;
 mod reaching;
+mod ready;
 mod recover;
 mod settings;
 mod status;
@@ -37,16 +40,20 @@ use std::ffi::OsStr;
 use std::future::Future;
 use std::path::{Path, PathBuf};
 
+use anyhow::Context as _;
 use clap::{CommandFactory as _, Parser, Subcommand};
 
-use crate::cli::{ServeArgs, start_logging};
-use crate::complaint::{complain, explain};
+use crate::cli::start_logging;
+use crate::complaint::{abridged, complain, explain};
+use crate::config::{Capacity, Configuration, ServeFlags};
 use crate::exit::{self, Exit};
 use crate::privacy::write_for_owner_only;
 use crate::serve;
 
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("BUILT_FROM"), ")");
+
 #[derive(Debug, Parser)]
-#[command(name = "nsquorum", version, about, after_help = exit::HELP)]
+#[command(name = "nsquorum", version = VERSION, about, after_help = exit::HELP)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -56,12 +63,17 @@ struct Cli {
 enum Command {
     /// Run a node. Without flags: a durable node of one on nsqd's ports, with its data in the current directory.
     #[command(after_help = exit::HELP)]
-    Serve(Box<ServeArgs>),
+    Serve(ServeFlags),
+    /// Check a configuration file, or print one with all settings.
+    #[command(subcommand)]
+    Config(config::ConfigCommand),
     /// Run a whole cluster on this machine.
     Up(Box<up::UpArgs>),
     /// Say how the cluster is: nodes, topics, who leads, what is missing.
     #[command(after_help = status::EXIT_CODES)]
     Status(status::StatusArgs),
+    /// End with 0 if one node is ready, for health checks.
+    Ready(ready::ReadyArgs),
     /// Show verdict, nodes and channels, live. In a pipe: once.
     Top(output::Common),
     /// Check whether the cluster, or this machine, is fit for production.
@@ -93,7 +105,7 @@ enum Command {
     #[command(after_help = exit::HELP)]
     Import(import::ImportArgs),
     /// Measure a running node.
-    Bench(Box<nsquorum_bench::BenchArgs>),
+    Bench(Box<bench::BenchCommand>),
     /// Check the data directory of a stopped node.
     Verify(inspect::VerifyArgs),
     /// Cut what a power loss left behind the last synced byte in the directory of a stopped node.
@@ -112,6 +124,11 @@ enum Command {
         /// The shell.
         shell: clap_complete::Shell,
     },
+    /// Write the manual pages of these commands.
+    Manual {
+        /// Where to.
+        dir: PathBuf,
+    },
 }
 
 /// Parses the arguments and carries the command out.
@@ -128,14 +145,18 @@ pub(crate) fn run() -> Exit {
 fn run_nsquorum() -> Exit {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
-        Err(error) => {
-            // Help and version are "errors" too, and go to standard output.
-            let exit = if error.use_stderr() { Exit::Usage } else { Exit::Ok };
-            return error.print().map_or(Exit::Failed, |()| exit);
+        Err(error) if error.use_stderr() => {
+            crate::log_output::write_line(&abridged(&error.to_string()));
+            return Exit::Usage;
         }
+        // Help and version are "errors" too.
+        Err(page) => return page.print().map_or(Exit::Failed, Exit::from),
     };
     match cli.command {
-        Command::Serve(args) => serve_node(&args),
+        Command::Serve(flags) => serve_node(&flags),
+        Command::Config(command) => config::run(command).unwrap_or_else(|error| failed(&error)),
+        Command::Ready(args) => client(ready::run(args)),
+        Command::Manual { dir } => write_manual(&dir).map_or_else(|error| failed(&error), Exit::from),
         Command::Up(args) => {
             write_for_owner_only();
             client(Box::pin(up::run(*args)))
@@ -149,7 +170,7 @@ fn run_nsquorum() -> Exit {
         Command::Pub(args) => client(publish::run(args)),
         Command::Tail(args) => client(tail::run(args)),
         Command::Import(args) => client(import::run(args)),
-        Command::Bench(args) => client(Box::pin(nsquorum_bench::run(*args, up::measured_nodes))),
+        Command::Bench(args) => client(Box::pin(bench::run(*args))),
         Command::Verify(args) => inspect::verify(&args),
         Command::Repair(args) => inspect::repair(&args),
         Command::Recover(args) => recover::run(&args),
@@ -173,13 +194,19 @@ fn complete(shell: clap_complete::Shell) -> anyhow::Result<()> {
     output::print(&String::from_utf8(script)?)
 }
 
-fn serve_node(args: &ServeArgs) -> Exit {
-    let log_filter = start_logging(args.log_level, &args.log_style);
-    if let Err(complaint) = args.limits() {
-        complain(&complaint);
-        return Exit::Usage;
-    }
-    match serve::run(args, log_filter) {
+fn write_manual(dir: &Path) -> anyhow::Result<()> {
+    std::fs::create_dir_all(dir)
+        .and_then(|()| clap_mangen::generate_to(Cli::command(), dir))
+        .with_context(|| format!("cannot write to {}", dir.display()))
+}
+
+fn serve_node(flags: &ServeFlags) -> Exit {
+    let configuration = match Configuration::of(flags.with(std::env::vars_os()), Capacity::at) {
+        Ok(configuration) => configuration,
+        Err(mistakes) => return config::refuse(&mistakes),
+    };
+    let log_filter = start_logging(configuration.args.log_level, &configuration.args.log_style);
+    match serve::run(&configuration, log_filter) {
         Ok(()) => Exit::Ok,
         Err(stopped) => {
             complain(&explain(&stopped.cause));
@@ -319,13 +346,9 @@ mod tests {
                 );
                 continue;
             }
-            match command.get_name() {
-                "serve" => assert_flags_are_described(
-                    command,
-                    &reference_page("docs/reference/settings.md"),
-                    "Flags of `serve`",
-                ),
-                _ => assert_flags_are_described(command, &page, &format!("`{name}`")),
+            // The flags of `serve` have a page of their own, which is made from their declarations.
+            if command.get_name() != "serve" {
+                assert_flags_are_described(command, &page, &format!("`{name}`"));
             }
             headings.insert(format!("## `{name}`"));
         }
@@ -333,16 +356,20 @@ mod tests {
         assert_eq!(described.map(str::to_owned).collect::<BTreeSet<_>>(), headings);
     }
 
-    #[test]
-    fn serve_needs_no_flags_and_has_nsqds_ports() {
-        let cli = Cli::try_parse_from(["nsquorum", "serve"]).unwrap();
-        let Command::Serve(args) = cli.command else {
+    fn serve_args(line: &[&str]) -> Option<crate::cli::ServeArgs> {
+        let Command::Serve(flags) = Cli::try_parse_from(line).ok()?.command else {
             panic!("not serve")
         };
+        Some(Configuration::of(flags.with([]), Capacity::at).ok()?.args)
+    }
+
+    #[test]
+    fn serve_needs_no_flags_and_has_nsqds_ports() {
+        let args = serve_args(&["nsquorum", "serve"]).unwrap();
         assert_eq!(args.tcp_address, "0.0.0.0:4150");
         assert_eq!(args.http_address, "0.0.0.0:4151");
         assert_eq!(args.lookup.lookup_http_address, "0.0.0.0:4161");
-        assert_eq!(args.limits().unwrap(), nsquorum_protocol::Limits::default());
+        assert_eq!(args.limits(), nsquorum_protocol::Limits::default());
     }
 
     #[test]
@@ -359,10 +386,8 @@ mod tests {
             "--publish-timeout=250ms",
             "--memory-budget=64MiB",
         ];
-        let Command::Serve(args) = Cli::try_parse_from(flags).unwrap().command else {
-            panic!("not serve")
-        };
-        let limits = args.limits().unwrap();
+        let args = serve_args(&flags).unwrap();
+        let limits = args.limits();
         assert_eq!(limits.max_msg_size, 2048);
         assert_eq!(limits.msg_timeout_ms, 2000);
         assert_eq!(limits.max_req_timeout_ms, 168 * 3_600_000);
@@ -372,14 +397,7 @@ mod tests {
     }
 
     fn is_refused(flags: [&str; 2]) -> bool {
-        let cli = Cli::try_parse_from(["nsquorum", "serve"].into_iter().chain(flags));
-        match cli {
-            Err(_) => true,
-            Ok(Cli {
-                command: Command::Serve(args),
-            }) => args.limits().is_err(),
-            Ok(_) => false,
-        }
+        serve_args(&[["nsquorum", "serve"], flags].concat()).is_none()
     }
 
     #[test]

@@ -37,7 +37,7 @@ pub use names::{
     BALLAST_FILE, DATABASE_FOLDER, FROZEN_FOLDER, GRAVEYARD_FOLDER, IDENTITY_FILE, LOCK_FILE, PEER_INCARNATIONS_FILE,
     SYNCED_FILE,
 };
-pub use neighbours::Neighbours;
+pub use neighbours::{Neighbours, directory_among_neighbours};
 pub use nsquorum_ids::ClusterId;
 use nsquorum_ids::NodeIncarnation;
 pub use peer_incarnations::{PeerIncarnations, read_peer_incarnations, write_peer_incarnations};

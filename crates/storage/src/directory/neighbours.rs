@@ -1,14 +1,18 @@
 //! What may lie beside a node's data.
 
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::durable;
+use super::lock::DirectoryLock;
 use super::names::{
     BALLAST_FILE, DAMAGE_FILE, DATABASE_FOLDER, FORMER_FOLDER, FROZEN_FOLDER, GRAVEYARD_FOLDER, IDENTITY_FILE,
     LOCK_FILE, PEER_INCARNATIONS_FILE, SYNCED_FILE,
 };
 use crate::error::StorageError;
+
+/// See [`directory_among_neighbours`].
+const OWN_FOLDER: &str = "nsqd.nsquorum";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Found {
@@ -44,6 +48,29 @@ impl Neighbours {
             Self::Allowed => is_of_stock_nsqd(&name.to_string_lossy()) || ours.iter().any(|ours| name == *ours),
         }
     }
+}
+
+/// Where a node keeps its data in a path that others use too: in the path itself, or in a folder of its own if others
+/// have taken a name that a data directory needs.
+///
+/// # Errors
+/// If the path cannot be listed.
+pub fn directory_among_neighbours(path: &Path) -> Result<PathBuf, StorageError> {
+    let names = std::fs::read_dir(path).and_then(|listing| listing.map(|item| Ok(item?.file_name())).collect());
+    let names: Vec<OsString> = names.map_err(|error| StorageError::at("list", path, &error))?;
+    let has = |name: &str| names.iter().any(|found| found == name);
+    // Opening refuses these with the reason. An empty queue beside them would hide their messages.
+    let has_messages = (has(GRAVEYARD_FOLDER) && has(DATABASE_FOLDER))
+        || names.iter().any(|name| is_of_stock_nsqd(&name.to_string_lossy()));
+    // A lock that is held may be that of a node which is writing its identity.
+    let is_taken = names.iter().any(|name| Neighbours::Allowed.refuse(name))
+        || (has(LOCK_FILE) && DirectoryLock::refuse_held(path).is_ok());
+    let needs_folder = !has(IDENTITY_FILE) && (has(OWN_FOLDER) || (is_taken && !has_messages));
+    Ok(if needs_folder {
+        path.join(OWN_FOLDER)
+    } else {
+        path.to_owned()
+    })
 }
 
 fn is_of_stock_nsqd(name: &str) -> bool {

@@ -523,3 +523,26 @@ fn a_member_whose_database_cannot_be_found_in_its_folder_may_join_as_a_new_node(
     assert!(take_damaged(parent.path()).is_none(), "the folder may come back");
     assert!(take(parent.path(), Duration::ZERO, WallTime::default()).is_some());
 }
+
+#[test]
+fn a_name_that_a_neighbour_has_taken_moves_the_data_into_a_folder_for_good() {
+    let chosen = |names: &[&str]| {
+        let parent = tempfile::tempdir().unwrap();
+        names
+            .iter()
+            .for_each(|name| fs::write(parent.path().join(name), "mine").unwrap());
+        let directory = super::directory_among_neighbours(parent.path()).unwrap();
+        directory.strip_prefix(parent.path()).unwrap().display().to_string()
+    };
+    for name in ["db", "LOCK", "peers.json", "nsqd.nsquorum"] {
+        assert_eq!(chosen(&[name]), "nsqd.nsquorum", "{name}");
+    }
+    for names in [
+        ["app.rb", "log"],
+        ["db", "nsquorum.json"],
+        ["db", "graveyard"],
+        ["db", "nsqd.dat"],
+    ] {
+        assert_eq!(chosen(&names), "", "{names:?}");
+    }
+}

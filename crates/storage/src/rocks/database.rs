@@ -69,6 +69,8 @@ fn node_options(options: &StoreOptions) -> Options {
     db.set_allow_concurrent_memtable_write(false); // one writer
     db.set_bytes_per_sync(1 << 20);
     db.set_max_background_jobs(2);
+    // The default starts 15 threads at each opening, and aborts the process if the system refuses one.
+    db.set_max_file_opening_threads(2);
     db.set_max_open_files(i32::try_from(options.open_files_max).unwrap_or(i32::MAX));
     db.set_keep_log_file_num(3);
     db.set_max_log_file_size(4 << 20);

@@ -142,7 +142,7 @@ async fn a_member_that_is_started_alone_says_what_is_wrong() {
         .unwrap();
     let said = String::from_utf8(alone.stderr).unwrap();
     assert_eq!(alone.status.code(), Some(2), "{said}");
-    assert!(said.contains("start the node with --cluster-seeds"), "{said}");
+    assert!(said.contains("If the node has moved, start it with --join"), "{said}");
 
     fleet.start_all().unwrap();
     fleet.until_serving().await.unwrap();

@@ -78,7 +78,7 @@ async fn help_and_version_end_with_0() {
         let ended = run(folder.path(), arguments).await;
         assert_eq!((ended.exit, ended.out.as_str()), (ExitReason::Code(0), ""));
         assert!(
-            ended.log.starts_with("Usage of nsqd:\n  -auth-http-address value\n"),
+            ended.log.starts_with("Usage of nsqd:\n  -") && ended.log.contains("\n  -auth-http-address value\n"),
             "{}",
             ended.log
         );

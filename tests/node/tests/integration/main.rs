@@ -3,6 +3,7 @@
 mod as_nsqd;
 mod as_nsqlookupd;
 mod backup;
+mod certificates;
 mod command_line;
 mod connections;
 mod damage;
@@ -10,7 +11,9 @@ mod disk_errors;
 mod disk_full;
 mod few_files;
 mod greedy_clients;
+mod machines;
 mod memory;
+mod names;
 mod power_cut;
 mod privacy;
 mod restart;

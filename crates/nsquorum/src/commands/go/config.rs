@@ -4,14 +4,16 @@ use toml::Table;
 
 use super::values::plain;
 use super::{End, Flag, Given};
+use crate::config::{line_finder, read_text};
 
 /// Takes from the file what the command line has not given. Keys that nobody knows are ignored.
 pub(super) fn apply(path: &str, flags: &mut [Flag<'_>], given: &mut Given) -> Result<(), End> {
     let failed = |reason: &str| End::Fatal(format!("failed to load config file {path} - {reason}"));
-    let text = std::fs::read_to_string(path).map_err(|error| failed(&format!("open {path}: {error}")))?;
-    let table: Table = text
-        .parse()
-        .map_err(|error: toml::de::Error| failed(error.to_string().trim_end()))?;
+    let text = read_text(path.as_ref()).map_err(|error| failed(&format!("open {path}: {error}")))?;
+    let table: Table = text.parse().map_err(|error: toml::de::Error| {
+        let line = error.span().map_or(1, |span| line_finder(&text)(span.start));
+        failed(&format!("line {line}: {}", error.message()))
+    })?;
     for flag in flags {
         let Some((key, value)) = flag.key.as_ref().and_then(|key| table.get_key_value(key)) else {
             continue;

@@ -4,6 +4,7 @@ use std::io::Write as _;
 
 use super::version_line;
 use crate::cli::log_lines::GoTime;
+use crate::complaint::abridged;
 use crate::exit::Exit;
 use crate::log_output;
 
@@ -34,7 +35,7 @@ impl End {
                 Err(_) => Exit::Failed,
             },
             Self::Usage(text) => {
-                drop(write!(std::io::stderr().lock(), "{text}"));
+                drop(writeln!(std::io::stderr().lock(), "{}", abridged(&text)));
                 Exit::Usage
             }
             Self::Fatal(text) => fatal(program, &text),
@@ -44,6 +45,6 @@ impl End {
 
 /// The last line of a program that cannot start.
 pub(crate) fn fatal(program: &str, text: &str) -> Exit {
-    log_output::write_line(&format!("[{program}] {GoTime} FATAL: {text}"));
+    log_output::write_line(&format!("[{program}] {GoTime} FATAL: {}", abridged(text)));
     Exit::Failed
 }

@@ -13,13 +13,13 @@ pub(crate) struct Flag<'a> {
     /// In the file; `None` for one that cannot stand there.
     pub(super) key: Option<String>,
     pub(super) value: &'a mut dyn GoValue,
-    usage: &'static str,
+    usage: &'a str,
     default: Option<String>,
 }
 
 impl<'a> Flag<'a> {
     /// One whose value is the default now.
-    pub(crate) fn new(name: &'static str, value: &'a mut dyn GoValue, usage: &'static str) -> Self {
+    pub(crate) fn new(name: &'static str, value: &'a mut dyn GoValue, usage: &'a str) -> Self {
         Self {
             name,
             key: Some(name.replace('-', "_")),
@@ -35,6 +35,12 @@ impl<'a> Flag<'a> {
             key: Some(key.to_owned()),
             ..self
         }
+    }
+
+    /// With these words in place of the default value, if there are any.
+    pub(crate) fn default_in_words(self, words: Option<&str>) -> Self {
+        let default = words.map(str::to_owned).or(self.default);
+        Self { default, ..self }
     }
 
     /// Without a key in the file.

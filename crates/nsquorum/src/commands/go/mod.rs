@@ -38,7 +38,8 @@ pub(crate) trait Options: Default {
 /// Options of every program.
 pub(crate) struct Common {
     version: bool,
-    config: String,
+    /// The path of the file; empty for none.
+    pub(crate) config: String,
     verbose: bool,
     /// How much is logged.
     pub(crate) log_level: LogLevel,
@@ -93,14 +94,25 @@ pub(crate) fn version_line(program: &str) -> String {
 /// Reads the command line (without the program's name) and the file that it names, and says which options were given in
 /// either.
 pub(crate) fn read<O: Options>(arguments: impl Iterator<Item = OsString>) -> Result<(O, Given), End> {
+    let (mut options, mut given) = read_flags::<O>(arguments)?;
+    read_file(&mut options, &mut given)?;
+    Ok((options, given))
+}
+
+/// The first half of [`read`].
+pub(crate) fn read_flags<O: Options>(arguments: impl Iterator<Item = OsString>) -> Result<(O, Given), End> {
     let mut options = O::default();
-    let mut given = flags::parse(O::PROGRAM, &mut options.flags(), arguments)?;
+    let given = flags::parse(O::PROGRAM, &mut options.flags(), arguments)?;
     if options.common().version {
         return Err(End::Version);
     }
-    let file = options.common().config.clone();
-    if !file.is_empty() {
-        config::apply(&file, &mut options.flags(), &mut given)?;
-    }
     Ok((options, given))
+}
+
+/// The second half of [`read`].
+pub(crate) fn read_file(options: &mut impl Options, given: &mut Given) -> Result<(), End> {
+    match options.common().config.clone().as_str() {
+        "" => Ok(()),
+        file => config::apply(file, &mut options.flags(), given),
+    }
 }

@@ -7,77 +7,39 @@ mod values;
 
 use std::ffi::OsString;
 
-use nsquorum_protocol::Limits;
-
-use super::go::{self, Given, Options as _};
+use super::go::{self, End, Given, Options as _};
 use crate::cli::logging;
 use crate::complaint::explain;
+use crate::config::Configuration;
 use crate::exit::Exit;
 use crate::serve;
-use options::NsqdOptions;
+use options::{MEANS_SOMETHING_ELSE, NsqdOptions};
 
 /// Runs a node until a signal or a failure.
 pub(crate) fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
-    let (options, given) = match go::read::<NsqdOptions>(arguments) {
-        Ok(read) => read,
-        Err(end) => return end.report(NsqdOptions::PROGRAM),
-    };
-    let cannot = |complaint: &str| {
-        go::fatal(
-            NsqdOptions::PROGRAM,
-            &format!("failed to instantiate nsqd - {complaint}"),
-        )
-    };
-    let args = match options.serve_args() {
-        Ok(args) => args,
-        Err(complaint) => return cannot(&complaint),
-    };
-    let log_filter = logging::start(args.log_level, &args.log_style);
-    tracing::info!("{}", go::version_line(NsqdOptions::PROGRAM));
-    say_what_means_something_else(&given);
-    match serve::run(&args, log_filter) {
-        Ok(()) => Exit::Ok,
-        Err(stopped) => cannot(&explain(&stopped.cause)),
-    }
-}
-
-/// Flags of stock nsqd about what is different here, and what is true instead.
-const MEANS_SOMETHING_ELSE: [(&str, &str); 9] = [
-    ("verbose", "no effect, as in nsqd; see --log-level"),
-    ("worker-id", "no effect, as in nsqd"),
-    ("node-id", "no effect: a message's ID is its place in the topic's log"),
-    (
-        "mem-queue-size",
-        "the bound of ephemeral channels only: messages are in the log, and memory for queues has a fixed budget",
-    ),
-    ("max-bytes-per-file", "no effect: the log's files have their own sizes"),
-    ("sync-every", "no effect: a message is synced before it is answered OK"),
-    (
-        "sync-timeout",
-        "no effect: a message is synced before it is answered OK",
-    ),
-    (
-        "queue-scan-worker-pool-max",
-        "no effect: timeouts are met without a scan",
-    ),
-    (
-        "queue-scan-selection-count",
-        "no effect: timeouts are met without a scan",
-    ),
-];
-
-fn say_what_means_something_else(given: &Given) {
-    for (name, meaning) in MEANS_SOMETHING_ELSE {
-        if given.has(name) {
+    let served = read(arguments).and_then(|(configuration, given)| {
+        let log_filter = logging::start(configuration.args.log_level, &configuration.args.log_style);
+        tracing::info!("{}", go::version_line(NsqdOptions::PROGRAM));
+        for (name, meaning) in MEANS_SOMETHING_ELSE.iter().filter(|(name, _)| given.has(name)) {
             tracing::info!("--{name}: {meaning}");
         }
-    }
+        serve::run(&configuration, log_filter).map_err(|stopped| cannot(&explain(&stopped.cause)))
+    });
+    served.map_or_else(|end| end.report(NsqdOptions::PROGRAM), Exit::from)
 }
 
-/// As a default of the options.
-fn milliseconds(limit: impl Fn(&Limits) -> u64) -> crate::cli::duration::GoDuration {
-    let milliseconds = limit(&Limits::default());
-    crate::cli::duration::GoDuration::from_millis(i64::try_from(milliseconds).expect("defaults are short"))
+fn read(arguments: impl Iterator<Item = OsString>) -> Result<(Configuration, Given), End> {
+    let (mut options, flags) = go::read_flags::<NsqdOptions>(arguments)?;
+    let mut given = flags.clone();
+    go::read_file(&mut options, &mut given)?;
+    let configuration = options
+        .configuration(&flags, &given)
+        .map_err(|complaint| cannot(&complaint))?;
+    Ok((configuration, given))
+}
+
+fn cannot(complaint: &str) -> End {
+    End::Fatal(format!("failed to instantiate nsqd - {complaint}"))
 }
 
 #[cfg(test)]
@@ -87,10 +49,18 @@ mod tests {
     use super::*;
     use crate::cli::ServeArgs;
 
-    fn args(line: &str) -> Result<ServeArgs, String> {
-        let (options, _) =
-            go::read::<NsqdOptions>(line.split_whitespace().map(OsString::from)).map_err(|end| format!("{end:?}"))?;
-        options.serve_args()
+    fn args(line: &str) -> Result<ServeArgs, End> {
+        read(line.split_whitespace().map(OsString::from)).map(|(configuration, _)| configuration.args)
+    }
+
+    #[test]
+    fn settings_that_nsqd_lacks_can_be_given() {
+        let args = args("-memory-budget 1GB -join=a,b -admin-networks=local -console=false -data-path=").unwrap();
+        assert_eq!(
+            (args.memory_budget, args.join.join(" ")),
+            (1_000_000_000, "a:4170 b:4170".to_owned())
+        );
+        assert!(args.peer_address.is_none() && !args.access.is_as_in_nsqd && !args.console.console);
     }
 
     #[test]
@@ -105,6 +75,7 @@ mod tests {
         };
         expected.lookup.lookup_tcp_address.clear();
         expected.lookup.lookup_http_address.clear();
+        expected.access.admin_networks = vec![nsquorum_http::Network::All];
         expected.access.is_as_in_nsqd = true;
         assert_eq!(format!("{:?}", args("").unwrap()), format!("{expected:?}"));
     }
@@ -122,7 +93,7 @@ mod tests {
             ),
             (":1", "", 7)
         );
-        let limits = args.limits().unwrap();
+        let limits = args.limits();
         assert_eq!(
             (limits.max_rdy_count, limits.msg_timeout_ms, limits.max_msg_size),
             (5000, 1_200_000, 10 << 20)
@@ -134,7 +105,7 @@ mod tests {
         assert_eq!(args.session.auth_http_address, ["a", "b"]);
 
         let line = "-max-output-buffer-size=1000 -max-output-buffer-timeout=2s -min-output-buffer-timeout=3ms -output-buffer-timeout=40ms";
-        let limits = self::args(line).unwrap().limits().unwrap();
+        let limits = self::args(line).unwrap().limits();
         let timeouts = (
             limits.max_output_buffer_timeout_ms,
             limits.min_output_buffer_timeout_ms,

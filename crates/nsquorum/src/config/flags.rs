@@ -1,0 +1,66 @@
+//! The command line of `serve`.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, value_parser};
+
+use super::file;
+use super::setting::Setting;
+use super::sources::{Origin, Sources};
+
+/// The flags as they were typed. They are checked together with the variables and the file.
+#[derive(Debug)]
+pub(crate) struct ServeFlags(ArgMatches);
+
+impl Args for ServeFlags {
+    fn augment_args(command: Command) -> Command {
+        let config = Arg::new("config")
+            .long("config")
+            .env("NSQUORUM_CONFIG")
+            .value_name("FILE")
+            .value_parser(value_parser!(PathBuf))
+            .help("A TOML file of settings. --msg-timeout beats NSQUORUM_MSG_TIMEOUT, which beats msg_timeout there");
+        let unchecked = |setting: &Setting| match setting.0.get_value_parser().possible_values() {
+            // `--help` lists these.
+            Some(_) => setting.0.clone(),
+            None => setting.0.clone().value_parser(value_parser!(OsString)),
+        };
+        command.arg(config).args(Setting::all().iter().map(unchecked))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for ServeFlags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(Self(matches.clone()))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        self.0.clone_from(matches);
+        Ok(())
+    }
+}
+
+impl ServeFlags {
+    /// The flags, the file that they name, and the variables.
+    pub(crate) fn with(&self, variables: impl IntoIterator<Item = (OsString, OsString)>) -> Sources {
+        let mut sources = Sources::default();
+        if let Some(path) = self.0.get_one::<PathBuf>("config") {
+            file::read(path, &mut sources);
+        }
+        sources.read_variables(variables);
+        for setting in Setting::all() {
+            let id = setting.0.get_id().as_str();
+            if self.0.value_source(id) == Some(ValueSource::CommandLine) {
+                let values = self.0.get_raw(id).into_iter().flatten();
+                sources.give(setting, Origin::Flag, values.map(OsString::from).collect());
+            }
+        }
+        sources
+    }
+}

@@ -1,0 +1,104 @@
+//! A node's configuration. A flag beats a variable, which beats the file, which beats the default.
+//!
+//! [`ServeArgs`] declares each setting once. Values from all sources become flags, so one parser reads them all.
+
+mod example;
+mod file;
+mod fitting;
+mod flags;
+mod setting;
+mod sources;
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+
+use clap::{ArgMatches, FromArgMatches as _};
+
+pub(crate) use example::example;
+pub(crate) use file::{line_finder, read_text};
+pub(crate) use fitting::Capacity;
+pub(crate) use flags::ServeFlags;
+pub(crate) use setting::Setting;
+pub(crate) use sources::{Mistakes, Origin, Sources};
+
+use crate::cli::ServeArgs;
+
+/// The settings that a node runs with.
+#[derive(Debug)]
+pub(crate) struct Configuration {
+    pub(crate) args: ServeArgs,
+    /// For the log, which has not started while the settings are read.
+    pub(crate) warnings: Vec<String>,
+    matches: ArgMatches,
+}
+
+impl Configuration {
+    /// `capacity` is asked with the data path.
+    pub(crate) fn of(mut sources: Sources, capacity: impl FnOnce(&Path) -> Capacity) -> Result<Self, Mistakes> {
+        let given = Self::parse(&sources).args;
+        for (flags, complaint) in given.contradictions() {
+            let values: Vec<_> = flags.iter().filter_map(|flag| sources.values.get(flag)).collect();
+            // A value that was refused counts as missing, which is no second mistake.
+            if values.iter().all(|(_, values)| values.is_some()) {
+                let origin = values.first().map_or(Origin::Default, |(origin, _)| origin.clone());
+                sources.mistakes.add(origin, &complaint);
+            }
+        }
+        if !sources.mistakes.is_empty() {
+            return Err(sources.mistakes);
+        }
+        for (flag, bytes) in capacity(&given.data_path).exceeded_by(&given) {
+            if !sources.has(flag) {
+                sources.default_to(flag, &bytes.to_string());
+                let shown = nsquorum_display::bytes(bytes);
+                sources.warnings.push(format!(
+                    "--{flag} is {shown}: the default is too large for this machine"
+                ));
+            }
+        }
+        Ok(Self::parse(&sources))
+    }
+
+    fn parse(sources: &Sources) -> Self {
+        let arguments = Setting::all().iter().flat_map(|setting| {
+            let values = sources
+                .values
+                .get(setting.flag())
+                .and_then(|(_, values)| values.as_ref());
+            values.into_iter().flatten().map(|value| setting.argument(value))
+        });
+        let matches = setting::parser()
+            .try_get_matches_from(arguments)
+            .expect("each value was checked");
+        Self {
+            args: ServeArgs::from_arg_matches(&matches).expect("no setting is required"),
+            warnings: sources.warnings.clone(),
+            matches,
+        }
+    }
+
+    /// The values of a setting as text; none if it was not given and has no default.
+    pub(crate) fn texts(&self, setting: &Setting) -> Vec<String> {
+        let id = setting.0.get_id().as_str();
+        if setting.holds::<String>() {
+            return self
+                .matches
+                .get_many::<String>(id)
+                .into_iter()
+                .flatten()
+                .cloned()
+                .collect();
+        }
+        let values = self.matches.get_raw(id).into_iter().flatten();
+        values.map(|value| value.to_string_lossy().into_owned()).collect()
+    }
+}
+
+/// Checks a file by itself, without flags and variables. Returns how many settings it has.
+pub(crate) fn check(path: &Path) -> Result<usize, Mistakes> {
+    let mut sources = Sources::default();
+    file::read(path, &mut sources);
+    let count = sources.values.len();
+    Configuration::of(sources, Capacity::at).map(|_| count)
+}

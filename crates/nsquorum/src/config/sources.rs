@@ -1,0 +1,115 @@
+//! The values that were given, by where they come from.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::fmt;
+use std::path::PathBuf;
+
+use nsquorum_display::{shortened, visible};
+
+use super::setting::{Setting, VARIABLE_PREFIX};
+
+const MISTAKE_CHARS_MAX: usize = 400;
+/// More are in a file that is no configuration.
+const MISTAKES_SHOWN_MAX: usize = 50;
+
+/// Where a value comes from. A later one beats an earlier one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Origin {
+    Default,
+    /// With the line, if it is known.
+    File(PathBuf, Option<usize>),
+    Variable,
+    Flag,
+}
+
+/// All that is wrong with a configuration; shown one on each line.
+#[derive(Debug, Default)]
+pub(crate) struct Mistakes(BTreeSet<(Origin, String)>);
+
+impl Mistakes {
+    pub(super) fn add(&mut self, origin: Origin, text: &str) {
+        self.0
+            .insert((origin, visible(&shortened(text, MISTAKE_CHARS_MAX)).into_owned()));
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl fmt::Display for Mistakes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (origin, text) in self.0.iter().take(MISTAKES_SHOWN_MAX) {
+            match origin {
+                Origin::File(path, Some(line)) => writeln!(f, "{}:{line}: {text}", path.display())?,
+                Origin::File(path, None) => writeln!(f, "{}: {text}", path.display())?,
+                Origin::Default | Origin::Variable | Origin::Flag => writeln!(f, "{text}")?,
+            }
+        }
+        match self.0.len().saturating_sub(MISTAKES_SHOWN_MAX) {
+            0 => Ok(()),
+            more => writeln!(f, "and {more} more mistakes"),
+        }
+    }
+}
+
+/// See the module documentation.
+#[derive(Debug, Default)]
+pub(crate) struct Sources {
+    /// By flag, the value that wins. `None` stands for one that was refused.
+    pub(super) values: BTreeMap<&'static str, (Origin, Option<Vec<OsString>>)>,
+    pub(super) mistakes: Mistakes,
+    pub(super) warnings: Vec<String>,
+}
+
+impl Sources {
+    /// Checks a value, and keeps it unless one of a stronger origin is there.
+    pub(crate) fn give(&mut self, setting: &'static Setting, origin: Origin, values: Vec<OsString>) {
+        let values = setting.read(values).inspect_err(|why| {
+            let name = match origin {
+                Origin::File(..) => setting.key(),
+                Origin::Variable => setting.variable(),
+                Origin::Default | Origin::Flag => format!("--{}", setting.flag()),
+            };
+            self.mistakes.add(origin.clone(), &format!("{name}: {why}"));
+        });
+        if self.values.get(setting.flag()).is_none_or(|(other, _)| *other < origin) {
+            self.values.insert(setting.flag(), (origin, values.ok()));
+        }
+    }
+
+    /// Replaces the declared default of the setting with this flag.
+    pub(crate) fn default_to(&mut self, flag: &str, value: &str) {
+        self.give(
+            Setting::named(flag).expect("a declared flag"),
+            Origin::Default,
+            vec![value.into()],
+        );
+    }
+
+    /// Whether the setting with this flag was given.
+    pub(crate) fn has(&self, flag: &str) -> bool {
+        self.values.contains_key(flag)
+    }
+
+    /// Takes the variables that name a setting. Others are no mistake: Kubernetes makes some for each Service.
+    pub(crate) fn read_variables(&mut self, variables: impl IntoIterator<Item = (OsString, OsString)>) {
+        for (name, value) in variables {
+            let name = name.to_string_lossy();
+            let Some(key) = name.strip_prefix(VARIABLE_PREFIX) else {
+                continue;
+            };
+            if let Some(setting) = Setting::named(&key.to_lowercase()) {
+                // A file of variables that was saved with CRLF leaves the CR in each value.
+                let trimmed = value.to_str().map(|text| text.trim().into());
+                self.give(setting, Origin::Variable, vec![trimmed.unwrap_or(value)]);
+            } else if let Some(meant) = Setting::similar_to(key).map(Setting::variable)
+                && strsim::osa_distance(&name, &meant) <= 2
+            {
+                self.warnings
+                    .push(format!("{} is no setting; did you mean {meant}?", visible(&name)));
+            }
+        }
+    }
+}
