@@ -11,17 +11,20 @@ use nsquorum_links::{
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
+use crate::traffic::TrafficMeter;
+
 pub(crate) struct NodeLinks {
     pub(crate) links: Arc<MemoryLinks>,
     pub(crate) runtime: Handle,
+    pub(crate) meter: Option<TrafficMeter>,
 }
 
 impl NodeLinks {
-    /// Whether there are links to so many peers.
-    pub(crate) fn reaches(&self, count: usize) -> bool {
+    /// How many peers are linked.
+    pub(crate) fn count(&self) -> usize {
         let peers = self.links.peers();
         let up = |state: &&PeerState| matches!(state, PeerState::Up { .. });
-        peers.borrow().values().filter(up).count() == count
+        peers.borrow().values().filter(up).count()
     }
 }
 
@@ -31,8 +34,12 @@ impl Links for NodeLinks {
     }
 
     fn register(&self, service: Service, receiver: Arc<dyn Receiver>) {
-        let runtime = self.runtime.clone();
-        self.links.register(service, Arc::new(InRuntime { runtime, receiver }));
+        let receiver = InRuntime {
+            runtime: self.runtime.clone(),
+            meter: self.meter.clone(),
+            receiver,
+        };
+        self.links.register(service, Arc::new(receiver));
     }
 
     fn try_send(&self, to: NodeId, lane: Lane, class: Class, frame: Frame) -> Result<LinkEpoch, SendError> {
@@ -62,6 +69,7 @@ impl Links for NodeLinks {
 
 struct InRuntime {
     runtime: Handle,
+    meter: Option<TrafficMeter>,
     receiver: Arc<dyn Receiver>,
 }
 
@@ -73,6 +81,9 @@ impl Receiver for InRuntime {
 
     fn frame(&self, from: PeerIdentity, epoch: LinkEpoch, lane: Lane, frame: Received) {
         let _node = self.runtime.enter();
+        if let Some(meter) = &self.meter {
+            meter.count(lane.service, &frame);
+        }
         self.receiver.frame(from, epoch, lane, frame);
     }
 

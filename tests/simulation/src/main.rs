@@ -4,8 +4,11 @@
 //! run, line by line. Clients publish and consume through any node while processes are killed, links cut, disks stall
 //! and clocks jump. Then the faults end, and a checker compares what clients saw with what they were answered.
 //! Half of the runs also have a topic with [settings](invoicing).
+//!
+//! The command [`costs`] has no faults, and counts what messages, topics and nodes cost.
 
 mod clients;
+mod costs;
 mod dice;
 mod disk;
 mod entropy;
@@ -22,20 +25,25 @@ mod replicated;
 mod run;
 mod seeds;
 mod trace;
+mod traffic;
+mod tuning;
 mod unseen_starts;
 mod world;
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use clap::Parser;
+use clap::{Parser, Subcommand};
 
 use crate::faults::Fault;
 use crate::run::Plan;
 
 /// Runs a cluster in virtual time, with faults that a seed chooses.
 #[derive(Clone, Debug, Parser)]
+#[command(args_conflicts_with_subcommands = true)]
 struct Arguments {
+    #[command(subcommand)]
+    command: Option<Command>,
     /// The run; with --seeds the first of them.
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -72,6 +80,12 @@ struct Arguments {
     faults: Option<Vec<Option<Fault>>>,
 }
 
+#[derive(Clone, Debug, Subcommand)]
+enum Command {
+    /// Counts what a cluster costs: idle, at 1,000 messages a second, and when leaders change.
+    Costs(costs::Arguments),
+}
+
 fn parse_fault(name: &str) -> Result<Option<Fault>, String> {
     let names = || Fault::ALL.map(|fault| format!("{fault:?}")).join(", ");
     let found = Fault::ALL
@@ -102,6 +116,9 @@ impl Arguments {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
+    if let Some(Command::Costs(arguments)) = &arguments.command {
+        return costs::run(arguments);
+    }
     if arguments.seeds.is_some() || arguments.check_repeat {
         return seeds::run_all(&arguments);
     }

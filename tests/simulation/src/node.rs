@@ -17,6 +17,7 @@ use nsquorum_consensus::{
 use nsquorum_environment::{Environment, SeededRandom, Spawn, Task, TokioClock, WallTime};
 use nsquorum_ids::{ClusterId, FEATURE_LEVEL, GroupId, NodeId, NodeIncarnation};
 use nsquorum_links::{Links, MemoryMesh, PeerIdentity};
+use nsquorum_monitor::{Monitor, Settings, Vitals};
 use nsquorum_storage::{MemoryStore, NodeStore as _};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinHandle;
@@ -24,12 +25,11 @@ use tokio::task::JoinHandle;
 use crate::dice::Dice;
 use crate::links::NodeLinks;
 use crate::trace;
+use crate::traffic::TrafficMeter;
+use crate::tuning::Tuning;
 
 /// As the server's default.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Far more often than real nodes.
-const SCRUB_INTERVAL: Duration = Duration::from_secs(2);
 
 const CLUSTER: ClusterId = ClusterId::new([7; 16]);
 /// As the server's default.
@@ -62,6 +62,9 @@ pub(crate) struct Start<'a> {
     pub(crate) store: MemoryStore,
     pub(crate) wall: WallTime,
     pub(crate) dice: Dice,
+    pub(crate) tuning: Tuning,
+    /// Counts the frames that the node receives.
+    pub(crate) meter: Option<TrafficMeter>,
 }
 
 /// A node that runs, until it is dropped.
@@ -71,6 +74,7 @@ pub(crate) struct RunningNode {
     broker: Arc<OnceLock<Broker>>,
     cluster: Arc<OnceLock<Arc<ClusterNode>>>,
     links: Arc<NodeLinks>,
+    monitor: Option<Monitor>,
     was_let_in: Arc<AtomicBool>,
     has_lost_data: Arc<AtomicBool>,
 }
@@ -95,20 +99,28 @@ impl Spawn for NodeSpawn {
     }
 }
 
-fn broker(environment: Environment, store: MemoryStore) -> Broker {
+fn broker(environment: Environment, store: MemoryStore, tuning: Tuning) -> Broker {
     Broker::new(BrokerConfig {
         new_topics_per_client: 0,
         replicas_max: usize::MAX,
         set_aside_max: 1_000_000,
-        retain_bytes_min: 64 << 10,
+        retain_bytes_min: tuning.retain_bytes_min,
         environment,
         publish_bytes_max: 1 << 20,
-        window_bytes_max: 64 << 10,
+        window_bytes_max: tuning.window_bytes_max,
         space: Arc::new(move || store.space()),
         latency: None,
         ephemeral_depth_max: 10_000,
         known_channels: None,
     })
+}
+
+/// To be called in the node's runtime, before the links start.
+fn start_monitor(broker: &Broker, links: &Arc<dyn Links>) -> Monitor {
+    let monitor = Monitor::new(broker.clone(), Settings::default());
+    monitor.link(Arc::clone(links));
+    drop(tokio::spawn(monitor.clone().run(|| async { Vitals::default() })));
+    monitor
 }
 
 /// What a node does when a peer misses entries that it had confirmed.
@@ -136,7 +148,7 @@ impl RunningNode {
                 dice: start.dice,
             }),
         };
-        let broker = broker(environment.clone(), start.store.clone());
+        let broker = broker(environment.clone(), start.store.clone(), start.tuning);
         let links = start.mesh.join(PeerIdentity {
             cluster: (start.part != Part::Asks).then_some(CLUSTER),
             node: start.identity.node,
@@ -145,14 +157,17 @@ impl RunningNode {
         let node_links = Arc::new(NodeLinks {
             links: Arc::clone(&links),
             runtime: handle,
+            meter: start.meter,
         });
         let shared = Arc::clone(&node_links) as Arc<dyn Links>;
-        let (node, address) = (start.identity.node, start.address);
+        let (node, address, tuning) = (start.identity.node, start.address, start.tuning);
+        let monitor = tuning.has_monitor.then(|| start_monitor(&broker, &shared));
         let options = ConsensusOptions {
             store: Arc::new(start.store),
             environment,
             identity: start.identity,
-            checkpoint_bytes: 128 << 10,
+            checkpoint_bytes: tuning.checkpoint_bytes,
+            busy_from_topics: tuning.busy_from_topics,
             replace_after: Duration::ZERO,
         };
         let (served, joined) = (Arc::new(OnceLock::new()), Arc::new(OnceLock::new()));
@@ -180,7 +195,7 @@ impl RunningNode {
                 Ok(cluster) => {
                     let cluster = Arc::new(cluster);
                     if grows {
-                        cluster.scrub(SCRUB_INTERVAL);
+                        cluster.scrub(tuning.scrub_interval);
                         cluster.meet_peers(PeerPlace {
                             address: address.clone(),
                             known: Vec::new(),
@@ -209,6 +224,7 @@ impl RunningNode {
             broker: served,
             cluster: joined,
             links: node_links,
+            monitor,
             was_let_in,
             has_lost_data,
         }
@@ -227,6 +243,11 @@ impl RunningNode {
     /// Lets the node work for this long.
     pub(crate) fn run_for(&self, time: Duration) {
         self.runtime.block_on(async { tokio::time::sleep(time).await });
+    }
+
+    /// Lets the tasks work that are ready, while no time passes. Of very many, some wait for the next call.
+    pub(crate) fn run_ready(&self) {
+        self.runtime.block_on(tokio::task::yield_now());
     }
 
     /// The node's process stood still for this long.
@@ -253,9 +274,21 @@ impl RunningNode {
         self.cluster.get()
     }
 
+    pub(crate) const fn monitor(&self) -> Option<&Monitor> {
+        self.monitor.as_ref()
+    }
+
+    pub(crate) fn task_count(&self) -> usize {
+        self.runtime.metrics().num_alive_tasks()
+    }
+
+    pub(crate) fn link_count(&self) -> usize {
+        self.links.count()
+    }
+
     /// Whether the node runs and is linked to so many peers.
     pub(crate) fn reaches(&self, count: usize) -> bool {
-        self.cluster.get().is_some() && self.links.reaches(count)
+        self.cluster.get().is_some() && self.link_count() == count
     }
 
     pub(crate) fn jump_wall(&self, nanos: i64) {

@@ -17,6 +17,7 @@ use crate::dice::Dice;
 use crate::disk::{Directory, Disk};
 use crate::node::{Part, RunningNode, Start, identity};
 use crate::trace;
+use crate::tuning::Tuning;
 
 /// Nodes take turns of this length. Shorter ones find nothing more, and take as much longer.
 pub(crate) const TICK: Duration = Duration::from_millis(4);
@@ -25,7 +26,7 @@ const FRAME_DELAY_MAX: Duration = Duration::from_millis(100);
 /// So many entries lie in one block of a disk, at most.
 const ENTRIES_PER_BLOCK: u64 = 30;
 /// The nodes' clocks begin at this second.
-const WALL_START_SECONDS: u64 = 1_800_000_000;
+pub(crate) const WALL_START_SECONDS: u64 = 1_800_000_000;
 
 /// A computer: its disk outlives the node's process.
 pub(crate) struct Machine {
@@ -246,8 +247,11 @@ impl World {
         machine.paused_since = machine.paused_since.map(|_| self.now);
         let dice = Dice::new(self.seed, &format!("start {} of node {node}", machine.starts));
         trace::line(format_args!("starts"));
+        let identity = identity(node, machine.disk.begin(), &dice);
         machine.running = Some(RunningNode::start(Start {
-            identity: identity(node, machine.disk.begin(), &dice),
+            identity,
+            tuning: Tuning::for_faults(identity.incarnation),
+            meter: None,
             part: machine.part,
             address: machine.address.clone(),
             founders,

@@ -1,0 +1,165 @@
+//! A cluster with a steady network and steady disks: a frame takes one step, and so does a sync.
+//!
+//! The world of the runs with faults is too slow for counting. Under load its disks sync at every tick, whatever the
+//! nodes write.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use nsquorum_broker::Broker;
+use nsquorum_consensus::{Cluster as _, MetadataState};
+use nsquorum_environment::WallTime;
+use nsquorum_ids::{GroupId, NodeId};
+use nsquorum_links::{MemoryMesh, MeshOptions};
+use nsquorum_storage::{Durability, GroupLog as _, MemoryStore, NodeStore as _};
+
+use crate::dice::Dice;
+use crate::node::{Part, RunningNode, Start, identity};
+use crate::trace;
+use crate::traffic::TrafficMeter;
+use crate::tuning::Tuning;
+use crate::world::{TICK, WALL_START_SECONDS};
+
+pub(super) const STEP: Duration = Duration::from_micros(250);
+const WAIT_MAX: Duration = Duration::from_secs(30);
+
+pub(super) struct Node {
+    id: NodeId,
+    pub(super) running: RunningNode,
+    store: MemoryStore,
+}
+
+impl Node {
+    pub(super) fn broker(&self) -> Broker {
+        self.running.broker().expect("the node has started").clone()
+    }
+}
+
+pub(super) struct SteadyCluster {
+    mesh: MemoryMesh,
+    now: Duration,
+    pub(super) nodes: Vec<Node>,
+    pub(super) meter: TrafficMeter,
+    /// Of all nodes. Only those that write entries or checkpoints count: a real disk is not synced for a commit mark.
+    pub(super) syncs: u64,
+}
+
+impl SteadyCluster {
+    /// Returns when every node can take replicas.
+    pub(super) fn start(seed: u64, count: u8, tuning: Tuning) -> Result<Self> {
+        let (mesh, meter) = (MemoryMesh::new(MeshOptions::default()), TrafficMeter::default());
+        let ids = || (1..=u64::from(count)).map(NodeId::new);
+        let start = |id| {
+            let dice = Dice::new(seed, &format!("node {id}"));
+            let store = MemoryStore::new(Durability::Stepped);
+            let running = RunningNode::start(Start {
+                identity: identity(id, 1, &dice),
+                part: Part::Founder,
+                address: format!("node{id}:4170"),
+                founders: ids().collect(),
+                grows: true,
+                is_set_back: false,
+                mesh: &mesh,
+                store: store.clone(),
+                wall: WallTime::from_nanos(WALL_START_SECONDS * 1_000_000_000),
+                dice,
+                tuning,
+                meter: Some(meter.clone()),
+            });
+            Node { id, running, store }
+        };
+        let nodes = ids().map(start).collect();
+        let mut cluster = Self {
+            mesh,
+            now: Duration::ZERO,
+            nodes,
+            meter,
+            syncs: 0,
+        };
+        cluster.until("all nodes have announced themselves", |cluster| {
+            let metadata = cluster.metadata();
+            ids().all(|id| metadata.address_of(id).is_some())
+        })?;
+        Ok(cluster)
+    }
+
+    pub(super) const fn now(&self) -> Duration {
+        self.now
+    }
+
+    pub(super) fn step(&mut self) {
+        self.advance(STEP);
+    }
+
+    fn advance(&mut self, time: Duration) {
+        // Tokio's timers know only whole milliseconds, so the nodes' clocks do not move at every step.
+        let millis = (self.now + time).as_millis() - self.now.as_millis();
+        self.now += time;
+        while self.mesh.step() {}
+        for node in &self.nodes {
+            trace::place(self.now, Some(node.id));
+            self.syncs += u64::from(node.store.pending_bytes() > 0);
+            for _ in 0..node.store.waiting() {
+                node.running.enter(|| node.store.step());
+            }
+            if millis > 0 {
+                node.running.run_for(Duration::from_millis(millis as u64));
+            } else {
+                node.running.run_ready();
+            }
+        }
+    }
+
+    /// For a cluster without load: longer steps make the run faster.
+    pub(super) fn pass(&mut self, time: Duration) {
+        let end = self.now + time;
+        while self.now < end {
+            self.advance(TICK);
+        }
+    }
+
+    pub(super) fn until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) -> Result<()> {
+        let end = self.now + WAIT_MAX;
+        while !holds(self) {
+            ensure!(self.now < end && !trace::has_failed(), "not reached: {what}");
+            self.step();
+        }
+        Ok(())
+    }
+
+    /// As the first node knows it.
+    pub(super) fn metadata(&self) -> Arc<MetadataState> {
+        let cluster = self.nodes[0].running.cluster();
+        cluster.map_or_else(Arc::default, |cluster| Arc::clone(&cluster.metadata().borrow()))
+    }
+
+    /// The leader of each topic, as the first node knows it.
+    pub(super) fn leaders(&self) -> Vec<NodeId> {
+        let cluster = self.nodes[0].running.cluster().expect("the node has started");
+        let leader = |group| cluster.leader(group).borrow().map(|leader| leader.node);
+        self.metadata()
+            .topics()
+            .filter_map(|(_, topic)| leader(topic.group))
+            .collect()
+    }
+
+    /// How many entries the groups have written. An entry counts once, not at each replica.
+    pub(super) fn entries(&self) -> Result<u64> {
+        let mut lengths: BTreeMap<GroupId, u64> = BTreeMap::new();
+        for node in &self.nodes {
+            for group in node.store.groups()? {
+                let last = node.store.open_group(group)?.state().last;
+                let length = lengths.entry(group).or_default();
+                *length = last.map_or(0, |last| last.index.get() + 1).max(*length);
+            }
+        }
+        Ok(lengths.values().sum())
+    }
+
+    pub(super) fn kill(&mut self, id: NodeId) {
+        self.mesh.kill(id);
+        self.nodes.retain(|node| node.id != id);
+    }
+}

@@ -1,0 +1,151 @@
+//! Topics with one channel each, and their producers and consumers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Result, bail};
+use bytes::{Buf as _, Bytes};
+use nsquorum_broker::{AdminAction, Broker, LeaseTable, SubscriptionEvent, SubscriptionOptions};
+use nsquorum_protocol::{ChannelName, TopicName};
+use nsquorum_topic::{LogTime, NewMessage};
+use parking_lot::Mutex;
+use tokio::task::JoinHandle;
+
+use super::cluster::{Node, STEP, SteadyCluster};
+use crate::dice::Dice;
+use crate::trace;
+
+/// The mean time between two messages, of all topics together.
+const MESSAGE_INTERVAL: Duration = Duration::from_millis(1);
+const MESSAGE_BYTES: usize = 200;
+/// A topic has a producer and a consumer at so many nodes. They are chosen without regard to replicas and leaders.
+const CLIENT_NODES: usize = 3;
+const READY: u32 = 100;
+/// As the server's default.
+const MSG_TIMEOUT: Duration = Duration::from_secs(60);
+
+struct Topic {
+    name: TopicName,
+    /// Indexes into the cluster's nodes.
+    client_nodes: [usize; CLIENT_NODES],
+}
+
+#[derive(Default)]
+struct Receipts {
+    acknowledged: usize,
+    /// How often each message was delivered, by the number in its body.
+    deliveries: Vec<u32>,
+}
+
+pub(super) struct Load {
+    dice: Dice,
+    topics: Vec<Topic>,
+    receipts: Arc<Mutex<Receipts>>,
+}
+
+impl Load {
+    /// Creates the topics and their channels, through all nodes in turn.
+    pub(super) fn create(cluster: &mut SteadyCluster, seed: u64, count: u16) -> Result<Self> {
+        let (dice, nodes) = (Dice::new(seed, "load"), cluster.nodes.len());
+        let (mut topics, mut creations) = (Vec::new(), Vec::new());
+        for (number, node) in (0..count).zip(cluster.nodes.iter().cycle()) {
+            let name: TopicName = format!("topic{number:05}").parse()?;
+            creations.push(spawn(node, create_topic(node.broker(), name.clone())));
+            let first = usize::try_from(dice.below(nodes as u64))?;
+            let client_nodes = std::array::from_fn(|offset| (first + offset) % nodes);
+            topics.push(Topic { name, client_nodes });
+        }
+        cluster.until("all topics are created", |_| {
+            creations.iter().all(JoinHandle::is_finished)
+        })?;
+        Ok(Self {
+            dice,
+            topics,
+            receipts: Arc::default(),
+        })
+    }
+
+    pub(super) fn subscribe(&self, cluster: &SteadyCluster) {
+        for topic in &self.topics {
+            for node in topic.client_nodes.map(|index| &cluster.nodes[index]) {
+                let consuming = consume(node.broker(), topic.name.clone(), Arc::clone(&self.receipts));
+                drop(spawn(node, consuming));
+            }
+        }
+    }
+
+    /// Publishes single messages at random times to random topics, without waiting for answers. Returns how many.
+    pub(super) fn publish_for(&self, cluster: &mut SteadyCluster, time: Duration) -> u32 {
+        let (end, mut count) = (cluster.now() + time, 0);
+        while cluster.now() < end {
+            if self.dice.below(MESSAGE_INTERVAL.div_duration_f64(STEP) as u64) == 0 {
+                let topic = self.dice.pick(&self.topics);
+                self.publish(&cluster.nodes[*self.dice.pick(&topic.client_nodes)], &topic.name);
+                count += 1;
+            }
+            cluster.step();
+        }
+        count
+    }
+
+    fn publish(&self, node: &Node, topic: &TopicName) {
+        let (broker, receipts) = (node.broker(), Arc::clone(&self.receipts));
+        let number = receipts.lock().deliveries.len() as u64;
+        receipts.lock().deliveries.push(0);
+        let mut body = vec![0; MESSAGE_BYTES];
+        body[..size_of::<u64>()].copy_from_slice(&number.to_be_bytes());
+        let ticket = node.running.enter(|| {
+            let now = LogTime::new(broker.environment().clock.wall().as_nanos());
+            broker.publish(topic, vec![NewMessage::new(Bytes::from(body), now)], None)
+        });
+        drop(spawn(node, async move {
+            ticket.await?;
+            receipts.lock().acknowledged += 1;
+            Ok(())
+        }));
+    }
+
+    /// Whether every message was acknowledged, and delivered exactly once.
+    pub(super) fn has_arrived(&self) -> bool {
+        let receipts = self.receipts.lock();
+        receipts.acknowledged == receipts.deliveries.len() && receipts.deliveries.iter().all(|count| *count == 1)
+    }
+}
+
+/// An error of the client fails the run.
+fn spawn(node: &Node, client: impl Future<Output = Result<()>> + Send + 'static) -> JoinHandle<()> {
+    node.running.spawn(async move {
+        if let Err(error) = client.await {
+            trace::fail(format_args!("a client has failed: {error:#}"));
+        }
+    })
+}
+
+fn channel() -> ChannelName {
+    "channel".parse().expect("a valid name")
+}
+
+async fn create_topic(broker: Broker, topic: TopicName) -> Result<()> {
+    broker.create_topic(&topic).await?;
+    Ok(broker.administer(&topic, AdminAction::CreateChannel(channel())).await?)
+}
+
+/// Finishes each message at once.
+async fn consume(broker: Broker, topic: TopicName, receipts: Arc<Mutex<Receipts>>) -> Result<()> {
+    let options = SubscriptionOptions {
+        client: Arc::default(),
+        msg_timeout: MSG_TIMEOUT,
+        nearness: None,
+    };
+    let mut subscription = broker.subscribe(&topic, &channel(), options).await?;
+    subscription.handle.ready(READY);
+    let mut leases = LeaseTable::new(MSG_TIMEOUT, MSG_TIMEOUT);
+    while let Some(SubscriptionEvent::Deliver(delivery)) = subscription.deliveries.next().await {
+        receipts.lock().deliveries[usize::try_from(delivery.body.as_ref().get_u64())?] += 1;
+        leases.delivered(&delivery, broker.environment().clock.now());
+        subscription
+            .handle
+            .events(leases.finish(delivery.token.seq).into_iter().collect());
+    }
+    bail!("a subscription to {topic} has ended")
+}

@@ -1,0 +1,117 @@
+//! Counts what topics, messages, the console and a change of leader cost. The same arguments give the same counts.
+//!
+//! Allocations include those of the simulated network, disks and clients, and none of sockets or RocksDB.
+
+mod cluster;
+mod counts;
+mod load;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use clap::{Args, value_parser};
+use nsquorum_consensus::BUSY_FROM_TOPICS;
+
+use self::cluster::SteadyCluster;
+use self::counts::{Footprint, print_work};
+use self::load::Load;
+use crate::tuning::Tuning;
+use crate::{entropy, trace};
+
+/// After this time groups rest, and the monitors have reported every change.
+const SETTLING: Duration = Duration::from_secs(5);
+const WARM_UP: Duration = Duration::from_secs(2);
+/// A multiple of the intervals of heartbeats and of the monitors' reports.
+const COUNTED: Duration = Duration::from_secs(6);
+const CONSOLE_POLL: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Arguments {
+    /// How many nodes. Each topic has replicas on three of them.
+    #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(3..))]
+    nodes: u8,
+    /// How many topics share the messages.
+    #[arg(long, default_value_t = 1, value_parser = value_parser!(u16).range(1..))]
+    topics: u16,
+    /// A node is busy while it proposes to so many topics. With more than --topics it never is.
+    #[arg(long, value_name = "COUNT", default_value_t = BUSY_FROM_TOPICS)]
+    busy_from_topics: usize,
+    /// Chooses the times and topics of the messages, and the nodes of the clients.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> ExitCode {
+    entropy::seed(arguments.seed);
+    trace::begin(false);
+    // A panic is in the trace already.
+    if let Ok(Err(error)) = std::panic::catch_unwind(|| count(arguments)) {
+        trace::fail(format_args!("{error:#}"));
+    }
+    let Some(failure) = trace::summary().failures.into_iter().next() else {
+        return ExitCode::SUCCESS;
+    };
+    println!("FAILED {failure}");
+    ExitCode::FAILURE
+}
+
+fn count(arguments: &Arguments) -> Result<()> {
+    let tuning = Tuning::for_costs(arguments.busy_from_topics);
+    let cluster = &mut SteadyCluster::start(arguments.seed, arguments.nodes, tuning)?;
+    cluster.pass(WARM_UP);
+    let links: usize = cluster.nodes.iter().map(|node| node.running.link_count()).sum();
+    println!("cluster: links: {links}");
+
+    let empty = Footprint::of(cluster)?;
+    let load = Load::create(cluster, arguments.seed, arguments.topics)?;
+    cluster.pass(SETTLING);
+    Footprint::of(cluster)?.print_growth(&empty, "per topic", f64::from(arguments.topics));
+
+    load.subscribe(cluster);
+    load.publish_for(cluster, WARM_UP);
+    print_work(cluster, "per 1000 messages", |cluster| {
+        Ok(f64::from(load.publish_for(cluster, COUNTED)) / 1000.0)
+    })?;
+    cluster.pass(SETTLING);
+    ensure!(
+        load.has_arrived(),
+        "not every message was acknowledged and delivered once"
+    );
+
+    // Entries in this phase come from nodes that even out their leaderships.
+    print_work(cluster, "per idle second", |cluster| {
+        cluster.pass(COUNTED);
+        Ok(COUNTED.as_secs_f64())
+    })?;
+    print_work(cluster, "per second with a console", poll_console)?;
+    print_work(cluster, "per change of leader", kill_leader)?;
+    ensure!(
+        load.has_arrived(),
+        "finished messages came again after a change of leader"
+    );
+    Ok(())
+}
+
+/// Asks the first node for what a page of the console shows, and waits until the next poll. Returns the seconds.
+fn poll_console(cluster: &mut SteadyCluster) -> Result<f64> {
+    let node = &cluster.nodes[0].running;
+    let monitor = node.monitor().context("the node has no monitor")?.clone();
+    let (answer, answered) = std::sync::mpsc::channel();
+    drop(node.spawn(async move { answer.send(monitor.snapshot().await.is_ok()) }));
+    cluster.pass(CONSOLE_POLL);
+    ensure!(answered.try_recv() == Ok(true), "the console got no snapshot");
+    Ok(CONSOLE_POLL.as_secs_f64())
+}
+
+/// Kills the leader of the first topic. Returns how many topics that node led.
+fn kill_leader(cluster: &mut SteadyCluster) -> Result<f64> {
+    let leaders = cluster.leaders();
+    let killed = *leaders.first().context("no topic has a leader")?;
+    cluster.kill(killed);
+    cluster.until("all topics have living leaders", |cluster| {
+        !cluster.leaders().contains(&killed)
+    })?;
+    cluster.pass(SETTLING);
+    Ok(leaders.iter().filter(|leader| **leader == killed).count() as f64)
+}

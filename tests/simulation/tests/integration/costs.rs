@@ -1,0 +1,57 @@
+//! Bounds on what messages cost.
+//!
+//! After a change that is meant to move a count, take the new one from `nsquorum-simulation costs --topics N`.
+
+use std::process::Command;
+
+const COUNTS: [&str; 4] = ["syncs", "entries", "frames", "allocations"];
+const OF_ONE_TOPIC: [u32; 4] = [2_775, 925, 7_167, 175_000];
+const OF_A_HUNDRED_TOPICS: [u32; 4] = [2_770, 1_000, 7_213, 215_000];
+
+fn costs(arguments: &[&str]) -> String {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_nsquorum-simulation"));
+    // Log lines allocate.
+    command.env_remove("RUST_LOG").arg("costs").args(arguments);
+    let output = command.output().expect("the simulation runs");
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+fn count(printed: &str, name: &str) -> f64 {
+    let value = printed
+        .lines()
+        .find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
+    value.expect(name).parse().expect("a number")
+}
+
+/// The counts that are more than 10 % above the expected ones, or so far below that their bounds guard nothing.
+fn out_of_bounds(printed: &str, expected: [u32; 4]) -> Vec<&'static str> {
+    let counts = COUNTS.into_iter().zip(expected).filter(|(name, expected)| {
+        let ratio = count(printed, &format!("per 1000 messages: {name}")) / f64::from(*expected);
+        !(0.5..=1.1).contains(&ratio)
+    });
+    counts.map(|(name, _)| name).collect()
+}
+
+#[test]
+fn messages_of_one_topic_stay_within_their_bounds() {
+    let printed = costs(&["--topics=1"]);
+    assert_eq!(out_of_bounds(&printed, OF_ONE_TOPIC), [""; 0], "{printed}");
+}
+
+#[test]
+fn messages_of_a_hundred_topics_stay_within_their_bounds() {
+    let printed = costs(&["--topics=100"]);
+    assert_eq!(out_of_bounds(&printed, OF_A_HUNDRED_TOPICS), [""; 0], "{printed}");
+}
+
+#[test]
+fn nodes_that_are_never_busy_break_every_bound_of_a_hundred_topics() {
+    let printed = costs(&["--topics=100", &format!("--busy-from-topics={}", usize::MAX)]);
+    assert_eq!(out_of_bounds(&printed, OF_A_HUNDRED_TOPICS), COUNTS, "{printed}");
+}
+
+#[test]
+fn counts_repeat() {
+    assert_eq!(costs(&["--topics=30"]), costs(&["--topics=30"]));
+}
