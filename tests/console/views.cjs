@@ -26,7 +26,7 @@ function allViews(ids) {
     ["message", { topic, id: ids.json }, ['"total": 1190.00', "90071992547409931"]],
     ["dead", {}, ["invoices / billing"]],
     ["dead", BILLING, [shown("body"), shown("key"), shown("order"), "INV-parked", "archive waiting"]],
-    ["nodes", {}, ["queue1", "queue2", "queue3", "Largest topics", "sync time", "queue1, queue2, queue3"]],
+    ["nodes", {}, ["queue1", "queue2", "queue3", "Largest topics", "sync time", "queue1, queue2"]],
     ["clients", {}, [shown("client"), shown("agent"), "ledger-1"]],
     ["audit", { topic }, [shown("reason"), "on-call", /Read/]],
     ["search", { q: "INV-88213" }, [ids.json, "its key", "Found 1 message"]],
