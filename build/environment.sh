@@ -33,6 +33,12 @@ missing_for_build() {
     libclang_works || echo libclang-dev
 }
 
+# Without dpkg-shlibdeps, cargo-deb only warns and leaves the libraries out of the dependencies.
+missing_for_package() {
+    missing_for_build
+    command -v dpkg-shlibdeps >/dev/null || echo dpkg-dev
+}
+
 # The same for the tests: clients in their languages, networks that are cut, a file system of their own, which only root mounts without help.
 missing_for_tests() {
     missing_for_build
@@ -65,7 +71,7 @@ check_rust() {
     return 1
 }
 
-# install_missing for_build|for_tests: whatever is missing is said at once, because one may have to ask somebody else for it.
+# install_missing for_build|for_package|for_tests: whatever is missing is said at once, because one may have to ask somebody else for it.
 install_missing() {
     local packages complete=yes
     packages="$("missing_$1")"
@@ -105,16 +111,23 @@ announce_first_build() {
         fail "It needs $first_build_gib GiB in $cache, where $free_gib are free. XDG_CACHE_HOME chooses another place."
 }
 
-# prepare for_build|for_tests
+# prepare for_build|for_package|for_tests
 prepare() {
     install_missing "$1"
     prepare_rocksdb
 }
 
 # Without conda-forge, the shell linter is the system's. Debian 12 has this version.
-declare -A tool_versions=([cargo-nextest]=0.9.132 [cargo-deny]=0.19.0 [shellcheck]=0.9.0)
+# Later versions of actionlint do not build with Debian 12's Go.
+declare -A tool_versions=([actionlint]=1.7.7 [cargo-deb]=3.8.0 [cargo-nextest]=0.9.132 [cargo-deny]=0.19.0 [shellcheck]=0.9.0)
 
-# prepare_tool NAME: puts the pinned version on PATH. conda-forge has it ready, which saves minutes of compiling.
+# Without optimisation: the tools do little work themselves.
+compile_tool() {
+    CARGO_TARGET_DIR="$cache/tools/target" CARGO_PROFILE_DEV_DEBUG=0 cargo install --debug --quiet --locked "$@"
+    rm -rf "$cache/tools/target"
+}
+
+# prepare_tool NAME: puts the pinned version on PATH. conda-forge has most ready, which saves minutes of compiling.
 prepare_tool() {
     local version="${tool_versions[$1]}"
     local folder="$cache/tools/$1-$version"
@@ -122,17 +135,20 @@ prepare_tool() {
     if [ ! -x "$folder/bin/$1" ]; then
         say "installing $1 $version once"
         rm -rf "$folder"
-        if command -v micromamba >/dev/null &&
+        if [ "$1" = cargo-deb ]; then
+            # The system's xz compresses instead of a library.
+            compile_tool --root "$folder" --no-default-features "$1@$version"
+        elif command -v micromamba >/dev/null &&
             micromamba create --quiet --yes --prefix "$folder" --override-channels -c conda-forge "$1=$version"; then
             :
         elif [ "$1" = shellcheck ]; then
             command -v shellcheck >/dev/null || install_packages shellcheck
             return
+        elif [ "$1" = actionlint ]; then
+            command -v go >/dev/null || install_packages golang-go
+            GOBIN="$folder/bin" GOTOOLCHAIN=local go install "github.com/rhysd/actionlint/cmd/actionlint@v$version"
         else
-            # Without optimisation: the tools do little work themselves.
-            CARGO_TARGET_DIR="$cache/tools/target" CARGO_PROFILE_DEV_DEBUG=0 \
-                cargo install --debug --quiet --locked --root "$folder" --version "$version" "$1"
-            rm -rf "$cache/tools/target"
+            compile_tool --root "$folder" "$1@$version"
         fi
     fi
     ln -sfn "$folder/bin/$1" "$cache/tools/bin/$1"
@@ -144,12 +160,15 @@ use_release() {
     export NSQUORUM_FAULTFS="$CARGO_TARGET_DIR/release/nsquorum-faultfs"
 }
 
-# build_release [-p PACKAGE]...: the server, the disk for tests, and what else is named
-build_release() {
-    cargo build --locked --release -p nsquorum -p nsquorum-faults "$@"
-    use_release
+# build_server release|dist [-p PACKAGE]...: the server, and what else is named. Sets NSQUORUM_BIN.
+build_server() {
+    cargo build --locked --profile "$1" -p nsquorum "${@:2}"
+    export NSQUORUM_BIN="$CARGO_TARGET_DIR/$1/nsquorum"
     build/strip.sh "$NSQUORUM_BIN"
 }
 
 # Always the same packages, so that their dependencies have the same features and are built once.
-build_release_for_tests() { build_release -p nsquorum-simulation; }
+build_release_for_tests() {
+    build_server release -p nsquorum-faults -p nsquorum-simulation
+    use_release
+}

@@ -57,7 +57,8 @@ place() {
     [ "$1" != check ] || inputs+=(build/lint)
     case "$1" in invoices | ledger) inputs+=(examples) ;; esac
     [ "$1" != fuzz ] || inputs+=(fuzz build/fuzz.sh)
-    case "$1" in docker | kubernetes) inputs+=(deploy) ;; esac
+    case "$1" in cargo-install | docker | kubernetes) inputs+=(deploy) ;; esac
+    [ "$1" != cargo-install ] || inputs+=(docs/operating/install.md)
     local key
     case "$commit" in
         *-dirty) key="$commit" ;;
@@ -67,7 +68,7 @@ place() {
 }
 
 # Names of the lines, in the order in which they run: cheap ones first.
-lines=(check topic-histories leader-histories simulation simulated-growth storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions leader-kills leader-pauses rolling-restarts upgrade disasters membership large-topic deferred retained guarantee-costs cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration docker kubernetes fuzz invoices ledger bench cluster-bench fresh-debian)
+lines=(check topic-histories leader-histories simulation simulated-growth storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions leader-kills leader-pauses rolling-restarts upgrade disasters membership large-topic deferred retained guarantee-costs cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install docker kubernetes fuzz invoices ledger bench cluster-bench fresh-debian)
 
 line_check() { ./dev check; }
 line_nsqjs_suite() { tests/interop/nsqjs_suite/run; }
@@ -75,6 +76,13 @@ line_migration() { tests/stock/migration/run --count 100000 && tests/stock/migra
 line_interop() {
     tests/interop/run --count 100000 && tests/interop/run --count 20000 --transport all --pairs all && tests/interop/run --nodes 3 --count 30000
 }
+line_cargo_package() {
+    # Cargo takes a packed crate for unchanged while its version and its folder stay the same.
+    fresh="$(mktemp -d "$work/package-XXXXXX")"
+    trap 'rm -rf "$fresh"' EXIT
+    CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo package --locked --workspace --target-dir "$fresh"
+}
+line_cargo_install() { tests/package/cargo-install; }
 line_docker() { tests/docker/run --build; }
 line_kubernetes() { tests/kubernetes/run --rounds 10; }
 line_fuzz() { build/fuzz.sh --runs 10000000; }
@@ -99,10 +107,10 @@ line_storage() { NSQUORUM_CASES=2000 NSQUORUM_FLIPS=1000 cargo test --locked --r
 line_power_steps() { NSQUORUM_FAILURES=100 module_test nsquorum-broker one_node power_cut --release; }
 line_disk_errors() { NSQUORUM_FAILURES=100 node_test disk_errors; }
 line_damage() { NSQUORUM_FLIPS=1000 node_test damage; }
-line_bench() { build/bench.sh --runs 5 --json "$(place bench).json"; }
+line_bench() { ./dev bench --runs 5 --json "$(place bench).json"; }
 line_cluster_bench() {
-    build/bench.sh --nodes 3 --runs 5 --json "$(place cluster-bench).json"
-    build/bench.sh --nodes 3 --runs 1 --seconds 60 --case mpub-consumed --json "$(place cluster-bench)-60s.json"
+    ./dev bench --nodes 3 --runs 5 --json "$(place cluster-bench).json"
+    ./dev bench --nodes 3 --runs 1 --seconds 60 --case mpub-consumed --json "$(place cluster-bench)-60s.json"
 }
 line_disk_full() { NSQUORUM_FULL_DISKS=20 node_test disk_full; }
 line_memory() { NSQUORUM_BACKLOG=1000000 node_test memory; }

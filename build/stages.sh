@@ -12,7 +12,7 @@ release_stages=(releases-data releases-interface)
 # stage_install must install what it uses.
 script_stages=(console interop stock-nsqd interop-nodes stock-tools ledger snippets interop-kills migration nsqjs-suite
     stock-lookup s3 invoices monitoring script-tests)
-deploy_stages=(docker kubernetes)
+deploy_stages=(package docker kubernetes)
 
 stages_needing_release=("${process_stages[@]}" "${release_stages[@]}" "${script_stages[@]}" simulation
     "${deploy_stages[@]}")
@@ -204,6 +204,13 @@ stage_script_tests() {
     use_clients
     python_client examples/invoices/requirements.txt
     (cd examples/invoices && "$client_python" -m unittest --quiet test_check)
+}
+
+# `./dev prove cargo-package` also builds the packed crates.
+stage_package() {
+    cargo package --quiet --locked --workspace --no-verify --allow-dirty
+    tests/package/checksums "$NSQUORUM_BIN"
+    tests/package/run
 }
 
 stage_docker() { tests/docker/run; }

@@ -1,16 +1,18 @@
 # A node: the program, its libraries and nothing else. At the root of the repository, with BuildKit (Docker's default
 # since version 23):
-#   docker build -f deploy/Dockerfile -t registry.example/nsquorum:0.1.0 .
+#   export NSQUORUM_COMMIT=$(git rev-parse HEAD)
+#   docker build -f deploy/Dockerfile --build-arg NSQUORUM_COMMIT -t registry.example/nsquorum:0.1.0 .
 # The symbols that belong to it, for debuggers:
-#   docker build -f deploy/Dockerfile --target symbols --output . .
+#   docker build -f deploy/Dockerfile --build-arg NSQUORUM_COMMIT --target symbols --output . .
 FROM rust:1.95-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends libclang-dev
 WORKDIR /source
 COPY . .
+# For --version: the build does not see .git.
+ARG NSQUORUM_COMMIT
 # RocksDB and the dependencies are kept for the next build.
 RUN --mount=type=cache,target=/root/.cache/nsquorum --mount=type=cache,target=/usr/local/cargo/registry \
-    bash -ec '. build/environment.sh; prepare for_build; cargo build --locked --release -p nsquorum; \
-        deploy/rootfs "$CARGO_TARGET_DIR/release/nsquorum" /image'
+    bash -ec '. build/environment.sh; prepare for_build; build_server dist; deploy/rootfs "$NSQUORUM_BIN" /image'
 
 FROM scratch AS symbols
 COPY --from=build /image.debug /nsquorum.debug
