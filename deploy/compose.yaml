@@ -4,8 +4,14 @@
 x-seeds: &seeds node-1:4170,node-2:4170,node-3:4170
 x-node: &node
   image: nsquorum
-  build: {context: .., dockerfile: deploy/Dockerfile}
-  restart: on-failure
+  build: {context: .., dockerfile: deploy/Dockerfile, args: [NSQUORUM_COMMIT]}
+  # A node ends with 0 when the engine stops, so on-failure would leave it down.
+  restart: unless-stopped
+  healthcheck:
+    test: [CMD, nsquorum, ready]
+    interval: 5s
+    timeout: 10s
+    start_period: 1m
   stop_grace_period: 20s
   secrets: [cluster]
 
