@@ -198,6 +198,17 @@ impl Attempt {
     /// Whether this is the node to link with. Before the peer takes this connection for the better one and drops the
     /// link that works.
     fn recognise(&mut self, peer: PeerIdentity) -> Result<(), Evidence> {
+        // Both ends refuse another cluster. The peer has to get that far, because it may have lost its disk and founded
+        // that cluster by mistake, and learns in this way that it is sought.
+        if self
+            .name
+            .identity
+            .cluster
+            .zip(peer.cluster)
+            .is_some_and(|(own, theirs)| own != theirs)
+        {
+            return Ok(());
+        }
         let is_other = self.expected.is_some_and(|expected| expected != peer.node);
         if is_other && peer.node != self.name.identity.node {
             return Err(Evidence::Rejected(Rejection::OtherNode));

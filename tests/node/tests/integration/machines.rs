@@ -158,6 +158,26 @@ async fn the_only_seed_rejoins_after_it_has_lost_its_disk() {
 }
 
 #[tokio::test]
+async fn a_seed_that_has_founded_a_second_cluster_ends_when_its_old_one_finds_it() {
+    let (machines, seed) = (Machines::new(), peers(&[25]));
+    let nodes = [
+        machines.start(25, &["--cluster-seeds", &seed]),
+        machines.start(26, &["--join", &seed]),
+    ];
+    until_among(26, 2).await;
+    drop(nodes);
+    let mut second = machines.start(25, &["--cluster-seeds", &seed, "--data-path=new-disk"]);
+    until_among(25, 1).await;
+    let _old = machines.start(26, &["--join", &seed]);
+    assert_eq!(
+        second.until_ended().await.unwrap(),
+        ExitReason::Code(75),
+        "{}",
+        second.log()
+    );
+}
+
+#[tokio::test]
 async fn systemd_hears_for_which_node_this_one_waits_and_when_it_serves_and_stops() {
     let (machines, seeds) = (Machines::new(), peers(&[31, 32]));
     let path = machines.0.path().join("notify");
