@@ -281,7 +281,9 @@ impl Elections {
             let replicas = replicas_of(&watched.handle, leading.term, &self.quorum, now);
             replicas.iter().any(|replica| !replica.in_sync)
         };
-        let count = self.watched.values().filter(lacks_replica).count();
+        // A leadership that was given up lasts in Raft until another node is elected, which needs a majority.
+        let still_led = self.watched.values().filter(|watched| led(watched, now).is_some());
+        let count = still_led.filter(lacks_replica).count();
         metrics::gauge!("nsquorum_groups_under_replicated").set(count as f64);
     }
 }
