@@ -1,6 +1,6 @@
 """Compares three nodes of the program in NSQUORUM_BIN with three nodes of Kafka, NATS JetStream and RabbitMQ.
 
-Installs the peers into the cache on first use. Prints a table, and leaves results.jsonl, table.md, chart.svg and the
+Installs the peers into the cache on first use. Prints a table, and leaves results.jsonl, table.txt, chart.svg and the
 servers' logs in a folder. Ends with status 1 if a publish failed or a message was lost.
 """
 
@@ -106,7 +106,7 @@ def report(folder: Path, detail: bool, without: list[str]) -> bool:
         text = table.markdown(results, detail)
     except (ValueError, KeyError, TypeError) as error:
         raise Failure(f"cannot report on {folder / FILE_NAME}: {error}") from error
-    (folder / "table.md").write_text(text, "utf-8")
+    (folder / "table.txt").write_text(text, "utf-8")
     (folder / "chart.svg").write_text(chart.svg(results), "utf-8")
     print(text, end="")
     return not results.failures
@@ -128,7 +128,7 @@ def compare(options: argparse.Namespace) -> bool:
 
 def soak(options: argparse.Namespace) -> bool:
     server, folder = main_program(), new_folder(options)
-    with Cluster(folder / "nodes") as cluster, (folder / "soak.md").open("w") as file:
+    with Cluster(folder / "nodes") as cluster, (folder / "soak.txt").open("w") as file:
         start_nsquorum(cluster, server)
         command = [*load_command(cluster, options.minutes * 60), "-soak"]
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as load:

@@ -47,17 +47,17 @@ impl Beginning {
         let (has_seeds, has_join) = (!self.seeds.is_empty(), !self.join.is_empty());
         let complaint = match known_as {
             Some(known_as) if known_as == address => return Ok(()),
-            _ if is_alone && (has_seeds || has_join) => {
-                "the data directory is a cluster of one, so it cannot found or join another. To add this node to a \
-                 cluster, give it an empty directory (an image of a machine must not hold a used one). To keep its \
-                 messages, start it without --cluster-seeds and --join, and let the others join it"
-                    .to_owned()
-            }
+            _ if is_alone && (has_seeds || has_join) => format!(
+                "the data directory is a cluster of one{}, so it cannot found or join another. To keep its messages, \
+                 start it without --cluster-seeds, --cluster-expect and --join, and let the others join it. To add \
+                 this node to a cluster, give it an empty directory (an image of a machine must not hold a used one)",
+                known_as.map_or(String::new(), |known_as| format!(" at {known_as}, not at {address}"))
+            ),
             // Without addresses it would wait for the others for ever, since these do not find it.
             Some(known_as) if has_seeds || (!has_join && !identity.lists_no_others()) => format!(
-                "the data directory is that of the node at {known_as}, and this node is at {address}. If the node \
-                 has moved, start it with --join {} and no --cluster-seeds. If not, correct --peer-address and \
-                 --peer-broadcast-address, or --data-path",
+                "the data directory is that of the node at {known_as}, and this node is at {address}. If that node \
+                 still exists, correct the address or give this one an empty directory. If the node has moved, start \
+                 it with --join {} in place of --cluster-seeds and --cluster-expect",
                 others(identity)
             ),
             _ => return Ok(()),

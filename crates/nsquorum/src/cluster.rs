@@ -142,7 +142,7 @@ impl PeerSetup {
         let is_founder = self.is_founder(&identity).await?;
         let links = self.links_to(&identity, &addresses);
         let (cluster, members) = self.ask_for_cluster(&links, is_founder).await?;
-        tracing::info!(%cluster, node = identity.node.get(), "found the cluster");
+        tracing::info!(%cluster, node = identity.node.get(), "this node has its cluster");
         let written = tokio::task::spawn_blocking(move || directory.found(cluster, members)).await;
         written.context("writing the directory's identity failed")??;
         links.stop();

@@ -118,6 +118,9 @@ const BUDGET_BYTES_PER_SET_ASIDE: u64 = 256;
 /// A shorter log is not worth the work.
 const RETAIN_BYTES_MIN: u64 = 32 << 20;
 
+/// Short, because consumers are still connected and may never leave a moment without a FIN.
+const FLUSH_BEFORE_HAND_OVER: Duration = Duration::from_millis(200);
+
 /// How long a removed node still answers.
 const TOLD_WITHIN: Duration = Duration::from_secs(2);
 
@@ -291,6 +294,8 @@ impl Node {
 
     /// Gives the leaderships to other nodes. This one goes on serving through them.
     pub(crate) async fn hand_over(&self) {
+        // Waiting FINs first: the next leader may be stopping too.
+        drop(tokio::time::timeout(FLUSH_BEFORE_HAND_OVER, self.broker.flush()).await);
         self.cluster.hand_over().await;
     }
 

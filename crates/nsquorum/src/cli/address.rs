@@ -19,7 +19,7 @@ fn with_port(text: &str, usual: u16) -> Result<String, String> {
 }
 
 /// The address of a node's peer port.
-pub(super) fn of_peer(text: &str) -> Result<String, String> {
+pub(crate) fn of_peer(text: &str) -> Result<String, String> {
     with_port(text, PEER_PORT)
 }
 
@@ -38,12 +38,14 @@ pub(super) fn of_other_service<const PORT: u16>(text: &str) -> Result<String, St
 }
 
 /// An address to listen at, or the path of a Unix socket.
-pub(super) fn or_path(text: &str) -> Result<String, String> {
+pub(super) fn or_path<const PORT: u16>(text: &str) -> Result<String, String> {
     if text == "localhost" || text.trim_matches(['[', ']']).parse::<IpAddr>().is_ok() || text.parse::<u16>().is_ok() {
-        return Err(format!("{text:?} is neither HOST:PORT nor a path such as ./{text}"));
+        return Err(format!(
+            "{text:?} is neither HOST:PORT, such as 0.0.0.0:{PORT}, nor a path such as ./{text}"
+        ));
     }
     if text.contains(':') {
-        with_port(text, 4150)
+        with_port(text, PORT)
     } else {
         Ok(text.to_owned())
     }
@@ -75,12 +77,12 @@ mod tests {
         assert!(
             ["127.0.0.1", "localhost", "4150"]
                 .iter()
-                .all(|text| or_path(text).is_err())
+                .all(|text| or_path::<1>(text).is_err())
         );
         assert!(
             ["", "nsqd.sock", ":4150"]
                 .iter()
-                .all(|text| or_path(text).as_deref() == Ok(text))
+                .all(|text| or_path::<1>(text).as_deref() == Ok(text))
         );
     }
 }

@@ -29,13 +29,13 @@ fn parse_copy_rate(text: &str) -> Result<CopyRate, String> {
 /// What a node is told: by the flags of `serve`, or by those of nsqd under that name.
 #[derive(Debug, Args)]
 pub(crate) struct ServeArgs {
-    /// Address for NSQ clients over TCP; port 0 lets the system choose. What is no HOST:PORT is the path of a Unix
-    /// socket.
-    #[arg(long, value_name = "ADDRESS", default_value = "0.0.0.0:4150", value_parser = address::or_path,
+    /// Address for NSQ clients over TCP; port 0 lets the system choose. A value that is not HOST:PORT is the path of a
+    /// Unix socket.
+    #[arg(long, value_name = "ADDRESS", default_value = "0.0.0.0:4150", value_parser = address::or_path::<4150>,
         help_heading = heading::ADDRESSES)]
     pub(crate) tcp_address: String,
     /// Address for HTTP, or the path of a Unix socket; empty to have none.
-    #[arg(long, value_name = "ADDRESS", default_value = "0.0.0.0:4151", value_parser = address::or_path,
+    #[arg(long, value_name = "ADDRESS", default_value = "0.0.0.0:4151", value_parser = address::or_path::<4151>,
         help_heading = heading::ADDRESSES)]
     pub(crate) http_address: String,
     /// Address for HTTP over TLS, if there is a certificate; empty to have none.
@@ -218,12 +218,49 @@ impl ServeArgs {
         }
     }
 
+    /// What is obeyed, but was probably not meant.
+    pub(crate) fn doubts(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let has_port = self
+            .broadcast_address
+            .as_ref()
+            .is_some_and(|host| host.matches(':').count() == 1);
+        let is_nowhere = self
+            .peer_broadcast_address
+            .as_ref()
+            .is_some_and(|address| address.starts_with("0.0.0.0:"));
+        let checks = [
+            (
+                has_port,
+                "--broadcast-address is a host; its port belongs in --broadcast-tcp-port",
+            ),
+            (
+                is_nowhere,
+                "--peer-broadcast-address is 0.0.0.0, which other machines cannot dial",
+            ),
+            (
+                self.data_path.starts_with("~"),
+                "--data-path names a folder called ~, not the home directory",
+            ),
+            (
+                self.memory_budget < 1 << 20,
+                "--memory-budget is below 1MiB; a number without a unit counts bytes",
+            ),
+            (
+                self.disk_refuse_all_below > self.disk_refuse_publishes_below,
+                "--disk-refuse-all-below is above --disk-refuse-publishes-below",
+            ),
+        ];
+        checks
+            .into_iter()
+            .filter_map(|(is_doubtful, text)| is_doubtful.then_some(text))
+    }
+
     /// What cannot be obeyed although each value has the right form: the flags concerned, and the complaint.
     pub(crate) fn contradictions(&self) -> Vec<(&'static [&'static str], String)> {
         let limits = self.limits();
         let seeds = BTreeSet::from_iter(&self.cluster_seeds).len();
         let lacks_peer_port = self.has_company() && self.peer_address.as_deref() == Some("");
-        let miscount = format!("differs from the number of --cluster-seeds, {seeds}");
+        let miscount = format!("differs from the number of different --cluster-seeds, which is {seeds}");
         // What only makes some wishes of clients impossible is allowed, as in nsqd: a longest message above the longest
         // body (which is MPUB's) is in many a configuration.
         let checks: [(&[&str], bool, &str); 7] = [
@@ -261,7 +298,7 @@ impl ServeArgs {
             .collect();
         if let Err(complaint) = self.tls.check() {
             found.push((
-                &["tls-client-auth-policy", "tls-required", "tls-cert", "tls-key"],
+                &["tls-cert", "tls-key", "tls-client-auth-policy", "tls-required"],
                 complaint,
             ));
         }

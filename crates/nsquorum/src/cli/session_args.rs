@@ -50,7 +50,7 @@ pub(crate) struct SessionArgs {
     #[arg(long, value_name = "COUNT", default_value_t = 0, help_heading = heading::MESSAGES)]
     pub(crate) max_channel_consumers: usize,
     /// Messages that an `#ephemeral` channel keeps for consumers that are not ready; beyond it the oldest are dropped.
-    /// (Others keep all, in the log.)
+    /// Other channels keep everything.
     #[arg(long, value_name = "COUNT", default_value_t = 10_000, help_heading = heading::MESSAGES)]
     pub(crate) mem_queue_size: u64,
     /// An auth server, HOST:PORT or a complete URL; repeat for several. Clients then have to AUTH.

@@ -26,7 +26,12 @@ pub(crate) fn run(command: ConfigCommand) -> anyhow::Result<Exit> {
     let text = match command {
         ConfigCommand::Example => config::example(),
         ConfigCommand::Check { file } => match config::check(&file) {
-            Ok(count) => format!("{}: {}, no mistakes", file.display(), counted(count as u64, "setting")),
+            Ok((count, warnings)) => {
+                warnings
+                    .iter()
+                    .for_each(|warning| complain(&format!("warning: {warning}")));
+                format!("{}: {}, no mistakes", file.display(), counted(count as u64, "setting"))
+            }
             Err(mistakes) => return Ok(refuse(&mistakes)),
         },
     };

@@ -30,7 +30,12 @@ pub(crate) fn read_text(path: &Path) -> io::Result<String> {
     let text = match bytes[..] {
         [0xff, 0xfe, ..] => utf16(u16::from_le_bytes),
         [0xfe, 0xff, ..] => utf16(u16::from_be_bytes),
-        _ => String::from_utf8(bytes).ok(),
+        _ => Some(String::from_utf8(bytes).map_err(|error| {
+            let line = error.as_bytes()[..error.utf8_error().valid_up_to()]
+                .split(|byte| *byte == b'\n')
+                .count();
+            io::Error::other(format!("line {line} is not UTF-8; save the file as UTF-8"))
+        })?),
     };
     let text = text.ok_or_else(|| io::Error::other("its encoding is unknown; save it as UTF-8"))?;
     Ok(text.trim_start_matches('\u{feff}').to_owned())
@@ -56,7 +61,10 @@ pub(super) fn read(path: &Path, sources: &mut Sources) {
     for error in errors {
         let line = error.span().map(|span| line_of(span.start));
         if broken.insert(line) {
-            sources.mistakes.add(at(line), error.message());
+            let hint = "texts stand in \"quotes\", lists in [brackets]";
+            sources
+                .mistakes
+                .add(at(line), &format!("not TOML: {} ({hint})", error.message()));
         }
     }
     let mut lines = BTreeMap::new();

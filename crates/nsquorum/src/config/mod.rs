@@ -57,7 +57,11 @@ impl Configuration {
                 ));
             }
         }
-        Ok(Self::parse(&sources))
+        let mut configuration = Self::parse(&sources);
+        configuration
+            .warnings
+            .extend(configuration.args.doubts().map(str::to_owned));
+        Ok(configuration)
     }
 
     fn parse(sources: &Sources) -> Self {
@@ -95,10 +99,10 @@ impl Configuration {
     }
 }
 
-/// Checks a file by itself, without flags and variables. Returns how many settings it has.
-pub(crate) fn check(path: &Path) -> Result<usize, Mistakes> {
+/// Checks a file by itself, without flags and variables. Returns the number of its settings, and warnings.
+pub(crate) fn check(path: &Path) -> Result<(usize, Vec<String>), Mistakes> {
     let mut sources = Sources::default();
     file::read(path, &mut sources);
     let count = sources.values.len();
-    Configuration::of(sources, Capacity::at).map(|_| count)
+    Configuration::of(sources, Capacity::at).map(|configuration| (count, configuration.warnings))
 }

@@ -132,7 +132,8 @@ impl Setting {
 
     /// Splits lists into their items, and checks the form of each value.
     pub(super) fn read(&self, mut values: Vec<OsString>) -> Result<Vec<OsString>, String> {
-        if values.is_empty() && self.default().is_some() {
+        // Nodes whose template has left the seeds out would each serve alone.
+        if values.is_empty() && (self.default().is_some() || self.flag() == "cluster-seeds") {
             return Err("it needs a value".to_owned());
         }
         if self.is_list() && !values.is_empty() {
@@ -153,7 +154,7 @@ impl Setting {
             Ok(_) => Ok(values),
             Err(error) => Err(match (error.source(), self.choices()) {
                 (_, Some(choices)) => format!("it is one of {choices}"),
-                (Some(cause), _) if cause.is::<std::num::ParseIntError>() => format!("it is a whole number: {cause}"),
+                (Some(cause), _) if cause.is::<std::num::ParseIntError>() => format!("not a possible number: {cause}"),
                 (Some(cause), _) => cause.to_string(),
                 (None, _) if values.iter().any(|value| value.is_empty()) => "it must not be empty".to_owned(),
                 (None, _) => error.kind().to_string(),

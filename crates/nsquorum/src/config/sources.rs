@@ -9,6 +9,8 @@ use nsquorum_display::{shortened, visible};
 
 use super::setting::{Setting, VARIABLE_PREFIX};
 
+/// Variables that begin so are meant for a node, and ignoring one may leave it alone.
+const SLIPS: [&str; 3] = ["CLUSTER_SEED", "CLUSTER_SECRET", "SEEDS"];
 const MISTAKE_CHARS_MAX: usize = 400;
 /// More are in a file that is no configuration.
 const MISTAKES_SHOWN_MAX: usize = 50;
@@ -105,7 +107,7 @@ impl Sources {
                 let trimmed = value.to_str().map(|text| text.trim().into());
                 self.give(setting, Origin::Variable, vec![trimmed.unwrap_or(value)]);
             } else if let Some(meant) = Setting::similar_to(key).map(Setting::variable)
-                && strsim::osa_distance(&name, &meant) <= 2
+                && (strsim::osa_distance(&name, &meant) <= 2 || SLIPS.iter().any(|slip| key.starts_with(slip)))
             {
                 self.warnings
                     .push(format!("{} is no setting; did you mean {meant}?", visible(&name)));

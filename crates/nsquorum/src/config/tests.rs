@@ -100,7 +100,17 @@ fn all_mistakes_are_named_with_their_lines() {
 #[test]
 fn an_empty_list_of_seeds_does_not_make_a_cluster_of_one() {
     assert!(mistakes(sources("", &[("NSQUORUM_CLUSTER_SEEDS", "")], &[]))[0].starts_with("NSQUORUM_CLUSTER_SEEDS: "));
+    assert!(mistakes(sources("cluster_seeds = []", &[], &[]))[0].contains("needs a value"));
     assert!(mistakes(sources("", &[], &["--join=,"]))[0].starts_with("--join: "));
+}
+
+#[test]
+fn what_was_probably_not_meant_is_a_warning() {
+    let file = "broadcast_address = 'a:4150'\ndata_path = '~/q'\nmemory_budget = 512\ndisk_refuse_all_below = '5GB'";
+    let warnings = on(64 * GIB, sources(file, &[("NSQUORUM_SEEDS", "a")], &[]))
+        .unwrap()
+        .warnings;
+    assert_eq!(warnings.len(), 5, "{warnings:?}");
 }
 
 #[test]

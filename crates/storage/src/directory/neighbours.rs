@@ -60,7 +60,7 @@ pub fn directory_among_neighbours(path: &Path) -> Result<PathBuf, StorageError> 
     let names: Vec<OsString> = names.map_err(|error| StorageError::at("list", path, &error))?;
     let has = |name: &str| names.iter().any(|found| found == name);
     // Opening refuses these with the reason. An empty queue beside them would hide their messages.
-    let has_messages = (has(GRAVEYARD_FOLDER) && has(DATABASE_FOLDER))
+    let has_messages = (has(DATABASE_FOLDER) && (has(GRAVEYARD_FOLDER) || has(SYNCED_FILE)))
         || names.iter().any(|name| is_of_stock_nsqd(&name.to_string_lossy()));
     // A lock that is held may be that of a node which is writing its identity.
     let is_taken = names.iter().any(|name| Neighbours::Allowed.refuse(name))

@@ -541,6 +541,7 @@ fn a_name_that_a_neighbour_has_taken_moves_the_data_into_a_folder_for_good() {
         ["app.rb", "log"],
         ["db", "nsquorum.json"],
         ["db", "graveyard"],
+        ["db", "synced"],
         ["db", "nsqd.dat"],
     ] {
         assert_eq!(chosen(&names), "", "{names:?}");

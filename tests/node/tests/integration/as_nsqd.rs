@@ -317,6 +317,7 @@ async fn the_command_line_goes_before_the_file_and_the_file_before_the_defaults(
         "INFO: --mem-queue-size: ",
         "INFO: --sync-every: ",
         "INFO: --node-id: ",
+        "ignored, as by nsqd: the key nobody_knows_this",
     ] {
         assert!(log.contains(part), "{part}: {log}");
     }

@@ -31,7 +31,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "DIR")]
     data_path: PathBuf,
     /// Where other nodes will reach the new one: its address in --cluster-seeds, if it is to be started with them.
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT", value_parser = crate::cli::address::of_peer)]
     peer_broadcast_address: Option<String>,
     /// Give up this topic, whose data in the backup are damaged; may be repeated.
     #[arg(long, value_name = "TOPIC")]
@@ -111,7 +111,7 @@ fn restored_from(backup: &Path, choice: Choice, args: &RestoreArgs) -> anyhow::R
     };
     let start = match &new.address {
         Some(address) => format!("with the flags of the node at {address}"),
-        None => "without --cluster-seeds".to_owned(),
+        None => "without --cluster-seeds, --cluster-expect and --join".to_owned(),
     };
     args.output.say(&format!(
         "Done: {count} in the new cluster {}. Start its node, {start}:\n  \

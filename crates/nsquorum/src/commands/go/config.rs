@@ -14,6 +14,10 @@ pub(super) fn apply(path: &str, flags: &mut [Flag<'_>], given: &mut Given) -> Re
         let line = error.span().map_or(1, |span| line_finder(&text)(span.start));
         failed(&format!("line {line}: {}", error.message()))
     })?;
+    let unknown = table
+        .keys()
+        .filter(|key| flags.iter().all(|flag| flag.key.as_ref() != Some(*key)));
+    given.ignored.extend(unknown.map(|key| format!("the key {key}")));
     for flag in flags {
         let Some((key, value)) = flag.key.as_ref().and_then(|key| table.get_key_value(key)) else {
             continue;

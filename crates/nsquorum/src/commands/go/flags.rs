@@ -51,16 +51,20 @@ impl<'a> Flag<'a> {
 
 /// Names of the options that were given, on the command line or in the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Given(BTreeSet<&'static str>);
+pub(crate) struct Given {
+    names: BTreeSet<&'static str>,
+    /// The keys and arguments that stock programs pass over in silence.
+    pub(crate) ignored: Vec<String>,
+}
 
 impl Given {
     /// Whether this one was.
     pub(crate) fn has(&self, name: &str) -> bool {
-        self.0.contains(name)
+        self.names.contains(name)
     }
 
     pub(super) fn add(&mut self, name: &'static str) {
-        self.0.insert(name);
+        self.names.insert(name);
     }
 }
 
@@ -80,7 +84,10 @@ pub(super) fn parse(
     while let Some(argument) = arguments.next() {
         let argument = argument?;
         let name = match argument.strip_prefix('-') {
-            None | Some("" | "-") => break,
+            None | Some("" | "-") => {
+                given.ignored.push(format!("the command line from {argument} on"));
+                break;
+            }
             Some(name) => name.strip_prefix('-').unwrap_or(name),
         };
         if name.starts_with(['-', '=']) {

@@ -9,7 +9,7 @@ use std::ffi::OsString;
 
 use super::go::{self, End, Given, Options as _};
 use crate::cli::logging;
-use crate::complaint::explain;
+use crate::complaint::{abridged, explain};
 use crate::config::Configuration;
 use crate::exit::Exit;
 use crate::serve;
@@ -23,6 +23,12 @@ pub(crate) fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
         for (name, meaning) in MEANS_SOMETHING_ELSE.iter().filter(|(name, _)| given.has(name)) {
             tracing::info!("--{name}: {meaning}");
         }
+        if !given.ignored.is_empty() {
+            tracing::warn!(
+                "ignored, as by nsqd: {}",
+                nsquorum_display::visible(&abridged(&given.ignored.join("; ")))
+            );
+        }
         serve::run(&configuration, log_filter).map_err(|stopped| cannot(&explain(&stopped.cause)))
     });
     served.map_or_else(|end| end.report(NsqdOptions::PROGRAM), Exit::from)
@@ -30,6 +36,9 @@ pub(crate) fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
 
 fn read(arguments: impl Iterator<Item = OsString>) -> Result<(Configuration, Given), End> {
     let (mut options, flags) = go::read_flags::<NsqdOptions>(arguments)?;
+    if !flags.has("config") {
+        options.common.config = std::env::var("NSQUORUM_CONFIG").unwrap_or_default();
+    }
     let mut given = flags.clone();
     go::read_file(&mut options, &mut given)?;
     let configuration = options
