@@ -78,12 +78,12 @@ step_storage_size() {
     same "$before" "$(k get pods -o 'jsonpath={.items[*].metadata.uid}')"
 }
 
-# Every disk is below these watermarks, from the start of its pod.
+# Every disk is below the upper watermark, from the start of its pod.
 step_full_disks() {
     stranger pub backlog waiting
     k scale statefulset nsquorum --replicas=0 > /dev/null
     ready 0 nsquorum
-    k set env statefulset/nsquorum NSQUORUM_DISK_REFUSE_{PUBLISHES_BELOW=2000000GiB,ALL_BELOW=1000000GiB} > /dev/null
+    k set env statefulset/nsquorum NSQUORUM_DISK_REFUSE_PUBLISHES_BELOW=1000000GiB > /dev/null
     k scale statefulset nsquorum --replicas=3 > /dev/null
     ready 3 nsquorum
     eventually shows 'disk space' stranger pub backlog refused
