@@ -280,6 +280,7 @@ fn serve_peers(
 ) {
     let Some(peers) = &context.peers else { return };
     let serving = Serving {
+        log: Arc::clone(&handle.log),
         group: handle.group,
         me: handle.me,
         nodes: handle.nodes.clone(),

@@ -31,7 +31,7 @@ use futures_util::{FutureExt, Stream, StreamExt};
 use nsquorum_environment::{Clock, Monotonic};
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_links::{Class, LinkEpoch};
-use nsquorum_storage::{Entry, EntryKind};
+use nsquorum_storage::{Entry, EntryKind, SpaceState};
 use openraft::entry::RaftEntry;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::v2::RaftNetworkV2;
@@ -48,7 +48,7 @@ use super::calls::{Call, Calls};
 use super::confirmations::Confirmations;
 use super::copy_budget::{Allowance, CopyBudget};
 use super::copying::Copying;
-use super::full_disk::refuses;
+use super::full_disk::is_withheld;
 use super::log_entry::LogEntry;
 use super::log_holds::LogHolds;
 use super::runtime::VOTE_TIMEOUT;
@@ -74,6 +74,8 @@ const APPENDS_UNDER_WAY_MAX: usize = 64;
 pub(super) const NOTICE_HELD_MAX: Duration = Duration::from_micros(1_500);
 /// How long to wait before a peer is tried again that is linked, but whose replica does not answer.
 const BACKOFF: Duration = Duration::from_millis(200);
+/// The same for a peer whose disk is full. Each try may carry a mebibyte that it refuses.
+const BACKOFF_WITHOUT_SPACE: Duration = Duration::from_secs(1);
 /// The same without a link. One that comes up ends the wait, so this is only a safeguard: each idle group of a leader
 /// tries again whenever this has passed.
 const BACKOFF_WITHOUT_LINK: Duration = Duration::from_secs(5);
@@ -251,7 +253,7 @@ impl PeerNetwork {
         let node = self.nodes.node_of(self.target);
         self.peers
             .as_ref()
-            .is_some_and(|peers| refuses(&peers.spaces, node, request))
+            .is_some_and(|peers| is_withheld(&peers.spaces, node, request))
     }
 
     fn call(&self, class: Class, request: RaftRequest) -> Result<Call, Unreachable<RaftTypes>> {
@@ -410,8 +412,11 @@ impl RaftNetworkV2<RaftTypes> for PeerNetwork {
 
     fn backoff(&self) -> Option<Backoff> {
         let node = self.nodes.node_of(self.target);
-        let is_linked = self.peers.as_ref().is_some_and(|peers| peers.calls.is_linked(node));
-        let pause = if is_linked { BACKOFF } else { BACKOFF_WITHOUT_LINK };
+        let pause = match self.peers.as_ref().filter(|peers| peers.calls.is_linked(node)) {
+            Some(peers) if peers.spaces.of(node) == SpaceState::RefuseAll => BACKOFF_WITHOUT_SPACE,
+            Some(_) => BACKOFF,
+            None => BACKOFF_WITHOUT_LINK,
+        };
         Some(Backoff::new(std::iter::repeat(pause)))
     }
 }

@@ -10,6 +10,7 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use nsquorum_ids::{GroupId, NodeId};
+use nsquorum_storage::GroupLog;
 use tokio::sync::mpsc;
 
 use super::full_disk::refuses;
@@ -30,6 +31,7 @@ pub(crate) struct Serving {
     pub(crate) me: ReplicaId,
     pub(crate) nodes: ReplicaNodes,
     pub(crate) replica: Arc<Replica>,
+    pub(crate) log: Arc<dyn GroupLog>,
     pub(crate) answers: RaftAnswerSender,
     pub(crate) liveness: Arc<LeaderLiveness>,
     pub(crate) condition: Condition,
@@ -108,7 +110,9 @@ impl Serving {
                 metrics::counter!("nsquorum_peer_frames_refused_total", "why" => "lost_commits").increment(1);
                 Box::pin(std::future::ready(RaftAnswer::Refused(NoReplica::Stopped)))
             }
-            RaftRequest::Append(request) if refuses(&self.spaces, self.nodes.node_of(self.me), &request) => {
+            RaftRequest::Append(request)
+                if refuses(&self.spaces, self.nodes.node_of(self.me), &*self.log, &request) =>
+            {
                 metrics::counter!("nsquorum_peer_frames_refused_total", "why" => "no_space").increment(1);
                 Box::pin(std::future::ready(RaftAnswer::Refused(NoReplica::Stopped)))
             }

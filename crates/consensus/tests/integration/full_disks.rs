@@ -191,3 +191,20 @@ async fn what_is_on_its_way_when_two_disks_fill_up_is_taken() {
     }
     ledger.settle(&mut cluster, group).await;
 }
+
+/// A new leader searches for the end of a follower's log by sending it old messages.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_replica_that_has_missed_no_message_follows_a_new_leader() {
+    let (mut cluster, group, _, followers) = begin(1 << 20).await;
+    let (leader, behind) = (cluster.leader(group).await, followers[0]);
+    for id in cluster.ids() {
+        cluster.set_space(id, SpaceState::RefuseAll);
+    }
+    cluster.kill(behind);
+    let created = cluster.submit(leader, group, None, vec![create_channel("other")]);
+    assert!(matches!(within(created).await, Ok(Written::Ok(_))));
+    cluster.kill(leader);
+    cluster.boot(behind).await;
+    cluster.set_space(behind, SpaceState::RefuseAll);
+    until("the two have a leader", || cluster.leader_among(group, &followers)).await;
+}
