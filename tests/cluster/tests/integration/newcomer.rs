@@ -38,6 +38,9 @@ async fn the_commands_of_the_page_do_what_it_says() {
     let terminal = File::create(&seen).unwrap();
     // The tail stays in the background until the group is ended.
     let script = format!("{}\nwait", commands.join("\n"));
+    // A person sees the first message before typing on. A script may kill the node before `tail` has reached it.
+    let pause = format!("\nuntil grep -qx hello {}; do sleep 0.05; done\nkill ", seen.display());
+    let script = script.replace("\nkill ", &pause);
     let mut shell = Command::new("sh")
         .args(["-c", &script])
         .stdin(Stdio::null())
