@@ -16,6 +16,15 @@ pub struct PeerIdentity {
     pub incarnation: NodeIncarnation,
 }
 
+impl PeerIdentity {
+    /// Whether both have a cluster, and not the same.
+    pub(crate) fn is_foreign_to(self, other: Self) -> bool {
+        self.cluster
+            .zip(other.cluster)
+            .is_some_and(|(own, theirs)| own != theirs)
+    }
+}
+
 impl fmt::Display for PeerIdentity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "node {} (start {})", self.node, self.incarnation)

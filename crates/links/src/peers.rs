@@ -58,6 +58,11 @@ pub enum PeerState {
 }
 
 impl PeerState {
+    /// Whether the peer is linked, and belongs to a cluster already.
+    pub const fn has_cluster(&self) -> bool {
+        matches!(self, Self::Up { identity, .. } if identity.cluster.is_some())
+    }
+
     /// The connection, if frames can be sent.
     pub const fn epoch(&self) -> Option<LinkEpoch> {
         match self {

@@ -171,10 +171,8 @@ impl PeerSetup {
         futures_util::future::join_all(join.iter().map(|address| nsquorum_dial::resolve(address))).await;
         let links = self.links_to(identity, join);
         links.start(self.listener()?);
-        let has_cluster =
-            |peer: &PeerState| matches!(peer, PeerState::Up { identity, .. } if identity.cluster.is_some());
         let mut peers = links.peers();
-        let found = peers.wait_for(|peers| peers.values().any(has_cluster));
+        let found = peers.wait_for(|peers| peers.values().any(PeerState::has_cluster));
         let is_founder = tokio::time::timeout(LOOK_BEFORE_FOUNDING, found).await.is_err();
         links.stop();
         Ok(is_founder)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nsquorum_environment::Environment;
 use nsquorum_ids::FeatureLevel;
-use nsquorum_links::{Links, PeerState, Peers, Service};
+use nsquorum_links::{Links, PeerState, Service};
 use nsquorum_storage::new_cluster;
 use tokio::sync::mpsc;
 
@@ -16,12 +16,6 @@ use super::lane::{ANNOUNCE_EVERY, COMPLAIN_EVERY, FormationReceiver, HEARD_MAX, 
 
 /// A founder is told of its cluster within this time. A node that was not told asks to join.
 const JOIN_AFTER: Duration = Duration::from_secs(2);
-
-/// Whether a seed belongs to a cluster already.
-fn is_founded(peers: &Peers) -> bool {
-    let has_cluster = |peer: &PeerState| matches!(peer, PeerState::Up { identity, .. } if identity.cluster.is_some());
-    peers.values().any(has_cluster)
-}
 
 /// What a node with seeds has found.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +51,7 @@ pub async fn find_cluster(
             _ = announce.tick() => {
                 let peers = links.peers().borrow().clone();
                 let now = environment.clock.now();
-                if is_founded(&peers) {
+                if peers.values().any(PeerState::has_cluster) {
                     if now.since(*founded_since.get_or_insert(now)) >= JOIN_AFTER {
                         request.send(links.as_ref());
                     }

@@ -350,7 +350,7 @@ impl RaftNetworkV2<RaftTypes> for PeerNetwork {
                 input: Some(input),
                 under_way: VecDeque::new(),
                 agreed: false,
-                sent_batches_last: false,
+                last_entries_were_batches: false,
                 held: None,
                 unpaid: None,
             };
@@ -440,7 +440,7 @@ struct Appends<'s, S> {
     /// notice.
     agreed: bool,
     /// Whether the last entries were batches of a topic, and neither a membership nor the start of a term.
-    sent_batches_last: bool,
+    last_entries_were_batches: bool,
     /// News of a commit that wait for entries.
     held: Option<HeldRequest>,
     /// Entries that wait for the copy budget.
@@ -534,7 +534,7 @@ where
     }
 
     fn notice_held_max(&self) -> Duration {
-        match self.sent_batches_last && self.network.activity.is_busy() {
+        match self.last_entries_were_batches && self.network.activity.is_busy() {
             true => BUSY_LINGER,
             false => NOTICE_HELD_MAX,
         }
@@ -548,7 +548,7 @@ where
         }
         if !request.entries.is_empty() {
             let is_batch = |entry: &Entry| entry.header().kind == EntryKind::TopicBatch;
-            self.sent_batches_last = request
+            self.last_entries_were_batches = request
                 .entries
                 .iter()
                 .all(|entry| entry.as_stored().is_some_and(is_batch));

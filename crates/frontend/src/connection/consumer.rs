@@ -80,7 +80,7 @@ pub(crate) struct Consumer {
     /// When RDY was last lowered, until what is beyond it goes back.
     lowered_at: Option<Monotonic>,
     prefetch: Prefetch,
-    /// As the last delivery said.
+    /// Whether this consumer may prefetch. Each delivery brings the current value.
     allows_prefetch: bool,
     /// Until when the FINs in `to_leader` may wait for more.
     gather_until: Option<Monotonic>,

@@ -169,7 +169,7 @@ impl Core {
     pub(super) async fn admit(&self, own: PeerIdentity, peer: PeerIdentity) -> Result<(), Rejection> {
         // Before anything is said of starts: after a recovery two clusters have a node of the same number, and neither
         // may take the other's directory for an older copy.
-        if own.cluster.zip(peer.cluster).is_some_and(|(own, theirs)| own != theirs) {
+        if peer.is_foreign_to(own) {
             self.sought_by.send_replace(Some(peer));
             return Err(Rejection::OtherCluster);
         }

@@ -200,13 +200,7 @@ impl Attempt {
     fn recognise(&mut self, peer: PeerIdentity) -> Result<(), Evidence> {
         // Both ends refuse another cluster. The peer has to get that far, because it may have lost its disk and founded
         // that cluster by mistake, and learns in this way that it is sought.
-        if self
-            .name
-            .identity
-            .cluster
-            .zip(peer.cluster)
-            .is_some_and(|(own, theirs)| own != theirs)
-        {
+        if peer.is_foreign_to(self.name.identity) {
             return Ok(());
         }
         let is_other = self.expected.is_some_and(|expected| expected != peer.node);
