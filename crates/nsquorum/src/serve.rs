@@ -9,6 +9,7 @@ mod addresses;
 mod certificates;
 mod operators;
 mod plain_port;
+mod runtime;
 mod settings;
 mod signals;
 
@@ -70,11 +71,7 @@ pub(crate) fn run(configuration: &Configuration, log_filter: LogFilter) -> Resul
     // The process that has the directory usually has the ports, too, and what is wrong then is not the ports.
     DirectoryLock::refuse_held(&args.data_path)?;
     let shares = DescriptorShares::claim();
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    if let Some(threads) = args.worker_threads {
-        runtime.worker_threads(threads.get());
-    }
-    let runtime = runtime.enable_all().build().context("cannot start")?;
+    let runtime = runtime::build(args.worker_threads).context("cannot start")?;
     let ending = runtime.block_on(serve(configuration, shares, log_filter));
     ending.inspect_err(|stopped| DamageNotes::of(args).note_cause(stopped))
 }
