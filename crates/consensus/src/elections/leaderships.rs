@@ -18,11 +18,8 @@ use crate::replica_id::ReplicaId;
 
 /// Between two looks at a leadership that does not rest, and two questions to the group's core.
 const LEAD_INTERVAL: Duration = Duration::from_millis(300);
-/// A group into which something is proposed as often as this keeps openraft's own lease alive, so that the next
-/// proposal need not ask first.
+/// A leadership may rest when nothing was proposed for this long.
 const ACTIVE_FOR: Duration = Duration::from_secs(3);
-/// Entries renew that lease too. One that is younger is still good for a proposal at the next look.
-const LEASE_RENEWED_AT: Duration = Duration::from_millis(400);
 /// Between two attempts to hand a leadership over.
 const HAND_OVER_RETRY: Duration = Duration::from_millis(500);
 /// Attempts before the leader steps down. Four reach every other voter in a group of five.
@@ -98,7 +95,7 @@ impl Elections {
                     return None;
                 }
                 // A learner has not answered over its present link.
-                self.environment.spawn.spawn(handle.replica.renew_lease());
+                self.environment.spawn.spawn(handle.replica.heartbeat());
                 return Some(now + LEAD_INTERVAL);
             }
             // There is no other replica any more that could take it. A term that was given up is never served again, so
@@ -144,10 +141,8 @@ impl Elections {
             return None;
         } else if is_time {
             self.probe(&handle, now);
-            let needs_lease = handle.liveness.is_active(now, ACTIVE_FOR)
-                && handle.replica.lease_age().is_none_or(|age| age > LEASE_RENEWED_AT);
-            if holds && (needs_lease || handle.replica.awaits_confirmation()) {
-                self.environment.spawn.spawn(handle.replica.renew_lease());
+            if holds && handle.replica.awaits_confirmation() {
+                self.environment.spawn.spawn(handle.replica.heartbeat());
             }
         }
         let next = leading.looked + LEAD_INTERVAL;

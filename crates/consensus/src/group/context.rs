@@ -64,7 +64,9 @@ impl GroupContext {
     pub(crate) fn raft_config() -> Arc<Config> {
         let config = Config {
             cluster_name: "nsquorum".into(),
-            heartbeat_interval: 200,
+            // Without ticks this is only a heartbeat's time limit. A later answer renews no lease, so it is about the
+            // longest that openraft accepts.
+            heartbeat_interval: 580,
             election_timeout_min: ELECTION_TIMEOUT_MIN_MS,
             election_timeout_max: 900,
             enable_tick: false,

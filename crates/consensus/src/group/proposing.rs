@@ -26,12 +26,17 @@ pub(super) fn leading_term(raft: &Raft<RaftTypes, GroupStateMachine>) -> Option<
     leads.then(|| Term::new(vote.leader_id().term))
 }
 
-/// Renews openraft's lease if the group was idle, because openraft refuses proposals without it. That costs one round
-/// trip. While a group is active the elections keep its lease.
+/// Wakes a leadership that rests, and sees to its lease.
 pub(super) async fn prepare(raft: &Raft<RaftTypes, GroupStateMachine>, handle: &GroupHandle) {
     if handle.liveness.proposed() {
         handle.attention.call(handle.group);
     }
+    renew_lease(raft, handle).await;
+}
+
+/// Renews openraft's lease if no recent entry has, because openraft refuses proposals without it. That costs one round
+/// trip. Renewing it in advance would cost a slow topic more frames than its messages do.
+pub(super) async fn renew_lease(raft: &Raft<RaftTypes, GroupStateMachine>, handle: &GroupHandle) {
     if handle.decides_alone() {
         return;
     }

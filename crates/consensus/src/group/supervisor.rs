@@ -13,7 +13,7 @@ use openraft::errors::Fatal;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::leadership_hooks::LeadershipHooks;
-use super::proposing::propose;
+use super::proposing::{propose, renew_lease};
 use super::purging::Purging;
 use crate::channels::ChannelNames;
 use crate::disk_space::DiskSpaces;
@@ -209,8 +209,9 @@ impl GroupSupervisor {
             return None;
         }
         let proposal = self.hooks.leader_start(term, self.handle.voting_nodes())?;
-        let raft = self.raft.clone();
+        let (raft, handle) = (self.raft.clone(), Arc::clone(&self.handle));
         Some(Box::pin(async move {
+            renew_lease(&raft, &handle).await;
             let proposal = proposal.await;
             let (sender, receiver) = oneshot::channel();
             propose(&raft, term, proposal, move |result| _ = sender.send(result)).await;

@@ -33,8 +33,6 @@ pub(crate) struct LeaderLiveness {
     /// Since when the group's core has not answered; 0: it has.
     core_asked: AtomicU64,
     proposed: AtomicU64,
-    /// The last time but one.
-    proposed_before: AtomicU64,
     /// Nothing is proposed, and the elections do not look at this leadership until something is.
     rests: AtomicBool,
 }
@@ -52,7 +50,6 @@ impl LeaderLiveness {
             yielding: AtomicBool::new(false),
             core_asked: AtomicU64::new(0),
             proposed: AtomicU64::new(0),
-            proposed_before: AtomicU64::new(0),
             rests: AtomicBool::new(false),
         })
     }
@@ -163,8 +160,7 @@ impl LeaderLiveness {
 
     /// Something is proposed. Returns whether the group was at rest until now: then the elections have to look at it.
     pub(crate) fn proposed(&self) -> bool {
-        let before = self.proposed.swap(self.clock.now().as_nanos(), Ordering::SeqCst);
-        self.proposed_before.store(before, Ordering::Relaxed);
+        self.proposed.store(self.clock.now().as_nanos(), Ordering::SeqCst);
         self.rests.load(Ordering::SeqCst) && self.rests.swap(false, Ordering::SeqCst)
     }
 
@@ -177,13 +173,6 @@ impl LeaderLiveness {
         let rests = proposed == 0 || now.since(Monotonic::from_nanos(proposed)) >= within;
         self.rests.store(rests, Ordering::SeqCst);
         rests
-    }
-
-    /// Whether something is proposed here again and again: twice within this time. Once is what every topic does when
-    /// it gets a leader.
-    pub(crate) fn is_active(&self, now: Monotonic, within: Duration) -> bool {
-        let before = self.proposed_before.load(Ordering::Relaxed);
-        before > 0 && now.since(Monotonic::from_nanos(before)) < within
     }
 }
 
@@ -250,20 +239,6 @@ mod tests {
         clock.advance(LEADER_LEASE);
         hear(&liveness, 2, 3);
         assert!(!liveness.hears_other_than(NodeId::new(3)));
-    }
-
-    #[test]
-    fn a_group_is_active_when_something_comes_a_second_time() {
-        let clock = Arc::new(ManualClock::new(WallTime::from_nanos(0)));
-        clock.advance(LEADER_LEASE);
-        let liveness = liveness(&clock);
-        liveness.proposed();
-        assert!(!liveness.is_active(clock.now(), LEADER_LEASE));
-        clock.advance(LEADER_LEASE / 2);
-        liveness.proposed();
-        assert!(liveness.is_active(clock.now(), LEADER_LEASE));
-        clock.advance(LEADER_LEASE / 2);
-        assert!(!liveness.is_active(clock.now(), LEADER_LEASE));
     }
 
     #[test]

@@ -308,8 +308,8 @@ impl Replica {
         ))
     }
 
-    /// One heartbeat to every other replica, which renews the lease that openraft wants for writes.
-    pub(crate) fn renew_lease(&self) -> BoxFuture<'static, ()> {
+    /// One heartbeat to every other replica.
+    pub(crate) fn heartbeat(&self) -> BoxFuture<'static, ()> {
         let raft = self.raft.clone();
         Box::pin(async move { drop(raft.trigger().heartbeat().await) })
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use nsquorum_consensus::{Cluster as _, ConsensusError};
 use nsquorum_environment::Environment;
 use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
+use nsquorum_links::{Lane, Service};
 use nsquorum_storage::NodeStore as _;
 use nsquorum_topic::LeaderStart;
 
@@ -200,10 +201,39 @@ async fn a_quiet_group_takes_a_write_after_a_long_pause_without_an_election() {
     cluster.write(group, "first", &mut ledger).await;
     let leader = cluster.leader(group).await;
     let before = cluster.location(leader, group);
-    // Longer than a group stays active, and than openraft's lease after that.
+    // Longer than openraft's lease, and than it takes a leadership to rest.
     tokio::time::sleep(Duration::from_millis(4500)).await;
     cluster.write(group, "second", &mut ledger).await;
     assert_eq!(cluster.location(leader, group), before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_quiet_group_takes_a_write_though_each_answer_needs_a_quarter_of_a_second() {
+    let cluster = TestCluster::<MemoryDisk>::start(3).await;
+    let mut ledger = Ledger::default();
+    let group = cluster.create(node(1), "orders").await.group;
+    cluster.write(group, "first", &mut ledger).await;
+    // Longer than openraft's lease.
+    tokio::time::sleep(Duration::from_millis(1500)).await;
+    let (leader, lane) = (cluster.leader(group).await, Some(Lane::new(Service::Raft, group)));
+    let followers = others(&cluster, leader).await;
+    let requests: Vec<_> = followers.iter().map(|follower| (leader, *follower)).collect();
+    let answers: Vec<_> = followers.iter().map(|follower| (*follower, leader)).collect();
+    let hold = |ways: &[(NodeId, NodeId)]| ways.iter().for_each(|(from, to)| cluster.mesh.hold(*from, *to, lane));
+    hold(&answers);
+    let delay = async {
+        for (ways, pause_ms) in [(&requests, 250), (&answers, 0)].into_iter().cycle() {
+            ways.iter()
+                .for_each(|(from, to)| cluster.mesh.release(*from, *to, lane));
+            tokio::time::sleep(Duration::from_millis(30)).await;
+            hold(ways);
+            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        }
+    };
+    tokio::select! {
+        () = delay => unreachable!("the cycle has no end"),
+        second = cluster.write(group, "second", &mut ledger) => assert!(second.get() > 1),
+    }
 }
 
 /// What is committed is written down with the next batch of any group. If there is none, only the leader can tell it.
