@@ -113,8 +113,20 @@ fn blob_file_bytes(memtable_bytes: u64) -> u64 {
     (2 * memtable_bytes).min(64 << 20)
 }
 
+/// Lets a memtable begin each search where the same group wrote last. With many groups that halves an insert's cost.
+fn with_insert_hints(family: &str) -> Options {
+    let mut options = Options::default();
+    let Some(bytes) = layout::group_prefix_bytes(family) else {
+        return options;
+    };
+    let hints = format!("memtable_insert_with_hint_prefix_extractor=fixed:{bytes}");
+    options
+        .get_options_from_string(hints)
+        .expect("a setting that RocksDB knows")
+}
+
 fn family_options(name: &str, memtable_bytes: u64, cache: &Cache, purge_marks: &PurgeMarks) -> Options {
-    let mut family = Options::default();
+    let mut family = with_insert_hints(name);
     family.set_write_buffer_size(usize::try_from(memtable_bytes).unwrap_or(usize::MAX));
     family.set_max_write_buffer_number(2);
     family.set_compression_type(DBCompressionType::None);

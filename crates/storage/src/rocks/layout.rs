@@ -43,6 +43,15 @@ pub(crate) const CHUNK_BYTES: usize = 1 << 20;
 const MARKER_VERSION: u8 = 1;
 const CRC_BYTES: usize = 4;
 
+/// Bytes of a key up to the end of its group, in the families where a group writes next to its previous write.
+pub(crate) fn group_prefix_bytes(family: &str) -> Option<usize> {
+    match family {
+        LOG | ROWS => Some(8),
+        STATE => Some(9),
+        _ => None,
+    }
+}
+
 /// The key of an entry and of its row.
 pub(crate) fn entry_key(group: GroupId, index: LogIndex) -> [u8; 16] {
     let mut key = [0; 16];
