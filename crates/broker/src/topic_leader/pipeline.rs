@@ -376,10 +376,10 @@ impl Pipeline {
         proposed.chain(&self.requeues).filter(is_deferred).count() as u64
     }
 
-    /// When [`next`](Self::next) has a batch, if nothing happens before. `None` while as many batches as allowed are
-    /// under way.
+    /// When [`next`](Self::next) has a batch, if nothing happens before. `None` while it waits for one that is under
+    /// way.
     pub(super) fn ready_at(&self, under_way_max: usize) -> Option<Monotonic> {
-        if self.is_stalled || self.under_way.len() >= under_way_max || self.is_emptying() {
+        if self.is_stalled || self.under_way.len() >= under_way_max || self.is_emptying() || self.is_gathering() {
             return None;
         }
         let urgent = self.has_urgent().then_some(Monotonic::START);
@@ -389,11 +389,23 @@ impl Pipeline {
         Some(lingered.max(self.not_before))
     }
 
-    /// Whether the last proposal empties the topic and has no messages. If it were refused, a batch behind it would
+    /// Whether fewer requests wait than the last proposal has. An entry costs the same whatever it carries, so they go
+    /// when they are as many, or when that proposal is applied.
+    fn is_gathering(&self) -> bool {
+        let last = self.under_way.back();
+        last.is_some_and(|last| self.requests.len() < last.content.requests.len())
+    }
+
+    /// Whether the last proposal may drop messages and has none itself. If it were refused, a batch behind it would
     /// still count, and the repeated proposal would drop that batch's messages.
     fn is_emptying(&self) -> bool {
-        let empties =
-            |request: &Request| matches!(request, Request::Command { event, .. } if *event == Event::EmptyTopic);
+        let drops = |event: &Event| {
+            matches!(
+                event,
+                Event::EmptyTopic | Event::EmptyChannel { .. } | Event::Seek { .. }
+            )
+        };
+        let empties = |request: &Request| matches!(request, Request::Command { event, .. } if drops(event));
         let last = self.under_way.back();
         last.is_some_and(|last| last.first_seq == self.next_seq && last.content.requests.iter().any(empties))
     }

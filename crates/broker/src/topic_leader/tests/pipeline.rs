@@ -3,7 +3,9 @@
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation, Term};
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
-use nsquorum_topic::{Attempts, BatchView, ChannelIncarnation, Event, LogTime, RequeueCause, Seq, SeqRange, SessionId};
+use nsquorum_topic::{
+    Attempts, BatchView, ChannelIncarnation, Event, LogTime, RequeueCause, SeekTarget, Seq, SeqRange, SessionId,
+};
 use tokio::sync::oneshot;
 
 use super::{at_ms, channel, message};
@@ -136,9 +138,10 @@ fn after_a_refusal_everything_goes_again_in_its_order() {
     let mut create = command(&mut pipeline, Event::CreateChannel { name: channel("x") });
     let two = next(&mut pipeline);
     let mut third = publish(&mut pipeline, &["c"]);
+    let mut fourth = publish(&mut pipeline, &["d"]);
     pipeline.requeue(requeue(1));
     let three = next(&mut pipeline);
-    let mut fourth = publish(&mut pipeline, &["d"]);
+    let mut fifth = publish(&mut pipeline, &["e"]);
     assert_ne!(two.ticket, three.ticket);
 
     pipeline.refused(two.ticket, NOW);
@@ -158,17 +161,17 @@ fn after_a_refusal_everything_goes_again_in_its_order() {
     pipeline.void(three.first_seq);
     pipeline.settle(Seq::new(2));
 
-    for answer in [&mut second, &mut third, &mut fourth] {
+    for answer in [&mut second, &mut third, &mut fourth, &mut fifth] {
         assert!(answer.try_recv().is_err(), "answered, but in no log");
     }
     assert!(create.try_recv().is_err());
     let again = next_at(&mut pipeline, later).expect("everything is there again");
     assert_eq!(again.first_seq, Seq::new(2));
     let (bodies, events) = contents(again);
-    assert_eq!(bodies, ["b", "c", "d"]);
+    assert_eq!(bodies, ["b", "c", "d", "e"]);
     assert_eq!(events, [Event::CreateChannel { name: channel("x") }, requeue(1)]);
     pipeline.accepted(Seq::new(2));
-    for answer in [&mut second, &mut third, &mut fourth] {
+    for answer in [&mut second, &mut third, &mut fourth, &mut fifth] {
         assert_eq!(answer.try_recv(), Ok(Ok(crate::Receipt::Unchecked)));
     }
     assert!(create.try_recv().is_err(), "answered before it was in effect");
@@ -494,7 +497,7 @@ fn a_pause_and_the_end_of_a_channel_stand_behind_messages_for_one_channel_and_no
     answers.push(publish_to(&mut pipeline, "ledger", &["b", "c"]));
     drop(command(&mut pipeline, Event::UnpauseTopic));
     drop(command(&mut pipeline, Event::PauseTopic));
-    answers.push(publish(&mut pipeline, &["d"]));
+    answers.extend(["d", "e", "f"].map(|body| publish(&mut pipeline, &[body])));
     let firsts: Vec<u64> = std::iter::from_fn(|| next_at(&mut pipeline, NOW))
         .map(|ready| ready.first_seq.get())
         .collect();
@@ -534,4 +537,40 @@ fn on_a_busy_node_a_few_finished_numbers_wait_longer_unless_somebody_waits_for_t
     hurried.hurry();
     assert!(next_at(&mut hurried, NOW).is_some());
     assert_eq!(hurried.ready_at(8), None);
+}
+
+#[test]
+fn fewer_publishes_than_the_last_batch_has_wait_until_they_are_as_many_or_it_is_applied() {
+    let mut pipeline = started();
+    let _answers = ["a", "b"].map(|body| publish(&mut pipeline, &[body]));
+    let first = next(&mut pipeline).first_seq;
+    let _third = publish(&mut pipeline, &["c"]);
+    assert_eq!(pipeline.ready_at(8), None);
+    let _fourth = publish(&mut pipeline, &["d"]);
+    assert_eq!(bodies(next(&mut pipeline)), ["c", "d"]);
+    let _fifth = publish(&mut pipeline, &["e"]);
+    pipeline.accepted(first);
+    assert_eq!(pipeline.ready_at(8), None);
+    pipeline.accepted(first.plus(2));
+    assert_eq!(bodies(next(&mut pipeline)), ["e"]);
+}
+
+#[test]
+fn no_publish_overtakes_a_refused_command_that_drops_messages() {
+    let seek = Event::Seek {
+        name: channel("x"),
+        target: SeekTarget::End,
+        may_drop: true,
+    };
+    for event in [Event::EmptyTopic, Event::EmptyChannel { channel: FIRST }, seek] {
+        let mut pipeline = started();
+        let _done = command(&mut pipeline, event.clone());
+        let ticket = next(&mut pipeline).ticket;
+        let _answer = publish(&mut pipeline, &["later"]);
+        assert_eq!(pipeline.ready_at(8), None, "behind {event:?}");
+        pipeline.refused(ticket, NOW);
+        pipeline.settle(Seq::new(1));
+        let again = next_at(&mut pipeline, NOW + REFUSAL_PAUSE).unwrap();
+        assert_eq!((again.first_seq, again.builder.message_count()), (Seq::new(1), 1));
+    }
 }
