@@ -197,10 +197,11 @@ stage_migration() {
     tests/stock/migration/run --nodes 3
 }
 
-# The checkers of the scripts above have tests of their own.
+# The checkers of the scripts above and of the comparison have tests of their own.
 stage_script_tests() {
     (cd tests/interop && python3 -m unittest --quiet)
     (cd examples/ledger/tests && python3 -m unittest --quiet)
+    (cd bench/compare/load && GOTOOLCHAIN=local GOFLAGS="-mod=readonly -buildvcs=false" go test .)
     use_clients
     python_client examples/invoices/requirements.txt
     (cd examples/invoices && "$client_python" -m unittest --quiet test_check)

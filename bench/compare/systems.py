@@ -38,7 +38,7 @@ def start_nsquorum(cluster: Cluster, program: str) -> None:
         cluster.spawn_node(node, [*command, f"--cluster-expect={len(NODES)}", f"--worker-threads={workers}"])
         cluster.flags += [f"-http-addr={addresses['http'][node]}", f"-dir={cluster.dirs[node]}"]
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    cluster.wait_for(addresses["http"], lambda address: direct.open(f"http://{address}/ready", timeout=5))
+    cluster.wait_for(addresses["http"], lambda address: direct.open(f"http://{address}/ping", timeout=5))
 
 
 def start_nats(cluster: Cluster) -> None:
