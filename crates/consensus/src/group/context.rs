@@ -9,6 +9,7 @@ use nsquorum_storage::GroupStore;
 use openraft::{Config, SnapshotPolicy, StepDownPolicy};
 use tokio::sync::{mpsc, watch};
 
+use super::proposing::LEASE_RENEWAL_MAX_MS;
 use crate::activity::Activity;
 use crate::channels::ChannelNames;
 use crate::disk_space::DiskSpaces;
@@ -64,9 +65,8 @@ impl GroupContext {
     pub(crate) fn raft_config() -> Arc<Config> {
         let config = Config {
             cluster_name: "nsquorum".into(),
-            // Without ticks this is only a heartbeat's time limit. A later answer renews no lease, so it is about the
-            // longest that openraft accepts.
-            heartbeat_interval: 580,
+            // Without ticks this is only a heartbeat's time limit.
+            heartbeat_interval: LEASE_RENEWAL_MAX_MS,
             election_timeout_min: ELECTION_TIMEOUT_MIN_MS,
             election_timeout_max: 900,
             enable_tick: false,

@@ -14,8 +14,9 @@ use crate::registry::GroupHandle;
 
 /// A lease older than this is renewed before a proposal; openraft refuses at 900 ms.
 const LEASE_WORTH_RENEWING: Duration = Duration::from_millis(700);
-/// How long a proposal waits for that.
-const LEASE_RENEWAL_MAX: Duration = Duration::from_millis(400);
+/// How long a proposal and its heartbeats wait for that. A later answer renews no lease, so this is about the longest
+/// that openraft accepts.
+pub(super) const LEASE_RENEWAL_MAX_MS: u64 = 580;
 
 /// The term that this node leads in.
 pub(super) fn leading_term(raft: &Raft<RaftTypes, GroupStateMachine>) -> Option<Term> {
@@ -43,7 +44,8 @@ pub(super) async fn renew_lease(raft: &Raft<RaftTypes, GroupStateMachine>, handl
     // A fresh leader has no answer yet; its first one is under way already.
     if handle.replica.lease_age().is_some_and(|age| age > LEASE_WORTH_RENEWING) {
         // Without a majority the proposal is refused, and the caller tries again later.
-        drop(tokio::time::timeout(LEASE_RENEWAL_MAX, raft.get_read_log_id(ReadPolicy::ReadIndex)).await);
+        let renewed = raft.get_read_log_id(ReadPolicy::ReadIndex);
+        drop(tokio::time::timeout(Duration::from_millis(LEASE_RENEWAL_MAX_MS), renewed).await);
     }
 }
 
