@@ -19,7 +19,8 @@ COPY --from=build /image.debug /nsquorum.debug
 
 FROM scratch
 COPY --from=build /image /
-ENV PATH=/usr/bin
+# More arenas would outgrow the memory budget: see docs/operating/install.md.
+ENV PATH=/usr/bin MALLOC_ARENA_MAX=2
 USER 1000:1000
 WORKDIR /data
 VOLUME /data
