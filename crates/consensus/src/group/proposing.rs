@@ -6,7 +6,7 @@ use nsquorum_ids::{LogIndex, Term};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardReason};
 use openraft::raft::ClientWriteResult;
-use openraft::{Raft, ReadPolicy, ServerState};
+use openraft::{Raft, ServerState};
 
 use crate::error::Refusal;
 use crate::raft::{Callback, GroupStateMachine, Proposal, RaftTypes};
@@ -14,8 +14,8 @@ use crate::registry::GroupHandle;
 
 /// A lease older than this is renewed before a proposal; openraft refuses at 900 ms.
 const LEASE_WORTH_RENEWING: Duration = Duration::from_millis(700);
-/// How long a proposal and its heartbeats wait for that. A later answer renews no lease, so this is about the longest
-/// that openraft accepts.
+/// How long a renewal waits for a majority. It is openraft's time limit for heartbeats too, which must be below
+/// `election_timeout_min`.
 pub(super) const LEASE_RENEWAL_MAX_MS: u64 = 580;
 
 /// The term that this node leads in.
@@ -28,24 +28,28 @@ pub(super) fn leading_term(raft: &Raft<RaftTypes, GroupStateMachine>) -> Option<
 }
 
 /// Wakes a leadership that rests, and sees to its lease.
-pub(super) async fn prepare(raft: &Raft<RaftTypes, GroupStateMachine>, handle: &GroupHandle) {
+pub(super) async fn prepare(handle: &GroupHandle) {
     if handle.liveness.proposed() {
         handle.attention.call(handle.group);
     }
-    renew_lease(raft, handle).await;
+    renew_lease(handle).await;
 }
 
 /// Renews openraft's lease if no recent entry has, because openraft refuses proposals without it. That costs one round
 /// trip. Renewing it in advance would cost a slow topic more frames than its messages do.
-pub(super) async fn renew_lease(raft: &Raft<RaftTypes, GroupStateMachine>, handle: &GroupHandle) {
+pub(super) async fn renew_lease(handle: &GroupHandle) {
     if handle.decides_alone() {
         return;
     }
     // A fresh leader has no answer yet; its first one is under way already.
     if handle.replica.lease_age().is_some_and(|age| age > LEASE_WORTH_RENEWING) {
+        let limit = Duration::from_millis(LEASE_RENEWAL_MAX_MS);
+        let renewed = tokio::time::timeout(limit, handle.replica.is_confirmed()).await;
         // Without a majority the proposal is refused, and the caller tries again later.
-        let renewed = raft.get_read_log_id(ReadPolicy::ReadIndex);
-        drop(tokio::time::timeout(Duration::from_millis(LEASE_RENEWAL_MAX_MS), renewed).await);
+        if renewed.is_err() {
+            let (topic, group) = (&handle.name, handle.group.get());
+            tracing::warn!(group, %topic, ?limit, "no majority has answered the leader in time, so writes wait");
+        }
     }
 }
 

@@ -54,7 +54,7 @@ impl RunningGroup {
         proposal: Proposal,
         outcome: impl FnOnce(Result<LogIndex, Refusal>) + Send + 'static,
     ) {
-        prepare(&self.raft, &self.handle).await;
+        prepare(&self.handle).await;
         propose(&self.raft, term, proposal, outcome).await;
     }
 

@@ -211,7 +211,7 @@ impl GroupSupervisor {
         let proposal = self.hooks.leader_start(term, self.handle.voting_nodes())?;
         let (raft, handle) = (self.raft.clone(), Arc::clone(&self.handle));
         Some(Box::pin(async move {
-            renew_lease(&raft, &handle).await;
+            renew_lease(&handle).await;
             let proposal = proposal.await;
             let (sender, receiver) = oneshot::channel();
             propose(&raft, term, proposal, move |result| _ = sender.send(result)).await;

@@ -33,7 +33,7 @@ impl TopicLog for ReplicatedTopicLog {
         self.activity.proposed(self.handle.group);
         let events = self.events.clone();
         Box::pin(async move {
-            prepare(&self.raft, &self.handle).await;
+            prepare(&self.handle).await;
             propose(&self.raft, term, Proposal { kind, buffer }, move |result| {
                 if let Err(refusal) = result {
                     drop(events.send(TopicEvent::Refused { ticket, refusal }));
