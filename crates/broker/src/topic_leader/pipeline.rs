@@ -379,7 +379,7 @@ impl Pipeline {
     /// When [`next`](Self::next) has a batch, if nothing happens before. `None` while it waits for one that is under
     /// way.
     pub(super) fn ready_at(&self, under_way_max: usize) -> Option<Monotonic> {
-        if self.is_stalled || self.under_way.len() >= under_way_max || self.is_emptying() || self.is_gathering() {
+        if self.is_stalled || self.under_way.len() >= under_way_max || self.is_dropping() || self.is_gathering() {
             return None;
         }
         let urgent = self.has_urgent().then_some(Monotonic::START);
@@ -398,16 +398,16 @@ impl Pipeline {
 
     /// Whether the last proposal may drop messages and has none itself. If it were refused, a batch behind it would
     /// still count, and the repeated proposal would drop that batch's messages.
-    fn is_emptying(&self) -> bool {
+    fn is_dropping(&self) -> bool {
         let drops = |event: &Event| {
             matches!(
                 event,
                 Event::EmptyTopic | Event::EmptyChannel { .. } | Event::Seek { .. }
             )
         };
-        let empties = |request: &Request| matches!(request, Request::Command { event, .. } if drops(event));
+        let may_drop = |request: &Request| matches!(request, Request::Command { event, .. } if drops(event));
         let last = self.under_way.back();
-        last.is_some_and(|last| last.first_seq == self.next_seq && last.content.requests.iter().any(empties))
+        last.is_some_and(|last| last.first_seq == self.next_seq && last.content.requests.iter().any(may_drop))
     }
 
     fn has_urgent(&self) -> bool {

@@ -5,8 +5,8 @@ use std::num::NonZeroUsize;
 
 use tokio::runtime::{Builder, Runtime};
 
-/// A busy worker takes one task in so many from the shared queue, which gets all that exceeds its own 256. With tokio's
-/// default of up to 127, a thousand overloaded topics keep heartbeats there until the node loses its leaderships.
+/// Tasks that a busy worker runs per look at tokio's shared queue, into which its own queue overflows. At tokio's
+/// default of up to 127, heartbeats wait there so long that an overloaded node loses its leaderships.
 const SHARED_QUEUE_EVERY: u32 = 3;
 
 /// Without a number, there is a worker for each core.
