@@ -31,6 +31,7 @@ libclang_works() {
 missing_for_build() {
     { command -v cc && command -v "${CXX:-g++}"; } >/dev/null || echo g++
     libclang_works || echo libclang-dev
+    command -v make >/dev/null || echo make
 }
 
 # Without dpkg-shlibdeps, cargo-deb only warns and leaves the libraries out of the dependencies.

@@ -19,8 +19,7 @@ COPY --from=build /image.debug /nsquorum.debug
 
 FROM scratch
 COPY --from=build /image /
-# More arenas would outgrow the memory budget: see docs/operating/install.md.
-ENV PATH=/usr/bin MALLOC_ARENA_MAX=2
+ENV PATH=/usr/bin
 USER 1000:1000
 WORKDIR /data
 VOLUME /data

@@ -31,12 +31,11 @@ def start_nsquorum(cluster: Cluster, program: str) -> None:
     addresses = {name: free_addresses() for name in ["http", "https", "lookup-tcp", "lookup-http", "peer"]}
     addresses["tcp"] = cluster.addresses
     workers = max(len(os.sched_getaffinity(0)) // len(NODES), 1)  # as `nsquorum up` shares the cores
-    env = {"MALLOC_ARENA_MAX": "2", **os.environ}  # as the package and the image set it
     for node in NODES:
         command = [program, "serve", f"--data-path={cluster.dirs[node]}", f"--node-name=n{node}"]
         command += [f"--{name}-address={of_nodes[node]}" for name, of_nodes in addresses.items()]
         command += ["--broadcast-address=127.0.0.1", f"--cluster-seeds={','.join(addresses['peer'])}"]
-        cluster.spawn_node(node, [*command, f"--cluster-expect={len(NODES)}", f"--worker-threads={workers}"], env)
+        cluster.spawn_node(node, [*command, f"--cluster-expect={len(NODES)}", f"--worker-threads={workers}"])
         cluster.flags += [f"-http-addr={addresses['http'][node]}", f"-dir={cluster.dirs[node]}"]
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     cluster.wait_for(addresses["http"], lambda address: direct.open(f"http://{address}/ping", timeout=5))

@@ -41,7 +41,7 @@ use crate::peer_port;
 use crate::privacy::{warn_of_open_key, write_for_owner_only};
 use crate::rejoining::DamageNotes;
 use crate::stopped::Stopped;
-use crate::{systemd, threads};
+use crate::{allocator, systemd, threads};
 use addresses::{Address, Addresses, write_ports_file};
 pub(crate) use addresses::{host_name, listen_for_peers, resolve};
 pub(crate) use signals::Signals;
@@ -64,6 +64,7 @@ pub(crate) fn run(configuration: &Configuration, log_filter: LogFilter) -> Resul
         tracing::warn!("{warning}");
     }
     stop_on_panic();
+    allocator::disable_huge_pages();
     threads::check(args.worker_threads)?;
     refuse_as_data_path(&args.data_path)?;
     // Before the node may take the directory for damaged and put its data aside.

@@ -292,12 +292,20 @@ impl Node {
         resident(self.child.id())
     }
 
+    /// The file of this name in the process's folder in `/proc`.
+    ///
+    /// # Errors
+    /// If the process is gone.
+    pub fn proc_file(&self, name: &str) -> Result<String> {
+        Ok(std::fs::read_to_string(format!("/proc/{}/{name}", self.child.id()))?)
+    }
+
     /// How many files it may have open: the soft limit and the hard one.
     ///
     /// # Errors
     /// If the process is gone.
     pub fn open_files_limit(&self) -> Result<(u64, u64)> {
-        let limits = std::fs::read_to_string(format!("/proc/{}/limits", self.child.id()))?;
+        let limits = self.proc_file("limits")?;
         let line = limits.lines().find_map(|line| line.strip_prefix("Max open files"));
         let mut numbers = line.context("no limit on open files")?.split_whitespace();
         let mut next = || -> Result<u64> { Ok(numbers.next().context("a limit is missing")?.parse()?) };

@@ -56,6 +56,18 @@ async fn an_idle_node_is_small() {
     node.stop_cleanly().await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_uses_neither_the_heap_of_glibc_nor_huge_pages() {
+    let disk = Disk::plain().unwrap();
+    let node = Node::start(&disk.data(), &NodeFlags::default()).await.unwrap();
+    node.until_ping(200).await.unwrap();
+    // RocksDB's static constructors alone would make glibc map it.
+    let has_heap = node.proc_file("maps").unwrap().contains("[heap]");
+    let has_huge_pages = node.proc_file("status").unwrap().contains("THP_enabled:\t1");
+    assert_eq!((has_heap, has_huge_pages), (false, false));
+    node.stop_cleanly().await.unwrap();
+}
+
 /// Sixteen connections push what they can at a disk that takes 20 ms for a sync.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn producers_faster_than_the_disk_are_slowed_down() {

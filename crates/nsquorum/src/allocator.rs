@@ -1,0 +1,12 @@
+//! Where the program's memory comes from (decision 0052).
+
+/// It also replaces `malloc`, so RocksDB uses it too.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
+/// Huge pages would make the unused queues of every Raft group resident.
+pub(crate) fn disable_huge_pages() {
+    if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
+        tracing::warn!(%error, "cannot disable transparent huge pages, so idle topics may take more memory");
+    }
+}
