@@ -50,7 +50,7 @@ pub enum ProblemCode {
     ClockWrong,
     /// A node's disk is full, or almost.
     DiskFull,
-    /// Topics are not on the wanted nodes yet.
+    /// Topics, or the voters of the metadata, are not on the wanted nodes yet.
     Moving,
     /// Two nodes are no safer than one.
     TwoNodes,

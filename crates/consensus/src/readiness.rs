@@ -82,6 +82,9 @@ impl Readiness {
         if let Some(why) = obstacle(&status.metadata, me, &predecessors, lacks_voter) {
             return Err(format!("the metadata group {why}"));
         }
+        if status.pending_voters.contains(&me) {
+            return Err("the metadata group does not count this node's vote yet".to_owned());
+        }
         for (name, group) in status.topics.iter().filter(|(_, group)| awaited.contains(&group.group)) {
             if now.since(*since) >= BROKEN_TOPIC_WAIT_MAX && is_broken(group, &predecessors) {
                 continue;
@@ -153,6 +156,7 @@ mod tests {
             nodes: Vec::new(),
             metadata: group(GroupId::METADATA, of_metadata, 0),
             topics: vec![(name.clone(), group(record.group, of_topic, behind))],
+            pending_voters: Vec::new(),
             incomplete: 0,
             usual_replicas: 3,
             refused_leaders: Vec::new(),
@@ -165,6 +169,9 @@ mod tests {
         assert!(!judge(&[1, 2], &[1, 2, 4], 0));
         assert!(!judge(&[1, 2, 4], &[1, 2, 3], 0));
         assert!(!judge(&[1, 2, 4], &[1, 2, 4], 4));
+        let mut growing = status(&[1], &[1, 2, 4], 0);
+        growing.pending_voters = vec![NodeId::new(2), NodeId::new(4)];
+        assert!(readiness.judge(&growing, &metadata, Monotonic::START).is_err());
         assert!(!readiness.is_reached());
         let without_leader = |of_topic: &[u64], waited: Duration| {
             let mut status = status(&[1, 2, 4], of_topic, 0);

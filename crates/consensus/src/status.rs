@@ -25,8 +25,10 @@ use crate::identity::NodeIdentity;
 use crate::liveness::QuorumClock;
 use crate::locations::LeaderLocation;
 use crate::metadata::{MetadataState, NodeDescription, TopicRecord};
+use crate::mover::pending_metadata_voters;
 use crate::peers::Reporters;
 use crate::registry::{GroupHandle, GroupRegistry};
+use crate::replica_id::ReplicaId;
 use crate::reports::{GroupReport, NodeReport, ReplicaReport, report_of_this_node};
 use crate::wall_clocks::{ClockError, WallClocks};
 
@@ -54,6 +56,8 @@ pub struct ClusterStatus {
     pub nodes: Vec<NodeStatus>,
     /// The metadata group.
     pub metadata: GroupStatus,
+    /// Live nodes that are to vote in that group and do not yet. Until they do, the cluster survives fewer losses.
+    pub pending_voters: Vec<NodeId>,
     /// The topics, by name.
     pub topics: Vec<(TopicName, GroupStatus)>,
     /// How many of them are not on as many nodes as they should be, or are on their way there.
@@ -300,6 +304,16 @@ impl StatusSources {
         refusing.map(|handle| handle.group).collect()
     }
 
+    fn pending_voters(&self, state: &MetadataState, is_live: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
+        // The metadata group's replicas have the numbers of their nodes.
+        let replica = |node: NodeId| ReplicaId::new(node.get());
+        let live = state.members().filter(|node| is_live(*node)).map(replica).collect();
+        let draining = state.members().filter(|node| state.is_draining(*node)).map(replica);
+        let membership = self.metadata_group.replica.committed_membership();
+        let pending = pending_metadata_voters(&membership, &live, &draining.collect());
+        pending.into_iter().map(|replica| NodeId::new(replica.get())).collect()
+    }
+
     /// Asks the other nodes; takes two seconds at most.
     pub(crate) async fn gather(self) -> ClusterStatus {
         let mut status = self.ask().await;
@@ -365,6 +379,7 @@ impl StatusSources {
             feature_level: state.feature_level(),
             nodes: nodes.collect(),
             metadata: group_status(GroupId::METADATA, &voting, &leaders, &faults),
+            pending_voters: self.pending_voters(&state, answered),
             topics: state
                 .topics()
                 .map(|(name, record)| {
@@ -541,6 +556,7 @@ mod tests {
             nodes: (0..3).map(|place| node(place, Liveness::Up, place == 0)).collect(),
             metadata: status_of(&[(NODES[1], led(report(6, true, [Some(20); 3])))]),
             topics,
+            pending_voters: Vec::new(),
             incomplete: 0,
             usual_replicas: 3,
             refused_leaders: Vec::new(),

@@ -12,3 +12,4 @@ mod plan;
 mod steps;
 
 pub(crate) use driver::Mover;
+pub(crate) use plan::pending_metadata_voters;

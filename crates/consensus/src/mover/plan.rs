@@ -75,6 +75,18 @@ pub(super) fn metadata_replicas(
     }
 }
 
+/// Those of the `live` nodes that are to become voters of the metadata group. A joint membership still needs a majority
+/// of its old voters, so only they count.
+pub(crate) fn pending_metadata_voters(
+    membership: &Membership,
+    live: &BTreeSet<ReplicaId>,
+    draining: &BTreeSet<ReplicaId>,
+) -> BTreeSet<ReplicaId> {
+    let (Voters::Uniform(voters) | Voters::Joint { old: voters, .. }) = &membership.voters;
+    let wanted = metadata_replicas(voters, &(voters | live), draining, |node| live.contains(&node));
+    &wanted.voters - voters
+}
+
 #[cfg(test)]
 mod tests {
     use nsquorum_ids::LogIndex;
@@ -203,6 +215,24 @@ mod tests {
         };
         let is_caught_up = |replica: ReplicaId| replica.get() != 3;
         assert_eq!(next_step(&membership(&[1], &[2, 3]), &wanted, is_caught_up), None);
+    }
+
+    #[test]
+    fn voters_are_pending_from_when_enough_nodes_live_until_the_joint_membership_has_ended() {
+        let pending = |membership: &Membership, live: &[u64], draining: &[u64]| {
+            pending_metadata_voters(membership, &replicas(live), &replicas(draining))
+        };
+        let mut growing = membership(&[1], &[2, 3]);
+        assert_eq!(pending(&growing, &[1, 2], &[]), replicas(&[]));
+        assert_eq!(pending(&growing, &[1, 2, 3], &[3]), replicas(&[]));
+        assert_eq!(pending(&growing, &[1, 2, 3], &[]), replicas(&[2, 3]));
+        let (old, new) = (replicas(&[1]), replicas(&[1, 2, 3]));
+        growing.voters = Voters::Joint { old, new };
+        assert_eq!(pending(&growing, &[1, 2, 3], &[]), replicas(&[2, 3]));
+        let three = membership(&[1, 2, 3], &[4]);
+        assert_eq!(pending(&three, &[1, 2, 4], &[]), replicas(&[]));
+        assert_eq!(pending(&three, &[1, 2, 3, 4], &[]), replicas(&[]));
+        assert_eq!(pending(&three, &[1, 2, 3, 4, 5], &[]), replicas(&[4, 5]));
     }
 
     #[test]

@@ -115,6 +115,11 @@ impl Replica {
         metrics.membership_config.log_id() == metrics.committed_membership_config.log_id()
     }
 
+    /// The last membership that this replica knows to be committed.
+    pub(crate) fn committed_membership(&self) -> Membership {
+        membership_of(&self.raft.server_metrics().borrow_watched().committed_membership_config)
+    }
+
     /// Changes the group's replicas, if this one leads.
     pub(crate) fn change_membership(
         &self,

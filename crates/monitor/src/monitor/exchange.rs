@@ -292,6 +292,7 @@ impl Monitor {
                 .collect(),
             nodes: status.nodes.clone(),
             metadata: status.metadata.clone(),
+            pending_voters: status.pending_voters.clone(),
             refused_leaders: Vec::new(),
             ..*status
         };

@@ -45,6 +45,11 @@ pub(crate) fn of_cluster(
             "`nsquorum topic list` shows the copies.",
         ));
     }
+    if status.metadata.leader.is_some() && !status.pending_voters.is_empty() {
+        let voters = counted(status.pending_voters.len() as u64, "new voter");
+        let text = format!("the metadata group waits for {voters}");
+        problems.push(problem(Code::Moving, Degraded, text, "Stop no node until then."));
+    }
     if status.metadata.replicas.len() == 2 {
         let text = "the cluster works only while both of its nodes do".to_owned();
         problems.push(problem(Code::TwoNodes, Warning, text, "Add a third one."));

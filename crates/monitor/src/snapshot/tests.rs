@@ -60,6 +60,7 @@ fn status(liveness: [Liveness; 3], metadata: GroupStatus, topics: Vec<(&str, Gro
             .into_iter()
             .map(|(name, group)| (name.parse().expect("a name"), group))
             .collect(),
+        pending_voters: Vec::new(),
         incomplete: 0,
         usual_replicas: 3,
         refused_leaders: Vec::new(),
@@ -129,6 +130,14 @@ fn backlog(consumers: u64, paused: bool) -> TopicFigures {
         channels: vec![channel],
         ..TopicFigures::default()
     }
+}
+
+#[test]
+fn a_cluster_is_degraded_until_its_new_nodes_vote() {
+    let mut growing = healthy();
+    growing.pending_voters = vec![NodeId::new(2), NodeId::new(3)];
+    let line = "the metadata group waits for 2 new voters: stop no node until then";
+    assert_eq!(lines(growing), (State::Degraded, vec![line.to_owned()]));
 }
 
 #[test]
