@@ -58,12 +58,17 @@ class Cluster:
         return self
 
     def __exit__(self, *_: object) -> None:
-        for process in reversed(self.processes.values()):
-            if process.poll() is None:
-                os.killpg(process.pid, signal.SIGKILL)
-                process.wait()
-        for directory in self.dirs:
-            shutil.rmtree(directory)
+        # A signal would end the clean-up halfway, and leave servers running.
+        mask = signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+        try:
+            for process in reversed(self.processes.values()):
+                if process.poll() is None:
+                    os.killpg(process.pid, signal.SIGKILL)
+                    process.wait()
+            for directory in self.dirs:
+                shutil.rmtree(directory)
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
     def spawn(self, name: str, command: list[str], env: dict[str, str] | None = None) -> int:
         path = self.folder / f"{name}.log"

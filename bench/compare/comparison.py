@@ -76,7 +76,9 @@ class Comparison:
 
     def run(self) -> None:
         modules = (Path(__file__).parent / "load/go.mod").read_text()
+        cells = sum(len(self.programs) + (len(self.peers) if ROWS[name].peers else 0) for name in self.rows)
         self.record(
+            planned=cells * self.rounds,
             rounds=self.rounds,
             seconds=self.seconds,
             machine=f"{len(os.sched_getaffinity(0))} cores, Linux {platform.release().split('-')[0]}",

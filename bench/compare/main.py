@@ -1,7 +1,7 @@
 """Compares three nodes of the program in NSQUORUM_BIN with three nodes of Kafka, NATS JetStream and RabbitMQ.
 
 Installs the peers into the cache on first use. Prints a table, and leaves results.jsonl, table.txt, chart.svg and the
-servers' logs in a folder. Ends with status 1 if a publish failed or a message was lost.
+servers' logs in a folder. Ends with status 1 if a publish failed, a message was lost or a run is incomplete.
 """
 
 import argparse
@@ -73,7 +73,10 @@ def parse() -> argparse.Namespace:
         each.add_argument("--out", type=Path, default=argparse.SUPPRESS, help=text)
     for each in (parser, again):
         each.add_argument("--detail", action="store_true", default=argparse.SUPPRESS, help="all figures, with ranges")
-    return parser.parse_args()
+    options = parser.parse_args()
+    if options.command == "report" and "out" in options:
+        parser.error("report writes into the run's own folder, and takes no --out")
+    return options
 
 
 def program(path: str, source: str) -> str:
@@ -109,7 +112,7 @@ def report(folder: Path, detail: bool, without: list[str]) -> bool:
     (folder / "table.txt").write_text(text, "utf-8")
     (folder / "chart.svg").write_text(chart.svg(results), "utf-8")
     print(text, end="")
-    return not results.failures
+    return not (results.failures or results.missing)
 
 
 def compare(options: argparse.Namespace) -> bool:

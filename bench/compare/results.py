@@ -40,6 +40,7 @@ class Results:
         self.setup, *records = map(json.loads, (folder / FILE_NAME).read_text("utf-8-sig").splitlines())
         if unknown := set(without) - {each["column"] for each in records}:
             raise ValueError(f"it has no column {min(unknown)}")
+        self.missing: int = self.setup["planned"] - sum("row" in each for each in records)
         records = [each for each in records if each["column"] not in without]
         self.versions: dict[str, str] = {each["column"]: each["version"] for each in records if "version" in each}
         self.measurements = [each for each in records if "row" in each]

@@ -61,6 +61,8 @@ def lines(results: Results, name: str, detail: bool) -> Iterator[list[str]]:
 
 def notes(results: Results) -> Iterator[str]:
     setup = results.setup
+    if results.missing:
+        yield f"**Incomplete:** the run ended before {results.missing} of its {setup['planned']} measurements."
     yield (
         f"Medians of interleaved rounds, {setup['rounds']} × {setup['seconds']:g} s. "
         f"Three nodes and the client share {setup['machine']}."
