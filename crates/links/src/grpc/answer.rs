@@ -181,6 +181,9 @@ async fn enter(
         incoming.cut(&core.receivers, Evidence::Rejected(Rejection::Removed));
         return Ok(Err(Rejection::Removed));
     }
+    if entered.is_ok() {
+        core.peer_arrived.notify_waiters();
+    }
     Ok(entered.map(|end| Accepted {
         peer,
         epoch,

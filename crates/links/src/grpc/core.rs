@@ -9,7 +9,7 @@ use metrics::{counter, gauge};
 use nsquorum_environment::Environment;
 use nsquorum_ids::{ClusterId, NodeId};
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::incoming::Incoming;
@@ -65,6 +65,8 @@ pub(super) struct Core {
     pub(super) environment: Environment,
     pub(super) receivers: Receivers,
     pub(super) stop: CancellationToken,
+    /// A connection of another node was admitted.
+    pub(super) peer_arrived: Notify,
     name: Mutex<Name>,
     peers: watch::Sender<Arc<Peers>>,
     pipes: RwLock<BTreeMap<NodeId, Arc<Pipes>>>,
@@ -132,6 +134,7 @@ impl Core {
             members_at: Mutex::default(),
             outdated_by: watch::channel(None).0,
             removed_by: watch::channel(None).0,
+            peer_arrived: Notify::new(),
             sought_by: watch::channel(None).0,
             epochs: AtomicU64::new(0),
             permitted: Mutex::default(),

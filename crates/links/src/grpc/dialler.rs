@@ -58,12 +58,18 @@ impl Dialler {
         if let Some(node) = self.expected {
             self.core.show_connecting(node);
         }
-        let stop = self.stop.clone();
+        let (core, stop) = (Arc::clone(&self.core), self.stop.clone());
         loop {
+            // Made before the attempt, so that an arrival during it counts.
+            let peer_arrived = core.peer_arrived.notified();
             let dialled = tokio::select! {
                 dialled = dial(&self.core, &self.address, self.expected) => dialled,
                 () = stop.cancelled() => break,
             };
+            let is_absent = matches!(
+                dialled,
+                Err(Evidence::Refused | Evidence::Unreachable | Evidence::TimedOut)
+            );
             let delay = match dialled {
                 Ok(link) => self.linked(link).await,
                 // Where another node is known to be, somebody on the way may have led the connection back.
@@ -75,6 +81,9 @@ impl Dialler {
             };
             tokio::select! {
                 () = tokio::time::sleep(delay) => {}
+                // It may be the absent one. While that counts as gone, a new leader here would deliver again what
+                // its consumers hold.
+                () = peer_arrived, if is_absent => {}
                 () = stop.cancelled() => break,
             }
         }

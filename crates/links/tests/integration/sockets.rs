@@ -10,7 +10,7 @@ use nsquorum_links::{
     Class, ClusterId, ClusterSecret, Evidence, GrpcOptions, IncarnationRecord, KnownIncarnations, Lane, Links,
     PeerAddress, PeerIdentity, PeerState, ProtocolVersions, Rejection, SendError, Service,
 };
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 
 use crate::support::diary::{Event, eventually};
 use crate::support::process::{Node, bind, identity, options, start, start_as};
@@ -45,6 +45,24 @@ async fn a_killed_process_is_refused() {
             .then_some(())
         })
         .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_absent_peer_is_dialled_as_soon_as_it_dials() {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let patient = GrpcOptions {
+        backoff_min: Duration::from_secs(3600),
+        backoff_max: Duration::from_secs(3600),
+        ..options()
+    };
+    let peers = vec![PeerAddress::of(TWO, socket.local_addr().unwrap().to_string())];
+    let one = start(ONE, bind(), patient, peers).await;
+    one.until_down(TWO, Evidence::Refused).await;
+    let listener = socket.listen(8).unwrap().into_std().unwrap();
+    let peers = vec![PeerAddress::of(ONE, one.address.to_string())];
+    let _two = start(TWO, listener, options(), peers).await;
+    one.until_up(TWO).await;
 }
 
 /// The peer has been restarted in between, and knows the later incarnation from its disk.
