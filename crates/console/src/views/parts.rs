@@ -17,7 +17,7 @@ const RETURNED: Series = ("returned_per_second", "requeued or timed out /s", "am
 const OLDEST: Series = ("oldest_seconds", "oldest", "amber");
 
 pub(super) fn unknown() -> Line {
-    styled("dim unknown", "unknown")
+    styled("unknown", "unknown")
 }
 
 pub(super) fn known<T>(value: Option<T>, show: impl FnOnce(T) -> String) -> Line {
