@@ -61,6 +61,11 @@ impl<E: Copy> Router<E> {
         Self { routes }
     }
 
+    /// The method and the path of every route.
+    pub fn routes(&self) -> impl Iterator<Item = (Method, &'static str)> + use<E> {
+        self.routes.iter().map(|(method, path, _)| (method.clone(), *path))
+    }
+
     /// Looks up a request. The path is as it came; what counts is the path without escapes, as in Go.
     pub fn resolve(&self, method: &Method, path: &str) -> Resolution<E> {
         let Some(path) = unescape(path) else {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use nsquorum_broker::{AdminError, Broker};
 use nsquorum_http::{
-    Access, HttpError, Query, Refusal, Reply, Request, Resolution, Response, RoutedReply, Service, StatusCode,
+    Access, HttpError, Method, Query, Refusal, Reply, Request, Resolution, Response, RoutedReply, Service, StatusCode,
 };
 use nsquorum_protocol::{ChannelName, TopicName};
 use tokio::sync::Semaphore;
@@ -61,6 +61,11 @@ impl LookupFrontend {
             version,
             reports: Arc::new(Semaphore::new(REPORTS_MAX)),
         }
+    }
+
+    /// The method and the path of every route.
+    pub fn routes() -> impl Iterator<Item = (Method, &'static str)> {
+        ROUTER.routes()
     }
 
     /// Makes an answer about everything, on a thread where that may take long. The others wait for their turn, also if
@@ -238,7 +243,8 @@ impl Service for LookupFrontend {
     async fn handle(&self, request: &mut Request) -> Response {
         match ROUTER.resolve(request.method(), request.uri().path()) {
             Resolution::Endpoint(endpoint) => {
-                let permit = match self.access.check(request, endpoint.action()).await {
+                let (action, scope) = endpoint.right();
+                let permit = match self.access.check(request, action, scope).await {
                     Ok(permit) => permit,
                     Err(refusal) => return without_https_port(refusal).into_response(),
                 };

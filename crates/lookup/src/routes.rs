@@ -1,6 +1,6 @@
 //! The table of endpoints.
 
-use nsquorum_http::{Action, Method, Router};
+use nsquorum_http::{Action, Method, Router, Scope};
 
 /// What can be asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,16 +21,13 @@ pub(crate) enum Endpoint {
 
 impl Endpoint {
     /// What it takes to ask for it. Whoever may consume has to find the producers.
-    pub(crate) const fn action(self) -> Action {
+    pub(crate) const fn right(self) -> (Action, Scope) {
         match self {
             Self::Ping | Self::Info | Self::Debug | Self::Lookup | Self::Topics | Self::Channels | Self::Nodes => {
-                Action::Read
+                (Action::Read, Scope::Cluster)
             }
-            Self::CreateTopic
-            | Self::DeleteTopic
-            | Self::TombstoneTopic
-            | Self::CreateChannel
-            | Self::DeleteChannel => Action::Administer,
+            Self::CreateTopic | Self::DeleteTopic | Self::TombstoneTopic => (Action::Administer, Scope::Topic),
+            Self::CreateChannel | Self::DeleteChannel => (Action::Administer, Scope::Channel),
         }
     }
 }

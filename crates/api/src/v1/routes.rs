@@ -4,7 +4,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::access::{Me, Role};
+use super::access::{Me, Role, Scope};
 use super::messages::{Audit, Found, MessageDetail, Messages};
 use super::nodes::{Finding, History, Job, Node, NodeName, Overview};
 use super::queries::{
@@ -108,6 +108,15 @@ macro_rules! routes {
                     Self::OpenApi | Self::SignIn | Self::SignOut => Role::Viewer,
                     Self::Body => Role::Reader,
                     Self::Actions => Role::Operator,
+                }
+            }
+
+            /// What it shows, if it shows bodies.
+            pub const fn scope(self) -> Scope {
+                match self {
+                    Self::Messages => Scope::Channel,
+                    Self::Message | Self::Body | Self::Find | Self::Audit => Scope::Topic,
+                    _ => Scope::Cluster,
                 }
             }
 

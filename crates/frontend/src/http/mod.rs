@@ -25,9 +25,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusHandle;
+use nsquorum_api::v1::Route;
 use nsquorum_broker::{Broker, Health, NodeDescription};
 use nsquorum_http::{
-    Described, HttpError, Query, RemoteClient, Reply, Request, Resolution, Response, RoutedReply, Service, StatusCode,
+    Described, HttpError, Method, Query, RemoteClient, Reply, Request, Resolution, Response, RoutedReply, Service,
+    StatusCode,
 };
 use nsquorum_monitor::Monitor;
 use nsquorum_protocol::{ChannelName, TopicName};
@@ -96,6 +98,14 @@ impl HttpFrontend {
             has_console: true,
         };
         frontend.with_monitor(monitor)
+    }
+
+    /// The method and the path of every route.
+    pub fn routes() -> impl Iterator<Item = (Method, &'static str)> {
+        let method = |route: &Route| if route.is_post() { Method::POST } else { Method::GET };
+        ROUTER
+            .routes()
+            .chain(Route::ALL.iter().map(move |route| (method(route), route.path())))
     }
 
     /// Lets the node be backed up.
@@ -218,15 +228,15 @@ impl Service for HttpFrontend {
             }
             routed => return RoutedReply::of(routed, request),
         };
-        let (access, action) = (&self.config.access, endpoint.action());
+        let (access, (action, scope)) = (&self.config.access, endpoint.right());
         let checked = match endpoint {
             // A backup is recorded once.
             Endpoint::Backup(step) if step != BackupAction::Begin => {
                 access
-                    .check_described(request, action, Described::of(request), false)
+                    .check_described(request, action, Described::of(request, scope), false)
                     .await
             }
-            _ => access.check(request, action).await,
+            _ => access.check(request, action, scope).await,
         };
         let permit = match checked {
             Ok(permit) => permit,

@@ -1,7 +1,7 @@
 //! The table of endpoints.
 
 use nsquorum_api::{Route, cluster};
-use nsquorum_http::{Action, Method, Router};
+use nsquorum_http::{Action, Method, Router, Scope};
 
 /// What can be asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub(super) enum Endpoint {
 
 impl Endpoint {
     /// What it takes to ask for it.
-    pub(super) const fn action(self) -> Action {
+    pub(super) const fn right(self) -> (Action, Scope) {
         match self {
             Self::Ping
             | Self::Ready
@@ -41,19 +41,18 @@ impl Endpoint {
             | Self::Metrics
             | Self::ClusterStatus
             | Self::Operation(Route::ShowSettings)
-            | Self::Setting(SettingAction::Show) => Action::Read,
-            Self::Operation(Route::Messages) => Action::Inspect,
-            Self::Pub | Self::Mpub => Action::Publish,
-            Self::ChannelMpub
-            | Self::Topic(_)
-            | Self::Channel(_)
-            | Self::Operation(_)
-            | Self::Setting(SettingAction::Change)
+            | Self::Setting(SettingAction::Show) => (Action::Read, Scope::Cluster),
+            Self::Operation(Route::Messages) => (Action::Inspect, Scope::Channel),
+            Self::Pub | Self::Mpub => (Action::Publish, Scope::Topic),
+            Self::ChannelMpub => (Action::Administer, Scope::TopicAndChannel),
+            Self::Topic(_) | Self::Operation(Route::ConfigureTopic) => (Action::Administer, Scope::Topic),
+            Self::Channel(_) | Self::Operation(_) => (Action::Administer, Scope::Channel),
+            Self::Setting(SettingAction::Change)
             | Self::Node(_)
             | Self::Placement(_)
             | Self::SetBlockRate
             | Self::FreeMemory
-            | Self::Backup(_) => Action::Administer,
+            | Self::Backup(_) => (Action::Administer, Scope::Cluster),
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::auth::{AuthServer, TOPIC_T};
 use crate::http::{HttpAnswer, raw, request};
 use crate::node::{Settings, TestNode};
 
-fn only_from(network: &str) -> AccessSettings {
+pub(crate) fn only_from(network: &str) -> AccessSettings {
     AccessSettings {
         admin_networks: vec![network.parse().expect("a network")],
         certificate_at: None,
@@ -18,7 +18,7 @@ fn only_from(network: &str) -> AccessSettings {
     }
 }
 
-async fn node_with(access: AccessSettings) -> TestNode {
+pub(crate) async fn node_with(access: AccessSettings) -> TestNode {
     TestNode::with(Settings {
         access: Access::new(access),
         ..Settings::default()
@@ -27,7 +27,7 @@ async fn node_with(access: AccessSettings) -> TestNode {
 }
 
 /// A request with more headers.
-async fn with_headers(node: &TestNode, request: &str, headers: &str, body: &str) -> HttpAnswer {
+pub(crate) async fn with_headers(node: &TestNode, request: &str, headers: &str, body: &str) -> HttpAnswer {
     let length = body.len();
     let host = node.http;
     let head = format!("{request} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\nContent-Length: {length}\r\n");

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use nsquorum_api::v1::About;
+use nsquorum_api::v1::{About, Scope};
 
 use crate::{Query, RemoteClient, Request};
 
@@ -39,7 +39,9 @@ pub struct Described {
     pub query: String,
     /// What it asks, if path and query do not say that.
     pub what: Option<String>,
-    /// The topic and the channel that it names.
+    /// What kind of thing it acts on.
+    pub scope: Scope,
+    /// The topic and the channel that it acts on.
     pub about: About,
     /// Why, in the caller's words.
     pub reason: Option<String>,
@@ -48,18 +50,25 @@ pub struct Described {
 }
 
 impl Described {
-    /// By its query.
-    pub fn of(request: &Request) -> Self {
-        let query = Query::parse(request.uri().query()).unwrap_or_default();
+    /// A request whose query names what it acts on. A name outside of `scope` is ignored, as the route ignores it.
+    pub fn of(request: &Request, scope: Scope) -> Self {
+        let uri = request.uri();
+        Self::on_behalf_of(request, uri.path(), uri.query().unwrap_or_default(), scope)
+    }
+
+    /// The same for another path and query, which the node asks for the caller of `request`.
+    pub fn on_behalf_of(request: &Request, path: &str, query_text: &str, scope: Scope) -> Self {
+        let query = Query::parse(Some(query_text)).unwrap_or_default();
         let text = |name| query.get(name).map(|value| String::from_utf8_lossy(value).into_owned());
         Self {
             client: request.extensions().get().cloned().unwrap_or_default(),
             method: request.method().to_string(),
-            path: request.uri().path().to_owned(),
-            query: request.uri().query().unwrap_or_default().to_owned(),
+            path: path.to_owned(),
+            query: query_text.to_owned(),
+            scope,
             about: About {
-                topic: text("topic"),
-                channel: text("channel"),
+                topic: text("topic").filter(|_| scope != Scope::Cluster),
+                channel: text("channel").filter(|_| matches!(scope, Scope::Channel | Scope::TopicAndChannel)),
             },
             reason: text("reason"),
             unaudited: matches!(query.get("unaudited"), Some(b"true" | b"1")),

@@ -17,7 +17,7 @@ use std::sync::{Arc, OnceLock};
 
 use hyper::header::{AUTHORIZATION, COOKIE};
 use metrics::counter;
-use nsquorum_api::v1::{About, Me, Role};
+use nsquorum_api::v1::{Me, Role, Scope};
 
 pub use audit::{Auditor, Described, Occasion, Permit};
 pub use networks::{InvalidNetwork, Network};
@@ -166,12 +166,12 @@ impl Access {
     ///
     /// # Errors
     /// Why not.
-    pub async fn check(&self, request: &Request, action: Action) -> Result<Permit, Refusal> {
+    pub async fn check(&self, request: &Request, action: Action, scope: Scope) -> Result<Permit, Refusal> {
         let asks_nobody = action == Action::Publish && !self.demands_proof() && !self.is_foreign(request, false);
         if action == Action::Read || asks_nobody {
             return Ok(Permit(None));
         }
-        self.check_described(request, action, Described::of(request), true)
+        self.check_described(request, action, Described::of(request, scope), true)
             .await
     }
 
@@ -191,7 +191,7 @@ impl Access {
             .holder(request)
             .filter(|_| action != Action::Publish)
             .map(|(holder, _)| holder);
-        let judged = self.judge(request, holder.as_ref(), action, &described.about).await;
+        let judged = self.judge(request, holder.as_ref(), action, &described).await;
         described.identity = holder
             .map(|holder| holder.name)
             .or_else(|| judged.clone().ok().flatten());
@@ -234,7 +234,7 @@ impl Access {
         let mut refusal = None;
         for action in [Action::Inspect, Action::Administer] {
             refusal = refusal.or(self
-                .judge(request, holder.as_ref(), action, &About::default())
+                .judge(request, holder.as_ref(), action, &Described::default())
                 .await
                 .err());
         }
@@ -307,7 +307,7 @@ impl Access {
         request: &Request,
         holder: Option<&Holder>,
         action: Action,
-        about: &About,
+        asked: &Described,
     ) -> Result<Option<String>, Refusal> {
         // Every connection has one. Who is nobody may nothing.
         let nobody = RemoteClient::default();
@@ -329,13 +329,13 @@ impl Access {
         let standing = self.standing(client);
         match action {
             Action::Read | Action::View => Ok(None),
-            Action::Publish => self.prove(client, request, about).await,
+            Action::Publish => self.prove(client, request, asked).await,
             _ if standing == Standing::Stranger => Err(Refusal::Network),
             Action::Inspect if is_for_foreign_host(request.headers(), |name| self.is_own_name(name)) => {
                 Err(Refusal::ForeignHost)
             }
             _ if standing == Standing::Trusted => Ok(None),
-            Action::Inspect | Action::Administer => self.prove(client, request, about).await,
+            Action::Inspect | Action::Administer => self.prove(client, request, asked).await,
         }
     }
 
@@ -358,7 +358,12 @@ impl Access {
     }
 
     /// Asks for what TCP clients have to prove.
-    async fn prove(&self, client: &RemoteClient, request: &Request, about: &About) -> Result<Option<String>, Refusal> {
+    async fn prove(
+        &self,
+        client: &RemoteClient,
+        request: &Request,
+        asked: &Described,
+    ) -> Result<Option<String>, Refusal> {
         if let (Some(https_port), None) = (self.0.settings.certificate_at, &client.certificate) {
             return Err(Refusal::NoCertificate { https_port });
         }
@@ -366,13 +371,23 @@ impl Access {
             return Ok(None);
         };
         let secret = bearer(request).ok_or(Refusal::NoSecret)?;
-        let wish = Wish {
+        let wish = |channel| Wish {
             client,
             secret,
-            topic: about.topic.as_deref().unwrap_or_default().as_bytes(),
-            channel: about.channel.as_deref().map(str::as_bytes),
+            topic: asked.about.topic.as_deref().unwrap_or_default().as_bytes(),
+            channel,
         };
-        authority.allows(wish).await.map(Some)
+        let channel = asked.about.channel.as_deref().map(str::as_bytes);
+        let identity = match asked.scope {
+            Scope::Cluster => return Err(Refusal::NotAllowed),
+            Scope::Topic => authority.allows(wish(None)).await?,
+            Scope::Channel => authority.allows(wish(channel)).await?,
+            Scope::TopicAndChannel => {
+                authority.allows(wish(None)).await?;
+                authority.allows(wish(channel)).await?
+            }
+        };
+        Ok(Some(identity))
     }
 }
 

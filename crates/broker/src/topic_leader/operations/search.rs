@@ -60,7 +60,8 @@ impl Search {
         let dead = channel.and_then(Channel::as_view);
         let mut search = Self {
             channel: dead.map(|dead| dead.source()).or(channel.map(Channel::incarnation)),
-            state: peek.state.or(dead.map(|_| MessageState::Dead)),
+            // The right to a view does not cover the healthy messages of its channel.
+            state: dead.map(|_| MessageState::Dead).or(peek.state),
             key: peek.dedup_key.clone(),
             is_exact: peek.id.is_some() || peek.dedup_key.is_some(),
             left: peek.count,
@@ -71,6 +72,9 @@ impl Search {
             Position::End => search.from = search.end,
             Position::Id(id) => search.from = ids.seq_from(id.0),
             Position::Time(time) => search.since = Some(LogTime::new(time.0)),
+        }
+        if peek.state.is_some_and(|asked| Some(asked) != search.state) {
+            search.end = Seq::default();
         }
         if let Some(id) = peek.id {
             search.only(ids.seq_of(id.0));

@@ -1,7 +1,7 @@
 //! POST /api/v1/actions: what each action asks of the broker.
 
 use bytes::Bytes;
-use nsquorum_api::v1::{About, Action, ActionKind as Kind, Outcome, Route};
+use nsquorum_api::v1::{About, Action, ActionKind as Kind, Outcome, Route, Scope};
 use nsquorum_api::{
     Count, Error, ErrorCode, Id, Operation, Peek, Position, Request, Selection, Sweep, SweepKind, Swept,
 };
@@ -72,6 +72,10 @@ impl HttpFrontend {
     pub(in crate::http) async fn act(&self, action: Action, request: &nsquorum_http::Request) -> Result<Bytes, Error> {
         check_fields(&action)?;
         let command = action.command();
+        let scope = match action.kind {
+            Kind::SetReplicas | Kind::MoveReplica => Scope::Cluster,
+            _ => Scope::Channel,
+        };
         let asked = Described {
             path: Route::Actions.path().to_owned(),
             query: String::new(),
@@ -88,7 +92,7 @@ impl HttpFrontend {
             },
             reason: action.reason.clone(),
             unaudited: action.unaudited,
-            ..Described::of(request)
+            ..Described::of(request, scope)
         };
         let checked = self
             .config

@@ -10,7 +10,7 @@ mod previews;
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::{HeaderName, HeaderValue};
-use nsquorum_api::v1::{self, About, Answer, Failure, Origin, Route, SignIn};
+use nsquorum_api::v1::{self, Answer, Failure, Origin, Route, Scope, SignIn};
 use nsquorum_api::{Error, ErrorCode};
 use nsquorum_http::{
     Described, Method, Query, Refusal, Request, Response, SESSION_COOKIE, SESSION_SECONDS, StatusCode, read_body,
@@ -124,36 +124,15 @@ impl HttpFrontend {
 
     /// Whether the caller may use a route that changes nothing.
     pub(super) async fn permit(&self, route: Route, query: &str, request: &Request) -> Result<(), Error> {
-        let parsed = Query::parse(Some(query)).map_err(invalid)?;
-        let text = |name| {
-            parsed
-                .get(name)
-                .map(|value| String::from_utf8_lossy(value).into_owned())
-        };
-        let about = match route {
-            Route::Audit => About {
-                topic: self.monitor.settings().audit_topic.clone(),
-                channel: None,
-            },
-            // Only this route takes a channel. Another must not be allowed by the permission for one.
-            Route::Messages => About {
-                topic: text("topic"),
-                channel: text("channel"),
-            },
-            _ => About {
-                topic: text("topic"),
-                channel: None,
-            },
-        };
-        let (path, query) = (route.path().to_owned(), query.to_owned());
-        let described = Described {
-            path,
-            query,
-            about,
+        Query::parse(Some(query)).map_err(invalid)?;
+        let mut described = Described {
             reason: None,
             unaudited: false,
-            ..Described::of(request)
+            ..Described::on_behalf_of(request, route.path(), query, route.scope())
         };
+        if route == Route::Audit {
+            described.about.topic = self.monitor.settings().audit_topic.clone();
+        }
         let checked =
             self.config
                 .access
@@ -181,7 +160,7 @@ impl HttpFrontend {
 }
 
 fn with_cookie(request: &Request, value: &str, seconds: u64) -> Response {
-    let secure = if Described::of(request).client.is_encrypted {
+    let secure = if Described::of(request, Scope::Cluster).client.is_encrypted {
         "; Secure"
     } else {
         ""

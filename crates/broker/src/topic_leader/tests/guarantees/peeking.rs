@@ -92,3 +92,11 @@ fn a_peek_at_a_damaged_entry_ends_with_an_error() {
     rig.group.log.damaged_entry = Some(rig.last_applied());
     assert_eq!(rig.refusal("/messages?from=begin"), ErrorCode::Unavailable);
 }
+
+#[test]
+fn a_view_shows_no_healthy_message() {
+    let mut rig = Rig::new("max_attempts=1");
+    rig.publish("a");
+    assert_eq!(rig.peek_ids("channel=billing&state=waiting"), [1]);
+    assert!(rig.peek_ids("channel=billing.dead&state=waiting").is_empty());
+}

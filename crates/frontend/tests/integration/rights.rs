@@ -1,0 +1,168 @@
+//! Every route and every action, with every weak right. What is not listed here must be refused.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use nsquorum_environment::Environment;
+use nsquorum_frontend::{HttpAuthority, HttpFrontend};
+use nsquorum_http::{AccessSettings, Authority, Method, Operators, Tokens};
+use nsquorum_lookup::{Directory, Lifetimes, LookupFrontend};
+use serde_json::{Value, json};
+
+use crate::access::{node_with, only_from, with_headers};
+use crate::auth::AuthServer;
+use crate::node::TestNode;
+
+const SECRET: &str = "Authorization: Bearer secret\r\n";
+/// SHA-256 of `secret`.
+const HASH: &str = "2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b";
+
+const OPEN: &str = "/ping /ready /info /stats /metrics /cluster/status /topic/settings /config/:opt /debug /lookup \
+    /topics /channels /nodes v1/overview v1/problems v1/checks v1/topics v1/channels v1/clients v1/nodes v1/topic \
+    v1/channel v1/node v1/history v1/jobs v1/me v1/openapi.json v1/sign-in v1/sign-out";
+const OF_TOPIC: &str = "/pub /mpub /topic/create /topic/delete /topic/empty /topic/pause /topic/unpause \
+    /topic/configure /topic/tombstone /messages v1/messages v1/message v1/message/body v1/find create_topic \
+    pause_topic unpause_topic empty_topic delete_topic configure_topic";
+const OF_CHANNEL: &str = "/channel/create /channel/delete /channel/empty /channel/pause /channel/unpause \
+    /channel/configure /channel/redrive /channel/discard /channel/seek /channel/finish /messages v1/messages \
+    create_channel pause_channel unpause_channel empty_channel delete_channel configure_channel seek finish redrive \
+    discard";
+const OF_READER: &str = "/messages v1/messages v1/message v1/message/body v1/find v1/audit";
+
+/// What a route may need beside names. Each route gets each of them.
+const PARAMETERS: [&str; 7] = [
+    "",
+    "&id=0000000000000001",
+    "&to=end",
+    "&q=x",
+    "&node=1",
+    "&replicas=1&rate=1&file=x",
+    "&from=1&to=2&force=true",
+];
+
+/// 400 says that the request is none: nothing was done or shown.
+async fn passes(node: &TestNode, request: &str, body: &str) -> bool {
+    ![400, 401].contains(&with_headers(node, request, SECRET, body).await.status)
+}
+
+/// The routes and actions that the caller can use with these names, apart from those that are open to all.
+async fn reach(node: &mut TestNode, names: &[&str]) -> BTreeSet<String> {
+    let directory = Directory::new(Environment::system(), Lifetimes::default());
+    let lookup = LookupFrontend::alone(directory, String::new(), node.config.access.clone());
+    let listener = nsquorum_http::bind("127.0.0.1:0".parse().expect("an address")).expect("a port");
+    let (lookup_port, own_port) = (listener.local_addr().expect("bound"), node.http);
+    tokio::spawn(nsquorum_http::serve(listener, Arc::new(lookup), node.stopped.clone()));
+    let routes = LookupFrontend::routes().map(|route| (lookup_port, route));
+    let mut reached = BTreeSet::new();
+    for (port, (method, path)) in routes.chain(HttpFrontend::routes().map(|route| (own_port, route))) {
+        node.http = port;
+        let route = path.trim_start_matches("/api/");
+        if method != Method::PUT && words(OPEN).contains(route) {
+            continue;
+        }
+        for (names, more) in names.iter().flat_map(|names| PARAMETERS.map(|more| (names, more))) {
+            let path = path.replace(":opt", "log_level");
+            if passes(node, &format!("{method} {path}?{names}{more}"), "info").await {
+                reached.insert(route.to_owned());
+            }
+        }
+    }
+    for names in names {
+        reached.extend(reached_actions(node, names).await);
+    }
+    reached
+}
+
+async fn reached_actions(node: &TestNode, names: &str) -> BTreeSet<String> {
+    let described: Value = serde_json::from_slice(nsquorum_api::v1::openapi().as_ref()).expect("JSON");
+    let kinds = described["components"]["schemas"]["ActionKind"]["enum"].as_array();
+    let fields = [
+        json!({}),
+        json!({"id": "0000000000000001"}),
+        json!({"to": "end"}),
+        json!({"count": 1}),
+        json!({"node": "1"}),
+        json!({"node": "1", "to": "2"}),
+    ];
+    let mut reached = BTreeSet::new();
+    for kind in kinds.expect("the kinds") {
+        for mut action in fields.clone() {
+            action["kind"] = kind.clone();
+            for (name, value) in names.split('&').filter_map(|pair| pair.split_once('=')).rev() {
+                action[name] = value.into();
+            }
+            if passes(node, "POST /api/v1/actions?topic=t&channel=c", &action.to_string()).await {
+                reached.extend(kind.as_str().map(str::to_owned));
+            }
+        }
+    }
+    reached
+}
+
+fn words(list: &str) -> BTreeSet<String> {
+    list.split_whitespace().map(str::to_owned).collect()
+}
+
+async fn node_that_grants(authorizations: &Value) -> TestNode {
+    let server = AuthServer::start().await;
+    server.grant(600, &authorizations.to_string());
+    let authority = HttpAuthority::new(server.settings().expect("an auth server"), Environment::system());
+    let node = node_with(AccessSettings {
+        authority: Some(Arc::new(authority) as Arc<dyn Authority>),
+        ..only_from("all")
+    })
+    .await;
+    node.cluster
+        .announce_level(nsquorum_ids::FEATURE_LEVEL)
+        .await
+        .expect("it runs");
+    node
+}
+
+const OWN: [&str; 3] = ["", "topic=t", "topic=t&channel=c"];
+
+#[tokio::test]
+async fn a_secret_reaches_only_the_topic_or_channel_of_its_permission() {
+    let foreign = [
+        "topic=other",
+        "topic=other&channel=c",
+        "topic=other&topic=t&channel=c",
+        "channel=c",
+    ];
+    for (permission, channels, expected) in [("publish", ".*", OF_TOPIC), ("subscribe", "^c$", OF_CHANNEL)] {
+        let grant = json!([{"topic": "^t$", "channels": [channels], "permissions": [permission]}]);
+        let mut node = node_that_grants(&grant).await;
+        assert_eq!(reach(&mut node, &OWN).await, words(expected), "{permission}");
+        assert_eq!(reach(&mut node, &foreign).await, words(""), "{permission}");
+        if permission == "subscribe" {
+            let neighbours = [
+                "topic=t",
+                "topic=t&channel=other",
+                "topic=t&channel=other&channel=c",
+                "topic=t&channel=",
+            ];
+            assert_eq!(reach(&mut node, &neighbours).await, words(""));
+        }
+    }
+}
+
+#[tokio::test]
+async fn no_secret_reaches_the_cluster() {
+    let all = json!([{"topic": ".*", "channels": [".*"], "permissions": ["publish", "subscribe"]}]);
+    let reached = reach(&mut node_that_grants(&all).await, &OWN).await;
+    assert_eq!(reached, words(&format!("{OF_TOPIC} {OF_CHANNEL} /channel/mpub")));
+}
+
+#[tokio::test]
+async fn a_token_reaches_only_what_its_role_may() {
+    for (role, expected) in [("viewer", ""), ("reader", OF_READER)] {
+        let (mut node, tokens) = (node_that_grants(&json!([])).await, Tokens::new(b"key"));
+        assert!(tokens.load(format!("team {role} {HASH}").as_bytes()).is_empty());
+        node.config.access.recognise_operators(Operators {
+            tokens: Some(Arc::new(tokens)),
+            own_names: Vec::new(),
+            now: Box::new(|| 0),
+        });
+        assert_eq!(reach(&mut node, &OWN).await, words(expected), "{role}");
+    }
+}
