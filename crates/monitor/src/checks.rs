@@ -24,6 +24,15 @@ pub fn finding(check: &str, (is_fine, bad): (Option<bool>, Level), value: String
         value,
         limit: limit.to_owned(),
         fix: fix.to_owned(),
+        advisory: false,
+    }
+}
+
+/// A check that warns, and changes no exit code.
+pub fn advice(check: &str, is_fine: bool, value: String, limit: &str, fix: &str) -> Finding {
+    Finding {
+        advisory: true,
+        ..finding(check, (Some(is_fine), Level::Warning), value, limit, fix)
     }
 }
 

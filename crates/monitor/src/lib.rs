@@ -16,7 +16,7 @@ mod snapshot;
 mod table;
 mod wire;
 
-pub use checks::finding;
+pub use checks::{advice, finding};
 pub use lists::{fits, limit_of};
 pub use monitor::{ClientSource, Monitor};
 pub use settings::Settings;

@@ -11,7 +11,7 @@ use nsquorum_api::v1::{Finding, Level};
 use nsquorum_display::duration;
 use nsquorum_environment::{Environment, WallTime};
 use nsquorum_frontend::tls::ServerTls;
-use nsquorum_monitor::{Vitals, finding};
+use nsquorum_monitor::{Vitals, advice, finding};
 
 use crate::cli::ServeArgs;
 use crate::machine;
@@ -190,7 +190,22 @@ impl VitalsReader {
                 "Renew it. If the node does not use the new files, its log says why.",
             )
         });
-        certificate.into_iter().chain([scrub])
+        let authority = TLS.get().and_then(ServerTls::authority_end).map(|(name, end)| {
+            let left = end.saturating_sub(now.as_secs());
+            let value = match left {
+                0 => format!("{name} has expired"),
+                _ => format!("{name} expires in {}", duration(left as f64)),
+            };
+            let fix = "Renew or remove it in --tls-root-ca-file or --tls-cert. All that it has issued expires with it.";
+            advice(
+                "certificate_authority",
+                left > 60 * DAY_SECONDS,
+                value,
+                "more than 60 days",
+                fix,
+            )
+        });
+        certificate.into_iter().chain(authority).chain([scrub])
     }
 }
 

@@ -165,6 +165,9 @@ pub struct Finding {
     pub limit: String,
     /// What to do if it is not so.
     pub fix: String,
+    /// Whether it leaves the exit code of `doctor` as it is.
+    #[serde(default)]
+    pub advisory: bool,
 }
 
 /// What goes on in the background.

@@ -1,21 +1,21 @@
-//! TLS towards auth servers.
+//! TLS towards auth servers, and of commands towards nodes.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
-use rustls::crypto::ring;
+use rustls::client::verify_server_name;
+use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 use tokio_rustls::TlsConnector;
 use x509_cert::der::oid::db::rfc5280::ID_KP_SERVER_AUTH;
 
-use super::files::{certificates, is_pipe, store_of, system_roots};
+use super::files::{certificates, is_pipe, roots_of, system_roots};
 use super::settings::{MinVersion, TlsError, versions};
-use super::trust::verify_own_root;
+use super::trust::Roots;
 
 /// A TLS client; clones share it.
 #[derive(Clone)]
@@ -66,11 +66,7 @@ impl ClientTls {
 impl Trusted {
     fn new(roots: Vec<CertificateDer<'static>>, min_version: MinVersion) -> Result<Self, TlsError> {
         let provider = Arc::new(ring::default_provider());
-        let webpki = WebPkiServerVerifier::builder_with_provider(Arc::new(store_of(&roots)?), Arc::clone(&provider));
-        let verifier = ServerVerifier {
-            webpki: webpki.build().map_err(|error| TlsError::Root(error.to_string()))?,
-            roots: roots.clone(),
-        };
+        let verifier = ServerVerifier::new(&roots)?;
         let config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&versions(min_version))
             .map_err(TlsError::Key)?
@@ -92,11 +88,29 @@ impl Trusted {
     }
 }
 
-/// As webpki, and accepts a certificate that is itself one of the roots.
+/// Trusts the roots in a file, or without one those of the system.
+///
+/// # Errors
+/// There are none, or one in the file cannot be used.
+pub fn server_verifier(path: Option<&Path>) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
+    Ok(Arc::new(ServerVerifier::new(
+        &path.map_or_else(system_roots, certificates)?,
+    )?))
+}
+
 #[derive(Debug)]
 struct ServerVerifier {
-    webpki: Arc<WebPkiServerVerifier>,
-    roots: Vec<CertificateDer<'static>>,
+    algorithms: WebPkiSupportedAlgorithms,
+    roots: Roots,
+}
+
+impl ServerVerifier {
+    fn new(roots: &[CertificateDer<'static>]) -> Result<Self, TlsError> {
+        Ok(Self {
+            algorithms: ring::default_provider().signature_verification_algorithms,
+            roots: roots_of(roots)?,
+        })
+    }
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -105,20 +119,13 @@ impl ServerCertVerifier for ServerVerifier {
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
-        ocsp: &[u8],
+        _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        match self
-            .webpki
-            .verify_server_cert(end_entity, intermediates, name, ocsp, now)
-        {
-            Err(_) if self.roots.contains(end_entity) => {
-                verify_own_root(end_entity, ID_KP_SERVER_AUTH, now)?;
-                verify_server_name(&ParsedCertificate::try_from(end_entity)?, name)?;
-                Ok(ServerCertVerified::assertion())
-            }
-            verdict => verdict,
-        }
+        self.roots
+            .verify(end_entity, intermediates, ID_KP_SERVER_AUTH, self.algorithms.all, now)?;
+        verify_server_name(&ParsedCertificate::try_from(end_entity)?, name)?;
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -127,7 +134,7 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.webpki.verify_tls12_signature(message, certificate, signature)
+        verify_tls12_signature(message, certificate, signature, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -136,11 +143,11 @@ impl ServerCertVerifier for ServerVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.webpki.verify_tls13_signature(message, certificate, signature)
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.webpki.supported_verify_schemes()
+        self.algorithms.supported_schemes()
     }
 }
 

@@ -1,57 +1,41 @@
 //! nsqd's policies `require` and `require-verify`.
 
-use std::sync::Arc;
-
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::WebPkiClientVerifier;
+
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{DigitallySignedStruct, DistinguishedName, Error, PeerMisbehaved, RootCertStore, SignatureScheme};
+use rustls::{DigitallySignedStruct, DistinguishedName, Error, PeerMisbehaved, SignatureScheme};
 use x509_cert::der::oid::db::rfc5280::ID_KP_CLIENT_AUTH;
 
-use super::files::store_of;
+use super::files::roots_of;
 use super::settings::TlsError;
-use super::trust::{is_version_1, public_key, verify_own_root, verify_signature, verify_version_1};
+use super::trust::{Roots, public_key, verify_signature};
 
 /// Demands a certificate whose key the client has. With roots, the certificate must also lead to one of them.
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
     algorithms: WebPkiSupportedAlgorithms,
     roots: Option<Roots>,
-}
-
-#[derive(Debug)]
-struct Roots {
-    certificates: Vec<CertificateDer<'static>>,
-    store: Arc<RootCertStore>,
-    webpki: Arc<dyn ClientCertVerifier>,
+    subjects: Vec<DistinguishedName>,
 }
 
 impl ClientVerifier {
-    pub(super) fn new(
-        provider: Arc<CryptoProvider>,
-        roots: Option<&[CertificateDer<'static>]>,
-    ) -> Result<Self, TlsError> {
+    pub(super) fn new(provider: &CryptoProvider, roots: Option<&[CertificateDer<'static>]>) -> Result<Self, TlsError> {
         let algorithms = provider.signature_verification_algorithms;
-        let roots = roots.map(|certificates| {
-            let store = Arc::new(store_of(certificates)?);
-            let webpki = WebPkiClientVerifier::builder_with_provider(Arc::clone(&store), provider).build();
-            Ok(Roots {
-                certificates: certificates.to_vec(),
-                store,
-                webpki: webpki.map_err(|error| TlsError::Root(error.to_string()))?,
-            })
-        });
-        roots.transpose().map(|roots| Self { algorithms, roots })
+        let roots = roots.map(roots_of).transpose()?;
+        let subjects = roots.iter().flat_map(|roots| roots.store.subjects()).collect();
+        Ok(Self {
+            algorithms,
+            roots,
+            subjects,
+        })
     }
 }
 
 impl ClientCertVerifier for ClientVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.roots
-            .as_ref()
-            .map_or(&[], |roots| roots.webpki.root_hint_subjects())
+        &self.subjects
     }
 
     fn verify_client_cert(
@@ -63,13 +47,7 @@ impl ClientCertVerifier for ClientVerifier {
         let Some(roots) = &self.roots else {
             return Ok(ClientCertVerified::assertion());
         };
-        let verdict = match roots.webpki.verify_client_cert(end_entity, intermediates, now) {
-            Err(_) if roots.certificates.contains(end_entity) => verify_own_root(end_entity, ID_KP_CLIENT_AUTH, now),
-            Err(_) if is_version_1(end_entity) => {
-                verify_version_1(end_entity, intermediates, &roots.store, self.algorithms.all, now)
-            }
-            verdict => return verdict,
-        };
+        let verdict = roots.verify(end_entity, intermediates, ID_KP_CLIENT_AUTH, self.algorithms.all, now);
         verdict.map(|()| ClientCertVerified::assertion())
     }
 

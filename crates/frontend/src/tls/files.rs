@@ -10,7 +10,7 @@ use rustls::sign::CertifiedKey;
 use rustls::{InconsistentKeys, RootCertStore};
 
 use super::settings::TlsError;
-use super::trust::public_key;
+use super::trust::{Roots, public_key};
 
 /// Many times a system's bundle of roots.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -58,14 +58,6 @@ pub fn certified_key(certificate: &Path, key: &Path) -> Result<CertifiedKey, Tls
     Ok(CertifiedKey::new(chain, signer))
 }
 
-/// The roots in a file, or without one those of the system.
-///
-/// # Errors
-/// There are none, or one in the file cannot be used.
-pub fn root_store(path: Option<&Path>) -> Result<RootCertStore, TlsError> {
-    store_of(&path.map_or_else(system_roots, certificates)?)
-}
-
 pub(super) fn system_roots() -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let mut found = rustls_native_certs::load_native_certs();
     found.certs.retain(|root| public_key(root).is_ok());
@@ -76,12 +68,13 @@ pub(super) fn system_roots() -> Result<Vec<CertificateDer<'static>>, TlsError> {
     Ok(found.certs)
 }
 
-pub(super) fn store_of(roots: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {
+pub(super) fn roots_of(roots: &[CertificateDer<'static>]) -> Result<Roots, TlsError> {
     let mut store = RootCertStore::empty();
     for root in roots {
         store
             .add(root.clone())
             .map_err(|error| TlsError::Root(error.to_string()))?;
     }
-    Ok(store)
+    let certificates = roots.to_vec();
+    Ok(Roots { certificates, store })
 }

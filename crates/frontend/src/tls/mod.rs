@@ -10,8 +10,8 @@ mod settings;
 mod tests;
 mod trust;
 
-pub use client::ClientTls;
-pub use files::{certified_key, root_store};
+pub use client::{ClientTls, server_verifier};
+pub use files::certified_key;
 pub use server::ServerTls;
 pub use session::TlsSession;
 pub(crate) use session::common_name;

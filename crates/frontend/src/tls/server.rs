@@ -1,5 +1,6 @@
 //! The node's certificate and its clients' roots, which may be renewed while it serves.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use nsquorum_http::RenewableAcceptor;
@@ -9,11 +10,11 @@ use rustls::crypto::ring;
 use rustls::pki_types::CertificateDer;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use x509_cert::der::Decode as _;
 
 use super::client_auth::ClientVerifier;
 use super::files::{certificates, certified_key, is_pipe};
 use super::settings::{ClientAuth, TlsError, TlsSettings, versions};
+use super::trust::parse;
 
 /// A TLS server; clones share it.
 #[derive(Clone)]
@@ -77,9 +78,20 @@ impl ServerTls {
 
     /// When the certificate in use ends, in seconds since 1970; `None` if that cannot be read.
     pub fn certificate_end(&self) -> Option<u64> {
-        let certificate = x509_cert::Certificate::from_der(self.0.in_use.lock().own.cert.first()?).ok()?;
-        let end = certificate.tbs_certificate.validity.not_after;
-        Some(end.to_unix_duration().as_secs())
+        let certificate = parse(self.0.in_use.lock().own.cert.first()?).ok()?;
+        Some(certificate.validity.not_after.to_unix_duration().as_secs())
+    }
+
+    /// The name of the authority that expires first, among the clients' roots and the node's own chain, and when.
+    /// Of several certificates with one name the latest counts, because it is the renewal.
+    pub fn authority_end(&self) -> Option<(String, u64)> {
+        let (in_use, mut ends) = (self.0.in_use.lock(), BTreeMap::new());
+        let authorities = in_use.own.cert.iter().skip(1).chain(in_use.roots.iter().flatten());
+        for authority in authorities.filter_map(|encoded| parse(encoded).ok()) {
+            let end = ends.entry(authority.subject.to_string()).or_default();
+            *end = authority.validity.not_after.to_unix_duration().as_secs().max(*end);
+        }
+        ends.into_iter().min_by_key(|(_, end)| *end)
     }
 }
 
@@ -102,7 +114,7 @@ impl Contents {
         let builder = match settings.client_auth {
             ClientAuth::NotAsked => builder.with_no_client_auth(),
             ClientAuth::Any | ClientAuth::Verified => {
-                builder.with_client_cert_verifier(Arc::new(ClientVerifier::new(provider, self.roots.as_deref())?))
+                builder.with_client_cert_verifier(Arc::new(ClientVerifier::new(&provider, self.roots.as_deref())?))
             }
         };
         let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&self.own))));

@@ -135,7 +135,7 @@ impl Server {
             let config = rustls::ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
                 .with_protocol_versions(&[version])
                 .unwrap()
-                .with_root_certificates(files::store_of(&self.root.chain).unwrap())
+                .with_root_certificates(files::roots_of(&self.root.chain).unwrap().store)
                 .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(
                     client.chain.clone(),
                     key,
@@ -297,4 +297,54 @@ async fn roots_are_replaced_but_never_by_an_empty_file() {
     server.judges(&new, "welcome").await;
     server.trust(&next.pem()).unwrap();
     server.judges(&old, "BadSignature").await;
+}
+
+#[tokio::test]
+async fn a_root_is_held_to_its_time_and_its_constraints_as_an_intermediate_is() {
+    let server = Server::new(ClientAuth::Verified);
+    let cases: [(Change, &str); 8] = [
+        (PLAIN, "welcome"),
+        (
+            |params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::Any],
+            "welcome",
+        ),
+        (EXPIRED, "Expired"),
+        (EARLY, "NotValidYet"),
+        (FOR_SERVERS, "invalid peer"),
+        (|params| params.is_ca = IsCa::ExplicitNoCa, "invalid peer"),
+        (
+            |params| params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0)),
+            "invalid peer",
+        ),
+        (
+            |params| params.key_usages = vec![KeyUsagePurpose::CrlSign],
+            "InvalidPurpose",
+        ),
+    ];
+    for (change, expected) in cases {
+        for (of_root, of_middle) in [(change, PLAIN), (PLAIN, change)] {
+            let root = Party::new("top", None, &[AUTHORITY, of_root]);
+            let middle = Party::new("middle", Some(&root), &[AUTHORITY, of_middle]);
+            let issuer = Party::new("lower", Some(&middle), &[AUTHORITY]);
+            server.trust(&root.pem()).unwrap();
+            server.judges(&issuer.version_1(PLAIN), expected).await;
+            server.judges(&Party::new("client", Some(&issuer), &[]), expected).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_renewed_root_counts_beside_the_expired_one() {
+    let (server, mut root) = (
+        Server::new(ClientAuth::Verified),
+        Party::new("top", None, &[AUTHORITY, EXPIRED]),
+    );
+    let expired = server.root.pem() + &root.pem();
+    server.trust(&expired).unwrap();
+    assert_eq!(server.tls.authority_end(), Some(("CN=top".to_owned(), 978_307_200)));
+    root.params.not_after = date_time_ymd(2100, 1, 1);
+    root.chain[0] = root.params.self_signed(&root.key).unwrap().der().clone();
+    server.trust(&(expired + &root.pem())).unwrap();
+    server.judges(&Party::new("client", Some(&root), &[]), "welcome").await;
+    assert_eq!(server.tls.authority_end(), Some(("CN=top".to_owned(), 4_102_444_800)));
 }

@@ -19,7 +19,7 @@ use crate::privacy::write_for_owner_only;
 /// What `--help` says about them.
 pub(crate) const EXIT_CODES: &str = "\
 Exit codes:
-  0  no warning and no failure
+  0  no failure, and no warning but advisory ones
   1  no node answered
   3  there are warnings
   4  there are failures";
@@ -58,7 +58,8 @@ pub(crate) async fn run(args: DoctorArgs) -> anyhow::Result<Exit> {
     if let Some(file) = &args.bundle {
         save(file, &findings, nodes.as_ref()).await?;
     }
-    Ok(match findings.first().map(|finding| finding.level) {
+    let worst = findings.iter().find(|finding| !finding.advisory);
+    Ok(match worst.map(|finding| finding.level) {
         Some(Level::Failure) => Exit::Unavailable,
         Some(Level::Warning) => Exit::Degraded,
         _ => Exit::Ok,
@@ -81,6 +82,7 @@ async fn check_address(node: &Node, link: &Link) -> Finding {
         value,
         limit: "an answer on this machine".to_owned(),
         fix: "Start the node, or give it a --broadcast-address that clients reach.".to_owned(),
+        advisory: false,
     }
 }
 
@@ -97,8 +99,13 @@ fn text(findings: &[Finding]) -> String {
     let (bad, rest): (Vec<&Finding>, _) = findings.iter().partition(|finding| finding.level >= Level::Warning);
     let bad = bad.into_iter().map(|finding| {
         let on = place(finding).map(|name| format!(" on {name}")).unwrap_or_default();
+        let kind = if finding.advisory { " (advisory)" } else { "" };
         let lines = [
-            format!("{}: {}{on}", finding.level.to_string().to_uppercase(), finding.check),
+            format!(
+                "{}: {}{on}{kind}",
+                finding.level.to_string().to_uppercase(),
+                finding.check
+            ),
             format!("  found   {}", finding.value),
             format!("  wanted  {}", finding.limit),
             format!("  fix     {}", finding.fix),

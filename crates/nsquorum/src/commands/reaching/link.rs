@@ -11,7 +11,7 @@ use http_body_util::Full;
 use hyper::Request;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use nsquorum_api::v1;
-use nsquorum_frontend::tls::{certified_key, root_store};
+use nsquorum_frontend::tls::{certified_key, server_verifier};
 use nsquorum_http::{ExchangeError, Method, ServerAnswer, StatusCode, exchange};
 use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
@@ -37,11 +37,13 @@ pub(super) struct TlsFiles {
 
 impl TlsFiles {
     fn load(&self) -> anyhow::Result<Arc<ClientConfig>> {
-        let roots = root_store(self.authorities.as_deref()).context("--tls-ca must name the nodes' authorities")?;
+        let verifier =
+            server_verifier(self.authorities.as_deref()).context("--tls-ca must name the nodes' authorities")?;
         let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
         let builder = builder
             .with_safe_default_protocol_versions()?
-            .with_root_certificates(roots);
+            .dangerous()
+            .with_custom_certificate_verifier(verifier);
         Ok(Arc::new(match &self.own {
             None => builder.with_no_client_auth(),
             Some((chain, key)) => {
