@@ -49,6 +49,8 @@ pub(super) enum Request {
         event: Event,
         answer: Option<oneshot::Sender<Result<(), AdminError>>>,
     },
+    /// Writes nothing into its batch. That the batch is applied proves that this node still leads.
+    Confirmation(oneshot::Sender<()>),
 }
 
 impl Request {
@@ -59,7 +61,7 @@ impl Request {
                 verdict: Some(verdict), ..
             } => verdict.stored_count() as u64,
             Self::Publish { publish, .. } => publish.messages.len() as u64,
-            Self::Command { .. } => 0,
+            Self::Command { .. } | Self::Confirmation(_) => 0,
         }
     }
 
@@ -74,7 +76,7 @@ impl Request {
             Self::Command {
                 answer: Some(answer), ..
             } => drop(answer.send(Err(admin))),
-            Self::Command { answer: None, .. } => {}
+            Self::Command { answer: None, .. } | Self::Confirmation(_) => {}
         }
     }
 }
@@ -184,6 +186,7 @@ impl BatchContent {
         for request in &self.requests {
             match request {
                 Request::Command { event, .. } => builder.push_event(event),
+                Request::Confirmation(_) => {}
                 Request::Publish {
                     publish,
                     verdict: Some(verdict),

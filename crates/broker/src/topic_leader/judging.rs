@@ -1,8 +1,8 @@
 //! Which messages of a publish are new.
 //!
-//! A key is known if the index has it, or if this leader has admitted it and the index may not show it yet. A publish
-//! that repeats a key of the second kind is never answered on hope: it goes through the pipeline behind the first one,
-//! without those messages. Its batch counts only if the first one's does. A leader that ends forgets all verdicts.
+//! A key is known if the index has it, or if this leader has admitted it and the index may not show it yet. Every
+//! verdict rides through the pipeline, also one that stores nothing: only an applied batch proves that this node still
+//! led, and that the first publish of a key is stored. A leader that ends forgets all verdicts.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,9 +13,9 @@ use nsquorum_topic::{Key, MessageIds, Seq, SessionVerdict, TopicState};
 use super::batch_content::Verdict;
 use super::examining::{Examination, Examined, ExaminedPublish};
 use super::pipeline::Pipeline;
-use crate::publish::{PublishError, PublishResult, Receipt};
+use crate::publish::{PublishError, Receipt};
 use crate::stats::KeyCounts;
-use crate::topic_input::{Publish, PublishAnswer};
+use crate::topic_input::Publish;
 
 /// One examination takes publishes until they have so many bytes, so that the first of them do not wait long.
 const EXAMINED_BYTES_MAX: usize = 1 << 20;
@@ -103,42 +103,29 @@ impl Judging {
         }
     }
 
-    /// Judges the first publish that waits in the pipeline. Returns its answer if that needs no entry.
-    pub(super) fn judge(
-        &mut self,
-        examined: ExaminedPublish,
-        pipeline: &mut Pipeline,
-        known: &Known<'_>,
-    ) -> Option<(PublishAnswer, PublishResult)> {
-        let publish = pipeline.to_judge().next()?;
+    /// Judges the first publish that waits in the pipeline.
+    pub(super) fn judge(&mut self, examined: ExaminedPublish, pipeline: &mut Pipeline, known: &Known<'_>) {
+        let Some(publish) = pipeline.to_judge().next() else {
+            return;
+        };
         let origin = publish.messages.first().and_then(|message| message.origin);
         let is_stored = origin.is_some_and(|origin| known.state.session_verdict(&origin) == SessionVerdict::Stored);
-        let (verdict, awaited) = match examined {
-            examined if is_stored => (Verdict::only(Ok(known.receipt_of_stored(examined))), None),
+        let verdict = match examined {
+            examined if is_stored => Verdict::only(Ok(known.receipt_of_stored(examined))),
             _ if publish.only.is_some() && refuses_one_channel(known.state) => {
-                (Verdict::only(Err(PublishError::TopicHasSettings)), None)
+                Verdict::only(Err(PublishError::TopicHasSettings))
             }
-            Err(why) => (Verdict::only(Err(why.into())), None),
+            Err(why) => Verdict::only(Err(why.into())),
             Ok(examined) => self.verdict(publish, examined, pipeline.admitted_end(), known),
         };
-        if verdict.stored_count() > 0 || awaited >= Some(known.state.next_seq()) {
-            pipeline.judged(verdict);
-            return None;
-        }
-        pipeline.withdraw().map(|publish| (publish.answer, verdict.result))
+        pipeline.judged(verdict);
     }
 
-    /// With the highest number of an earlier message that the verdict rests on. New messages begin at `begin`.
-    fn verdict(
-        &mut self,
-        publish: &Publish,
-        examined: Vec<Examined>,
-        begin: Seq,
-        known: &Known<'_>,
-    ) -> (Verdict, Option<Seq>) {
+    /// New messages begin at `begin`.
+    fn verdict(&mut self, publish: &Publish, examined: Vec<Examined>, begin: Seq, known: &Known<'_>) -> Verdict {
         let settings = known.state.settings();
         let (mut keys, mut new) = (Vec::with_capacity(examined.len()), BTreeMap::new());
-        let (mut next, mut first, mut awaited) = (begin, None, None);
+        let (mut next, mut first) = (begin, None);
         let (mut counts, mut is_checked) = (self.counts, true);
         for (message, examined) in publish.messages.iter().zip(examined) {
             let body = (message.body.len(), message.crc32c);
@@ -156,17 +143,13 @@ impl Judging {
                 continue;
             };
             if holder.body != body && !settings.ignores_conflicts() {
-                return match holder.seq < begin {
-                    true => (
-                        Verdict::only(Err(PublishError::KeyReused(known.id(holder.seq)))),
-                        Some(holder.seq),
-                    ),
-                    false => (Verdict::only(Err(PublishError::KeyReusedWithin)), None),
-                };
+                return Verdict::only(Err(match holder.seq < begin {
+                    true => PublishError::KeyReused(known.id(holder.seq)),
+                    false => PublishError::KeyReusedWithin,
+                }));
             }
             counts.duplicates += 1;
             counts.ignored_conflicts += u64::from(holder.body != body);
-            awaited = awaited.max(Some(holder.seq));
             keys.push(None);
         }
         let duplicates = u32::try_from(counts.duplicates - self.counts.duplicates).unwrap_or(u32::MAX);
@@ -177,7 +160,7 @@ impl Judging {
             duplicates,
         };
         let result = Ok(first.filter(|_| is_checked).map_or(Receipt::Unchecked, checked));
-        (Verdict { keys, result }, awaited)
+        Verdict { keys, result }
     }
 
     fn remember(&mut self, new: BTreeMap<Key, Holder>) {

@@ -134,6 +134,22 @@ impl Pipeline {
         self.unjudged.push_back(request);
     }
 
+    /// Refuses a publish by the topic's state, once a batch has proved that the state was current.
+    pub(super) fn refuse(&mut self, publish: Publish, why: PublishError) {
+        let mut request = self.counted(publish);
+        if let Request::Publish { verdict, .. } = &mut request {
+            *verdict = Some(Box::new(Verdict::only(Err(why))));
+        }
+        self.requests.push_back(request);
+    }
+
+    /// Resolves when a majority has stored a batch that is proposed after this call.
+    pub(super) fn confirm(&mut self) -> oneshot::Receiver<()> {
+        let (sender, confirmed) = oneshot::channel();
+        self.requests.push_back(Request::Confirmation(sender));
+        confirmed
+    }
+
     fn counted(&mut self, publish: Publish) -> Request {
         // The row of each message counts, too: a million bodies of one byte are an entry of 29 MB.
         let bytes = publish
@@ -235,7 +251,7 @@ impl Pipeline {
             for request in std::mem::take(queue) {
                 match request {
                     Request::Publish { publish, .. } => publishes.push(publish),
-                    command @ Request::Command { .. } => queue.push_back(command),
+                    other => queue.push_back(other),
                 }
             }
         }
@@ -295,7 +311,7 @@ impl Pipeline {
             .chain(&self.unjudged)
             .any(|request| match request {
                 Request::Command { event, .. } => is_it(event),
-                Request::Publish { .. } => false,
+                Request::Publish { .. } | Request::Confirmation(_) => false,
             })
     }
 
@@ -454,6 +470,7 @@ impl Pipeline {
                     has_some_for_one |= publish.only.is_some();
                     (*bytes, false, false)
                 }
+                Request::Confirmation(_) => (0, false, false),
                 Request::Command { event, .. } => (
                     if matches!(
                         event,
@@ -558,6 +575,7 @@ impl Pipeline {
                         }),
                     }
                 }
+                Request::Confirmation(confirmed) => _ = confirmed.send(()),
                 Request::Command { event, answer } => {
                     self.creating -= usize::from(creates_channel(&event));
                     if matches!(event, Event::Configure { .. }) {

@@ -27,7 +27,10 @@ impl TopicLeader {
         match self.publish_refusal(&publish) {
             None if has_keys => self.pipeline.publish_unjudged(publish),
             None => self.pipeline.publish(publish),
-            Some(why) => self.answer_publish(publish.answer, Err(why)),
+            Some(why @ (PublishError::DiskFull | PublishError::TooManyDeferred)) => {
+                self.answer_publish(publish.answer, Err(why))
+            }
+            Some(why) => self.pipeline.refuse(publish, why),
         }
     }
 
@@ -57,9 +60,8 @@ impl TopicLeader {
             ids: &self.context.ids,
             age,
         };
-        let judge = |examined| self.judging.judge(examined, &mut self.pipeline, &known);
-        for (answer, result) in examined.into_iter().filter_map(judge).collect::<Vec<_>>() {
-            self.answer_publish(answer, result);
+        for examined in examined {
+            self.judging.judge(examined, &mut self.pipeline, &known);
         }
         ControlFlow::Continue(())
     }
@@ -81,8 +83,7 @@ impl TopicLeader {
             return Some(PublishError::DiskFull);
         }
         if let Some(why) = publish.only.as_ref().and_then(|only| self.refusal_for_one(only)) {
-            // If this node may not lead any more, the actual leader may be able to store it.
-            return Some(if self.is_confirmed { why } else { PublishError::TimedOut });
+            return Some(why);
         }
         let deferred = publish.messages.iter().filter(|message| message.defer_ms > 0).count() as u64;
         (deferred > 0 && !self.may_defer(deferred)).then_some(PublishError::TooManyDeferred)

@@ -47,6 +47,7 @@ enum Awaited {
 #[derive(Debug)]
 struct Asked {
     work: Work,
+    is_change: bool,
     asker: Asker,
     deadline: Monotonic,
     awaited: Awaited,
@@ -61,6 +62,8 @@ pub(super) struct Operations {
     asked: VecDeque<Asked>,
     /// For other nodes.
     answers: Vec<(SessionId, u64, OperationResult)>,
+    /// Answers that wait until a majority has confirmed this leader.
+    unconfirmed: Vec<(oneshot::Receiver<()>, Asker, OperationResult)>,
     has_more: bool,
 }
 
@@ -73,6 +76,7 @@ impl Operations {
             );
         }
         self.asked.push_back(Asked {
+            is_change: !matches!(operation, Operation::ShowSettings | Operation::Messages(_)),
             work: Work::New(operation),
             asker,
             deadline: now + TIME_MAX,
@@ -114,6 +118,13 @@ impl Operations {
     /// Goes on until something has to be waited for. Returns what is to be read for that.
     pub(super) fn step(&mut self, leader: &mut Leader<'_>) -> Option<ReaderJob> {
         self.has_more = false;
+        let confirmed: Vec<_> = self
+            .unconfirmed
+            .extract_if(.., |(confirmed, ..)| confirmed.try_recv().is_ok())
+            .collect();
+        for (_, asker, result) in confirmed {
+            self.answer(asker, result);
+        }
         loop {
             let asked = self.asked.front_mut()?;
             let applied = match &mut asked.awaited {
@@ -148,8 +159,11 @@ impl Operations {
                 Ok(Next::Answer(body)) => Ok(body),
                 Err(error) => Err(error),
             };
-            let asker = self.asked.pop_front()?.asker;
-            self.answer(asker, result);
+            let asked = self.asked.pop_front()?;
+            match asked.is_change {
+                true => self.unconfirmed.push((leader.pipeline.confirm(), asked.asker, result)),
+                false => self.answer(asked.asker, result),
+            }
         }
     }
 }

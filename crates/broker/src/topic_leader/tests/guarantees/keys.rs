@@ -263,3 +263,17 @@ fn a_key_whose_proposal_was_refused_on_a_full_disk_is_new_again() {
     assert_eq!(rig.try_publish("b a", 0), checked(1, 0));
     assert_eq!(rig.try_publish("a", 0), checked(2, 1));
 }
+
+#[test]
+fn a_duplicate_or_a_conflict_is_answered_only_after_a_majority_has_confirmed_the_leader() {
+    let mut rig = Rig::new(DEDUP);
+    rig.publish("a");
+    for (words, is_ok) in [("a", true), ("a/x/other", false)] {
+        let mut answer = rig.start_publish(words, 0);
+        rig.propose();
+        assert!(answer.try_recv().is_err(), "{words}");
+        rig.settle();
+        assert_eq!(answer.try_recv().unwrap().is_ok(), is_ok);
+    }
+    assert_eq!(rig.stored(), "a");
+}
