@@ -21,6 +21,8 @@ const READY: u32 = 100;
 const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// After a lost connection the command goes on at any node that answers within this time.
 const WITHOUT_NODE_MAX: Duration = Duration::from_secs(60);
+/// After SIGINT, for the messages that are under way.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Between two rounds over all nodes.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -74,7 +76,10 @@ pub(crate) async fn run(args: TailArgs) -> anyhow::Result<()> {
     let mut out = std::io::stdout();
     tokio::select! {
         ended = tail.print(&mut out) => ended?,
-        interrupted = tokio::signal::ctrl_c() => interrupted.context("cannot wait for SIGINT")?,
+        interrupted = tokio::signal::ctrl_c() => {
+            interrupted.context("cannot wait for SIGINT")?;
+            tail.print_received(&mut out).await?;
+        }
     }
     match tail.consumer {
         Some(consumer) => consumer.close().await.context("the connection did not end cleanly"),
@@ -153,6 +158,16 @@ impl Tail {
         Ok(())
     }
 
+    /// Stops the deliveries, and prints those that are under way.
+    async fn print_received(&mut self, out: &mut impl Write) -> anyhow::Result<()> {
+        if self.consumer.as_ref().is_some_and(|consumer| consumer.cls().is_ok())
+            && let Ok(printed) = tokio::time::timeout(CLOSE_TIMEOUT, self.print_until_lost(out)).await
+        {
+            printed?;
+        }
+        Ok(())
+    }
+
     async fn has_no_channel(&self) -> anyhow::Result<bool> {
         let settings: TopicSettings = parse(&ask(&self.peek_at, &self.topic, Operation::ShowSettings).await?)?;
         Ok(settings.channels.is_empty())
@@ -195,6 +210,10 @@ impl Tail {
                         return Ok(None);
                     }
                     self.left -= 1;
+                    // Before the FIN makes room: a message that is received and not printed loses an attempt.
+                    if let Ok(left @ ..READY) = u32::try_from(self.left) {
+                        drop(consumer.set_rdy(left));
+                    }
                     // On a lost connection the next event says so, and the message comes again.
                     drop(consumer.fin(message.id));
                 }
