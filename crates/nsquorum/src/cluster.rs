@@ -32,7 +32,7 @@ use crate::cli::ServeArgs;
 use crate::descriptors::DescriptorShares;
 use crate::peer_port;
 use crate::privacy::read_cluster_secret;
-use crate::retiring::{retire_when_outdated, retire_when_outgrown, retire_when_sought};
+use crate::retiring::{retire_now, retire_when_outdated, retire_when_outgrown, retire_when_sought};
 use crate::stopped::Stopped;
 use crate::systemd;
 
@@ -102,6 +102,34 @@ impl PeerSetup {
         let others: BTreeSet<&String> = addresses.into_iter().filter(|other| **other != self.address).collect();
         links.set_peers(others.into_iter().map(PeerAddress::seed).collect());
         links
+    }
+
+    /// Retires the directory if its node still answers at the address that the cluster knows it by. Copies of a
+    /// majority of the disks would otherwise admit each other.
+    pub(crate) async fn retire_if_copy(&self, peering: &Peering, cluster: &ClusterNode) {
+        let own = peering.links.local();
+        let at_founding = peering.known.iter().find(|member| member.node == own.node.get());
+        let recorded = cluster.metadata().borrow().address_of(own.node).cloned();
+        let recorded = recorded.or_else(|| Some(at_founding?.address.clone()));
+        let Some(recorded) = recorded.filter(|recorded| *recorded != self.address && !peering.has_no_peers) else {
+            return;
+        };
+        // As a stranger, so that the question does not count as a start of this node.
+        let stranger = PeerIdentity {
+            cluster: None,
+            node: NodeId::new(self.environment.random.next()),
+            ..own
+        };
+        let there = self
+            .links(stranger, KnownIncarnations::default())
+            .who_is_at(&recorded)
+            .await;
+        if there.is_some_and(|there| (there.cluster, there.node) == (own.cluster, own.node)) {
+            retire_now(
+                &peering.directory,
+                format!("its node still runs at {recorded}, so this is a copy"),
+            );
+        }
     }
 
     /// The same socket again: whoever dials meanwhile waits in its queue.

@@ -192,8 +192,8 @@ impl Node {
                 let cluster = ClusterNode::start(consensus, host).await?;
                 (Arc::new(cluster), None)
             }
-            Some(peers) => {
-                let peering = peers.peering(store.path(), store.identity())?;
+            Some(setup) => {
+                let peering = setup.peering(store.path(), store.identity())?;
                 let directory = store.path().to_owned();
                 broker.link(peering.links(), settings.publish_timeout);
                 monitor.link(peering.links());
@@ -207,6 +207,7 @@ impl Node {
                     }),
                 };
                 let cluster = ClusterNode::join(consensus, peers, host).await?;
+                setup.retire_if_copy(&peering, &cluster).await;
                 cluster.meet_peers(peering.place());
                 (Arc::new(cluster), Some(peering))
             }

@@ -18,7 +18,7 @@ type Metadata = watch::Receiver<Arc<MetadataState>>;
 pub(crate) async fn retire_when_outdated(links: Arc<GrpcLinks>, directory: PathBuf) {
     let by = links.outdated().await;
     let why = format!(
-        "node {} has seen a later start of it, so this is an older copy of its directory",
+        "node {} has seen a later start of it, or still hears another, so this is an older copy of its directory",
         by.node
     );
     retire_now(&directory, why);

@@ -188,12 +188,28 @@ impl Core {
         match (own.cluster, peer.cluster) {
             (Some(_), Some(_)) if self.has_removed(peer.node) => Err(Rejection::Removed),
             (Some(_), Some(_)) if !self.may_be_member(peer.node) => Err(Rejection::NotAMember),
+            (Some(_), Some(_)) if self.still_runs_elsewhere(peer).await => Err(Rejection::OldIncarnation),
             (_, Some(_)) => known.admit(peer).await,
             // A node that had a cluster never looks for one again.
             (Some(_), None) if known.has_seen(peer.node) => Err(Rejection::OldIncarnation),
             // It has promised nothing to anybody yet, and is only told which cluster there is.
             (_, None) => Ok(()),
         }
+    }
+
+    /// Whether an earlier incarnation of the peer stays linked for longer than a dead process can. The peer then runs
+    /// on a copy of a running node's disk. Counting short waits keeps a pause of this process out of that time.
+    async fn still_runs_elsewhere(&self, peer: PeerIdentity) -> bool {
+        const LOOKS_PER_SILENCE: u32 = 20;
+        let incoming = self.incoming.lock().get(&peer.node).cloned();
+        for _ in 0..LOOKS_PER_SILENCE * 3 / 2 {
+            let linked = incoming.as_ref().and_then(|incoming| incoming.linked());
+            if linked.is_none_or(|linked| linked >= peer.incarnation) {
+                return false;
+            }
+            tokio::time::sleep(self.options.silence_max / LOOKS_PER_SILENCE).await;
+        }
+        true
     }
 
     pub(super) fn has_removed(&self, node: NodeId) -> bool {

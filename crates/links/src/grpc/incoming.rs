@@ -89,6 +89,17 @@ impl Incoming {
         Ok(end)
     }
 
+    /// The incarnation that is linked, as a member.
+    pub(super) fn linked(&self) -> Option<NodeIncarnation> {
+        let identity = self
+            .connection
+            .lock()
+            .as_ref()
+            .filter(|link| link.parts == Parts::Both)?
+            .identity;
+        identity.cluster.map(|_| identity.incarnation)
+    }
+
     /// A frame came. Dropped if the connection is not the present one any more.
     pub(super) fn frame(
         &self,

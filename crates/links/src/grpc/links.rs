@@ -17,6 +17,7 @@ use tracing::warn;
 
 use super::answer::PeerService;
 use super::core::Core;
+use super::dial::dial;
 use super::dialler::Dialler;
 use super::listening::Listening;
 use super::options::GrpcOptions;
@@ -67,6 +68,14 @@ impl GrpcLinks {
     /// Ends all links in good order, and stops listening. They do not come back.
     pub fn stop(&self) {
         self.core.stop.cancel();
+    }
+
+    /// Who answers at an address. The links need not have started.
+    pub async fn who_is_at(&self, address: &str) -> Option<PeerIdentity> {
+        Box::pin(dial(&self.core, address, None))
+            .await
+            .ok()
+            .map(|link| link.peer)
     }
 
     /// Resolves when a peer has proved that it knows a later incarnation of this node: the directory is an older copy,

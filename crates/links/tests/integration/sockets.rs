@@ -284,3 +284,35 @@ async fn releases_that_are_too_far_apart_are_told_which_to_upgrade() {
     assert!(refused.to_string().contains("upgrade the peer first"));
     assert!(old.diary.events().is_empty());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_later_start_is_a_copy_while_the_present_one_stays_linked() {
+    let member = |node, start| PeerIdentity {
+        cluster: Some(ClusterId::new([1; 16])),
+        node,
+        incarnation: NodeIncarnation::of_start(start, 1),
+    };
+    let options = || GrpcOptions {
+        silence_max: Duration::from_secs(3),
+        handshake_timeout: Duration::from_secs(60),
+        ..options()
+    };
+    let one = start_as(member(ONE, 1), bind(), options(), Vec::new()).await;
+    let start = |start| {
+        start_as(
+            member(TWO, start),
+            bind(),
+            options(),
+            vec![PeerAddress::of(ONE, one.address.to_string())],
+        )
+    };
+    let mut original = start(1).await;
+    original.until_up(ONE).await;
+    let mut copy = start(5).await;
+    copy.until_down(ONE, Evidence::Rejected(Rejection::OldIncarnation))
+        .await;
+    assert!(original.state(ONE).unwrap().epoch().is_some());
+    copy.kill();
+    original.kill();
+    start(2).await.until_up(ONE).await;
+}
