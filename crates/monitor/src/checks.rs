@@ -10,7 +10,7 @@ use nsquorum_display::{bytes, counted, duration};
 use nsquorum_ids::NodeId;
 
 use crate::problems::listed;
-use crate::snapshot::Snapshot;
+use crate::snapshot::{SOLE_SEED_ADVICE, Snapshot};
 
 const DAY_SECONDS: f64 = 86_400.0;
 const SYNC_SECONDS_MAX: f64 = 0.02;
@@ -54,6 +54,16 @@ impl Snapshot {
     pub fn checks(&self) -> Vec<Finding> {
         let mut findings = self.cluster_checks();
         findings.extend(self.use_checks());
+        findings.extend(self.sole_seed().map(|node| {
+            let value = format!("{} is the only seed", self.name_of(node).name);
+            advice(
+                "sole_seed",
+                false,
+                value,
+                "no member that can found a cluster alone",
+                SOLE_SEED_ADVICE,
+            )
+        }));
         for node in &self.nodes {
             let of_node = |finding| Finding {
                 node: Some(node.node.clone()),

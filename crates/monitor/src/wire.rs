@@ -33,6 +33,9 @@ pub struct Vitals {
     pub limits: String,
     /// Its checks of its machine and its flags.
     pub findings: Vec<Finding>,
+    /// Whether `--cluster-seeds` names this node alone.
+    #[serde(default)]
+    pub is_sole_seed: bool,
 }
 
 /// A client, with what its topic's leader knows it by.

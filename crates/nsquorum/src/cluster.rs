@@ -260,6 +260,7 @@ impl PeerSetup {
             incarnations,
             directory: directory.to_owned(),
             has_no_peers,
+            is_sole_seed: self.beginning.seeds.iter().eq([&self.address]),
             named: self.beginning.join.clone(),
             address: self.address.clone(),
             known: members.clone(),
@@ -300,6 +301,8 @@ pub(crate) struct Peering {
     incarnations: KnownIncarnations,
     directory: PathBuf,
     has_no_peers: bool,
+    /// Whether `--cluster-seeds` names this node alone.
+    pub(crate) is_sole_seed: bool,
     /// The addresses of `--join`.
     named: BTreeSet<String>,
     address: String,

@@ -53,7 +53,18 @@ pub struct Snapshot {
     pub nodes: Vec<Node>,
 }
 
+pub(crate) const SOLE_SEED_ADVICE: &str = "On that node replace --cluster-seeds and --cluster-expect by --join with the \
+    peer addresses of the others, or name at least one more node in --cluster-seeds.";
+
 impl Snapshot {
+    /// The node that a cluster has grown from, if its flags still let it found a cluster alone.
+    pub(crate) fn sole_seed(&self) -> Option<NodeId> {
+        let Sources { status, table, .. } = &self.sources;
+        let is_sole_seed = |node: &NodeId| table.nodes.get(node).is_some_and(|entry| entry.vitals.is_sole_seed);
+        let mut nodes = status.nodes.iter().map(|node| node.node);
+        nodes.find(is_sole_seed).filter(|_| status.nodes.len() > 1)
+    }
+
     /// `local` names the channels of a group as this node's replica has them.
     pub(crate) fn of(sources: Sources, local: impl Fn(GroupId) -> Arc<[ChannelName]>) -> Self {
         let Sources {
@@ -144,6 +155,13 @@ impl Snapshot {
         problems.extend(own_warnings.iter().map(|(text, advice)| {
             let text = format!("{} {text}", name(status.asked.node));
             problem(ProblemCode::NodeSetup, Severity::Warning, text, advice)
+        }));
+        problems.extend(self.sole_seed().map(|node| {
+            let text = format!(
+                "{} is the only seed, so with an empty disk it could begin a cluster of its own",
+                name(node)
+            );
+            problem(ProblemCode::NodeSetup, Severity::Warning, text, SOLE_SEED_ADVICE)
         }));
         problems.extend(of_queues);
         problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));

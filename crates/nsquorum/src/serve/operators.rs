@@ -10,6 +10,7 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use nsquorum_environment::{Environment, run_long};
 use nsquorum_frontend::{AuditTrail, FrontendConfig};
 use nsquorum_http::{Operators, StopSignal, Tokens};
+use nsquorum_monitor::Vitals;
 use parking_lot::Mutex;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio::task::JoinSet;
@@ -130,9 +131,17 @@ pub(super) fn watch(
         VitalsReader::new(args, node.reserve_bytes(), prometheus, environment.clone())
     });
     let reader = Arc::new(Mutex::new(reader));
+    let is_sole_seed = node.peering().is_some_and(|peering| peering.is_sole_seed);
     let vitals = move || {
         let (reader, environment) = (Arc::clone(&reader), environment.clone());
-        async move { environment.run_blocking(move || reader.lock().read()).await }
+        async move {
+            environment
+                .run_blocking(move || Vitals {
+                    is_sole_seed,
+                    ..reader.lock().read()
+                })
+                .await
+        }
     };
     let expiring = async move {
         if let Some(trail) = trail {
