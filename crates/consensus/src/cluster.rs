@@ -43,7 +43,17 @@ pub enum PlacementChange {
 /// The cluster, seen from one of its nodes.
 pub trait Cluster: Send + Sync {
     /// Creates a topic, unless it exists. Resolves when the creation is on a majority's disks.
-    fn create_topic(&self, name: TopicName) -> BoxFuture<'static, Result<(), ConsensusError>>;
+    fn create_topic(&self, name: TopicName) -> BoxFuture<'static, Result<(), ConsensusError>> {
+        self.create_topic_once(name, None)
+    }
+
+    /// The same for an administrator. `request`, here and below, is an id under which the change takes effect at most
+    /// once. It needs [`Event::REQUESTS_LEVEL`](nsquorum_topic::Event::REQUESTS_LEVEL).
+    fn create_topic_once(
+        &self,
+        name: TopicName,
+        request: Option<u64>,
+    ) -> BoxFuture<'static, Result<(), ConsensusError>>;
 
     /// Deletes a topic whose group has applied its deletion; `last_seq` is the last number that it used.
     fn delete_topic(
@@ -64,7 +74,7 @@ pub trait Cluster: Send + Sync {
     ) -> BoxFuture<'static, Result<(), ConsensusError>>;
 
     /// Notes what a node is to be from now on. The rest follows by itself.
-    fn change_node(&self, change: NodeChange) -> BoxFuture<'static, Result<(), ConsensusError>>;
+    fn change_node(&self, change: NodeChange, request: Option<u64>) -> BoxFuture<'static, Result<(), ConsensusError>>;
 
     /// Notes where the replicas of a topic should be, if it still is this group. They are moved by whoever leads it.
     fn place_topic(
@@ -72,6 +82,7 @@ pub trait Cluster: Send + Sync {
         topic: TopicName,
         group: GroupId,
         change: PlacementChange,
+        request: Option<u64>,
     ) -> BoxFuture<'static, Result<(), ConsensusError>>;
 
     /// Resolves when everything that was in the metadata before this was called is applied here.

@@ -19,12 +19,13 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Creates the topic unless it exists.
 pub(crate) async fn create_topic(
     name: TopicName,
+    request: Option<u64>,
     sources: StatusSources,
     commands: Commands,
 ) -> Result<(), ConsensusError> {
     for _ in 0..LOOKS_MAX {
         if let Some(command) = command_for(&name, &sources) {
-            return commands.submit(command).await;
+            return commands.submit(command.once(request)).await;
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }

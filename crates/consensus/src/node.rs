@@ -473,8 +473,12 @@ impl ClusterNode {
 }
 
 impl Cluster for ClusterNode {
-    fn create_topic(&self, name: TopicName) -> BoxFuture<'static, Result<(), ConsensusError>> {
-        Box::pin(create_topic(name, self.status.clone(), self.commands.clone()))
+    fn create_topic_once(
+        &self,
+        name: TopicName,
+        request: Option<u64>,
+    ) -> BoxFuture<'static, Result<(), ConsensusError>> {
+        Box::pin(create_topic(name, request, self.status.clone(), self.commands.clone()))
     }
 
     fn delete_topic(
@@ -505,17 +509,17 @@ impl Cluster for ClusterNode {
         })
     }
 
-    fn change_node(&self, change: NodeChange) -> BoxFuture<'static, Result<(), ConsensusError>> {
+    fn change_node(&self, change: NodeChange, request: Option<u64>) -> BoxFuture<'static, Result<(), ConsensusError>> {
         let drain = |node: NodeId, drains| MetadataCommand::DrainNode {
             node: node.get(),
             drains,
         };
         match change {
-            NodeChange::Drain(node) => self.command(drain(node, true)),
-            NodeChange::Remove(node) => self.command(MetadataCommand::RemoveNode { node: node.get() }),
+            NodeChange::Drain(node) => self.command(drain(node, true).once(request)),
+            NodeChange::Remove(node) => self.command(MetadataCommand::RemoveNode { node: node.get() }.once(request)),
             NodeChange::Undrain(node) => {
                 let was_draining = self.metadata.borrow().is_draining(node);
-                let undrained = self.command(drain(node, false));
+                let undrained = self.command(drain(node, false).once(request));
                 let (commands, metadata) = (self.commands.clone(), self.metadata.clone());
                 Box::pin(async move {
                     undrained.await?;
@@ -534,9 +538,10 @@ impl Cluster for ClusterNode {
         topic: TopicName,
         group: GroupId,
         change: PlacementChange,
+        request: Option<u64>,
     ) -> BoxFuture<'static, Result<(), ConsensusError>> {
         let (name, group) = (topic.as_str().to_owned(), group.get());
-        self.command(match change {
+        let command = match change {
             PlacementChange::Count(replicas) => MetadataCommand::SetReplicas { name, group, replicas },
             PlacementChange::Nodes(nodes) => MetadataCommand::PlaceTopic {
                 name,
@@ -544,7 +549,8 @@ impl Cluster for ClusterNode {
                 nodes: nodes.into_iter().map(NodeId::get).collect(),
                 is_by_hand: true,
             },
-        })
+        };
+        self.command(command.once(request))
     }
 
     fn catch_up(&self) -> BoxFuture<'static, Result<(), ConsensusError>> {

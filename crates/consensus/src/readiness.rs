@@ -160,6 +160,7 @@ mod tests {
             incomplete: 0,
             usual_replicas: 3,
             refused_leaders: Vec::new(),
+            is_partial: false,
         };
         let judge = |of_metadata: &[u64], of_topic: &[u64], behind| {
             let status = status(of_metadata, of_topic, behind);

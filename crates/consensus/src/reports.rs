@@ -61,6 +61,8 @@ pub(crate) struct NodeReport {
     pub(crate) led: Vec<GroupReport>,
     /// Its own replicas that are damaged or have stopped.
     pub(crate) faults: Vec<(GroupId, ReplicaFault)>,
+    /// Itself and the nodes that answer it. Earlier releases name none.
+    pub(crate) heard: Vec<NodeId>,
 }
 
 /// The voting replicas of a group that this node leads.
@@ -110,5 +112,6 @@ pub(crate) fn report_of_this_node(registry: &GroupRegistry, quorum: &QuorumClock
     NodeReport {
         led: led.collect(),
         faults: registry.faults().for_report(),
+        heard: quorum.answering(),
     }
 }

@@ -66,6 +66,9 @@ pub struct ClusterStatus {
     pub usual_replicas: usize,
     /// The groups whose leader the asked node refuses, because it lacks entries that this node knows to be committed.
     pub refused_leaders: Vec<GroupId>,
+    /// Whether a node that has not answered may be alive, because another one hears it. It may lead what seems to have
+    /// no leader.
+    pub is_partial: bool,
 }
 
 impl ClusterStatus {
@@ -393,6 +396,10 @@ impl StatusSources {
             incomplete: state.incomplete_topics(),
             usual_replicas: state.usual_replicas(),
             refused_leaders: self.refused_leaders(),
+            is_partial: reports.iter().filter_map(|(_, report)| report.as_ref()).any(|report| {
+                let may_hear = |node: &NodeId| report.heard.is_empty() || report.heard.contains(node);
+                members.iter().any(|node| may_hear(node) && !answered(*node))
+            }),
         }
     }
 }
@@ -500,6 +507,7 @@ mod tests {
 
     fn led(report: GroupReport) -> Option<NodeReport> {
         Some(NodeReport {
+            heard: Vec::new(),
             led: vec![report],
             faults: Vec::new(),
         })
@@ -512,6 +520,7 @@ mod tests {
     #[test]
     fn a_damaged_replica_is_named_and_is_not_in_sync() {
         let damaged = NodeReport {
+            heard: Vec::new(),
             led: Vec::new(),
             faults: vec![
                 (GROUP, ReplicaFault::Unreadable),
@@ -560,6 +569,7 @@ mod tests {
             incomplete: 0,
             usual_replicas: 3,
             refused_leaders: Vec::new(),
+            is_partial: false,
         }
     }
 
@@ -607,10 +617,12 @@ mod tests {
         let damage = vec![(GROUP, ReplicaFault::Unreadable)];
         for (of_third, is_needed) in [(Vec::new(), false), (damage.clone(), true)] {
             let of_leader = NodeReport {
+                heard: Vec::new(),
                 led: vec![report(6, true, [None, Some(20), Some(20)])],
                 faults: damage.clone(),
             };
             let of_third = NodeReport {
+                heard: Vec::new(),
                 led: Vec::new(),
                 faults: of_third,
             };

@@ -208,10 +208,15 @@ impl Channel {
 
     /// How many numbers below `end` are unfinished; `end` is normally [`crate::TopicState::readable_end`].
     pub fn unfinished_below(&self, end: Seq) -> u64 {
+        SeqRange::until(Seq::default(), end).map_or(0, |range| self.unfinished_in(range))
+    }
+
+    pub(crate) fn unfinished_in(&self, range: SeqRange) -> u64 {
         if let Some(dead) = &self.dead {
-            return SeqRange::until(Seq::default(), end).map_or(0, |range| dead.numbers().count_in(range));
+            return dead.numbers().count_in(range);
         }
-        SeqRange::until(self.floor, end).map_or(0, |range| range.count() - self.finished.count_in(range))
+        SeqRange::new(self.floor.max(range.first()), range.last())
+            .map_or(0, |range| range.count() - self.finished.count_in(range))
     }
 
     /// The first number from `seq` on that is not finished. May be a number that has not reached the channel.

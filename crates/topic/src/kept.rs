@@ -76,6 +76,15 @@ impl Kept {
         expired.last().map_or(self.from, |slice| slice.end)
     }
 
+    /// The number from which on no message has this age at this time.
+    pub(crate) fn may_be_older_below(&self, age: Duration, time: LogTime) -> Seq {
+        let older = self
+            .slices
+            .iter()
+            .take_while(|slice| slice.began + age <= self.age_at(time));
+        older.last().map_or(self.from, |slice| slice.end)
+    }
+
     /// Messages up to `end` were stored.
     pub(crate) fn store(&mut self, end: Seq, span: Duration, now: LogTime) {
         let (age, is_full) = (self.age_at(now), self.slices.len() >= SLICES_MAX);

@@ -83,6 +83,13 @@ impl QuorumClock {
         self.is_me(node) || self.is_live(node)
     }
 
+    /// This node and its live peers.
+    pub(crate) fn answering(&self) -> Vec<NodeId> {
+        let mut nodes: Vec<NodeId> = self.answered.read().keys().copied().chain([self.me]).collect();
+        nodes.retain(|node| self.answers(*node));
+        nodes
+    }
+
     /// Whether this is the node itself.
     pub(crate) fn is_me(&self, node: NodeId) -> bool {
         node == self.me

@@ -17,6 +17,12 @@ use crate::raft::Proposal;
 pub(crate) enum MetadataCommand {
     /// Changes nothing. Once it is applied, everything that was ever committed before it is, too.
     Barrier,
+    /// An administrator's command. Does nothing if the request with this id has taken effect, or if the command would
+    /// drain the last node.
+    Once {
+        request: u64,
+        command: Box<MetadataCommand>,
+    },
     /// Creates the topic if it does not exist. Group number, first message number and first leader follow from the
     /// state.
     CreateTopic {
@@ -127,6 +133,17 @@ impl MetadataCommand {
         }
     }
 
+    /// As the command of an administrator's request, if it is one.
+    pub(crate) fn once(self, request: Option<u64>) -> Self {
+        match request {
+            Some(request) => Self::Once {
+                request,
+                command: Box::new(self),
+            },
+            None => self,
+        }
+    }
+
     /// The level that the cluster must have before this is proposed: a node that does not know the command could not
     /// read the log any more.
     pub(crate) fn feature_level(&self) -> FeatureLevel {
@@ -142,6 +159,7 @@ impl MetadataCommand {
             // Never proposed: a stopped node's directory gets it, when no other node is left.
             Self::BeginAnew { .. } => FeatureLevel::FIRST,
             Self::AnnounceTopicLimit { .. } => FeatureLevel::new(2),
+            Self::Once { .. } => nsquorum_topic::Event::REQUESTS_LEVEL,
             Self::AdmitNode { .. }
             | Self::DrainNode { .. }
             | Self::RemoveNode { .. }
@@ -165,6 +183,7 @@ impl MetadataCommand {
             Self::AdmitNode { address, .. } if address.len() > ANNOUNCED_TEXT_MAX => {
                 Err(format!("a node's address has {} bytes", address.len()))
             }
+            Self::Once { command, .. } => command.check(),
             Self::SetReplicas { replicas: 0, .. } => Err("a topic without replicas".to_owned()),
             Self::Barrier
             | Self::AnnounceLevel { .. }

@@ -31,13 +31,9 @@ impl MetadataState {
         self.node_of(GroupId::new(group), ReplicaId::new(replica)).get()
     }
 
-    /// Replicas of the topic should be on these nodes and no others. Nothing happens if the topic is another one by
-    /// now, if one of the nodes is unknown, if one has not yet deleted the data of a replica that it had before, or if
-    /// an intact replica would go while a damaged one stays.
-    pub(super) fn place(&mut self, name: &str, group: u64, nodes: &BTreeSet<u64>, is_by_hand: bool) {
-        let Some(first) = self.first_replicas(name, group) else {
-            return;
-        };
+    /// Where the topic is before it is placed on these nodes; `None` if that is refused.
+    pub(super) fn placement_before(&self, name: &str, group: u64, nodes: &BTreeSet<u64>) -> Option<Placement> {
+        let first = self.first_replicas(name, group)?;
         let before = self.placements.groups.get(&group).cloned();
         let before = before.unwrap_or_else(|| Placement {
             topic: name.to_owned(),
@@ -47,13 +43,23 @@ impl MetadataState {
         let is_busy = |replica: &u64| nodes.contains(&self.node_number(group, *replica));
         let are_known = nodes.is_subset(&self.storage_nodes());
         if nodes.is_empty() || !are_known || before.left.iter().any(is_busy) {
-            return;
+            return None;
         }
         if self.feature_level() >= MetadataCommand::DAMAGE_NOTES_SINCE
             && self.gives_up_intact_replica(group, &self.nodes_of(group, &before.wanted), nodes)
         {
-            return;
+            return None;
         }
+        Some(before)
+    }
+
+    /// Replicas of the topic should be on these nodes and no others. Nothing happens if the topic is another one by
+    /// now, if one of the nodes is unknown, if one has not yet deleted the data of a replica that it had before, or if
+    /// an intact replica would go while a damaged one stays.
+    pub(super) fn place(&mut self, name: &str, group: u64, nodes: &BTreeSet<u64>, is_by_hand: bool) {
+        let Some(before) = self.placement_before(name, group, nodes) else {
+            return;
+        };
         let present: BTreeMap<u64, u64> = before
             .wanted
             .iter()

@@ -1,8 +1,9 @@
 //! What the metadata group knows.
 
 mod beginning_anew;
+mod requests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use nsquorum_environment::WallTime;
 use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
@@ -106,6 +107,9 @@ pub struct MetadataState {
     /// Ids up to here may have been used. New topics begin above.
     #[serde(default, skip_serializing_if = "is_zero")]
     ids_used: u64,
+    /// The ids of the latest administrators' requests that took effect, oldest first.
+    #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
+    requests: VecDeque<u64>,
 }
 
 const fn is_zero(number: &u64) -> bool {
@@ -139,6 +143,7 @@ impl Default for MetadataState {
             placements: Placements::default(),
             id_steps: BTreeMap::new(),
             ids_used: 0,
+            requests: VecDeque::new(),
         }
     }
 }
@@ -428,6 +433,7 @@ impl MetadataState {
         command.check()?;
         match command {
             MetadataCommand::Barrier => {}
+            MetadataCommand::Once { request, command } => self.apply_once(*request, command)?,
             MetadataCommand::CreateTopic { name, at, avoid } => self.create_topic(name, *at, avoid)?,
             MetadataCommand::DeleteTopic { name, group, last_seq } => self.delete_topic(name, *group, *last_seq),
             MetadataCommand::AnnounceNode { node, description } => {

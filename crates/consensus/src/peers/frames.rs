@@ -134,10 +134,16 @@ impl NodeFrame {
                 outcome: outcome_from_wire(outcome?)?,
             },
             Content::ReportRequest(request) => Self::Ask { call: request.call },
-            Content::Report(generated::Report { call, led, faults }) => {
+            Content::Report(generated::Report {
+                call,
+                led,
+                faults,
+                heard,
+            }) => {
                 let led = led.into_iter().map(group_from_wire).collect::<Option<_>>()?;
                 let faults = faults.into_iter().map(fault_from_wire).collect::<Option<_>>()?;
-                let report = NodeReport { led, faults };
+                let heard = heard.into_iter().map(NodeId::new).collect();
+                let report = NodeReport { led, faults, heard };
                 Self::Report { call, report }
             }
             Content::Wanted(wanted) => Self::Wanted {
@@ -250,6 +256,7 @@ fn report_to_wire(call: u64, report: &NodeReport) -> generated::Report {
         call,
         led: report.led.iter().map(group_to_wire).collect(),
         faults: faults.collect(),
+        heard: report.heard.iter().map(|node| node.get()).collect(),
     }
 }
 
@@ -369,6 +376,7 @@ mod tests {
             call: 5,
             report: NodeReport {
                 led: vec![group.clone(), group],
+                heard: vec![NodeId::new(2)],
                 faults: vec![
                     (GroupId::new(3), ReplicaFault::Unreadable),
                     (GroupId::new(4), ReplicaFault::Stopped),

@@ -65,7 +65,7 @@ impl<D: Disk> TestCluster<D> {
         };
         while !wants() {
             let change = PlacementChange::Nodes(nodes.clone());
-            drop(within(asked.place_topic(name("orders"), group, change)).await);
+            drop(within(asked.place_topic(name("orders"), group, change, None)).await);
         }
     }
 
@@ -275,7 +275,9 @@ async fn a_node_is_drained_and_removed_and_another_one_takes_its_place() {
     cluster.join(node(4)).await;
     cluster.describe_all().await;
     let asked = cluster.cluster(node(2));
-    within(asked.change_node(NodeChange::Drain(node(1)))).await.unwrap();
+    within(asked.change_node(NodeChange::Drain(node(1)), None))
+        .await
+        .unwrap();
     cluster.until_voting(&[2, 3, 4]).await;
     cluster.until_placed(group, &[node(2), node(3), node(4)]).await;
     until("it has no replicas", || {
@@ -286,7 +288,9 @@ async fn a_node_is_drained_and_removed_and_another_one_takes_its_place() {
         cluster.topic(node(1), group)
     })
     .await;
-    within(asked.change_node(NodeChange::Remove(node(1)))).await.unwrap();
+    within(asked.change_node(NodeChange::Remove(node(1)), None))
+        .await
+        .unwrap();
     until("nothing keeps it", || {
         asked.metadata().borrow().is_removed(node(1)).then_some(())
     })
@@ -299,7 +303,7 @@ async fn a_node_is_drained_and_removed_and_another_one_takes_its_place() {
     cluster.join(node(5)).await;
     cluster.kill(node(2));
     cluster.write(group, "of two", &mut ledger).await;
-    within(cluster.cluster(node(3)).change_node(NodeChange::Remove(node(2))))
+    within(cluster.cluster(node(3)).change_node(NodeChange::Remove(node(2)), None))
         .await
         .unwrap();
     cluster.remove(node(2));
@@ -372,7 +376,7 @@ async fn the_status_names_a_dead_node_that_has_the_only_copy_and_is_to_give_it_a
     cluster.announce_addresses().await;
     let group = cluster.create(node(1), "orders").await.group;
     let one = PlacementChange::Count(1);
-    within(cluster.cluster(node(1)).place_topic(name("orders"), group, one))
+    within(cluster.cluster(node(1)).place_topic(name("orders"), group, one, None))
         .await
         .unwrap();
     let holder = until("one node has it", || {
@@ -398,7 +402,7 @@ async fn no_topic_is_created_on_a_living_and_a_dead_node_while_the_third_drains(
         (asked.silent_for(node(3)) > Duration::from_secs(1)).then_some(())
     })
     .await;
-    let change = async |change| while asked.change_node(change).await.is_err() {};
+    let change = async |change| while asked.change_node(change, None).await.is_err() {};
     within(change(NodeChange::Drain(node(1)))).await;
     assert!(within(asked.create_topic(name("orders"))).await.is_err());
     within(change(NodeChange::Undrain(node(1)))).await;

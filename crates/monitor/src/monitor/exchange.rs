@@ -294,6 +294,7 @@ impl Monitor {
             metadata: status.metadata.clone(),
             pending_voters: status.pending_voters.clone(),
             refused_leaders: Vec::new(),
+            is_partial: false,
             ..*status
         };
         Ok(self.snapshot_of(Arc::new(one)).await)

@@ -64,6 +64,7 @@ fn status(liveness: [Liveness; 3], metadata: GroupStatus, topics: Vec<(&str, Gro
         incomplete: 0,
         usual_replicas: 3,
         refused_leaders: Vec::new(),
+        is_partial: false,
     }
 }
 

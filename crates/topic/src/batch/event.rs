@@ -4,6 +4,7 @@ use bytes::{BufMut, Bytes};
 use nsquorum_protocol::ChannelName;
 
 use crate::format::{FormatError, Reader};
+use crate::requests::RequestMark;
 use crate::settings::Setting;
 use crate::{Attempts, ChannelIncarnation, LogTime, MedianTime, Seq, SeqRange, SessionId};
 use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation};
@@ -121,6 +122,8 @@ pub enum Event {
         /// The first number that stays kept.
         below: Seq,
     },
+    /// The next event is an administrator's. If it is not refused, the state remembers the request and what it did.
+    Request(RequestMark),
 }
 
 /// Where a channel begins after a seek.
@@ -202,6 +205,7 @@ mod kind {
     pub(super) const REDRIVE: u8 = 17;
     pub(super) const SEEK: u8 = 18;
     pub(super) const RELEASE: u8 = 19;
+    pub(super) const REQUEST: u8 = 20;
 }
 
 const RANGE_BYTES: usize = 16;
@@ -212,6 +216,9 @@ impl Event {
 
     /// The level that the cluster must have for settings, and for all that they switch on.
     pub const SETTINGS_LEVEL: FeatureLevel = FeatureLevel::new(8);
+
+    /// The level that the cluster must have for [`Event::Request`].
+    pub const REQUESTS_LEVEL: FeatureLevel = FeatureLevel::new(9);
 
     /// The level that the cluster must have before a leader puts this into a batch: a replica that does not know the
     /// event could not read the batch.
@@ -231,6 +238,7 @@ impl Event {
             | Self::EndSession { .. }
             | Self::SetClocks { .. } => FeatureLevel::FIRST,
             Self::Retain { .. } => Self::RETAIN_LEVEL,
+            Self::Request(_) => Self::REQUESTS_LEVEL,
             Self::Configure { .. } | Self::Redrive { .. } | Self::Seek { .. } | Self::Release { .. } => {
                 Self::SETTINGS_LEVEL
             }
@@ -258,6 +266,7 @@ impl Event {
             Self::Redrive { .. } => kind::REDRIVE,
             Self::Seek { .. } => kind::SEEK,
             Self::Release { .. } => kind::RELEASE,
+            Self::Request(_) => kind::REQUEST,
         }
     }
 
@@ -276,7 +285,7 @@ impl Event {
             Self::EndSession { .. } => 16,
             Self::Retain { messages, .. } => RANGE_BYTES + RetainedMessage::encoded_len(messages),
             Self::Seek { name, .. } => 9 + name.as_str().len(),
-            Self::Configure { .. } => {
+            Self::Configure { .. } | Self::Request(_) => {
                 let mut content = Vec::new();
                 self.write_content(&mut content);
                 content.len()
@@ -367,6 +376,7 @@ impl Event {
                 out.put_slice(name.as_str().as_bytes());
             }
             Self::Release { below } => out.put_u64_le(below.get()),
+            Self::Request(mark) => mark.encode(out),
         }
     }
 
@@ -450,6 +460,7 @@ impl Event {
             kind::RELEASE => Self::Release {
                 below: Seq::new(content.u64("released number")?),
             },
+            kind::REQUEST => Self::Request(RequestMark::decode(content)?),
             unknown => return Err(FormatError::EventKind(unknown)),
         })
     }

@@ -1,5 +1,8 @@
 //! Folding entries into the state.
 
+use super::channels::Channels;
+use super::encoding::{VERSION_REQUESTS, VERSION_RETAINED};
+use super::{Accepted, Applied, Effect, Impossible, TopicState};
 use crate::acceptance::Acceptance;
 use crate::batch::{BatchHeader, BatchView, Event, LeaderStart};
 use crate::channel::Channel;
@@ -8,11 +11,10 @@ use crate::index_points::UNKNOWN_TIME;
 use crate::session::SessionVerdict;
 use crate::settings::Settings;
 use crate::{Attempts, ChannelIncarnation, EntryPosition, LogTime, RequeueCause, Seq, SeqRange};
-
-use super::channels::Channels;
-use super::encoding::VERSION_RETAINED;
-use super::{Accepted, Applied, Effect, Impossible, TopicState};
 use nsquorum_ids::FEATURE_LEVEL;
+
+/// As many as a topic can have channels.
+const ENDED_VIEWS_MAX: usize = 10_000;
 
 impl TopicState {
     /// Applies a batch entry.
@@ -110,8 +112,18 @@ impl TopicState {
         }
         let mut effects = Vec::new();
         let mut contradictions = 0;
+        let mut next_mark = None;
         for event in batch.events() {
+            let mark = next_mark.take();
+            if let Event::Request(mark) = &event {
+                next_mark = Some(mark.clone());
+            }
             if self.is_possible(&event) {
+                if let Some(mark) = mark
+                    && let Ok(impact) = self.impact_of(&event, self.clock.time)
+                {
+                    self.requests.record(mark, self.clock.time, impact);
+                }
                 self.apply_event(event, &mut effects);
             } else {
                 contradictions += 1;
@@ -169,6 +181,7 @@ impl TopicState {
 
     /// Drops what time and floors have passed.
     fn settle(&mut self) {
+        self.requests.expire(self.clock.time);
         self.deferrals.settle(self.clock.time, self.needed_floor());
         self.retained.prune(self.purge_floor());
         self.points.prune(self.original_from(), self.next_seq());
@@ -210,6 +223,7 @@ impl TopicState {
                 cause,
                 consumer,
             } => self.requeue((channel, seq), attempts, not_before, (cause, consumer), effects),
+            Event::Request(_) => self.version = VERSION_REQUESTS,
             Event::Release { below } => self.release_kept(below),
             Event::Configure {
                 channel,
@@ -317,8 +331,16 @@ impl TopicState {
     }
 
     pub(super) fn remove_channel(&mut self, channel: ChannelIncarnation, effects: &mut Vec<Effect>) {
-        let name = self.channels.remove(channel).map(|removed| removed.name().clone());
-        effects.extend(name.map(|name| Effect::ChannelDeleted { channel, name }));
+        let Some(removed) = self.channels.remove(channel) else {
+            return;
+        };
+        let name = removed.name().clone();
+        if removed.as_view().is_some() && self.version >= VERSION_REQUESTS {
+            self.ended_views.push_back(name.clone());
+            self.ended_views
+                .drain(..self.ended_views.len().saturating_sub(ENDED_VIEWS_MAX));
+        }
+        effects.push(Effect::ChannelDeleted { channel, name });
     }
 
     /// Emptying a channel keeps its dead letters. Emptying their view finishes them.

@@ -2,7 +2,7 @@
 
 use nsquorum_protocol::ChannelName;
 
-use super::encoding::VERSION_SETTINGS;
+use super::encoding::{VERSION_REQUESTS, VERSION_SETTINGS};
 use super::{Decision, Effect, Refusal, TopicState};
 use crate::channel::Channel;
 use crate::kept::Kept;
@@ -22,7 +22,7 @@ impl TopicState {
         &self.settings
     }
 
-    /// Whether it was ever configured. Its encoding has settings from then on.
+    /// Whether its encoding has settings: from the first settings or the first remembered request on.
     pub const fn is_configured(&self) -> bool {
         self.version >= VERSION_SETTINGS
     }
@@ -55,6 +55,11 @@ impl TopicState {
         Ok(source)
     }
 
+    /// Whether a view of dead letters had this name, and a new channel of the name would get all messages.
+    pub fn is_ended_view(&self, name: &ChannelName) -> bool {
+        self.ended_views.contains(name) && self.rules_for(name).max_attempts.is_none()
+    }
+
     pub(super) fn create_channel(&mut self, name: ChannelName, effects: &mut Vec<Effect>) {
         if let Some(found) = self.channel_by_name(&name) {
             let (channel, begin) = (found.incarnation(), found.begin());
@@ -84,6 +89,7 @@ impl TopicState {
             begin: channel.begin(),
             existed: false,
         });
+        self.ended_views.retain(|name| name != channel.name());
         self.channels.insert(channel);
     }
 
@@ -104,36 +110,71 @@ impl TopicState {
         self.follow_settings(id, effects);
     }
 
-    pub(super) fn configure_topic(
-        &mut self,
+    /// The topic's settings with these changes, unless they are refused. Messages from `deliverable` on could meet
+    /// those of a new order key.
+    pub(super) fn settings_after(
+        &self,
         changes: &[Setting],
         force: bool,
-        effects: &mut Vec<Effect>,
-    ) -> Result<Decision, Refusal> {
+        deliverable: Seq,
+    ) -> Result<Settings, Refusal> {
         let mut settings = self.settings.clone();
         changes.iter().for_each(|change| settings.set(change));
         let settings = settings.normalized();
         let old = &self.settings;
         let has_dedup_keys = old.dedup_key().is_some() && self.kept_from() < self.next_seq();
         let mixes_dedup_keys = has_dedup_keys && old.dedup_key() != settings.dedup_key();
-        let mixes_order_keys = self.purge_floor() < self.next_seq() && old.order_key() != settings.order_key();
+        let mixes_order_keys = deliverable < self.next_seq() && old.order_key() != settings.order_key();
         if (mixes_dedup_keys || mixes_order_keys) && !force {
             return Err(Refusal::KeysInUse);
         }
         if has_dedup_keys && settings.dedup_window() < old.dedup_window() && !force {
             return Err(Refusal::KeysForgotten);
         }
-        let mut ids = Vec::new();
         for channel in self.channels.iter().filter(|channel| channel.takes_settings()) {
             self.check_rules(channel.name(), channel.settings.over(settings.of_channels))?;
-            ids.push(channel.incarnation());
         }
-        self.version = VERSION_SETTINGS;
+        Ok(settings)
+    }
+
+    pub(super) fn configure_topic(
+        &mut self,
+        changes: &[Setting],
+        force: bool,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Decision, Refusal> {
+        // Replicas of earlier releases do not consider that a seek delivers kept messages again.
+        let deliverable = if self.version >= VERSION_REQUESTS {
+            self.needed_floor()
+        } else {
+            self.purge_floor()
+        };
+        let settings = self.settings_after(changes, force, deliverable)?;
+        let ids: Vec<_> = self.channels.iter().map(Channel::incarnation).collect();
+        self.version = self.version.max(VERSION_SETTINGS);
         let kept = self.kept.take().unwrap_or(Kept::new(self.next_seq(), self.time()));
         self.kept = settings.span().map(|_| kept);
         self.settings = settings;
         ids.into_iter().for_each(|id| self.follow_settings(id, effects));
         Ok(Decision::Configured)
+    }
+
+    /// The settings of a channel, which may be missing, with these changes, unless they are refused.
+    pub(super) fn channel_settings_after(
+        &self,
+        name: &ChannelName,
+        changes: &[Setting],
+    ) -> Result<ChannelSettings, Refusal> {
+        if name.is_ephemeral() {
+            return Err(Refusal::Ephemeral);
+        }
+        let mut settings = self
+            .ordinary_channel(name)?
+            .map(|found| found.settings)
+            .unwrap_or_default();
+        changes.iter().for_each(|change| settings.set(change));
+        self.check_rules(name, settings.over(self.settings.of_channels))?;
+        Ok(settings)
     }
 
     pub(super) fn configure_channel(
@@ -142,18 +183,9 @@ impl TopicState {
         changes: &[Setting],
         effects: &mut Vec<Effect>,
     ) -> Result<Decision, Refusal> {
-        if name.is_ephemeral() {
-            return Err(Refusal::Ephemeral);
-        }
-        let found = self.ordinary_channel(&name)?;
-        let (id, mut settings) = (
-            found.map(Channel::incarnation),
-            found.map(|found| found.settings).unwrap_or_default(),
-        );
-        changes.iter().for_each(|change| settings.set(change));
-        self.check_rules(&name, settings.over(self.settings.of_channels))?;
-        self.version = VERSION_SETTINGS;
-        match id {
+        let settings = self.channel_settings_after(&name, changes)?;
+        self.version = self.version.max(VERSION_SETTINGS);
+        match self.channel_by_name(&name).map(Channel::incarnation) {
             Some(id) => {
                 self.channels.change(id, |channel| channel.settings = settings);
                 self.follow_settings(id, effects);

@@ -5,7 +5,8 @@
 //!
 //! ```text
 //! u32  magic "NSQt"
-//! u16  version = 4 from the first settings on; else 3 as soon as a batch of feature level 3 was accepted; else 2
+//! u16  version = 5 from the first request on; else 4 from the first settings on;
+//!      else 3 as soon as a batch of feature level 3 was accepted; else 2
 //! u64  seq_base
 //! u64  next_seq
 //! u8   1 if the topic is deleted
@@ -22,6 +23,7 @@
 //!      index points (`index_points`); version 4: with timestamps
 //!      sessions (`session`)
 //!      from version 3 on: where messages are that were written again (`retained`)
+//!      version 5: all of version 4, executed requests (`requests`), u32 names of ended views, each u8 length and name
 //! ```
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
@@ -31,13 +33,14 @@
 use bytes::BufMut;
 
 use crate::acceptance::BatchWalk;
-use crate::batch::LeaderStart;
+use crate::batch::{LeaderStart, read_name};
 use crate::channel::Channel;
 use crate::deferral::Deferrals;
 use crate::format::{FormatError, Reader};
 use crate::index_points::IndexPoints;
 use crate::kept::Kept;
 use crate::log_clock::LogClock;
+use crate::requests::Requests;
 use crate::retained::Retained;
 use crate::session::Sessions;
 use crate::settings::Setting;
@@ -53,6 +56,8 @@ pub(super) const VERSION: u16 = 2;
 pub(super) const VERSION_RETAINED: u16 = 3;
 /// With settings, dead letters and a kept log.
 pub(super) const VERSION_SETTINGS: u16 = 4;
+/// With executed requests and ended views.
+pub(super) const VERSION_REQUESTS: u16 = 5;
 /// Of releases with directory format 1.
 const VERSION_FIRST: u16 = 1;
 
@@ -92,12 +97,17 @@ pub(super) fn estimate(
 }
 
 impl TopicState {
-    /// What version 4 adds to the [`estimate`].
+    /// What versions 4 and 5 add to the [`estimate`].
     pub(super) fn settings_bytes(&self) -> u64 {
         /// Two rules of 1 KiB, and 1,024 slices of the kept log.
         const FIXED: u64 = 32 << 10;
         let of_parts = 64 * self.channels.len() as u64 + 8 * self.points.len() as u64;
-        if self.is_configured() { FIXED + of_parts } else { 0 }
+        let remembered = self.requests.encoded_bytes_max() + 65 * self.ended_views.len() as u64;
+        if self.is_configured() {
+            FIXED + of_parts + remembered
+        } else {
+            0
+        }
     }
 
     /// The canonical encoding.
@@ -142,7 +152,7 @@ impl TopicState {
         out.put_u64_le(self.counters.messages);
         out.put_u64_le(self.counters.message_bytes);
         out.put_u64_le(self.counters.void_batches);
-        let has_settings = version == VERSION_SETTINGS;
+        let has_settings = version >= VERSION_SETTINGS;
         if has_settings {
             Setting::encode_all(&self.settings.all(), &mut out);
             self.kept.iter().for_each(|kept| kept.encode(&mut out));
@@ -160,6 +170,14 @@ impl TopicState {
         self.sessions.encode(&mut out);
         if version >= VERSION_RETAINED {
             self.retained.encode(&mut out);
+        }
+        if version >= VERSION_REQUESTS {
+            self.requests.encode(&mut out);
+            out.put_u32_le(self.ended_views.len() as u32);
+            for name in &self.ended_views {
+                out.put_u8(name.as_str().len() as u8);
+                out.put_slice(name.as_str().as_bytes());
+            }
         }
         out
     }
@@ -189,7 +207,7 @@ impl TopicState {
             return Err(FormatError::Value { what: "state magic" });
         }
         let version = reader.u16("state version")?;
-        if !(VERSION_FIRST..=VERSION_SETTINGS).contains(&version) {
+        if !(VERSION_FIRST..=VERSION_REQUESTS).contains(&version) {
             return Err(FormatError::Version { what: "state", version });
         }
         let mut state = Self::new(Seq::default());
@@ -231,7 +249,7 @@ impl TopicState {
             message_bytes: reader.u64("topic counter")?,
             void_batches: reader.u64("topic counter")?,
         };
-        let has_settings = version == VERSION_SETTINGS;
+        let has_settings = version >= VERSION_SETTINGS;
         if has_settings {
             Setting::decode_all(reader)?
                 .iter()
@@ -253,6 +271,13 @@ impl TopicState {
         state.sessions = Sessions::decode(reader)?;
         if version >= VERSION_RETAINED {
             state.retained = Retained::decode(reader)?;
+        }
+        if version >= VERSION_REQUESTS {
+            state.requests = Requests::decode(reader)?;
+            for _ in 0..reader.u32("ended views")? {
+                let length = reader.u8("ended view")?.into();
+                state.ended_views.push_back(read_name(reader, length)?);
+            }
         }
         Ok((Layout { version, last_term }, state))
     }

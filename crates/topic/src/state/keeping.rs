@@ -6,6 +6,7 @@ use super::{Decision, Effect, Refusal, TopicState};
 use crate::batch::SeekTarget;
 use crate::channel::Channel;
 use crate::kept::Kept;
+use crate::requests::Impact;
 use crate::settings::ChannelSettings;
 use crate::{LogTime, Seq, SeqRange};
 
@@ -50,19 +51,18 @@ impl TopicState {
         }
     }
 
-    pub(super) fn seek(
-        &mut self,
-        name: ChannelName,
+    pub(super) fn impact_of_seek(
+        &self,
+        name: &ChannelName,
         target: SeekTarget,
         may_drop: bool,
-        effects: &mut Vec<Effect>,
-    ) -> Result<Decision, Refusal> {
+    ) -> Result<Impact, Refusal> {
         if name.is_ephemeral() {
             return Err(Refusal::Ephemeral);
         }
-        let found = self.ordinary_channel(&name)?;
+        let found = self.ordinary_channel(name)?;
         if found.is_none() {
-            self.channel_to_create(&name)?;
+            self.channel_to_create(name)?;
         }
         let target = self.seek_target(target)?;
         let dropped = match found {
@@ -76,7 +76,25 @@ impl TopicState {
         if dropped > 0 && !may_drop {
             return Err(Refusal::WouldDrop(dropped));
         }
-        if found.is_none() {
+        let end = self.next_seq();
+        Ok(Impact {
+            messages: end.get() - target.get(),
+            dropped,
+            first: target,
+            end,
+            ..Impact::default()
+        })
+    }
+
+    pub(super) fn seek(
+        &mut self,
+        name: ChannelName,
+        target: SeekTarget,
+        may_drop: bool,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Decision, Refusal> {
+        let target = self.impact_of_seek(&name, target, may_drop)?.first;
+        if self.channel_by_name(&name).is_none() {
             self.add_channel(name.clone(), ChannelSettings::default(), effects);
         }
         self.begin_anew(&name, target, effects)

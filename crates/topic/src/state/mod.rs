@@ -5,9 +5,12 @@ mod channels;
 mod configuring;
 mod dead;
 mod encoding;
+mod impact;
 mod keeping;
 mod outcome;
 mod retaining;
+
+use std::collections::VecDeque;
 
 use nsquorum_protocol::ChannelName;
 
@@ -19,6 +22,7 @@ use crate::digest::Digest;
 use crate::index_points::{IndexPoint, IndexPoints};
 use crate::kept::Kept;
 use crate::log_clock::LogClock;
+use crate::requests::Requests;
 use crate::retained::Retained;
 use crate::session::{SessionVerdict, Sessions};
 use crate::settings::Settings;
@@ -59,6 +63,9 @@ pub struct TopicState {
     settings: Settings,
     /// There while the settings have a span.
     kept: Option<Kept>,
+    requests: Requests,
+    /// Names of views of dead letters that have ended and name no channel now, oldest first.
+    ended_views: VecDeque<ChannelName>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -94,6 +101,8 @@ impl TopicState {
             counters: Counters::default(),
             settings: Settings::default(),
             kept: None,
+            requests: Requests::default(),
+            ended_views: VecDeque::new(),
         }
     }
 

@@ -166,7 +166,7 @@ pub enum Refusal {
     #[error("{0} has dead letters: redrive or discard them first")]
     HasDeadLetters(ChannelName),
     /// Old and new keys could collide.
-    #[error("messages have keys of the present rule, or none, and new keys could collide with them or overtake them")]
+    #[error("unfinished or kept messages have keys of the present rule, or none: new keys could collide or overtake")]
     KeysInUse,
     /// `7m` for `7d` could not be undone.
     #[error("a shorter dedup_window forgets older keys for good, and their messages could be stored again")]

@@ -1,10 +1,10 @@
-//! The bytes of keys, of the events for settings, and of a state of version 4.
+//! The bytes of keys, of the events for settings, and of states of version 4 and 5.
 
 use bytes::Bytes;
-use nsquorum_ids::{LogIndex, Term};
+use nsquorum_ids::{LogIndex, NodeId, Term};
 use nsquorum_topic::{
-    BatchBuilder, BatchView, ChannelIncarnation, EntryPosition, Event, Key, Keys, LogTime, RetainedMessage, SeekTarget,
-    Seq, TopicState,
+    BatchBuilder, BatchView, ChannelIncarnation, EntryPosition, Event, Key, Keys, LogTime, RequestMark,
+    RetainedMessage, SeekTarget, Seq, TopicState,
 };
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -47,6 +47,15 @@ fn keys() -> Keys {
         dedup: Key::copied(b"RE-17").ok(),
         order: Key::copied(b"4711").ok(),
     }
+}
+
+fn request() -> Event {
+    Event::Request(RequestMark {
+        id: 77,
+        node: NodeId::new(2),
+        is_complete: true,
+        click: "eb".into(),
+    })
 }
 
 const KEYS_BLOCK: &str = "u32:21  u16:2 u32:5 RE-17  u16:3 u32:4 4711";
@@ -105,6 +114,7 @@ fn events() -> Vec<(Event, String)> {
             seek(SeekTarget::End, false),
             "u8:18 u8:0 u16:0 u32:16  u64:max u8:0 billing",
         ),
+        (request(), "u8:20 u8:0 u16:0 u32:20  u64:77 u64:2 u8:1 u8:2 eb"),
         (Event::Release { below: Seq::new(3) }, "u8:19 u8:0 u16:0 u32:8  u64:3"),
     ];
     events.map(|(event, text)| (event, text.to_owned())).into()
@@ -185,6 +195,23 @@ fn the_state_of_version_4_is_pinned() {
     let state = small_topic(Some("dedup_key=body max_attempts=1")).state;
     assert_spelled(&state.encode(), &text);
     assert_eq!(TopicState::decode(&spelled(&text)), Ok(state));
+}
+
+#[test]
+fn version_5_adds_executed_requests_for_five_minutes_and_ended_views() {
+    let [plain, mut marked] = [vec![], vec![request()]].map(|mark| {
+        let mut topic = small_topic(Some("max_attempts=1"));
+        topic.events(&[mark, vec![Event::DeleteChannel { channel: CHANNEL }]].concat());
+        topic
+    });
+    let (plain, bytes) = (plain.state.encode(), marked.state.encode());
+    assert_spelled(&bytes[..6], "NSQt u16:5");
+    assert_eq!(bytes[6..plain.len()], plain[6..]);
+    let request = format!("u64:77 u64:2 u8:1 u8:2 eb  u64:{HOUR}  u64:3 u64:0 u64:0 u64:0 u64:1 u64:4");
+    assert_spelled(&bytes[plain.len()..], &format!("u32:1 {request}  u32:1 u8:6 b.dead"));
+    marked.time += HOUR / 12;
+    marked.events(&[]);
+    assert_eq!(marked.state.requests().get(77), None);
 }
 
 fn full_batch(first: Seq) -> Bytes {

@@ -128,7 +128,8 @@ impl Naive {
         let (old, new) = (&self.settings, self.settings.with(changes));
         let is_changed = |name| old.get(name) != new.get(name);
         let has_dedup_keys = old.get("dedup_key").is_some() && self.first_kept() < self.next_seq();
-        let has_unfinished = self.lowest_needed() < self.next_seq();
+        let is_replayable = self.has_requests && self.first_kept() < self.next_seq();
+        let has_unfinished = self.lowest_needed() < self.next_seq() || is_replayable;
         if !force && (is_changed("dedup_key") && has_dedup_keys || is_changed("order_key") && has_unfinished) {
             return Err(Refusal::KeysInUse);
         }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use nsquorum_ids::{FeatureLevel, LogIndex, NodeId, NodeIncarnation, Term};
 use nsquorum_topic::{
     Applied, BatchBuilder, BatchView, Decision, Effect, EntryPosition, Event, LeaderStart, LogTime, MedianTime,
-    NewMessage, RetainedMessage, Seq, SeqRange, TopicState,
+    NewMessage, RequestMark, RetainedMessage, Seq, SeqRange, TopicState,
 };
 
 use super::compare;
@@ -74,6 +74,8 @@ pub(crate) struct History {
     retaining: Dice,
     /// The same for all that needs settings. `None` in the histories of a topic without them.
     administering: Option<Dice>,
+    /// How many requests were marked. `None` in the histories of a cluster that does not mark them.
+    marks: Option<u64>,
     seq_base: Seq,
     naive: Naive,
     state: TopicState,
@@ -105,6 +107,7 @@ impl History {
             dice,
             retaining: Dice::new(!seed),
             administering: (seed % 2 == 1).then(|| Dice::new(seed.rotate_left(32))),
+            marks: (seed % 4 == 3).then_some(0),
             seq_base: Seq::new(seq_base),
             naive: Naive::new(seq_base),
             state: TopicState::new(Seq::new(seq_base)),
@@ -189,11 +192,50 @@ impl History {
             term: self.term,
             first_seq: self.planned,
             time: self.clock,
-            events: content.events.clone(),
+            events: self.marked(&content.events),
             messages: content.messages.clone(),
         };
         self.planned += batch.messages.len() as u64;
         self.in_flight.push_back((batch, content));
+    }
+
+    /// With a mark before each event that gets a decision.
+    fn marked(&mut self, events: &[Event]) -> Vec<Event> {
+        let mut marked = Vec::new();
+        for event in events {
+            if let (Some(id), Event::Configure { .. } | Event::Seek { .. } | Event::Redrive { .. }) =
+                (&mut self.marks, event)
+            {
+                *id += 1;
+                marked.push(Event::Request(RequestMark {
+                    id: *id,
+                    node: NodeId::new(1),
+                    is_complete: true,
+                    click: "".into(),
+                }));
+            }
+            marked.push(event.clone());
+        }
+        marked
+    }
+
+    /// What a dry run is told, and the state remembers, must be what apply has decided.
+    fn check_requests(&self, events: &[Event], effects: &[Effect]) {
+        let mut decisions = effects.iter().filter(|effect| matches!(effect, Effect::Decided(_)));
+        for [mark, event] in events.array_windows() {
+            let Event::Request(mark) = mark else { continue };
+            // Random ranges may overlap, which those of a leader never do.
+            let is_one_range = matches!(event, Event::Redrive { ranges, .. } if ranges.len() == 1);
+            let impact = self.state.requests().get(mark.id).map(|executed| executed.impact);
+            match decisions.next() {
+                Some(Effect::Decided(Ok(Decision::Redriven(count)))) if is_one_range => {
+                    assert_eq!(impact.unwrap().messages, *count)
+                }
+                Some(Effect::Decided(Ok(Decision::Sought(target)))) => assert_eq!(impact.unwrap().first, *target),
+                Some(Effect::Decided(Ok(_))) => assert!(impact.is_some()),
+                _ => assert_eq!(impact, None),
+            }
+        }
     }
 
     /// The leader writes unfinished messages into the log again.
@@ -383,6 +425,7 @@ impl History {
                 self.census.accepted += 1;
                 accepted.effects.iter().for_each(|effect| self.census.count(effect));
                 self.note_homes(batch);
+                self.check_requests(&batch.events, &accepted.effects);
             }
             Applied::Void(_) => self.census.void += 1,
         }

@@ -115,6 +115,7 @@ pub(crate) struct Naive {
     pub(crate) ended: BTreeSet<SessionId>,
     pub(crate) settings: NaiveSettings,
     pub(crate) is_configured: bool,
+    pub(crate) has_requests: bool,
     /// There while the settings have a span.
     pub(crate) kept_from: Option<u64>,
     pub(crate) longest_span: u64,
@@ -143,6 +144,7 @@ impl Naive {
             ended: BTreeSet::new(),
             settings: NaiveSettings::default(),
             is_configured: false,
+            has_requests: false,
             kept_from: None,
             longest_span: 0,
             age: 0,
@@ -389,6 +391,7 @@ impl Naive {
             Event::EndSession { last } => _ = self.ended.insert(*last),
             // Where a message is read changes nothing for anybody.
             Event::Retain { .. } => {}
+            Event::Request(_) => (self.is_configured, self.has_requests) = (true, true),
             Event::Finish { channel, ranges } => self.finish(*channel, ranges, effects),
             Event::Requeue {
                 channel,

@@ -1,0 +1,75 @@
+//! Administrators' commands, each of which takes effect at most once.
+
+use std::collections::BTreeSet;
+
+use nsquorum_ids::NodeId;
+use nsquorum_protocol::TopicName;
+
+use super::MetadataState;
+use crate::metadata::command::MetadataCommand;
+
+/// More than the metadata take in the five seconds for which a node repeats a request.
+const REQUESTS_MAX: usize = 4096;
+
+impl MetadataState {
+    /// Whether the request with this id has taken effect lately.
+    pub fn has_executed(&self, request: u64) -> bool {
+        self.requests.contains(&request)
+    }
+
+    /// Whether no other node could take this node's topics.
+    pub fn is_last_node(&self, node: NodeId) -> bool {
+        self.members().all(|other| other == node || self.is_draining(other))
+    }
+
+    /// Whether a command would put the topic on these nodes.
+    pub fn may_place(&self, topic: &TopicName, nodes: &BTreeSet<NodeId>) -> bool {
+        let nodes = nodes.iter().map(|node| node.get()).collect();
+        self.topic(topic).is_some_and(|record| {
+            self.placement_before(topic.as_str(), record.group.get(), &nodes)
+                .is_some()
+        })
+    }
+
+    pub(super) fn apply_once(&mut self, request: u64, command: &MetadataCommand) -> Result<(), String> {
+        let is_refused = match command {
+            MetadataCommand::DrainNode { node, drains: true } | MetadataCommand::RemoveNode { node } => {
+                self.is_last_node(NodeId::new(*node))
+            }
+            MetadataCommand::PlaceTopic { name, group, nodes, .. } => {
+                self.placement_before(name, *group, nodes).is_none()
+            }
+            MetadataCommand::SetReplicas { name, group, .. } => self.first_replicas(name, *group).is_none(),
+            _ => false,
+        };
+        if is_refused || self.has_executed(request) {
+            return Ok(());
+        }
+        self.apply(command)?;
+        self.requests.push_back(request);
+        self.requests.drain(..self.requests.len().saturating_sub(REQUESTS_MAX));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repeated_drain_undoes_no_later_undrain_and_the_last_node_stays() {
+        let mut state = MetadataState::default();
+        state.set_members([1, 2].into());
+        for (request, node, drains, is_draining) in [
+            (7, 1, true, true),
+            (8, 2, true, false),
+            (9, 1, false, false),
+            (7, 1, true, false),
+        ] {
+            let command = Box::new(MetadataCommand::DrainNode { node, drains });
+            state.apply(&MetadataCommand::Once { request, command }).unwrap();
+            state = MetadataState::decode(&state.encode()).unwrap();
+            assert_eq!(state.is_draining(NodeId::new(node)), is_draining, "request {request}");
+        }
+    }
+}
