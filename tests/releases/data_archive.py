@@ -3,7 +3,7 @@
 import json
 import tarfile
 from pathlib import Path
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 FILE = "data.tar.xz"
 # A node needs none of these, and the logs name the machine that wrote them.
@@ -26,6 +26,7 @@ class Topic(TypedDict):
 class Contents(TypedDict):
     topics: dict[str, Topic]
     deleted: dict[str, int]  # the highest message id of each deleted topic
+    with_settings: NotRequired[dict[str, dict[str, object]]]  # `data_settings.shown` by topic; from feature level 8 on
 
 
 def empty_topic(last: int) -> Topic:

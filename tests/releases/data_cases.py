@@ -13,6 +13,7 @@ from programs import DEADLINE_S, LOW_WATERMARKS, Process, Programs, expect_equal
 
 PORTS = range(27000, 28000)
 LONG_DELAYS = ["--max-req-timeout", "1176h"]
+WITH_SETTINGS = "settings-"  # begins the names of the topics of data_settings.py, which `Stats` leaves out
 
 
 @dataclass(frozen=True)
@@ -114,7 +115,8 @@ class Nodes:
         stats = Stats()
         for port in self.http:
             for topic in json.loads(ask(port, "GET", "/stats?format=json").body)["topics"] or []:
-                stats.add(topic)
+                if not topic["topic_name"].startswith(WITH_SETTINGS):
+                    stats.add(topic)
         return stats
 
     def end(self, how: signal.Signals = signal.SIGTERM) -> None:

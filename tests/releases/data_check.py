@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import data_archive
+import data_settings
 import fact_list
 import network
 from client import port_of
@@ -68,6 +69,8 @@ def check_case(programs: Programs, release: Path, case: Case, folder: Path, cont
         compare_stats(nodes, contents)
         if start == case.compared_at_start:
             deliveries = compare_messages(nodes, contents, is_restored=case.ending == "backup")
+            if "with_settings" in contents:
+                data_settings.compare(nodes, contents["with_settings"])
         nodes.end()
     for directory in directories:
         verify(programs, directory)

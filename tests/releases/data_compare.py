@@ -68,7 +68,7 @@ class Reader:
             raise Fault(f"{self.key}: the id after {last} is {message.id}")
 
 
-def wait_for_figures(what: str, read: Callable[[], Mapping[str, int]], expected: Mapping[str, int]) -> None:
+def wait_for_figures(what: str, read: Callable[[], Mapping[str, object]], expected: Mapping[str, object]) -> None:
     """/stats follows the log with a delay."""
     try:
         wait_for(what, lambda: dict(read()) == expected)

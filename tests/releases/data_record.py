@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Literal
 
 import data_archive
+import data_settings
 from client import Connection, batch, metric
 from data_archive import Contents, empty_topic
 from data_cases import CASES, Case, Nodes
@@ -157,6 +158,7 @@ def record_case(programs: Programs, case: Case, folder: Path) -> Contents:
     # The small budget brings a checkpoint after 2 MiB. As `nsqd`, the program has no such flag.
     nodes = Nodes(programs, case, programs.directory if case.ending == "backup" else folder, "--memory-budget", "8MiB")
     topics, deleted = fill(nodes), {"gone": deleted_topic(nodes, "gone")}
+    with_settings = data_settings.record(nodes)
     if case.command != "nsqd":
         wait_for("a checkpoint", lambda: metric(nodes.http[0], "nsquorum_checkpoints_total"))
     # FIN and REQ have no answer, and nothing shows when they are on disk. `run record` checks the result at its end.
@@ -165,7 +167,7 @@ def record_case(programs: Programs, case: Case, folder: Path) -> Contents:
     if case.ending == "backup":
         programs.must_run("backup", "--to", str(folder), "--http-address", f"127.0.0.1:{nodes.http[0]}")
     nodes.end(signal.SIGKILL if case.ending == "kill" else signal.SIGTERM)
-    return Contents(topics={topic.name: topic.state for topic in topics}, deleted=deleted)
+    return Contents(topics={topic.name: topic.state for topic in topics}, deleted=deleted, with_settings=with_settings)
 
 
 def record(release: Path, scratch: Path) -> None:

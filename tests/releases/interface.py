@@ -5,6 +5,7 @@ from pathlib import Path
 
 import fact_list
 import network
+import survey_admin
 import survey_cluster
 import survey_commands
 import survey_node
@@ -19,6 +20,7 @@ PARTS = [
     survey_node.running_node,
     survey_node.directory_commands,
     survey_node.nsq_names,
+    survey_admin.administration,
     survey_cluster.three_nodes,
 ]
 

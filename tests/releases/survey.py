@@ -10,6 +10,8 @@ from programs import DEADLINE_S, Process, Programs
 
 PORTS = range(28000, 29000)
 JSON_TYPES = {bool: "boolean", int: "number", float: "number", str: "string", list: "array", dict: "object"}
+# Whether these fields are null, or these lists are empty, depends on when the node last measured.
+SAMPLED = re.compile(r"(_per_second|_p99_seconds|done_in_seconds|full_in_seconds|\.(since|trend|events|series\.\w+))$")
 Route = tuple[str, str, bytes | None]  # method, path, body
 
 
@@ -38,6 +40,8 @@ class Survey(Programs):
         self.add(f"exit {what} on {how.name}: {server.wait(DEADLINE_S)}")
 
     def json_fields(self, what: str, value: object, path: str = "") -> None:
+        if what.startswith(("admin ", "topic list")) and SAMPLED.search(path):
+            value = None
         if isinstance(value, dict):
             for key, inner in value.items():
                 self.json_fields(what, inner, f"{path}.{key if key.isidentifier() else '*'}")
@@ -53,12 +57,14 @@ class Survey(Programs):
         for method, path, body in routes:
             status, content_type, answer = ask(port, method, path, body)
             is_json = content_type == "application/json"
-            said = json.loads(answer).get("message", "") if status >= 400 and is_json else content_type
+            code = "code" if path.startswith("/api/") else "message"
+            said = json.loads(answer).get(code, "") if status >= 400 and is_json else content_type
             if said == "NOT_FOUND":
                 continue
             self.add(f"route {server} {method} {path}: {status} {said}".rstrip())
-            if status == 200 and is_json:
-                self.json_fields(f"{server} {path.partition('?')[0]}", json.loads(answer))
+            if status == 200 and content_type.endswith("json") and not path.endswith("/openapi.json"):
+                for document in [answer] if is_json else answer.splitlines():
+                    self.json_fields(f"{server} {path.partition('?')[0]}", json.loads(document))
 
     def metrics(self, port: int) -> None:
         names = set()

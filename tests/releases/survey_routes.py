@@ -49,3 +49,42 @@ LOOKUP = [
     *each("POST", "/topic/create?topic=l /channel/create?topic=l&channel=c /topic/tombstone?topic=l&node=127.0.0.1:1"),
     *each("POST", "/channel/delete?topic=l&channel=c /topic/delete?topic=l"),
 ]
+
+# For survey_admin.py. After CONFIGURE it makes dead letters of the six messages of s/c.
+CONFIGURE = [
+    *each("POST", "/topic/configure?topic=s&dedup_key=given&order_key=given&keep=1h /topic/configure?topic=s&none=1"),
+    *each("POST", "/channel/configure?topic=s&channel=c&order=on&max_attempts=1"),
+    *each("POST", " ".join(f"/pub?topic=s&dedup_key={key}&order_key={key}" for key in "1234566"), b"x"),
+    *each("POST", "/pub?topic=s&order_key=1&dedup_key=1 /pub?topic=s", b"another"),
+    *each("POST", "/topic/configure?topic=p&protect=on /topic/empty?topic=p /topic/delete?topic=p"),
+]
+API = f"""
+    overview problems checks topics channels clients nodes node?node=none topic?topic=s topic?topic=none topics?none=1
+    channel?topic=s&channel=c history jobs me audit openapi.json messages?topic=s&channel=c find?q=1&topic=s
+    message?topic=s&key=1 message/body?topic=s&id={1:016x}
+"""
+READ = [
+    *each("GET", "/ready /console/ /topic/settings?topic=s /stats?format=json&topic=s&include_mem=false"),
+    *each("GET", "/messages?topic=s&channel=c&state=dead /messages?topic=s&dedup_key=1 /messages?topic=none"),
+    *each("GET", " ".join(f"/api/v1/{path}" for path in API.split())),
+]
+CHANGE = [
+    *each("POST", "/channel/redrive?topic=s&channel=c&count=1 /channel/discard?topic=s&channel=c&count=1"),
+    *each("POST", f"/channel/finish?topic=s&channel=c&id={1:016x} /channel/create?topic=s&channel=d"),
+    *each("POST", "/channel/seek?topic=s&channel=d&to=begin /channel/seek?topic=s&channel=d&to=end"),
+    *each("POST", "/channel/seek?topic=s&channel=d&to=end&drop=true"),
+    *each("POST", "/api/v1/sign-in /api/v1/sign-out /api/v1/actions", b'{"token":"none"}'),
+]
+# The fields of POST /api/v1/actions, by kind.
+ACTIONS: dict[str, dict[str, object]] = {
+    **{kind: {"topic": "s", "channel": "c", "count": 1} for kind in ("redrive", "discard")},
+    "finish": {"topic": "s", "channel": "c", "id": f"{3:016x}"},
+    "seek": {"topic": "s", "channel": "d", "to": "begin"},
+    "configure_channel": {"topic": "s", "channel": "d", "settings": {"max_attempts": "2"}},
+    "configure_topic": {"topic": "s", "settings": {"keep": "2h"}},
+    "set_replicas": {"topic": "s", "count": 1},
+    "move_replica": {"topic": "s", "node": "none", "to": "none"},
+    **{f"{verb}_node": {"node": "none"} for verb in ("drain", "undrain", "remove")},
+    **{f"{verb}_channel": {"topic": "s", "channel": "a"} for verb in ("create", "pause", "unpause", "empty", "delete")},
+    **{f"{verb}_topic": {"topic": "a"} for verb in ("create", "pause", "unpause", "empty", "delete")},
+}

@@ -1,0 +1,106 @@
+"""Records and compares topics with settings: dedup keys, order keys, dead letters, a kept log and protection."""
+
+import json
+import zlib
+from contextlib import closing
+from functools import partial
+
+from client import Connection, ask
+from data_cases import WITH_SETTINGS, Nodes
+from data_compare import wait_for_figures
+from programs import Fault, expect_equal, wait_for
+
+CENTURY = "36500d"
+KEPT = WITH_SETTINGS + "kept"
+# The size of the last messages. Large messages put a topic's history into a checkpoint.
+KEYED = {WITH_SETTINGS + "log": 1, WITH_SETTINGS + "checkpoint": 900_000}
+
+
+def post(nodes: Nodes, path: str, body: bytes | None = None, status: int = 200) -> None:
+    answer = ask(nodes.http[0], "POST", path, body)
+    expect_equal(f"the status of {path}, which answered {answer.body!r}", answer.status, status)
+
+
+def publish(nodes: Nodes, topic: str, number: int, order_key: str, size: int = 1, status: int = 200) -> None:
+    post(nodes, f"/pub?topic={topic}&dedup_key=k{number}&order_key={order_key}", b"x" * size, status)
+
+
+def consume(nodes: Nodes, topic: str, *ids: int, failing: tuple[int, ...] = ()) -> None:
+    """Expects these messages next on the channel `c`, finishes or requeues them, and waits for the effect."""
+    with closing(Connection(nodes.tcp[-1])) as consumer:
+        consumer.subscribe(topic, "c", 10)
+        for number in ids:
+            try:
+                message = consumer.message()
+            except TimeoutError:
+                raise Fault(f"{topic}/c: message {number} did not come") from None
+            expect_equal(f"{topic}/c: the next id", message.id, number)
+            if number == ids[-1]:
+                consumer.send("RDY 0")  # or a later message could go to the closed connection, and become a dead letter
+            if number in failing:
+                consumer.requeue(message, 0)
+            else:
+                consumer.finish(message)
+        states = {f"{topic}/c {number} state": "dead" if number in failing else "finished" for number in ids}
+        wait_for(f"the states {states}", lambda: states.items() <= shown(nodes, topic).items())
+
+
+def shown(nodes: Nodes, topic: str) -> dict[str, object]:
+    """The settings of a topic and of its channel `c`, and what is stored of each message."""
+
+    def get(path: str) -> bytes:
+        answer = ask(nodes.http[0], "GET", path)
+        if answer.status != 200:
+            raise ValueError(f"{path} answers {answer.body!r}")  # `wait_for` asks again
+        return answer.body
+
+    settings = json.loads(get(f"/topic/settings?topic={topic}"))
+    found = {f"{topic} {name}": value for name, value in settings["settings"].items()}
+    for channel, values in settings["channels"].items():
+        found |= {f"{topic}/{channel} {name}": value for name, value in values.items()}
+    for selection in ("", "&state=finished"):
+        for message in map(json.loads, get(f"/messages?topic={topic}&channel=c&count=99{selection}").splitlines()):
+            message |= {"body": zlib.crc32(message["body"].encode()), **message.get("death", {})}
+            for name in ("timestamp", "dedup_key", "order_key", "state", "body", "cause", "consumer", "time"):
+                found[f"{topic}/c {int(message['id'], 16)} {name}"] = message.get(name)
+    return found
+
+
+def record(nodes: Nodes) -> dict[str, dict[str, object]]:
+    for topic, size in KEYED.items():
+        post(nodes, f"/topic/configure?topic={topic}&dedup_key=given&order_key=given&dedup_window={CENTURY}")
+        post(nodes, f"/channel/configure?topic={topic}&channel=c&order=on&max_attempts=1")
+        for number, order_key in enumerate("abcdb", 1):
+            publish(nodes, topic, number, order_key)
+        consume(nodes, topic, 1, 2, 3, 4, failing=(1, 2, 3))
+        post(nodes, f"/channel/redrive?topic={topic}&channel=c&id={2:016x}")
+        post(nodes, f"/channel/discard?topic={topic}&channel=c&id={3:016x}")
+        post(nodes, f"/topic/configure?topic={topic}&protect=on")
+        for number in (6, 7, 8):  # these wait behind the dead letter 1
+            publish(nodes, topic, number, "a", size)
+    post(nodes, f"/topic/configure?topic={KEPT}&keep={CENTURY}&max_attempts=7&order_key=json:/a&missing_key=accept")
+    nodes.post("create", KEPT, "c")
+    post(nodes, f"/mpub?topic={KEPT}", b'{"a":1}\n2\n3\n4')
+    consume(nodes, KEPT, 1, 2, 3, 4)
+    post(nodes, f"/channel/seek?topic={KEPT}&channel=c&to={3:016x}")
+    post(nodes, f"/channel/finish?topic={KEPT}&channel=c&id={4:016x}")
+    return {topic: shown(nodes, topic) for topic in (*KEYED, KEPT)}
+
+
+def compare(nodes: Nodes, recorded: dict[str, dict[str, object]]) -> None:
+    """Compares what the nodes show, and then tries whether the settings take effect."""
+
+    def without_later_settings(topic: str) -> dict[str, object]:
+        return {key: value for key, value in shown(nodes, topic).items() if key in recorded[topic]}
+
+    for topic, expected in recorded.items():
+        wait_for_figures(f"the settings and messages of {topic}", partial(without_later_settings, topic), expected)
+    for topic in KEYED:
+        post(nodes, f"/topic/delete?topic={topic}", status=409)
+        publish(nodes, topic, 4, "d", size=2, status=422)  # another body under the key of a finished message
+        publish(nodes, topic, 4, "d")  # a duplicate, which must not be delivered
+        consume(nodes, topic, 2, 5)
+        post(nodes, f"/channel/redrive?topic={topic}&channel=c")
+        consume(nodes, topic, 1, 6, 7, 8)
+    post(nodes, f"/channel/seek?topic={KEPT}&channel=c&to=begin")
+    consume(nodes, KEPT, 1, 2, 3, 4)
