@@ -76,6 +76,8 @@ pub enum ProblemCode {
     LateFinishes,
     /// The flags or the directory of the node that answers need attention.
     NodeSetup,
+    /// A member could found a cluster alone. This is advice, and changes no exit code.
+    SoleSeed,
     /// A kind of a later release.
     #[serde(other)]
     Other,

@@ -125,6 +125,12 @@ impl Replica {
         self.argv.extend(["--join".to_owned(), peers.join(",")]);
     }
 
+    /// From its next start on it names itself as the only seed.
+    pub fn seed_alone(&mut self) {
+        self.argv
+            .extend(["--cluster-seeds", &self.place.peer(), "--cluster-expect", "1"].map(str::to_owned));
+    }
+
     /// What its directory is on.
     #[must_use]
     pub fn disk(&self) -> &Disk {

@@ -161,7 +161,7 @@ impl Snapshot {
                 "{} is the only seed, so with an empty disk it could begin a cluster of its own",
                 name(node)
             );
-            problem(ProblemCode::NodeSetup, Severity::Warning, text, SOLE_SEED_ADVICE)
+            problem(ProblemCode::SoleSeed, Severity::Warning, text, SOLE_SEED_ADVICE)
         }));
         problems.extend(of_queues);
         problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));

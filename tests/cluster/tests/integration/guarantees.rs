@@ -25,12 +25,12 @@ fn run(arguments: &[&str]) -> (i32, String) {
     (output.status.code().unwrap(), text)
 }
 
-fn ask(http: &str, words: &str) -> (i32, String) {
+pub(crate) fn ask(http: &str, words: &str) -> (i32, String) {
     run(&words.split(' ').chain(["--http-address", http]).collect::<Vec<_>>())
 }
 
 /// What a command prints that must succeed.
-fn must(http: &str, words: &str) -> String {
+pub(crate) fn must(http: &str, words: &str) -> String {
     let (code, text) = ask(http, words);
     assert_eq!(code, 0, "{words}: {text}");
     text

@@ -8,8 +8,8 @@ use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use clap::Args;
-use nsquorum_api::State;
 use nsquorum_api::cluster::{self, Report};
+use nsquorum_api::{ProblemCode, State};
 use tokio::time::Instant;
 
 use crate::cli::parse_duration;
@@ -103,7 +103,10 @@ async fn look(args: &StatusArgs, nodes: &Nodes) -> anyhow::Result<(String, Exit)
         true => String::from_utf8_lossy(&answer).into_owned(),
         false => page::text(&report, args.all),
     };
-    let has_warnings = !report.problems.is_empty() || !report.details.is_empty();
+    let has_warnings = match &report.details[..] {
+        [] => !report.problems.is_empty(),
+        details => details.iter().any(|problem| problem.code != ProblemCode::SoleSeed),
+    };
     let exit = match report.state {
         State::Ok if args.strict && has_warnings => Exit::Degraded,
         State::Ok => Exit::Ok,
