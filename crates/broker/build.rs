@@ -10,6 +10,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let file = root.join("topic.proto");
     println!("cargo::rerun-if-changed={}", file.display());
     let descriptors = protox::compile([&file], [root])?;
-    prost_build::Config::new().bytes(["."]).compile_fds(descriptors)?;
+    prost_build::Config::new()
+        .boxed(".nsquorum.topic.v1.Reply.reply.effect")
+        .bytes(["."])
+        .compile_fds(descriptors)?;
     Ok(())
 }

@@ -13,8 +13,6 @@ use nsquorum_http::{HttpError, Query, Reply};
 use nsquorum_storage::{FrozenFile, FrozenFiles, StorageError};
 use tokio::sync::Mutex;
 
-use super::info::to_json;
-
 /// Freezes the node's files. Called on a thread that may wait.
 pub type Freeze = Arc<dyn Fn() -> Result<FrozenFiles, StorageError> + Send + Sync>;
 
@@ -30,7 +28,7 @@ struct Running {
 }
 
 /// The backup that is being made, if there is one.
-pub(super) struct Backups {
+pub struct Backups {
     freeze: Freeze,
     environment: Environment,
     running: Arc<Mutex<Option<Running>>>,
@@ -39,7 +37,8 @@ pub(super) struct Backups {
 const NO_BACKUP: HttpError = HttpError::not_found("BACKUP_NOT_FOUND");
 
 impl Backups {
-    pub(super) fn new(freeze: Freeze, environment: Environment) -> Self {
+    /// There is none yet.
+    pub fn new(freeze: Freeze, environment: Environment) -> Self {
         Self {
             freeze,
             environment,
@@ -47,7 +46,8 @@ impl Backups {
         }
     }
 
-    pub(super) async fn begin(&self) -> Result<Reply, HttpError> {
+    /// Freezes the files, and lists them.
+    pub async fn begin(&self) -> Result<Reply, HttpError> {
         let mut running = self.running.lock().await;
         if running.is_some() {
             return Err(HttpError::unavailable("BACKUP_RUNNING"));
@@ -68,10 +68,11 @@ impl Backups {
         });
         let watching = end_when_silent(id.clone(), Arc::clone(&self.running), self.environment.clone());
         self.environment.spawn.spawn(Box::pin(watching));
-        to_json(&Listing { id, files: list })
+        Reply::serialized(&Listing { id, files: list })
     }
 
-    pub(super) async fn read(&self, id: &str, query: &Query) -> Result<Reply, HttpError> {
+    /// A part of a frozen file.
+    pub async fn read(&self, id: &str, query: &Query) -> Result<Reply, HttpError> {
         let text = |name| query.get(name).and_then(|value| std::str::from_utf8(value).ok());
         let name = text("file")
             .ok_or(HttpError::bad_request("MISSING_ARG_FILE"))?
@@ -99,7 +100,8 @@ impl Backups {
         }
     }
 
-    pub(super) async fn end(&self, id: &str) -> Result<Reply, HttpError> {
+    /// Lets the files go.
+    pub async fn end(&self, id: &str) -> Result<Reply, HttpError> {
         let ended = self.running.lock().await.take_if(|running| running.id == id);
         let ended = ended.ok_or(NO_BACKUP)?;
         self.environment.run_blocking(move || drop(ended)).await;

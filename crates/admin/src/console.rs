@@ -7,20 +7,13 @@ use nsquorum_api::v1::{Action, Failure, Route};
 use nsquorum_console::Source;
 use nsquorum_http::{Method, Request, Response, StatusCode};
 
-use super::HttpFrontend;
 use super::v1::guarded;
+use crate::admin::Admin;
 
 const HOME: &str = "/console/";
 
-/// Only a browser is led there from `/`. Other clients get nsqd's 404.
-pub(super) fn is_asked(request: &Request) -> bool {
-    let path = request.uri().path();
-    let leads_there = path == "/console" || path == "/" && request.headers().contains_key(ACCEPT);
-    request.method() == Method::GET && (leads_there || path.starts_with(HOME))
-}
-
 struct Caller<'a> {
-    frontend: &'a HttpFrontend,
+    admin: &'a Admin,
     request: &'a Request,
 }
 
@@ -31,16 +24,16 @@ impl Source for Caller<'_> {
             let route = super::v1::route(&Method::GET, path)?;
             // A link on a foreign page may lead here. That page cannot read what is shown.
             if route.role() > Route::Overview.role() {
-                self.frontend.permit(route, query, self.request).await?;
+                self.admin.permit(route, query, self.request).await?;
             }
-            Ok(self.frontend.show(route, query, self.request).await?)
+            Ok(self.admin.show(route, query, self.request).await?)
         })
     }
 
     fn preview(&self, action: Action) -> BoxFuture<'_, Result<Bytes, Failure>> {
         Box::pin(async move {
             Ok(self
-                .frontend
+                .admin
                 .act(
                     Action {
                         dry_run: true,
@@ -53,15 +46,20 @@ impl Source for Caller<'_> {
     }
 }
 
-impl HttpFrontend {
-    pub(super) async fn console(&self, request: &Request) -> Response {
+impl Admin {
+    /// Whether it asks for the console. Only a browser is led there from `/`. Other clients get nsqd's 404.
+    pub fn is_console(request: &Request) -> bool {
+        let path = request.uri().path();
+        let leads_there = path == "/console" || path == "/" && request.headers().contains_key(ACCEPT);
+        request.method() == Method::GET && (leads_there || path.starts_with(HOME))
+    }
+
+    /// Answers such a request.
+    pub async fn console(&self, request: &Request) -> Response {
         let Some(name) = request.uri().path().strip_prefix(HOME) else {
             return guarded(StatusCode::FOUND, &[("location", HOME)], Bytes::new());
         };
-        let caller = Caller {
-            frontend: self,
-            request,
-        };
+        let caller = Caller { admin: self, request };
         let page = nsquorum_console::page(name, request.uri().query().unwrap_or_default(), &caller).await;
         let status = StatusCode::from_u16(page.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         guarded(status, &[("content-type", page.content_type)], page.body)

@@ -1,66 +1,186 @@
-//! POST /topic/… and /channel/….
+//! nsqd's routes and those that came before `/api/v1`, as parsers. Their parameters and answers are frozen.
 
-use nsquorum_broker::{AdminAction, AdminError};
-use nsquorum_http::{HttpError, Query, Reply};
-use nsquorum_protocol::TopicName;
+use std::str::FromStr;
 
-use super::operations::refusal;
-use super::routes::{ChannelAction, TopicAction};
-use super::{HttpFrontend, HttpResult, channel_argument, topic_argument};
+use nsquorum_api::{
+    Change, ChangeOptions, Error, ErrorCode, Message, Operation, REPLICAS_MAX, Read, Route, TopicChange,
+};
+use nsquorum_http::{Described, HttpError, Query, Refusal, Reply, Request, Response, Scope};
+use nsquorum_ids::NodeId;
+use nsquorum_protocol::{ChannelName, TopicName};
 
-impl HttpFrontend {
-    pub(super) async fn administer_topic(&self, action: TopicAction, arguments: &Query) -> HttpResult {
-        let action = match action {
-            TopicAction::Create => {
-                let topic = topic_argument(arguments, "INVALID_TOPIC")?;
-                return admin_reply(self.broker.create_topic(&topic).await);
-            }
-            TopicAction::Empty => {
-                let topic = topic_argument(arguments, "INVALID_TOPIC")?;
-                return self.administer(&topic, AdminAction::EmptyTopic).await;
-            }
-            TopicAction::Delete => AdminAction::DeleteTopic,
-            TopicAction::Pause => AdminAction::PauseTopic,
-            TopicAction::Unpause => AdminAction::UnpauseTopic,
-        };
-        // These three do not judge the name in nsqd: one that cannot exist is simply not found.
-        let name = arguments
-            .get("topic")
-            .ok_or(HttpError::bad_request("MISSING_ARG_TOPIC"))?;
-        let topic = TopicName::try_from(name).map_err(|_| HttpError::not_found("TOPIC_NOT_FOUND"))?;
-        if action == AdminAction::DeleteTopic && matches!(arguments.get("force"), Some(b"true" | b"1")) {
-            return admin_reply(self.broker.force_delete_topic(&topic).await);
-        }
-        self.administer(&topic, action).await
-    }
+use crate::admin::Admin;
+use crate::change::status_of;
 
-    pub(super) async fn administer_channel(&self, action: ChannelAction, arguments: &Query) -> HttpResult {
-        let topic = topic_argument(arguments, "INVALID_ARG_TOPIC")?;
-        let channel = channel_argument(arguments)?;
-        let action = match action {
-            ChannelAction::Create => AdminAction::CreateChannel(channel),
-            ChannelAction::Delete => AdminAction::DeleteChannel(channel),
-            ChannelAction::Empty => AdminAction::EmptyChannel(channel),
-            ChannelAction::Pause => AdminAction::PauseChannel(channel),
-            ChannelAction::Unpause => AdminAction::UnpauseChannel(channel),
-        };
-        self.administer(&topic, action).await
-    }
+/// A route that makes a change, by how its query is read.
+#[derive(Clone, Copy, Debug)]
+pub enum ChangeRoute {
+    /// `/topic/create`.
+    CreateTopic,
+    /// nsqd's other routes about a topic.
+    Topic(&'static TopicChange),
+    /// nsqd's routes about a channel.
+    Channel(fn(ChannelName) -> TopicChange),
+    /// `/cluster/node/…`.
+    Node(fn(NodeId) -> Change),
+    /// `/cluster/topic/replicas`.
+    Replicas,
+    /// `/cluster/topic/move`.
+    Move,
+    /// Those about settings and dead letters.
+    Operation(Route),
+}
 
-    async fn administer(&self, topic: &TopicName, action: AdminAction) -> HttpResult {
-        admin_reply(self.broker.administer(topic, action).await)
+/// The two forms in which these routes refuse a query.
+enum Malformed {
+    AsNsqd(HttpError),
+    WithDetail(Error),
+}
+
+impl From<HttpError> for Malformed {
+    fn from(error: HttpError) -> Self {
+        Self::AsNsqd(error)
     }
 }
 
-pub(super) fn admin_reply(result: Result<(), AdminError>) -> HttpResult {
-    match result {
-        Ok(()) => Ok(Reply::Empty),
-        Err(AdminError::TopicNotFound) => Err(HttpError::not_found("TOPIC_NOT_FOUND")),
-        Err(AdminError::ChannelNotFound) => Err(HttpError::not_found("CHANNEL_NOT_FOUND")),
-        Err(AdminError::Refused(error)) => Ok(refusal(&error)),
-        Err(AdminError::Unavailable(cause)) => {
-            tracing::warn!(cause, "an administrative request failed");
+impl ChangeRoute {
+    fn parse(self, request: &Request) -> Result<Change, Malformed> {
+        let given = || query(request);
+        let topic = |invalid| topic_argument(&given()?, invalid);
+        let node = |name, missing| number(&given()?, name, missing, "INVALID_ARG_NODE").map(NodeId::new);
+        Ok(match self {
+            Self::CreateTopic => Change::CreateTopic(topic("INVALID_TOPIC")?),
+            Self::Topic(TopicChange::EmptyTopic) => Change::Topic(topic("INVALID_TOPIC")?, TopicChange::EmptyTopic),
+            Self::Topic(change) => {
+                // These do not judge the name in nsqd: one that cannot exist is simply not found.
+                let unknown = HttpError::not_found("TOPIC_NOT_FOUND");
+                let topic =
+                    topic(unknown.code).map_err(|error| if error.code == unknown.code { unknown } else { error })?;
+                match (change, given()?.get("force")) {
+                    (TopicChange::DeleteTopic, Some(b"true" | b"1")) => Change::ForceDeleteTopic(topic),
+                    _ => Change::Topic(topic, change.clone()),
+                }
+            }
+            Self::Channel(change) => Change::Topic(topic("INVALID_ARG_TOPIC")?, change(channel_argument(&given()?)?)),
+            Self::Node(change) => change(node("node", "MISSING_ARG_NODE")?),
+            Self::Replicas => {
+                let (topic, invalid) = (topic("INVALID_TOPIC")?, "INVALID_ARG_REPLICAS");
+                match number(&given()?, "replicas", "MISSING_ARG_REPLICAS", invalid)? {
+                    count @ 1..=REPLICAS_MAX => Change::SetReplicas(topic, count),
+                    _ => return Err(HttpError::bad_request(invalid).into()),
+                }
+            }
+            Self::Move => Change::MoveReplica {
+                topic: topic("INVALID_TOPIC")?,
+                from: node("from", "MISSING_ARG_FROM")?,
+                to: node("to", "MISSING_ARG_TO")?,
+            },
+            Self::Operation(route) => {
+                let parsed =
+                    nsquorum_api::Request::parse(route, request.uri().query()).map_err(Malformed::WithDetail)?;
+                match parsed.operation {
+                    Operation::Change(change) => Change::Topic(parsed.topic, change),
+                    Operation::Read(_) => return Err(HttpError::not_found("NOT_FOUND").into()),
+                }
+            }
+        })
+    }
+}
+
+impl Admin {
+    /// Answers such a route, if the caller has the right to the change that it asks for.
+    pub async fn change_by(&self, route: ChangeRoute, request: &Request) -> Result<Response, Refusal> {
+        let described = Described::of(request, Scope::Channel);
+        let change = match route.parse(request) {
+            Ok(change) => change,
+            Err(malformed) => {
+                let response = match malformed {
+                    Malformed::AsNsqd(error) => error.into_response(),
+                    Malformed::WithDetail(error) => refusal(&error).into_response(),
+                };
+                return self
+                    .note_malformed(request, described, response.status(), true)
+                    .await
+                    .map(|()| response);
+            }
+        };
+        let from_nsq_route = matches!(
+            route,
+            ChangeRoute::CreateTopic | ChangeRoute::Topic(_) | ChangeRoute::Channel(_)
+        );
+        let options = ChangeOptions {
+            from_nsq_route,
+            ..ChangeOptions::default()
+        };
+        let reply = match (self.change(request, described, &change, options).await?, &change) {
+            (Ok(effect), Change::Topic(_, change)) if !from_nsq_route => {
+                Ok(Reply::RawJson(nsquorum_api::Request::answer(change, &effect)))
+            }
+            (Ok(_), _) => Ok(Reply::Empty),
+            (Err(error), _) if from_nsq_route => nsqd_refusal(&error),
+            (Err(error), _) => Ok(refusal(&error)),
+        };
+        Ok(reply.map_or_else(HttpError::into_response, Reply::into_response))
+    }
+
+    /// Answers `/topic/settings` or `/messages`, for a caller who has the right.
+    pub async fn read_by(&self, route: Route, request: &Request) -> Result<Reply, Error> {
+        let nsquorum_api::Request { topic, operation } = nsquorum_api::Request::parse(route, request.uri().query())?;
+        let Operation::Read(Read::Messages(peek)) = operation else {
+            let settings = self.broker.settings(&topic).await?;
+            return Reply::serialized(&settings).map_err(|why| ErrorCode::Other.because(why));
+        };
+        let messages = self.broker.peek(&topic, peek).await?;
+        let lines = self
+            .broker
+            .environment()
+            .run_blocking(move || Message::lines(&messages));
+        Ok(Reply::JsonLines(lines.await.into()))
+    }
+}
+
+/// A refusal with its code where nsqd has one, and with words for people.
+pub fn refusal(error: &Error) -> Reply {
+    Reply::Refusal(
+        status_of(error.code),
+        serde_json::to_vec(error).expect("a refusal is plain data"),
+    )
+}
+
+/// The same at nsqd's routes, where the usual codes come without words.
+pub fn nsqd_refusal(error: &Error) -> Result<Reply, HttpError> {
+    match error.code {
+        ErrorCode::TopicNotFound => Err(HttpError::not_found("TOPIC_NOT_FOUND")),
+        ErrorCode::ChannelNotFound => Err(HttpError::not_found("CHANNEL_NOT_FOUND")),
+        ErrorCode::Unavailable => {
+            tracing::warn!(cause = error.detail, "an administrative request failed");
             Err(HttpError::unavailable("UNAVAILABLE"))
         }
+        _ => Ok(refusal(error)),
     }
+}
+
+fn number<T: FromStr>(query: &Query, name: &str, missing: &'static str, invalid: &'static str) -> Result<T, HttpError> {
+    let text = String::from_utf8_lossy(query.get(name).ok_or(HttpError::bad_request(missing))?);
+    text.parse().map_err(|_| HttpError::bad_request(invalid))
+}
+
+/// The parameters of a request.
+pub fn query(request: &Request) -> Result<Query, HttpError> {
+    Query::parse(request.uri().query()).map_err(|_| HttpError::bad_request("INVALID_REQUEST"))
+}
+
+/// The topic that a request names, with the code for an invalid name: nsqd has two. A name that is given and empty is
+/// invalid.
+pub fn topic_argument(query: &Query, invalid: &'static str) -> Result<TopicName, HttpError> {
+    let name = query.get("topic").ok_or(HttpError::bad_request("MISSING_ARG_TOPIC"))?;
+    TopicName::try_from(name).map_err(|_| HttpError::bad_request(invalid))
+}
+
+/// The channel that a request names.
+pub fn channel_argument(query: &Query) -> Result<ChannelName, HttpError> {
+    let name = query
+        .get("channel")
+        .ok_or(HttpError::bad_request("MISSING_ARG_CHANNEL"))?;
+    ChannelName::try_from(name).map_err(|_| HttpError::bad_request("INVALID_ARG_CHANNEL"))
 }

@@ -2,14 +2,14 @@
 
 use nsquorum_api::cluster::{Asked, Group, Node, Replica, Report, Topic};
 use nsquorum_broker::{ClockError, GroupStatus, Health, Liveness, NodeStatus, ReplicaFault, ReplicaStatus};
-use nsquorum_http::HttpError;
+use nsquorum_http::{HttpError, Reply};
 use nsquorum_monitor::Snapshot;
 
-use super::info::to_json;
-use super::{HttpFrontend, HttpResult};
+use crate::admin::Admin;
 
-impl HttpFrontend {
-    pub(super) async fn cluster_status(&self) -> HttpResult {
+impl Admin {
+    /// Answers `/cluster/status`.
+    pub async fn cluster_status(&self) -> Result<Reply, HttpError> {
         let status = self
             .monitor
             .gather()
@@ -22,7 +22,7 @@ impl HttpFrontend {
         let snapshot = self.monitor.snapshot_of(status).await;
         self.broker
             .environment()
-            .run_blocking(move || to_json(&report(&snapshot, health)))
+            .run_blocking(move || Reply::serialized(&report(&snapshot, health)))
             .await
     }
 }

@@ -14,13 +14,15 @@ use crate::word::as_word;
 pub type SettingValues = BTreeMap<String, Option<String>>;
 
 /// What holds for a topic and its channels.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TopicSettings {
     /// The topic.
     pub topic: String,
     /// Its settings, with defaults.
+    #[schema(value_type = BTreeMap<String, Option<String>>)]
     pub settings: SettingValues,
     /// What holds for each channel that can have settings.
+    #[schema(value_type = BTreeMap<String, BTreeMap<String, Option<String>>>)]
     pub channels: BTreeMap<String, SettingValues>,
     /// The oldest message that is kept for its age.
     pub oldest_kept_id: Option<Id>,
@@ -35,6 +37,17 @@ pub struct ChannelSettings {
     pub channel: String,
     /// Its settings.
     pub settings: SettingValues,
+}
+
+impl TopicSettings {
+    /// The part about one channel.
+    pub fn of_channel(&self, channel: &str) -> ChannelSettings {
+        ChannelSettings {
+            topic: self.topic.clone(),
+            channel: channel.to_owned(),
+            settings: self.channels.get(channel).cloned().unwrap_or_default(),
+        }
+    }
 }
 
 /// How many messages were redriven, discarded or finished.
@@ -111,6 +124,18 @@ pub struct Message {
     #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
     #[schema(value_type = String, format = Byte)]
     pub body: Vec<u8>,
+}
+
+impl Message {
+    /// The body of the answer to `/messages`.
+    pub fn lines(messages: &[Self]) -> Vec<u8> {
+        let mut lines = Vec::new();
+        for message in messages {
+            serde_json::to_writer(&mut lines, message).expect("a message is plain data");
+            lines.push(b'\n');
+        }
+        lines
+    }
 }
 
 fn to_base64<S: Serializer>(body: &[u8], out: S) -> Result<S::Ok, S::Error> {

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::position::Id;
+use crate::word::as_word;
 
 /// Why a request was refused, for programs. Only `FOREIGN_PAGE` and `TLS_REQUIRED` have the status 403: NSQ's tools
 /// take that for a wish for TLS.
@@ -231,11 +232,7 @@ impl ErrorCode {
     }
 }
 
-impl fmt::Display for ErrorCode {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.serialize(f)
-    }
-}
+as_word!(ErrorCode);
 
 /// The body of a refusal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]

@@ -1,22 +1,25 @@
 //! The HTTP routes that nsqd does not have: their paths, requests, answers and error codes.
 //!
-//! Server and commands share these types, so neither spells a path or a code by itself. A node that does not lead the
-//! topic passes a [`Request`] on in the same form.
+//! Server and commands share these types, so neither spells a path or a code by itself.
 
 mod answer;
+mod change;
 pub mod cluster;
 mod error;
 mod position;
 mod problem;
+mod query;
 mod request;
 pub mod v1;
 mod word;
 
 pub use answer::{ChannelSettings, Count, Death, Message, MessageState, SettingValues, Sought, TopicSettings};
+pub use change::{Bound, Change, ChangeOptions, Effect, REPLICAS_MAX, Selection, TopicChange};
 pub use error::{Error, ErrorCode};
 pub use position::{Id, InvalidPosition, Position, Timestamp};
 pub use problem::{Problem, ProblemCode, Severity, State, Subject};
-pub use request::{MESSAGES_MAX, Operation, Peek, Request, Route, Selection, Sweep, SweepBound, SweepKind, Swept};
+pub use query::{Parameters, QueryText};
+pub use request::{MESSAGES_MAX, Operation, Peek, Read, Request, Route};
 
 /// Header of the answer to `/pub`: the id under which the message was first stored.
 pub const MESSAGE_ID_HEADER: &str = "x-nsq-message-id";

@@ -1,16 +1,14 @@
-//! Routes, and the requests that their queries hold.
+//! The routes for settings, messages and dead letters. They are frozen: `/api/v1/actions` takes further changes.
 
-use std::fmt::{self, Write as _};
 use std::str::FromStr;
 
 use nsquorum_protocol::{ChannelName, Query, TopicName};
-use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
-use serde::{Deserialize, Serialize};
 
-use crate::answer::MessageState;
+use crate::answer::{Count, MessageState, Sought};
+use crate::change::{Effect, TopicChange};
 use crate::error::{Error, ErrorCode};
 use crate::position::{Id, Position};
-use crate::word::as_word;
+use crate::query::{Parameters, QueryText, invalid};
 
 /// The most lines of one answer to `/messages`.
 pub const MESSAGES_MAX: u64 = 1000;
@@ -36,16 +34,10 @@ pub enum Route {
     Seek,
     /// Answers a [`Count`](crate::Count).
     Finish,
-    /// Answers [`Swept`](crate::Swept). Only nodes ask it of each other.
-    Sweep,
-    /// Answers a [`Count`](crate::Count). Only a node asks it.
-    Release,
-    /// Answers a [`Count`](crate::Count). Only a node asks it.
-    DropHeld,
 }
 
 impl Route {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 8] = [
         Self::ShowSettings,
         Self::ConfigureTopic,
         Self::ConfigureChannel,
@@ -54,9 +46,6 @@ impl Route {
         Self::Discard,
         Self::Seek,
         Self::Finish,
-        Self::Sweep,
-        Self::Release,
-        Self::DropHeld,
     ];
 
     /// Its path.
@@ -70,9 +59,6 @@ impl Route {
             Self::Discard => "/channel/discard",
             Self::Seek => "/channel/seek",
             Self::Finish => "/channel/finish",
-            Self::Sweep => "/channel/sweep",
-            Self::Release => "/topic/release",
-            Self::DropHeld => "/topic/drop_held",
         }
     }
 
@@ -82,7 +68,7 @@ impl Route {
     }
 }
 
-/// A request about a topic. As text it is its path and query.
+/// A request about a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
     /// The topic.
@@ -94,131 +80,19 @@ pub struct Request {
 /// What is asked of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Shows all settings.
-    ShowSettings,
-    /// Changes settings, and creates the topic or channel if it is missing.
-    Configure {
-        /// The channel; `None` for the topic.
-        channel: Option<ChannelName>,
-        /// Names and values. An empty value removes a setting.
-        settings: Vec<(String, String)>,
-        /// Changes a key rule, or shortens the dedup window, although keys are in use.
-        force: bool,
-    },
-    /// Shows messages, and changes nothing.
+    /// To show something.
+    Read(Read),
+    /// To change something.
+    Change(TopicChange),
+}
+
+/// What a topic's leader is asked to show.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Read {
+    /// All settings.
+    Settings,
+    /// Messages, which it does not consume.
     Messages(Peek),
-    /// Tries dead letters of this channel again.
-    Redrive(ChannelName, Selection),
-    /// Finishes dead letters of this channel.
-    Discard(ChannelName, Selection),
-    /// Makes a channel anew at a kept message.
-    Seek {
-        /// The channel.
-        channel: ChannelName,
-        /// Where it begins.
-        to: Position,
-        /// Whether unfinished messages before that may be dropped.
-        may_drop: bool,
-    },
-    /// Finishes a message of this channel that no consumer holds.
-    Finish(ChannelName, Id),
-    /// Counts messages of this channel, or changes those that were counted.
-    Sweep(ChannelName, Sweep),
-    /// Lets the messages of a topic without channels stop waiting for one, if all of them are kept. They then expire
-    /// with `keep`.
-    Release,
-    /// Drops the messages that no channel has yet. Refused unless the topic's next message gets this id.
-    DropHeld(Id),
-}
-
-/// What a [`Sweep`] does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum SweepKind {
-    /// Tries dead letters again.
-    Redrive,
-    /// Finishes dead letters.
-    Discard,
-    /// Finishes waiting and deferred messages.
-    Drop,
-}
-as_word!(SweepKind);
-
-/// A change of many messages in two steps: count them, and then change only those.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sweep {
-    /// What is done.
-    pub kind: SweepKind,
-    /// To which messages.
-    pub selection: Selection,
-    /// From the dry run; `None` is the dry run.
-    pub bound: Option<SweepBound>,
-}
-
-/// What a [`Sweep`] did, or would do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Swept {
-    /// How many messages.
-    pub count: u64,
-    /// Of a dry run: bounds a later sweep to the messages that were counted.
-    pub bound: Option<SweepBound>,
-}
-
-/// What a channel had at a dry run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SweepBound {
-    /// The channel's incarnation.
-    pub channel: u64,
-    /// One past the number of the last message that was counted.
-    pub end: u64,
-    /// How many messages had ever died there.
-    pub deaths: u64,
-    /// Names the messages that the leader has left out because they were held or dead; 0 if there were none.
-    pub spared: u64,
-}
-
-impl fmt::Display for SweepBound {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}.{}.{}", self.channel, self.end, self.deaths, self.spared)
-    }
-}
-
-impl FromStr for SweepBound {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let numbers: Option<Vec<u64>> = text.splitn(4, '.').map(|number| number.parse().ok()).collect();
-        match numbers.as_deref() {
-            Some(&[channel, end, deaths, spared]) => Ok(Self {
-                channel,
-                end,
-                deaths,
-                spared,
-            }),
-            _ => Err("it is not from a dry run"),
-        }
-    }
-}
-
-impl Operation {
-    /// Whether it may be carried out twice. The others would redrive the next ten, or seek to a later end.
-    pub const fn may_be_repeated(&self) -> bool {
-        matches!(
-            self,
-            Self::ShowSettings | Self::Configure { .. } | Self::Messages(_) | Self::Sweep(_, Sweep { bound: None, .. })
-        )
-    }
-}
-
-/// Which dead letters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Selection {
-    /// All that no consumer of the view holds.
-    All,
-    /// The oldest so many of those.
-    First(u64),
-    /// This one.
-    One(Id),
 }
 
 /// Which messages are shown, in the order of their ids.
@@ -252,67 +126,98 @@ impl Default for Peek {
 }
 
 impl Request {
-    /// Reads a query. A parameter that the route does not know is refused: `idd=…` must not discard everything.
+    /// Reads a query. A parameter that the route does not know is refused.
     pub fn parse(route: Route, query: Option<&str>) -> Result<Self, Error> {
         let query = Query::parse(query).map_err(invalid)?;
-        let mut given = Parameters(query.pairs().collect());
+        let mut given = Parameters::of(&query);
         // These two are for the audit trail.
         _ = (given.take("reason"), given.take("unaudited"));
         let topic = given.value("topic", ErrorCode::InvalidArgTopic)?;
         let topic = topic.ok_or_else(|| ErrorCode::MissingArgTopic.because("topic is missing"))?;
         let operation = match route {
-            Route::ShowSettings => Operation::ShowSettings,
-            Route::ConfigureTopic | Route::ConfigureChannel => Operation::Configure {
+            Route::ShowSettings => Operation::Read(Read::Settings),
+            Route::Messages => Operation::Read(Read::Messages(peek(&mut given)?)),
+            Route::ConfigureTopic | Route::ConfigureChannel => Operation::Change(TopicChange::Configure {
                 channel: (route == Route::ConfigureChannel)
                     .then(|| given.channel())
                     .transpose()?,
                 force: given.flag("force")?,
                 settings: given.rest()?,
-            },
-            Route::Messages => Operation::Messages(given.peek()?),
-            Route::Redrive => Operation::Redrive(given.channel()?, given.selection()?),
-            Route::Discard => Operation::Discard(given.channel()?, given.selection()?),
-            Route::Seek => Operation::Seek {
+            }),
+            Route::Redrive => Operation::Change(TopicChange::Redrive(given.channel()?, given.selection()?)),
+            Route::Discard => Operation::Change(TopicChange::Discard(given.channel()?, given.selection()?)),
+            Route::Seek => Operation::Change(TopicChange::Seek {
                 channel: given.channel()?,
                 to: given.required("to")?,
                 may_drop: given.flag("drop")?,
-            },
-            Route::Finish => Operation::Finish(given.channel()?, given.required("id")?),
-            Route::Sweep => Operation::Sweep(
-                given.channel()?,
-                Sweep {
-                    kind: given.required("kind")?,
-                    selection: given.selection()?,
-                    bound: given.optional("bound")?,
-                },
-            ),
-            Route::Release => Operation::Release,
-            Route::DropHeld => Operation::DropHeld(given.required("end")?),
+            }),
+            Route::Finish => Operation::Change(TopicChange::Finish(given.channel()?, given.required("id")?)),
         };
-        match given.0.first() {
-            Some((name, _)) => Err(invalid(format!(
-                "{:.64}: unknown or repeated",
-                name.escape_ascii().to_string()
-            ))),
-            None => Ok(Self { topic, operation }),
-        }
+        given.end().map(|()| Self { topic, operation })
     }
 
-    /// Its route.
-    pub const fn route(&self) -> Route {
-        match &self.operation {
-            Operation::ShowSettings => Route::ShowSettings,
-            Operation::Configure { channel: None, .. } => Route::ConfigureTopic,
-            Operation::Configure { channel: Some(_), .. } => Route::ConfigureChannel,
-            Operation::Messages(_) => Route::Messages,
-            Operation::Redrive(..) => Route::Redrive,
-            Operation::Discard(..) => Route::Discard,
-            Operation::Seek { .. } => Route::Seek,
-            Operation::Finish(..) => Route::Finish,
-            Operation::Sweep(..) => Route::Sweep,
-            Operation::Release => Route::Release,
-            Operation::DropHeld(_) => Route::DropHeld,
-        }
+    /// Its path and query; `None` if none of these routes takes it.
+    pub fn path(&self) -> Option<String> {
+        let change = match &self.operation {
+            Operation::Read(read) => return Some(read.path(&self.topic)),
+            Operation::Change(change) => change,
+        };
+        let mut query = QueryText::default();
+        query.text("topic", Some(&self.topic));
+        query.text("channel", change.channel());
+        let route = match change {
+            TopicChange::Configure {
+                channel,
+                settings,
+                force,
+            } => {
+                query.text("force", force.then_some(true));
+                settings.iter().for_each(|(name, value)| query.text(name, Some(value)));
+                if channel.is_some() {
+                    Route::ConfigureChannel
+                } else {
+                    Route::ConfigureTopic
+                }
+            }
+            TopicChange::Redrive(_, selection) => {
+                query.selection(*selection);
+                Route::Redrive
+            }
+            TopicChange::Discard(_, selection) => {
+                query.selection(*selection);
+                Route::Discard
+            }
+            TopicChange::Seek { to, may_drop, .. } => {
+                query.text("to", Some(to));
+                query.text("drop", may_drop.then_some(true));
+                Route::Seek
+            }
+            TopicChange::Finish(_, id) => {
+                query.text("id", Some(id));
+                Route::Finish
+            }
+            _ => return None,
+        };
+        Some(format!("{}{}", route.path(), query.0))
+    }
+
+    /// The body with which these routes answer a change.
+    pub fn answer(change: &TopicChange, effect: &Effect) -> Vec<u8> {
+        let json = match (change, &effect.settings, effect.first_id) {
+            (
+                TopicChange::Configure {
+                    channel: Some(name), ..
+                },
+                Some(all),
+                _,
+            ) => serde_json::to_vec(&all.of_channel(name.as_str())),
+            (_, Some(all), _) => serde_json::to_vec(all),
+            (TopicChange::Seek { .. }, _, Some(id)) => serde_json::to_vec(&Sought { id }),
+            _ => serde_json::to_vec(&Count {
+                count: effect.count.unwrap_or_default(),
+            }),
+        };
+        json.expect("an answer is plain data")
     }
 }
 
@@ -326,160 +231,45 @@ impl FromStr for Request {
     }
 }
 
-impl fmt::Display for Request {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl Read {
+    /// Its path and query.
+    pub fn path(&self, topic: &TopicName) -> String {
         let mut query = QueryText::default();
-        query.text("topic", Some(&self.topic));
-        match &self.operation {
-            Operation::ShowSettings | Operation::Release => {}
-            Operation::DropHeld(end) => query.text("end", Some(end)),
-            Operation::Configure {
-                channel,
-                settings,
-                force,
-            } => {
-                query.text("channel", channel.as_ref());
-                query.text("force", force.then_some(true));
-                settings.iter().for_each(|(name, value)| query.text(name, Some(value)));
-            }
-            Operation::Messages(peek) => {
-                query.text("channel", peek.channel.as_ref());
-                query.text("state", peek.state);
-                query.text("from", Some(peek.from));
-                query.text("id", peek.id);
-                query.text("count", Some(peek.count));
-                peek.dedup_key.iter().for_each(|key| query.bytes("dedup_key", key));
-            }
-            Operation::Redrive(channel, selection) | Operation::Discard(channel, selection) => {
-                query.text("channel", Some(channel));
-                query.selection(*selection);
-            }
-            Operation::Sweep(channel, sweep) => {
-                query.text("channel", Some(channel));
-                query.text("kind", Some(sweep.kind));
-                query.text("bound", sweep.bound);
-                query.selection(sweep.selection);
-            }
-            Operation::Seek { channel, to, may_drop } => {
-                query.text("channel", Some(channel));
-                query.text("to", Some(to));
-                query.text("drop", may_drop.then_some(true));
-            }
-            Operation::Finish(channel, id) => {
-                query.text("channel", Some(channel));
-                query.text("id", Some(id));
-            }
-        }
-        write!(f, "{}{}", self.route().path(), query.0)
-    }
-}
-
-#[derive(Default)]
-struct QueryText(String);
-
-impl QueryText {
-    fn selection(&mut self, selection: Selection) {
-        match selection {
-            Selection::All => {}
-            Selection::First(count) => self.text("count", Some(count)),
-            Selection::One(id) => self.text("id", Some(id)),
-        }
-    }
-
-    fn text(&mut self, name: &str, value: Option<impl fmt::Display>) {
-        value
-            .iter()
-            .for_each(|value| self.bytes(name, value.to_string().as_bytes()));
-    }
-
-    fn bytes(&mut self, name: &str, value: &[u8]) {
-        const ESCAPED: &percent_encoding::AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-').remove(b'.');
-        let separator = if self.0.is_empty() { '?' } else { '&' };
-        let (name, value) = (percent_encode(name.as_bytes(), ESCAPED), percent_encode(value, ESCAPED));
-        // Writing to a String does not fail.
-        _ = write!(self.0, "{separator}{name}={value}");
-    }
-}
-
-fn invalid(why: impl fmt::Display) -> Error {
-    ErrorCode::InvalidRequest.because(why)
-}
-
-/// The parameters that have not been read yet.
-struct Parameters<'a>(Vec<(&'a [u8], &'a [u8])>);
-
-impl<'a> Parameters<'a> {
-    fn take(&mut self, name: &str) -> Option<&'a [u8]> {
-        let place = self.0.iter().position(|(given, _)| *given == name.as_bytes())?;
-        Some(self.0.remove(place).1)
-    }
-
-    fn value<T: FromStr<Err: fmt::Display>>(&mut self, name: &str, code: ErrorCode) -> Result<Option<T>, Error> {
-        let parsed = self.take(name).map(|value| String::from_utf8_lossy(value).parse());
-        parsed
-            .transpose()
-            .map_err(|why: T::Err| code.because(format!("{name}: {:.200}", why.to_string())))
-    }
-
-    fn optional<T: FromStr<Err: fmt::Display>>(&mut self, name: &str) -> Result<Option<T>, Error> {
-        self.value(name, ErrorCode::InvalidRequest)
-    }
-
-    fn required<T: FromStr<Err: fmt::Display>>(&mut self, name: &str) -> Result<T, Error> {
-        self.optional(name)?
-            .ok_or_else(|| invalid(format!("{name} is missing")))
-    }
-
-    fn flag(&mut self, name: &str) -> Result<bool, Error> {
-        match self.take(name) {
-            None | Some(b"false" | b"0") => Ok(false),
-            Some(b"true" | b"1") => Ok(true),
-            Some(_) => Err(invalid(format!("{name} is true or false"))),
-        }
-    }
-
-    fn channel(&mut self) -> Result<ChannelName, Error> {
-        let channel = self.value("channel", ErrorCode::InvalidArgChannel)?;
-        channel.ok_or_else(|| ErrorCode::MissingArgChannel.because("channel is missing"))
-    }
-
-    fn selection(&mut self) -> Result<Selection, Error> {
-        match (self.optional("id")?, self.optional("count")?) {
-            (None, None) => Ok(Selection::All),
-            (Some(id), None) => Ok(Selection::One(id)),
-            (None, Some(count)) => Ok(Selection::First(count)),
-            (Some(_), Some(_)) => Err(invalid("id and count exclude each other")),
-        }
-    }
-
-    fn peek(&mut self) -> Result<Peek, Error> {
-        let peek = Peek {
-            channel: self.value("channel", ErrorCode::InvalidArgChannel)?,
-            state: self.optional("state")?,
-            from: self.optional("from")?.unwrap_or(Position::Begin),
-            id: self.optional("id")?,
-            dedup_key: self.take("dedup_key").map(<[u8]>::to_vec),
-            count: self.optional("count")?.unwrap_or(MESSAGES_DEFAULT),
+        query.text("topic", Some(topic));
+        let Self::Messages(peek) = self else {
+            return format!("{}{}", Route::ShowSettings.path(), query.0);
         };
-        let starts = [
-            peek.from != Position::Begin,
-            peek.id.is_some(),
-            peek.dedup_key.is_some(),
-        ];
-        if peek.state.is_some() && peek.channel.is_none() {
-            Err(ErrorCode::MissingArgChannel.because("a state needs a channel"))
-        } else if starts.into_iter().filter(|is_given| *is_given).count() > 1 {
-            Err(invalid("from, id and dedup_key exclude each other"))
-        } else if !(1..=MESSAGES_MAX).contains(&peek.count) {
-            Err(invalid(format!("count is a number from 1 to {MESSAGES_MAX}")))
-        } else {
-            Ok(peek)
-        }
+        query.text("channel", peek.channel.as_ref());
+        query.text("state", peek.state);
+        query.text("from", Some(peek.from));
+        query.text("id", peek.id);
+        query.text("count", Some(peek.count));
+        peek.dedup_key.iter().for_each(|key| query.bytes("dedup_key", key));
+        format!("{}{}", Route::Messages.path(), query.0)
     }
+}
 
-    fn rest(&mut self) -> Result<Vec<(String, String)>, Error> {
-        let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).map_err(|_| invalid("a setting is not UTF-8"));
-        let pairs = self.0.drain(..).map(|(name, value)| Ok((text(name)?, text(value)?)));
-        pairs.collect()
+fn peek(given: &mut Parameters<'_>) -> Result<Peek, Error> {
+    let peek = Peek {
+        channel: given.value("channel", ErrorCode::InvalidArgChannel)?,
+        state: given.optional("state")?,
+        from: given.optional("from")?.unwrap_or(Position::Begin),
+        id: given.optional("id")?,
+        dedup_key: given.take("dedup_key").map(<[u8]>::to_vec),
+        count: given.optional("count")?.unwrap_or(MESSAGES_DEFAULT),
+    };
+    let starts = [
+        peek.from != Position::Begin,
+        peek.id.is_some(),
+        peek.dedup_key.is_some(),
+    ];
+    if peek.state.is_some() && peek.channel.is_none() {
+        Err(ErrorCode::MissingArgChannel.because("a state needs a channel"))
+    } else if starts.into_iter().filter(|is_given| *is_given).count() > 1 {
+        Err(invalid("from, id and dedup_key exclude each other"))
+    } else if !(1..=MESSAGES_MAX).contains(&peek.count) {
+        Err(invalid(format!("count is a number from 1 to {MESSAGES_MAX}")))
+    } else {
+        Ok(peek)
     }
 }

@@ -12,7 +12,6 @@
 //! -> apply -> [`PublishTicket`] resolves; dispatch -> [`SubscriptionEvent::Deliver`] -> a frontend's [`LeaseTable`] ->
 //! [`LeaseEvent`]s back to the leader -> finished ranges of a later batch.
 
-mod administration;
 mod admission;
 mod allowances;
 mod broker;
@@ -32,10 +31,12 @@ mod latency;
 mod leader_proxy;
 mod leases;
 mod nearness;
+mod operation;
 mod outages;
 mod peers;
 mod publish;
 mod read_cache;
+mod refusals;
 mod repeated_actions;
 mod shared_budget;
 mod stats;
@@ -47,7 +48,6 @@ mod topic_leader;
 mod topic_task;
 mod wire;
 
-pub use administration::{AdminAction, AdminError, PlacementError, TopicMove, check_settings};
 pub use admission::{Admission, Admitted, Arriving, publish_bytes};
 pub use figures::{ChannelFigures, FigureBoard, Holder, Oldest, Posts, TopicFigures};
 pub use hosted_topics::HostedTopics;
@@ -55,9 +55,10 @@ pub use known_channels::ChannelSource;
 pub use late_finishes::LateChannel;
 pub use latency::{LatencyPercentile, LatencySettings, LatencySummary, Quantile};
 pub use leases::{Delivery, DeliveryToken, Emptied, LeaseEvent, LeaseOutcome, LeaseTable, NotHeld, OrphanedLeases};
+pub use nsquorum_api::{Error, ErrorCode, TopicChange};
 pub use nsquorum_consensus::{
-    ClockError, ClusterStatus, GroupStatus, LeaderLocation, Liveness, NodeChange, NodeDescription, NodeIdentity,
-    NodeStatus, ReplicaFault, ReplicaProgress, ReplicaStatus, Unfit,
+    ClockError, ClusterStatus, GroupStatus, LeaderLocation, Liveness, NodeDescription, NodeIdentity, NodeStatus,
+    ReplicaFault, ReplicaProgress, ReplicaStatus, Unfit,
 };
 
 #[cfg(any(test, fuzzing))]

@@ -1,9 +1,9 @@
-//! What administrators are told when the topic's state forbids a change.
+//! What administrators are told when a change is refused.
 
 use nsquorum_api::{Error, ErrorCode, Id};
-use nsquorum_topic::{Channel, Event, MessageIds, Refusal, TopicState};
+use nsquorum_topic::{MessageIds, Refusal, TopicState};
 
-pub(super) fn explained(why: &Refusal, ids: &MessageIds) -> Error {
+pub(crate) fn explained(why: &Refusal, ids: &MessageIds) -> Error {
     let (code, advice) = match why {
         Refusal::ChannelNotFound => (ErrorCode::ChannelNotFound, ""),
         Refusal::Ephemeral => (ErrorCode::Ephemeral, ""),
@@ -29,30 +29,21 @@ pub(super) fn explained(why: &Refusal, ids: &MessageIds) -> Error {
     code.because(format!("{why}{advice}"))
 }
 
-pub(super) fn check_unprotected(state: &TopicState) -> Result<(), Error> {
+pub(crate) fn check_unprotected(state: &TopicState) -> Result<(), Error> {
     match state.settings().is_protected() {
         true => Err(ErrorCode::Protected.because("the topic is protected: set protect=off first, by itself")),
         false => Ok(()),
     }
 }
 
-/// Whether one of NSQ's own commands may be carried out.
-pub(super) fn check_command(event: &Event, state: &TopicState, ids: &MessageIds) -> Result<(), Error> {
-    match event {
-        Event::DeleteTopic | Event::EmptyTopic => check_unprotected(state),
-        Event::DeleteChannel { channel } | Event::EmptyChannel { channel } => {
-            let lasting = state.channel(*channel).filter(|found| !found.name().is_ephemeral());
-            let is_deletion = matches!(event, Event::DeleteChannel { .. });
-            if is_deletion && lasting.and_then(Channel::as_view).is_some() {
-                let why = "it shows the dead letters of another channel, and goes with that one";
-                return Err(ErrorCode::DeadLetterChannel.because(why));
-            }
-            lasting.map_or(Ok(()), |_| check_unprotected(state))
-        }
-        Event::CreateChannel { name } if state.channel_by_name(name).is_none() => state
-            .channel_to_create(name)
-            .map(drop)
-            .map_err(|why| explained(&why, ids)),
-        _ => Ok(()),
-    }
+pub(crate) fn no_topic() -> Error {
+    ErrorCode::TopicNotFound.because("there is no such topic")
+}
+
+pub(crate) fn no_channel() -> Error {
+    ErrorCode::ChannelNotFound.because("there is no such channel")
+}
+
+pub(crate) fn unavailable(cause: impl std::fmt::Display) -> Error {
+    ErrorCode::Unavailable.because(cause)
 }

@@ -1,11 +1,10 @@
 //! A consumer's end of a channel: deliveries one way, readiness and lease events the other.
 
-use nsquorum_api::{Operation, Request};
-use nsquorum_protocol::TopicName;
 use nsquorum_topic::{MessageIds, Seq};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::leases::{LeaseEvent, OrphanedLeases};
+use crate::operation::Operation;
 use crate::subscription::{DeliveryReceiver, SubscriptionId};
 use crate::topic_input::{ClientRequest, TopicInput};
 
@@ -13,7 +12,6 @@ use crate::topic_input::{ClientRequest, TopicInput};
 #[derive(Clone, Debug)]
 pub struct SubscriptionHandle {
     pub(crate) id: SubscriptionId,
-    pub(crate) topic: TopicName,
     pub(crate) task: mpsc::UnboundedSender<TopicInput>,
 }
 
@@ -67,13 +65,11 @@ impl SubscriptionHandle {
     /// Resolves when the leader has seen all that was sent through this handle, and all that it had delivered until
     /// then is in the [`DeliveryReceiver`]. Only for a subscription whose deliveries allow prefetching.
     pub async fn round_trip(self) {
-        // The answer to an operation keeps its order with deliveries. Other answers overtake them.
-        let request = Request {
-            topic: self.topic.clone(),
-            operation: Operation::ShowSettings,
-        };
         let (answer, answered) = oneshot::channel();
-        self.send(ClientRequest::Operation { request, answer });
+        self.send(ClientRequest::Operation {
+            operation: Operation::Barrier,
+            answer,
+        });
         // Without an answer the topic has ended, or this node led it, and nothing travels.
         drop(answered.await);
     }

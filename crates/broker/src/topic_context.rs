@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nsquorum_consensus::LeaderLocation;
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{FeatureLevel, Term};
+use nsquorum_ids::{FeatureLevel, GroupId, Term};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::SpaceState;
 use nsquorum_topic::{MedianTime, MessageIds, SessionId};
@@ -118,6 +118,8 @@ pub(crate) struct NextNumbers {
 #[derive(Debug)]
 pub(crate) struct TopicContext {
     pub(crate) settings: TopicSettings,
+    /// A later topic of the name has another.
+    pub(crate) group: GroupId,
     pub(crate) nodes: KnownNodes,
     /// The highest term heard of. Frames of a lower one are ignored.
     pub(crate) term: Term,
@@ -160,6 +162,7 @@ impl TopicContext {
     pub(crate) fn new(settings: TopicSettings) -> Self {
         Self {
             settings,
+            group: GroupId::METADATA,
             nodes: KnownNodes::default(),
             term: Term::default(),
             leader: None,

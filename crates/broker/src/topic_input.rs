@@ -2,21 +2,21 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use nsquorum_consensus::TopicGroup;
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
 use nsquorum_links::Received;
 use nsquorum_protocol::{ChannelName, GivenKeys};
-use nsquorum_topic::{ChannelIncarnation, Event, NewMessage, Seq, SessionId};
+use nsquorum_topic::{ChannelIncarnation, NewMessage, Seq, SessionId};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::administration::AdminError;
 use crate::admission::Admitted;
 use crate::figures::TopicFigures;
 use crate::known_nodes::PeerLink;
 use crate::leases::{DeliveryToken, LeaseEvent, OrphanedLeases};
+use crate::operation::{Operation, OperationResult};
 use crate::publish::{MANY_MESSAGES, PublishError, PublishResult};
+use crate::refusals::{no_topic, unavailable};
 use crate::stats::TopicStats;
 use crate::subscription::{SubscribeError, SubscriptionEvent, SubscriptionId, SubscriptionOptions};
 
@@ -177,30 +177,6 @@ impl ClientState {
     }
 }
 
-/// A change of the topic or of a channel, named as a person names it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Command {
-    /// A change of the topic itself.
-    Topic(Event),
-    /// Creates the channel unless it exists.
-    CreateChannel(ChannelName),
-    /// A change of an existing channel. The name is looked up when the command arrives: it means the channel that
-    /// exists then.
-    Channel(ChannelName, ChannelChange),
-}
-
-/// What can be done to a channel.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ChannelChange {
-    Delete,
-    Empty,
-    Pause,
-    Unpause,
-}
-
-/// The body of an answer, or the refusal.
-pub(crate) type OperationResult = Result<Bytes, nsquorum_api::Error>;
-
 /// What a client of this node wants of a topic, or tells it.
 #[derive(Debug)]
 pub(crate) enum ClientRequest {
@@ -226,12 +202,8 @@ pub(crate) enum ClientRequest {
         seq: Seq,
         answer: oneshot::Sender<bool>,
     },
-    Command {
-        command: Command,
-        answer: oneshot::Sender<Result<(), AdminError>>,
-    },
     Operation {
-        request: nsquorum_api::Request,
+        operation: Operation,
         answer: oneshot::Sender<OperationResult>,
     },
     Channels {
@@ -250,7 +222,6 @@ impl ClientRequest {
             Self::Publish(publish) => publish.answer.is_given_up(),
             Self::Subscribe(subscribe) => subscribe.answer.is_closed(),
             Self::IsInFlight { answer, .. } => answer.is_closed(),
-            Self::Command { answer, .. } => answer.is_closed(),
             Self::Operation { answer, .. } => answer.is_closed(),
             Self::Channels { answer } => answer.is_closed(),
             Self::Stats { answer, .. } => answer.is_closed(),
@@ -270,8 +241,14 @@ impl ClientRequest {
                 // The receiver may be gone; ignore the error, here and below.
                 drop(subscribe.answer.send(Err(error)));
             }
-            Self::Command { answer, .. } => drop(answer.send(Err(admin_error(why)))),
-            Self::Operation { answer, .. } => drop(answer.send(Err(admin_error(why).into()))),
+            Self::Operation { answer, .. } => {
+                let error = if why == PublishError::TopicDeleted {
+                    no_topic()
+                } else {
+                    unavailable(why)
+                };
+                drop(answer.send(Err(error)));
+            }
             // Dropping their answers tells these callers that there is nothing.
             Self::IsInFlight { .. }
             | Self::Channels { .. }
@@ -281,13 +258,6 @@ impl ClientRequest {
             | Self::LeaseEvents { .. }
             | Self::Disconnected { .. } => {}
         }
-    }
-}
-
-fn admin_error(why: PublishError) -> AdminError {
-    match why {
-        PublishError::TopicDeleted => AdminError::TopicNotFound,
-        why => AdminError::Unavailable(why.to_string()),
     }
 }
 
@@ -320,5 +290,13 @@ impl TopicInput {
             Self::Frame { frame, .. } => frame.len() > LONG_FRAME_BYTES,
             _ => false,
         }
+    }
+}
+
+#[cfg(test)]
+impl ClientRequest {
+    pub(crate) const fn of_nsqd(change: nsquorum_api::TopicChange, answer: oneshot::Sender<OperationResult>) -> Self {
+        let operation = Operation::Change(change, nsquorum_api::ChangeOptions::OF_NSQD);
+        Self::Operation { operation, answer }
     }
 }

@@ -73,12 +73,12 @@ pub(crate) async fn dialog(query: &Query, source: &dyn Source) -> Dialog {
 
 impl Dialog {
     fn add_common_fields(&mut self, query: &Query, action: &Action) {
-        // A dry run does not answer WOULD_DROP or KEYS_IN_USE, so the choice is there before the refusal.
+        // The choice stays in the form after it has lifted WOULD_DROP or KEYS_IN_USE.
         if action.kind == Kind::Seek
             || action
                 .settings
                 .keys()
-                .any(|name| name == "dedup_key" || name == "order_key")
+                .any(|name| ["dedup_key", "order_key", "dedup_window"].contains(&name.as_str()))
         {
             let label = match action.kind {
                 Kind::Seek => "Drop the unfinished messages before that place",

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use nsquorum_api::v1::{About, AuditRecord};
-use nsquorum_api::{ErrorCode, Operation, Request, Timestamp, TopicSettings};
+use nsquorum_api::{ErrorCode, Timestamp, TopicChange};
 use nsquorum_broker::Broker;
 use nsquorum_display::shortened;
 use nsquorum_environment::Monotonic;
@@ -59,38 +59,28 @@ impl AuditTrail {
             tokio::time::sleep(RELEASE_EVERY).await;
             if self.broker.has_topic(&self.topic) {
                 // The next hour, or another node, makes up for a failure.
-                drop(self.operate(Operation::Release).await);
+                drop(self.broker.administer(&self.topic, TopicChange::Release).await);
             }
         }
     }
 
-    async fn operate(&self, operation: Operation) -> Result<Bytes, nsquorum_api::Error> {
-        self.broker
-            .operate(Request {
-                topic: self.topic.clone(),
-                operation,
-            })
-            .await
-    }
-
     /// A topic without `keep` is new, or was made by a client. One with it is as an operator wants it.
     async fn prepare(&self) -> Result<(), nsquorum_api::Error> {
-        let shown = match self.operate(Operation::ShowSettings).await {
+        let shown = match self.broker.settings(&self.topic).await {
             Err(error) if error.code == ErrorCode::TopicNotFound => None,
-            shown => serde_json::from_slice::<TopicSettings>(&shown?).ok(),
+            shown => Some(shown?),
         };
         let value = |name: &str| shown.as_ref().and_then(|shown| shown.settings.get(name)?.as_deref());
         if value("keep").is_some() || value("protect") == Some("on") {
             return Ok(());
         }
         let settings = [("keep", KEEP), ("protect", "on")].map(|(name, value)| (name.to_owned(), value.to_owned()));
-        self.operate(Operation::Configure {
+        let change = TopicChange::Configure {
             channel: None,
             settings: settings.into(),
             force: false,
-        })
-        .await
-        .map(drop)
+        };
+        self.broker.administer(&self.topic, change).await
     }
 
     async fn store(&self, request: &mut Described, status: Option<u16>) -> Result<(), String> {
@@ -125,6 +115,7 @@ impl AuditTrail {
             },
             reason: request.reason.as_deref().map(text),
             status,
+            effect: request.effect.take(),
         };
         let body = Bytes::from(serde_json::to_vec(&record).expect("a record is plain data"));
         let message = NewMessage {

@@ -91,6 +91,10 @@ pub enum SettingError {
 }
 
 impl EffectiveSettings {
+    pub(crate) fn log_level(&self) -> LogLevel {
+        *self.0.log_level.lock()
+    }
+
     /// `fixed` are the settings that cannot be changed; of two with one name the later counts. `set_log_level` is
     /// called for every new level before the change is answered; whoever registers the node with nsqlookupds watches
     /// `lookupd_addresses`.
@@ -111,7 +115,7 @@ impl EffectiveSettings {
     /// The value of a setting.
     pub fn get(&self, name: &str) -> Option<Setting> {
         match name {
-            "log_level" => Some(Setting::Integer(self.0.log_level.lock().number())),
+            "log_level" => Some(Setting::Integer(self.log_level().number())),
             "nsqlookupd_tcp_addresses" => Some(Setting::Texts(self.0.lookupd_addresses.borrow().clone())),
             fixed => self.0.fixed.get(fixed).cloned(),
         }

@@ -93,6 +93,16 @@ pub enum Reply {
 }
 
 impl Reply {
+    /// A value as JSON, with its fields in their order.
+    ///
+    /// # Errors
+    /// If it has no such form.
+    pub fn serialized(value: &impl serde::Serialize) -> Result<Self, HttpError> {
+        serde_json::to_vec(value)
+            .map(Self::RawJson)
+            .map_err(|_| HttpError::internal("INTERNAL_ERROR"))
+    }
+
     /// The complete response.
     pub fn into_response(self) -> Response {
         match self {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-use nsquorum_broker::{AdminError, Broker};
+use nsquorum_broker::{Broker, Error, ErrorCode};
 use nsquorum_http::{
     Access, HttpError, Method, Query, Refusal, Reply, Request, Resolution, Response, RoutedReply, Service, StatusCode,
 };
@@ -153,7 +153,7 @@ impl LookupFrontend {
                 }
             }
         });
-        to_json(&LookupAnswer { channels, producers })
+        Reply::serialized(&LookupAnswer { channels, producers })
     }
 
     fn nodes(&self) -> HttpResult {
@@ -167,7 +167,7 @@ impl LookupFrontend {
                 nodes.push(node);
             }
         }
-        to_json(&NodesAnswer {
+        Reply::serialized(&NodesAnswer {
             producers: nodes.into_iter().map(NodeAnswer::from).collect(),
         })
     }
@@ -252,7 +252,7 @@ impl Service for LookupFrontend {
                     Ok(reply) => reply.into_response(),
                     Err(error) => error.into_response(),
                 };
-                permit.answered(response.status()).await;
+                permit.answered(response.status(), None).await;
                 response
             }
             routed => RoutedReply::of(routed, request),
@@ -300,19 +300,13 @@ fn channel(arguments: &Query) -> Result<ChannelName, HttpError> {
     ChannelName::try_from(name).map_err(|_| HttpError::bad_request("INVALID_ARG_CHANNEL"))
 }
 
-fn unavailable(error: AdminError) -> HttpError {
-    if let AdminError::Refused(_) = error {
-        // Only the name of a channel is ever refused here: it collides with that for dead letters.
+fn unavailable(error: Error) -> HttpError {
+    if error.code.status() == ErrorCode::Protected.status() {
+        // Only the name of a channel is ever refused here: one for dead letters, or an ephemeral one.
         return HttpError::bad_request("INVALID_ARG_CHANNEL");
     }
     tracing::warn!(%error, "an administrative request to the lookup service failed");
     HttpError::unavailable("UNAVAILABLE")
-}
-
-fn to_json(value: &impl serde::Serialize) -> HttpResult {
-    serde_json::to_vec(value)
-        .map(Reply::RawJson)
-        .map_err(|_| HttpError::internal("INTERNAL_ERROR"))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_broker::{AdminAction, AdminError, Broker, NodeId, OtherNode};
+use nsquorum_broker::{Broker, Error, NodeId, OtherNode, TopicChange};
 use nsquorum_environment::WallTime;
 use nsquorum_protocol::{ChannelName, TopicName};
 
@@ -139,16 +139,16 @@ impl OwnNode {
             .collect()
     }
 
-    pub(crate) async fn create(&self, topic: &TopicName, channel: Option<ChannelName>) -> Result<(), AdminError> {
+    pub(crate) async fn create(&self, topic: &TopicName, channel: Option<ChannelName>) -> Result<(), Error> {
         self.broker.create_topic(topic).await?;
         match channel {
-            Some(channel) => self.broker.administer(topic, AdminAction::CreateChannel(channel)).await,
+            Some(channel) => self.broker.administer(topic, TopicChange::CreateChannel(channel)).await,
             None => Ok(()),
         }
     }
 
     /// Hides the nodes of the cluster that are at `node`, for a while, on all nodes.
-    pub(crate) async fn tombstone(&self, topic: &TopicName, node: &[u8], lifetime: Duration) -> Result<(), AdminError> {
+    pub(crate) async fn tombstone(&self, topic: &TopicName, node: &[u8], lifetime: Duration) -> Result<(), Error> {
         for member in self.members() {
             if let Some(id) = member.node.filter(|_| member.producer.is_at(node)) {
                 self.broker.tombstone(topic, id, lifetime).await?;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use nsquorum_broker::{NodeChange, TopicMove};
+use nsquorum_api::{Change, ChangeOptions};
 use nsquorum_consensus::Cluster as _;
 use nsquorum_ids::NodeId;
 use nsquorum_protocol::TopicName;
@@ -71,19 +71,25 @@ impl Growth {
             if nodes.len() - self.leaving.len() > NODES_MIN {
                 trace::line(format_args!("{node} is to leave, says {through}"));
                 self.leaving.insert(node);
-                let change = NodeChange::Remove(node);
-                drop(world.ask(through, |broker| async move { broker.change_node(change).await }));
+                let change = Change::RemoveNode(node);
+                drop(world.ask(through, |broker| async move {
+                    broker.change(change, ChangeOptions::default()).await
+                }));
             }
         } else if self.dice.percent(20) {
-            let change = *self.dice.pick(&[NodeChange::Drain(node), NodeChange::Undrain(node)]);
+            let change = self.dice.pick(&[Change::DrainNode, Change::UndrainNode])(node);
             trace::line(format_args!("{change:?}, says {through}"));
-            drop(world.ask(through, |broker| async move { broker.change_node(change).await }));
+            drop(world.ask(through, |broker| async move {
+                broker.change(change, ChangeOptions::default()).await
+            }));
         } else {
             let topic = self.dice.pick(topics).clone();
             trace::line(format_args!("{topic} moves from {node} to {to}, says {through}"));
-            let change = TopicMove::Move { from: node, to };
+            let change = Change::MoveReplica { topic, from: node, to };
             // Nobody waits for an answer: most of these moves make no sense.
-            drop(world.ask(through, |broker| async move { broker.move_topic(&topic, change).await }));
+            drop(world.ask(through, |broker| async move {
+                broker.change(change, ChangeOptions::default()).await
+            }));
         }
     }
 
@@ -126,8 +132,10 @@ impl Growth {
         for node in world.nodes().into_iter().filter(|node| !stays(node)) {
             self.leaving.insert(node);
             let through = *self.dice.pick(&world.nodes());
-            let change = NodeChange::Undrain(node);
-            drop(world.ask(through, |broker| async move { broker.change_node(change).await }));
+            let change = Change::UndrainNode(node);
+            drop(world.ask(through, |broker| async move {
+                broker.change(change, ChangeOptions::default()).await
+            }));
         }
         is_done
     }

@@ -3,10 +3,12 @@
 //! Three to five nodes with everything above the disk and the network run from a seed: the same seed gives the same
 //! run, line by line. Clients publish and consume through any node while processes are killed, links cut, disks stall
 //! and clocks jump. Then the faults end, and a checker compares what clients saw with what they were answered.
-//! Half of the runs also have a topic with [settings](invoicing).
+//! Half of the runs also have a topic with [settings](invoicing). Unless nodes join, one more topic gets random
+//! [`changes`].
 //!
 //! The command [`costs`] has no faults, and counts what messages, topics and nodes cost.
 
+mod changes;
 mod clients;
 mod costs;
 mod dice;
@@ -142,6 +144,7 @@ fn main() -> ExitCode {
     if let Some(tally) = outcome.tally {
         println!("with settings: {tally}");
     }
+    println!("answers held against the log: {}", outcome.answers);
     let verdict = if trace.failures.is_empty() { "ok" } else { "FAILED" };
     println!(
         "seed {} {verdict}: {} publishes, {} messages written again, {} lines, trace {:016x}",

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use nsquorum_ids::{GroupId, LogIndex, NodeId, Term};
 use nsquorum_storage::{Entry, EntryKind, GroupLog as _, LogId, MemoryStore, NodeStore as _};
 use nsquorum_topic::{
-    Applied, BatchView, ChannelIncarnation, Effect, EntryPosition, LeaderStart, Seq, SeqRange, TopicState,
+    Applied, BatchView, ChannelIncarnation, Effect, EntryPosition, Event, LeaderStart, Seq, SeqRange, TopicState,
 };
 
 use crate::journal::Journal;
@@ -28,6 +28,15 @@ pub(crate) struct ReplicatedLog {
     pub(crate) finished: BTreeMap<(ChannelIncarnation, Seq), Term>,
     /// Empty if the topic has no settings.
     pub(crate) journal: Journal,
+    /// Empty unless it was made [`with_steps`](Self::with_steps).
+    pub(crate) steps: Vec<Step>,
+}
+
+/// The state after a batch, and the administrators' requests in that batch.
+pub(crate) struct Step {
+    pub(crate) index: LogIndex,
+    pub(crate) state: TopicState,
+    pub(crate) requests: Vec<u64>,
 }
 
 impl ReplicatedLog {
@@ -42,7 +51,18 @@ impl ReplicatedLog {
             retained: 0,
             finished: BTreeMap::new(),
             journal: Journal::default(),
+            steps: Vec::new(),
         }
+    }
+
+    /// Keeps every state.
+    pub(crate) fn with_steps(mut self) -> Self {
+        self.steps.push(Step {
+            index: LogIndex::new(0),
+            state: self.state.clone(),
+            requests: Vec::new(),
+        });
+        self
     }
 
     pub(crate) const fn group(&self) -> GroupId {
@@ -165,6 +185,17 @@ impl ReplicatedLog {
                     self.retained += batch.retained().count();
                     if self.state.is_configured() {
                         self.journal.note(at, before, &batch, &accepted);
+                    }
+                    if !self.steps.is_empty() {
+                        let id_of = |event| match event {
+                            Event::Request(mark) => Some(mark.id),
+                            _ => None,
+                        };
+                        self.steps.push(Step {
+                            index: at.index,
+                            state: self.state.clone(),
+                            requests: batch.events().filter_map(id_of).collect(),
+                        });
                     }
                     self.finish(header.term, accepted.effects);
                 }

@@ -7,18 +7,19 @@ use nsquorum_api::{Error, ErrorCode, Id, Peek, Position};
 use nsquorum_monitor::limit_of;
 
 use super::messages::{Budget, topic_name};
-use crate::http::HttpFrontend;
+use crate::admin::Admin;
 
 /// Records that are read at once. So many of the longest fit into one answer of the leader.
 const WINDOW: u64 = 50;
 
-impl HttpFrontend {
+impl Admin {
     pub(super) async fn audit(&self, query: GetAudit) -> Result<Audit, Error> {
         let topic = self.monitor.settings().audit_topic.as_deref();
         let topic = topic_name(topic.ok_or_else(|| ErrorCode::AuditOff.because("this node keeps no audit trail"))?)?;
         let (limit, budget) = (limit_of(query.limit)?, Budget::new());
         let (mut records, mut seen) = (Vec::new(), BTreeSet::new());
         let first = match self
+            .broker
             .peek(
                 &topic,
                 Peek {
@@ -42,6 +43,7 @@ impl HttpFrontend {
         while end > first && records.len() < limit && !budget.is_spent() {
             let from = end.saturating_sub(window).max(first);
             let mut page = self
+                .broker
                 .peek(
                     &topic,
                     Peek {

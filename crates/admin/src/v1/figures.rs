@@ -7,13 +7,13 @@ use nsquorum_api::v1::{
     ChannelDetail, GetChannel, GetChannels, GetClients, GetNode, GetOverview, GetTopic, List, Origin, Route, Sort,
     TopicDetail, parse,
 };
-use nsquorum_api::{Error, ErrorCode, Operation, Request, TopicSettings};
+use nsquorum_api::{Error, ErrorCode, TopicSettings};
 use nsquorum_display::shortened;
 use nsquorum_ids::NodeId;
 use nsquorum_monitor::Snapshot;
 
 use super::answer;
-use crate::http::HttpFrontend;
+use crate::admin::Admin;
 
 /// Channels, and consumers, in the answer about one topic.
 const DETAILS_MAX: u64 = 200;
@@ -41,11 +41,11 @@ fn origin_with(snapshot: &Snapshot, replied: &[NodeId]) -> Origin {
     }
 }
 
-pub(super) fn no_channel(topic: &str, channel: &str) -> Error {
+fn no_channel(topic: &str, channel: &str) -> Error {
     ErrorCode::ChannelNotFound.because(format!("{topic} has no channel {}", shortened(channel, 64)))
 }
 
-impl HttpFrontend {
+impl Admin {
     pub(super) async fn of_snapshot(&self, route: Route, query: &str) -> Result<Bytes, Error> {
         let (snapshot, monitor, query) = (self.monitor.snapshot().await?, self.monitor.clone(), query.to_owned());
         let show = move || {
@@ -84,12 +84,11 @@ impl HttpFrontend {
     }
 
     pub(super) async fn settings_of(&self, topic: &str) -> Option<TopicSettings> {
-        let request = Request {
-            topic: topic.parse().ok()?,
-            operation: Operation::ShowSettings,
-        };
-        let shown = tokio::time::timeout(SETTINGS_WITHIN, self.broker.operate(request)).await;
-        serde_json::from_slice(&shown.ok()?.ok()?).ok()
+        let topic = topic.parse().ok()?;
+        tokio::time::timeout(SETTINGS_WITHIN, self.broker.settings(&topic))
+            .await
+            .ok()?
+            .ok()
     }
 
     async fn detail(&self, name: &str, channel: Option<String>) -> Result<(Origin, TopicDetail), Error> {

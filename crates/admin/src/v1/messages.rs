@@ -6,14 +6,14 @@ use bytes::Bytes;
 use nsquorum_api::v1::{
     Found, FoundBy, GetBody, GetFound, GetMessage, GetMessages, Hit, MessageDetail, Messages, Whereabouts,
 };
-use nsquorum_api::{Error, ErrorCode, Id, MESSAGES_MAX, Message, Operation, Peek, Position, Request};
+use nsquorum_api::{Error, ErrorCode, Id, MESSAGES_MAX, Message, Peek, Position};
 use nsquorum_monitor::limit_of;
 use nsquorum_protocol::{ChannelName, TopicName};
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 
 use super::invalid;
-use crate::http::HttpFrontend;
+use crate::admin::Admin;
 
 const SCAN_BYTES_MAX: u64 = 64 << 20;
 const SCAN_TIME_MAX: Duration = Duration::from_secs(2);
@@ -91,27 +91,10 @@ struct Wanted {
     limit: usize,
 }
 
-impl HttpFrontend {
-    pub(super) async fn peek(&self, topic: &TopicName, peek: Peek) -> Result<Vec<Message>, Error> {
-        let request = Request {
-            topic: topic.clone(),
-            operation: Operation::Messages(peek),
-        };
-        let lines = self.broker.operate(request).await?;
-        let read = move || {
-            serde_json::Deserializer::from_slice(&lines)
-                .into_iter()
-                .collect::<Result<_, _>>()
-        };
-        self.broker
-            .environment()
-            .run_blocking(read)
-            .await
-            .map_err(|why| ErrorCode::Unavailable.because(why))
-    }
-
+impl Admin {
     async fn one(&self, topic: &TopicName, peek: Peek) -> Result<Message, Error> {
-        self.peek(topic, peek)
+        self.broker
+            .peek(topic, peek)
             .await?
             .pop()
             .ok_or_else(|| ErrorCode::MessageNotFound.because("there is no such message"))
@@ -143,7 +126,7 @@ impl HttpFrontend {
             } else {
                 MESSAGES_MAX.min((wanted.limit + 1 - messages.len()) as u64)
             };
-            let page = self.peek(topic, Peek { count, ..peek.clone() }).await?;
+            let page = self.broker.peek(topic, Peek { count, ..peek.clone() }).await?;
             let Some(behind) = page.last().map(|last| Id(last.id.0.saturating_add(1))) else {
                 break None;
             };
@@ -304,16 +287,17 @@ impl HttpFrontend {
                     .figures(topic.as_str())
                     .is_none_or(|figures| figures.has_dedup_key);
                 let found = match (by, q.parse().ok()) {
-                    (FoundBy::Id, id @ Some(_)) => self.peek(topic, Peek { id, ..Peek::default() }).await,
+                    (FoundBy::Id, id @ Some(_)) => self.broker.peek(topic, Peek { id, ..Peek::default() }).await,
                     (FoundBy::Key, _) if has_key => {
-                        self.peek(
-                            topic,
-                            Peek {
-                                dedup_key: Some(q.into()),
-                                ..Peek::default()
-                            },
-                        )
-                        .await
+                        self.broker
+                            .peek(
+                                topic,
+                                Peek {
+                                    dedup_key: Some(q.into()),
+                                    ..Peek::default()
+                                },
+                            )
+                            .await
                     }
                     (FoundBy::Text, _) => {
                         let wanted = Wanted {

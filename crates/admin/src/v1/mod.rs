@@ -2,7 +2,7 @@
 
 mod actions;
 mod audit;
-mod clients;
+
 mod figures;
 mod messages;
 mod previews;
@@ -18,10 +18,9 @@ use nsquorum_http::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::HttpFrontend;
-pub(super) use clients::clients;
+use crate::admin::Admin;
+use crate::change::status_of;
 
-pub(super) const PREFIX: &str = "/api/v1/";
 const BODY_BYTES_MAX: usize = 16 << 10;
 const JSON: (&str, &str) = ("content-type", "application/json; charset=utf-8");
 const GUARDS: [(&str, &str); 4] = [
@@ -57,10 +56,6 @@ pub(super) fn route(method: &Method, path: &str) -> Result<Route, Error> {
         .ok_or_else(|| ErrorCode::NotFound.because("there is no such route with this method"))
 }
 
-fn status_of(code: ErrorCode) -> StatusCode {
-    StatusCode::from_u16(code.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
-}
-
 fn refused(refusal: Refusal) -> Error {
     refusal.code().because(refusal)
 }
@@ -82,8 +77,14 @@ async fn body<T: DeserializeOwned>(request: &mut Request) -> Result<T, Error> {
     serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes)).map_err(invalid)
 }
 
-impl HttpFrontend {
-    pub(super) async fn api(&self, request: &mut Request) -> Response {
+impl Admin {
+    /// Whether it asks for `/api/v1`.
+    pub fn is_api(request: &Request) -> bool {
+        request.uri().path().starts_with("/api/v1/")
+    }
+
+    /// Answers such a request, if the caller has the right.
+    pub async fn api(&self, request: &mut Request) -> Response {
         self.try_api(request)
             .await
             .unwrap_or_else(|error| guarded(status_of(error.code), &[JSON], to_bytes(&Failure::from(error))))
@@ -102,7 +103,6 @@ impl HttpFrontend {
                 let SignIn { token } = body(request).await?;
                 let now = self.broker.environment().clock.wall().as_secs();
                 let session = self
-                    .config
                     .access
                     .tokens()
                     .and_then(|tokens| tokens.begin_session(token.trim(), now));
@@ -133,10 +133,9 @@ impl HttpFrontend {
         if route == Route::Audit {
             described.about.topic = self.monitor.settings().audit_topic.clone();
         }
-        let checked =
-            self.config
-                .access
-                .check_described(request, route.role().into(), described, route != Route::Audit);
+        let checked = self
+            .access
+            .check_described(request, route.role().into(), described, route != Route::Audit);
         checked.await.map(drop).map_err(refused)
     }
 
@@ -145,7 +144,7 @@ impl HttpFrontend {
         let origin = async || Ok::<_, Error>(self.monitor.snapshot().await?.origin());
         Ok(match route {
             Route::OpenApi => self.broker.environment().run_blocking(v1::openapi).await.into(),
-            Route::Me => answer(origin().await?, self.config.access.me(request).await),
+            Route::Me => answer(origin().await?, self.access.me(request).await),
             Route::Topic => self.topic_detail(v1::parse(query)?).await?,
             Route::Channel => self.channel_detail(v1::parse(query)?).await?,
             Route::Clients => self.client_list(v1::parse(query)?).await?,

@@ -1,31 +1,21 @@
 //! What an action does, in words.
 
+use nsquorum_api::Effect;
 use nsquorum_api::v1::{Action, ActionKind as Kind};
-use nsquorum_display::{counted, visible};
-
-/// What an action has found.
-#[derive(Debug, Default)]
-pub(super) struct Effect {
-    /// Messages that it touches.
-    pub(super) count: Option<u64>,
-    /// Consumers of what is deleted; topics that a drain leaves with fewer copies; 1 if a seek drops messages.
-    pub(super) others: u64,
-    /// The id of the topic's next message.
-    pub(super) next_id: u64,
-    /// Whether the topic is paused.
-    pub(super) is_paused: bool,
-    pub(super) as_of: Option<String>,
-}
+use nsquorum_display::{counted, number, visible};
 
 /// Its label, what follows from it, and the name to type first.
 pub(super) fn described(action: &Action, effect: &Effect) -> (String, String, Option<String>) {
     let confirm = match action.kind {
         Kind::EmptyTopic | Kind::DeleteTopic => Some(&action.topic),
         Kind::EmptyChannel | Kind::DeleteChannel | Kind::Discard | Kind::Seek => Some(&action.channel),
+        Kind::ConfigureTopic if effect.kept > 0 || effect.keys > 0 => Some(&action.topic),
         Kind::RemoveNode => Some(&action.node),
         _ => None,
     };
     let (label, words) = words(action, effect);
+    let estimate = " Until all nodes are upgraded this may count too little, and the action may still be refused.";
+    let words = words + &losses(effect) + if effect.estimated { estimate } else { "" };
     (label, words, confirm.map(text))
 }
 
@@ -34,7 +24,7 @@ fn text(field: &Option<String>) -> String {
 }
 
 fn fewer(effect: &Effect) -> String {
-    match effect.others {
+    match effect.thinned_topics {
         0 => String::new(),
         topics => format!(
             " Too few nodes are left: {} will have fewer copies.",
@@ -43,12 +33,28 @@ fn fewer(effect: &Effect) -> String {
     }
 }
 
-fn drops(action: &Action, effect: &Effect) -> &'static str {
-    match (effect.others > 0, action.force) {
-        (false, _) => "",
-        (true, true) => " Unfinished messages before that place are dropped.",
-        (true, false) => " Unfinished messages lie before that place: it is refused unless they may be dropped.",
-    }
+/// What is lost beside the messages that the action counts.
+fn losses(effect: &Effect) -> String {
+    let sentence = |count, noun, before, after| match count {
+        0 => String::new(),
+        _ => format!(" It {before} {}{after}.", counted(count, noun)),
+    };
+    [
+        sentence(effect.dropped, "unfinished message", "drops", " before that place"),
+        sentence(
+            effect.kept,
+            "message",
+            "gives up as many as",
+            " of the kept log, and later ones likewise",
+        ),
+        sentence(
+            effect.keys,
+            "dedup key",
+            "forgets as many as",
+            ", whose messages can then be stored again",
+        ),
+    ]
+    .concat()
 }
 
 fn settings(action: &Action) -> String {
@@ -64,8 +70,12 @@ fn settings(action: &Action) -> String {
 
 fn words(action: &Action, effect: &Effect) -> (String, String) {
     let [topic, channel, node, to] = [&action.topic, &action.channel, &action.node, &action.to].map(text);
-    let (both, count) = (format!("{topic} / {channel}"), effect.count.unwrap_or_default());
-    let (messages, consumers) = (counted(count, "message"), counted(effect.others, "consumer"));
+    let (both, consumers) = (format!("{topic} / {channel}"), counted(effect.consumers, "consumer"));
+    let messages = match (effect.count, effect.kept) {
+        (None, _) => "its messages".to_owned(),
+        (Some(count), 0) => counted(count, "message"),
+        (Some(count), kept) => format!("{} unfinished and {}", number(count), counted(kept, "kept message")),
+    };
     let deletion =
         format!("It has {messages} and {consumers} now. Messages that come until then go too. This cannot be undone.");
     match action.kind {
@@ -120,10 +130,7 @@ fn words(action: &Action, effect: &Effect) -> (String, String) {
         Kind::ConfigureChannel => (format!("Change {both}"), settings(action)),
         Kind::Seek => (
             format!("Seek, and deliver {messages}"),
-            format!(
-                "{both} begins anew at {to}. Its consumers are disconnected.{}",
-                drops(action, effect)
-            ),
+            format!("{both} begins anew at {to}. Its consumers are disconnected."),
         ),
         Kind::Finish => (
             format!("Finish {messages}"),

@@ -2,8 +2,10 @@
 
 use nsquorum_display::shell_word;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
+use crate::answer::TopicSettings;
+use crate::change::Effect;
 use crate::position::Id;
 use crate::word::as_word;
 
@@ -109,8 +111,22 @@ pub struct Outcome {
     pub effect: String,
     /// The name that a person should type first, if it cannot be undone.
     pub confirm: Option<String>,
-    /// The same action for a shell.
+    /// The same action for a shell, with the bound of a dry run.
     pub command: String,
+    /// All counts, ids and values.
+    #[serde(default)]
+    pub details: Effect,
+    /// After a change of settings, all of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings: Option<TopicSettings>,
+}
+
+/// The query of `POST /api/v1/actions`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, IntoParams)]
+pub struct ActionQuery {
+    /// Any unique text. For five minutes, the same action with the same text changes a topic once at most, through
+    /// whichever nodes it is sent. Only `as_of` keeps it from a later topic of the same name.
+    pub request: Option<String>,
 }
 
 impl Action {
@@ -149,8 +165,10 @@ impl Action {
         }
         flags.extend(self.id.map(|id| format!("--id={id}")));
         flags.extend(self.to.iter().map(|to| format!("--to={}", shell_word(to))));
+        flags.extend(self.as_of.iter().map(|as_of| format!("--as-of={}", shell_word(as_of))));
         let force = if self.kind == Kind::Seek { "--drop" } else { "--force" };
-        flags.extend(self.force.then(|| force.to_owned()));
+        let takes_force = matches!(self.kind, Kind::Seek | Kind::ConfigureTopic);
+        flags.extend((self.force && takes_force).then(|| force.to_owned()));
         flags.extend(
             self.reason
                 .iter()

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::answer::{Death, Message, MessageState};
+use crate::change::Effect;
 use crate::position::{Id, Timestamp};
 use crate::word::as_word;
 
@@ -107,6 +108,9 @@ pub struct AuditRecord {
     pub reason: Option<String>,
     /// The status of the answer; `null` before there is one.
     pub status: Option<u16>,
+    /// What a change did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub effect: Option<Effect>,
 }
 
 /// What a request is about.

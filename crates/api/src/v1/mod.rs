@@ -10,7 +10,7 @@ mod routes;
 mod topics;
 
 pub use access::{Me, Role, Scope, SignIn};
-pub use actions::{Action, ActionKind, Outcome};
+pub use actions::{Action, ActionKind, ActionQuery, Outcome};
 pub use messages::{About, Audit, AuditRecord, Found, FoundBy, Hit, MessageDetail, Messages, Whereabouts};
 pub use nodes::{Event, Finding, History, Job, JobKind, Level, Node, NodeName, NodeState, Overview, Range, Totals};
 pub use openapi::openapi;

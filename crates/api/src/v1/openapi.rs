@@ -8,7 +8,7 @@ use utoipa::openapi::{RefOr, Schema};
 use utoipa::{IntoParams, ToSchema};
 
 use super::access::{Me, SignIn};
-use super::actions::{Action, Outcome};
+use super::actions::{Action, ActionQuery, Outcome};
 use super::messages::{Audit, Found, MessageDetail, Messages};
 use super::nodes::{Finding, History, Job, Node, Overview, Range};
 use super::queries::{self, Sort};
@@ -78,6 +78,8 @@ pub fn openapi() -> String {
     api.add(Route::OpenApi, json!({}), &json!({"application/json": {}}));
     let outcome = api.answer::<Outcome>();
     api.post::<Action>(Route::Actions, &outcome);
+    let parameters = ActionQuery::into_params(|| Some(ParameterIn::Query));
+    api.paths.entry(Route::Actions.path()).or_default()["post"]["parameters"] = json!(parameters);
     api.post::<SignIn>(Route::SignIn, &json!({}));
     api.add(Route::SignOut, json!({}), &json!({}));
     let whole = json!({

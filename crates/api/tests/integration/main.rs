@@ -1,6 +1,6 @@
 //! Requests as text.
 
-use nsquorum_api::{ErrorCode, Id, Operation, Position, Request, Timestamp};
+use nsquorum_api::{ErrorCode, Id, Operation, Position, Request, Timestamp, TopicChange};
 
 #[test]
 fn a_request_is_the_same_after_it_was_passed_on() {
@@ -16,7 +16,7 @@ fn a_request_is_the_same_after_it_was_passed_on() {
         "/channel/finish?topic=t&channel=c&id=00000000000004D2",
     ] {
         let request: Request = text.parse().expect(text);
-        assert_eq!(request.to_string().parse(), Ok(request), "{text}");
+        assert_eq!(request.path().expect(text).parse(), Ok(request), "{text}");
     }
 }
 
@@ -62,7 +62,7 @@ fn a_time_is_read_with_its_offset_whether_or_not_the_plus_is_escaped() {
             .expect(time);
         let second = Position::Time(Timestamp(1_000_000_000));
         assert!(
-            matches!(request.operation, Operation::Seek { to, .. } if to == second),
+            matches!(request.operation, Operation::Change(TopicChange::Seek { to, .. }) if to == second),
             "{time}"
         );
     }

@@ -1,57 +1,209 @@
-//! Requests about settings, messages and dead letters, on their way to the topic's leader.
+//! The one way of every change, and of what administrators ask a topic's leader.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use nsquorum_api::{Error, ErrorCode, Operation, Request};
-use nsquorum_topic::Event;
+use nsquorum_api::{
+    Bound, Change, ChangeOptions, Effect, Error, ErrorCode, Message, Peek, Read, TopicChange, TopicSettings,
+};
+use nsquorum_consensus::{Cluster, NodeChange};
+use nsquorum_ids::FeatureLevel;
+use nsquorum_protocol::TopicName;
+use nsquorum_topic::{Event, MessageIds, Seq, TopicState};
 use tokio::sync::oneshot;
 
 use super::{ADMIN_TIMEOUT, Broker};
-use crate::administration::{AdminError, parse_settings};
+use crate::operation::{Answer, Operation, OperationResult, parse_settings, values};
+use crate::refusals::{explained, no_topic, unavailable};
 use crate::topic_input::{ClientRequest, TopicInput};
 
 /// A cluster that has just started reaches its feature level within this time.
 const LEVEL_AWAITED_MAX: Duration = Duration::from_secs(3);
 
 impl Broker {
-    /// Carries a request out, and returns the body of its answer. A change is on disk and in effect by then.
-    pub async fn operate(&self, request: Request) -> Result<Bytes, Error> {
-        self.await_settings_level().await?;
-        if let Operation::Configure { channel, settings, .. } = &request.operation {
-            // First, so that a mistake creates no topic.
-            parse_settings(&request.topic, channel.as_ref(), settings)?;
-            if !self.has_topic(&request.topic) {
-                self.create_topic(&request.topic).await?;
+    /// Carries a change out, and resolves when it is on a majority's disks and in effect. After `UNAVAILABLE` it may
+    /// have happened, or still happen; after any other error it has at most created its topic.
+    pub async fn change(&self, change: Change, mut options: ChangeOptions) -> Result<Effect, Error> {
+        if let Change::Topic(_, change) = &change {
+            options.as_of = options.as_of.filter(|_| change.takes_bound());
+            if !change.is_of_nsqd() || *change == TopicChange::EmptyTopic && options.as_of.is_some() {
+                self.await_settings_level().await?;
             }
         }
-        let task = self.caught_up_task(&request.topic).await?;
-        let outcome = if request.route().is_change() {
+        let id = || options.request.unwrap_or_else(|| self.environment().random.next());
+        options.request = self.has_level(Event::REQUESTS_LEVEL).then(id);
+        match change {
+            Change::CreateTopic(topic) => self.create(topic, options).await,
+            Change::Topic(topic, TopicChange::DeleteTopic) => self.delete_topic(&topic, options).await,
+            Change::Topic(topic, change) => self.change_topic(&topic, change, options).await,
+            Change::ForceDeleteTopic(topic) => self.force_delete_topic(&topic, options).await,
+            Change::SetReplicas(topic, count) => self.set_replicas(&topic, count, options).await,
+            Change::MoveReplica { topic, from, to } => self.move_replica(&topic, from, to, options).await,
+            Change::DrainNode(node) => self.change_node(NodeChange::Drain(node), options).await,
+            Change::UndrainNode(node) => self.change_node(NodeChange::Undrain(node), options).await,
+            Change::RemoveNode(node) => self.change_node(NodeChange::Remove(node), options).await,
+        }
+    }
+
+    /// A [change](Self::change) as NSQ's tools ask for it.
+    pub async fn administer(&self, topic: &TopicName, change: TopicChange) -> Result<(), Error> {
+        self.change(Change::Topic(topic.clone(), change), ChangeOptions::OF_NSQD)
+            .await
+            .map(drop)
+    }
+
+    /// Creates a topic; nothing if it exists.
+    pub async fn create_topic(&self, topic: &TopicName) -> Result<(), Error> {
+        self.create(topic.clone(), ChangeOptions::default()).await.map(drop)
+    }
+
+    /// The settings of a topic and its channels.
+    pub async fn settings(&self, topic: &TopicName) -> Result<TopicSettings, Error> {
+        self.await_settings_level().await?;
+        match self.ask(topic, Operation::Read(Read::Settings)).await? {
+            Answer::Settings(settings) => Ok(settings),
+            _ => Err(misunderstood()),
+        }
+    }
+
+    /// Messages of a topic, which stay as they are.
+    pub async fn peek(&self, topic: &TopicName, peek: Peek) -> Result<Vec<Message>, Error> {
+        self.await_settings_level().await?;
+        match self.ask(topic, Operation::Read(Read::Messages(peek))).await? {
+            Answer::Messages(messages) => Ok(messages),
+            _ => Err(misunderstood()),
+        }
+    }
+
+    /// Resolves when this node knows all that was created, deleted and tombstoned through the others before.
+    pub async fn catch_up(&self) -> Result<(), Error> {
+        self.started_cluster()?.catch_up().await.map_err(unavailable)
+    }
+
+    async fn create(&self, topic: TopicName, options: ChangeOptions) -> Result<Effect, Error> {
+        let cluster = self.started_cluster()?;
+        let done = if options.dry_run {
+            cluster.catch_up()
+        } else {
+            cluster.create_topic_once(topic, options.request)
+        };
+        done.await.map(|()| Effect::default()).map_err(unavailable)
+    }
+
+    pub(super) async fn change_topic(
+        &self,
+        topic: &TopicName,
+        change: TopicChange,
+        options: ChangeOptions,
+    ) -> Result<Effect, Error> {
+        let operation = Operation::Change(change.clone(), options);
+        let answer = match change {
+            TopicChange::Configure {
+                channel,
+                settings,
+                force,
+            } => {
+                let changes = parse_settings(topic, channel.as_ref(), &settings)?;
+                match self.ask(topic, operation.clone()).await {
+                    Err(error) if error.code == ErrorCode::TopicNotFound => {
+                        // First, so that a mistake creates no topic.
+                        let (new, values) = (TopicState::new(Seq::default()), values(&changes));
+                        let checked = new.impact_of(
+                            &Event::Configure {
+                                channel,
+                                changes,
+                                force,
+                            },
+                            new.time(),
+                        );
+                        checked.map_err(|why| explained(&why, &MessageIds::default()))?;
+                        options.as_of.unwrap_or_default().check_subject(&Bound::default())?;
+                        if options.dry_run {
+                            return Ok(Effect {
+                                values,
+                                as_of: Some(Bound::default()),
+                                ..Effect::default()
+                            });
+                        }
+                        self.create(topic.clone(), options).await?;
+                        self.ask(topic, operation).await?
+                    }
+                    answer => answer?,
+                }
+            }
+            _ => self.ask(topic, operation).await?,
+        };
+        match answer {
+            Answer::Effect(effect) => Ok(*effect),
+            _ => Err(misunderstood()),
+        }
+    }
+
+    async fn ask(&self, topic: &TopicName, operation: Operation) -> OperationResult {
+        let outcome = if operation.has_effect() {
             "; it may still happen"
         } else {
             ""
         };
-        let (answer, answered) = oneshot::channel();
-        // A task that is gone drops the answer, which is told below.
-        drop(task.send(TopicInput::Client(ClientRequest::Operation { request, answer })));
-        let cause = match tokio::time::timeout(ADMIN_TIMEOUT, answered).await {
-            Ok(Ok(answer)) => return answer,
-            Ok(Err(_)) => "the topic's leader has changed, or has lost its majority",
-            Err(_) => "no leader of the topic has answered in time",
-        };
-        Err(AdminError::Unavailable(format!("{cause}{outcome}")).into())
+        let answer = tokio::time::timeout(ADMIN_TIMEOUT, Box::pin(self.ask_leaders(topic, &operation))).await;
+        answer.unwrap_or_else(|_| {
+            Err(unavailable(format!(
+                "no leader of the topic has answered in time{outcome}"
+            )))
+        })
     }
 
-    /// Whether every node knows settings and keys.
-    pub(super) fn has_settings_level(&self) -> bool {
+    /// Asks one leader after the other, until one answers.
+    async fn ask_leaders(&self, topic: &TopicName, operation: &Operation) -> OperationResult {
+        // After a lost answer only the same topic is asked again: a later one of its name does not know the request.
+        let (mut unanswered, mut has_caught_up) = (None, false);
+        loop {
+            let task = unanswered.clone().or_else(|| self.task_of_latest(topic));
+            let (answer, answered) = oneshot::channel();
+            let request = TopicInput::Client(ClientRequest::Operation {
+                operation: operation.clone(),
+                answer,
+            });
+            let is_sent = task.as_ref().is_some_and(move |task| task.send(request).is_ok());
+            match answered.await {
+                Ok(Err(error)) if error.code == ErrorCode::TopicNotFound => {}
+                Ok(answer) => return answer,
+                Err(_) if !is_sent => {}
+                Err(_) if operation.may_be_repeated() => {
+                    unanswered = task.filter(|_| operation.has_effect());
+                    continue;
+                }
+                Err(_) => return Err(unavailable("the leader's answer was lost; it may have happened")),
+            }
+            if unanswered.is_some() {
+                return Err(unavailable("the topic has ended before its leader answered"));
+            }
+            if has_caught_up {
+                let is_gone = is_sent || !self.has_topic(topic);
+                return Err(if is_gone {
+                    no_topic()
+                } else {
+                    unavailable("the topic does not run on this node")
+                });
+            }
+            // It may just have been created through another node.
+            self.catch_up().await?;
+            has_caught_up = true;
+        }
+    }
+
+    pub(super) fn started_cluster(&self) -> Result<&Arc<dyn Cluster>, Error> {
+        self.0.cluster.get().ok_or_else(|| unavailable("the node is starting"))
+    }
+
+    /// Whether every node knows this feature level.
+    pub(super) fn has_level(&self, level: FeatureLevel) -> bool {
         let cluster = self.0.cluster.get();
-        cluster.is_some_and(|cluster| cluster.metadata().borrow().feature_level() >= Event::SETTINGS_LEVEL)
+        cluster.is_some_and(|cluster| cluster.metadata().borrow().feature_level() >= level)
     }
 
     async fn await_settings_level(&self) -> Result<(), Error> {
-        let cluster = self.0.cluster.get();
-        let cluster = cluster.ok_or_else(|| AdminError::Unavailable("the node is starting".into()))?;
-        let mut metadata = cluster.metadata();
+        let mut metadata = self.started_cluster()?.metadata();
         let reached = metadata.wait_for(|state| state.feature_level() >= Event::SETTINGS_LEVEL);
         if tokio::time::timeout(LEVEL_AWAITED_MAX, reached)
             .await
@@ -62,8 +214,12 @@ impl Broker {
         // A node that is cut off cannot tell.
         self.catch_up().await?;
         let why = "some node runs a release without settings, or has not started since: upgrade or remove it";
-        self.has_settings_level()
+        self.has_level(Event::SETTINGS_LEVEL)
             .then_some(())
             .ok_or_else(|| ErrorCode::UpgradeNotFinished.because(why))
     }
+}
+
+fn misunderstood() -> Error {
+    unavailable("the topic's leader has answered another question")
 }

@@ -1,13 +1,14 @@
 //! The broker of a node: from a topic's name to its task on this node.
 //!
-//! [`routes`] finds the topic's task, or creates the topic; [`hosting`] starts and ends the tasks; [`administering`] is
+//! [`routes`] finds the topic's task, or creates the topic; [`hosting`] starts and ends the tasks; [`change`] is
 //! what people change, and [`overview`] what they see.
 
-mod administering;
+mod change;
+mod deletion;
 mod hosting;
-mod operating;
+
 mod overview;
-mod placing;
+mod placement;
 mod routes;
 
 use std::net::IpAddr;
@@ -21,7 +22,7 @@ use nsquorum_environment::Environment;
 use nsquorum_links::{Links, Receiver, Service};
 use nsquorum_protocol::{ChannelName, GivenKeys, TopicName};
 use nsquorum_storage::SpaceState;
-use nsquorum_topic::NewMessage;
+use nsquorum_topic::{Event, NewMessage};
 use parking_lot::RwLock;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -195,7 +196,7 @@ impl Broker {
         admitted: Option<Admitted>,
     ) -> PublishTicket {
         // A leader of an earlier release would store the messages and drop the keys.
-        if given.has_parameter() && !self.has_settings_level() {
+        if given.has_parameter() && !self.has_level(Event::SETTINGS_LEVEL) {
             return PublishTicket::refused(PublishError::UpgradeNotFinished);
         }
         self.publish_for(topic, (None, given), messages, admitted)
@@ -281,11 +282,7 @@ impl Broker {
         match answered.await {
             Ok(Ok(())) => Ok(Subscription {
                 deliveries: DeliveryReceiver(receiver),
-                handle: SubscriptionHandle {
-                    id,
-                    topic: topic.clone(),
-                    task,
-                },
+                handle: SubscriptionHandle { id, task },
                 ids: self.message_ids(topic),
             }),
             Ok(Err(error)) => Err(error),

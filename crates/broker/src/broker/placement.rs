@@ -1,74 +1,129 @@
-//! Changes of which nodes belong to the cluster, and of where topics are.
+//! Changes of which nodes belong to the cluster, and of where topics are. The metadata note them, and replicas are
+//! moved afterwards.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use nsquorum_consensus::{NodeChange, PlacementChange};
-use nsquorum_ids::NodeId;
+use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode};
+use nsquorum_consensus::{MetadataState, NodeChange, PlacementChange};
+use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::TopicName;
 
 use super::Broker;
-use crate::administration::{PlacementError, TopicMove};
+use crate::refusals::{no_topic, unavailable};
 
-fn unavailable(error: &impl ToString) -> PlacementError {
-    PlacementError::Unavailable(error.to_string())
+/// What the metadata are to note.
+enum Note<'a> {
+    Node(NodeChange),
+    Topic(&'a TopicName, GroupId, PlacementChange),
 }
 
-fn starting() -> PlacementError {
-    unavailable(&"the node is starting")
+fn no_node() -> Error {
+    ErrorCode::NodeNotFound.because("the cluster has no such node, or it is drained or leaving")
 }
 
 impl Broker {
-    /// Notes what a node is to be from now on; topics are moved after that.
-    pub async fn change_node(&self, change: NodeChange) -> Result<(), PlacementError> {
-        let cluster = self.0.cluster.get().ok_or_else(starting)?;
+    pub(super) async fn change_node(&self, change: NodeChange, options: ChangeOptions) -> Result<Effect, Error> {
         let (NodeChange::Drain(node) | NodeChange::Undrain(node) | NodeChange::Remove(node)) = change;
-        {
-            let metadata = cluster.metadata();
-            let metadata = metadata.borrow();
-            if !metadata.members().any(|member| member == node) {
-                return Err(PlacementError::NodeNotFound);
+        self.note(options, |metadata| {
+            let mut effect = Effect::default();
+            metadata.members().find(|member| *member == node).ok_or_else(no_node)?;
+            if change != NodeChange::Undrain(node) {
+                if metadata.is_last_node(node) {
+                    return Err(ErrorCode::LastNode.because("there is no other node that could take its topics"));
+                }
+                let staying = metadata
+                    .members()
+                    .filter(|other| *other != node && !metadata.is_draining(*other))
+                    .count();
+                let thinned = metadata
+                    .topics()
+                    .filter(|(_, record)| metadata.wanted_nodes(record).len() > staying);
+                effect.thinned_topics = thinned.count() as u64;
             }
-            let mut others = metadata.members().filter(|other| *other != node);
-            let goes = !matches!(change, NodeChange::Undrain(_));
-            if goes && others.all(|other| metadata.is_draining(other)) {
-                return Err(PlacementError::LastNode);
-            }
-        }
-        cluster.change_node(change).await.map_err(|error| unavailable(&error))
+            Ok((Note::Node(change), effect))
+        })
+        .await
     }
 
-    /// Notes where a topic's replicas should be; they are moved after that.
-    pub async fn move_topic(&self, topic: &TopicName, change: TopicMove) -> Result<(), PlacementError> {
-        let cluster = self.0.cluster.get().ok_or_else(starting)?;
-        let (record, nodes, possible, deleting): (_, BTreeSet<NodeId>, BTreeSet<NodeId>, BTreeSet<NodeId>) = {
-            let metadata = cluster.metadata();
-            let metadata = metadata.borrow();
-            let record = metadata.topic(topic).ok_or(PlacementError::TopicNotFound)?;
-            let nodes = metadata.wanted_nodes(&record);
-            let possible = metadata.members().filter(|node| !metadata.is_draining(*node));
-            let deleting = metadata
+    pub(super) async fn set_replicas(
+        &self,
+        topic: &TopicName,
+        count: u8,
+        options: ChangeOptions,
+    ) -> Result<Effect, Error> {
+        self.note(options, |metadata| {
+            let record = metadata.topic(topic).ok_or_else(no_topic)?;
+            let replicas = |count: usize| [("replicas".to_owned(), Some(count.to_string()))].into();
+            let effect = Effect {
+                values: replicas(count.into()),
+                previous: replicas(metadata.wanted_nodes(&record).len()),
+                ..Effect::default()
+            };
+            Ok((Note::Topic(topic, record.group, PlacementChange::Count(count)), effect))
+        })
+        .await
+    }
+
+    pub(super) async fn move_replica(
+        &self,
+        topic: &TopicName,
+        from: NodeId,
+        to: NodeId,
+        options: ChangeOptions,
+    ) -> Result<Effect, Error> {
+        self.note(options, |metadata| {
+            let record = metadata.topic(topic).ok_or_else(no_topic)?;
+            metadata
                 .members()
-                .filter(|node| metadata.has_old_replica(&record, *node));
-            let (possible, deleting) = (possible.collect(), deleting.collect());
-            (record, nodes.into_iter().collect(), possible, deleting)
-        };
-        let placement = match change {
-            TopicMove::Replicas(count) => PlacementChange::Count(count),
-            TopicMove::Move { from, to } => {
-                if !possible.contains(&to) {
-                    return Err(PlacementError::NodeNotFound);
-                }
-                let mut nodes = nodes;
-                if from == to || !nodes.remove(&from) || !nodes.insert(to) {
-                    return Err(PlacementError::ReplicaNotThere);
-                }
-                if deleting.contains(&to) {
-                    return Err(PlacementError::OldReplicaThere);
-                }
-                PlacementChange::Nodes(nodes)
+                .find(|node| *node == to && !metadata.is_draining(to))
+                .ok_or_else(no_node)?;
+            let mut nodes: BTreeSet<NodeId> = metadata.wanted_nodes(&record).into_iter().collect();
+            if from == to || !nodes.remove(&from) || !nodes.insert(to) {
+                return Err(
+                    ErrorCode::ReplicaNotThere.because("the topic is not on that node, or on the other one already")
+                );
             }
+            if metadata.has_old_replica(&record, to) {
+                return Err(ErrorCode::OldReplicaThere.because("the other node still deletes what it had of the topic"));
+            }
+            if !metadata.may_place(topic, &nodes) {
+                return Err(unavailable(
+                    "not moved: a damaged or old replica of the topic has to go first",
+                ));
+            }
+            Ok((
+                Note::Topic(topic, record.group, PlacementChange::Nodes(nodes)),
+                Effect::default(),
+            ))
+        })
+        .await
+    }
+
+    /// Checks a change against metadata that a majority has confirmed, and proposes it unless this is a dry run.
+    async fn note<'a>(
+        &self,
+        options: ChangeOptions,
+        check: impl Fn(&MetadataState) -> Result<(Note<'a>, Effect), Error>,
+    ) -> Result<Effect, Error> {
+        self.catch_up().await?;
+        let (cluster, request) = (self.started_cluster()?, options.request);
+        let metadata = || Arc::clone(&cluster.metadata().borrow());
+        let has_executed = || request.map(|request| metadata().has_executed(request));
+        if has_executed() == Some(true) {
+            return Ok(Effect::default());
+        }
+        let (note, effect) = check(&metadata())?;
+        let noted = match note {
+            _ if options.dry_run => return Ok(effect),
+            Note::Node(change) => cluster.change_node(change, request),
+            Note::Topic(topic, group, change) => cluster.place_topic(topic.clone(), group, change, request),
         };
-        let placed = cluster.place_topic(topic.clone(), record.group, placement);
-        placed.await.map_err(|error| unavailable(&error))
+        noted.await.map_err(unavailable)?;
+        if has_executed() == Some(false) {
+            check(&metadata())?;
+            return Err(unavailable("another change came first: try again"));
+        }
+        Ok(effect)
     }
 }

@@ -8,7 +8,6 @@ use nsquorum_protocol::TopicName;
 use tokio::sync::mpsc;
 
 use super::Broker;
-use crate::administration::AdminError;
 use crate::allowances::share_of_rest;
 use crate::publish::PublishError;
 use crate::topic_input::{ClientRequest, TopicInput};
@@ -22,7 +21,7 @@ pub enum CreateError {
     Refused(#[from] PublishError),
     /// The cluster could not.
     #[error(transparent)]
-    Failed(#[from] AdminError),
+    Failed(#[from] nsquorum_api::Error),
 }
 
 /// Where requests about a topic go on this node, whoever leads it.
@@ -111,6 +110,15 @@ impl Broker {
             return Some(route.task.clone());
         }
         Some(routes.add_unclaimed(topic))
+    }
+
+    /// The same, but never the task of an earlier topic of the name, which is about to stop.
+    pub(super) fn task_of_latest(&self, topic: &TopicName) -> Option<mpsc::UnboundedSender<TopicInput>> {
+        let routed = self.0.routes.read().by_name.get(topic).and_then(|route| route.group);
+        if let Some(earlier) = routed.filter(|_| routed < self.group_of(topic)) {
+            self.forget(topic, earlier);
+        }
+        self.existing(topic)
     }
 
     /// Puts a request into the topic's inbox. Creates topic and inbox if there are none.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use nsquorum_api::TopicChange;
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation, Term};
 use nsquorum_storage::ENTRY_HEADER_BYTES;
@@ -20,7 +21,7 @@ use crate::leader_proxy::ProxyOutput;
 use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::subscription::{SubscriptionEvent, SubscriptionId, SubscriptionOptions};
 use crate::topic_context::{LeaderLimits, Replicas, TopicSettings};
-use crate::topic_input::{BodyRoom, ClientRequest, Command, Publish, Subscribe};
+use crate::topic_input::{BodyRoom, ClientRequest, Publish, Subscribe};
 use crate::topic_leader::LeaderOutput;
 use crate::topic_task::{RoleOutput, TopicRoles};
 use crate::wire::{Association, Claim, Framed, FromLeader, PublishFrame, Subscriber, ToLeader};
@@ -552,8 +553,8 @@ fn consumers_of_other_nodes_hear_that_their_topic_is_deleted() {
     scene.lead();
     scene.claim(THIRD, false);
     let (answer, mut answered) = oneshot::channel();
-    let command = Command::Topic(Event::DeleteTopic);
-    scene.leader.request(ClientRequest::Command { command, answer }, NOW);
+    let command = TopicChange::DeleteTopic;
+    scene.leader.request(ClientRequest::of_nsqd(command, answer), NOW);
     for output in scene.leader.step(NOW) {
         if let RoleOutput::Leader(LeaderOutput::Propose { term, buffer, ticket }) = output {
             scene.group.propose(LEADER, term, buffer, ticket, false);
@@ -577,7 +578,7 @@ fn consumers_of_other_nodes_hear_that_their_topic_is_deleted() {
         }
     }
     assert_eq!((has_ended, last), (vec![(THIRD, CONSUMER)], Some(Seq::new(2))));
-    assert_eq!(answered.try_recv(), Ok(Ok(())));
+    assert!(matches!(answered.try_recv(), Ok(Ok(_))));
 }
 
 #[test]

@@ -258,7 +258,7 @@ impl LeaderProxy {
                     self.describe_clients(stats);
                 }
                 if let Some(question) = self.questions.remove(&number) {
-                    question.reply(reply);
+                    question.reply(reply, self.context.group);
                 }
             }
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{NodeId, Term};
-use nsquorum_topic::{ChannelIncarnation, SESSION_WINDOW, Seq};
+use nsquorum_topic::{ChannelIncarnation, Event, SESSION_WINDOW, Seq};
 use tokio::sync::mpsc;
 
 use super::questions::OpenQuestion;
@@ -15,7 +15,7 @@ use crate::publish::PublishError;
 use crate::subscription::{SubscriptionId, SubscriptionOptions};
 use crate::topic_context::{Replicas, TopicContext};
 use crate::topic_input::{ClientRequest, ClientState, LocalConsumer, Publish, PublishPlace};
-use crate::wire::{Association, Framed, Question, Subscriber, ToLeader};
+use crate::wire::{Association, Framed, Question, Subscriber, ToLeader, earlier};
 
 /// How long a node is cut off from the leader before it closes its consumers' subscriptions. They go to other nodes
 /// then. By that time the others do not list this node any more.
@@ -161,8 +161,22 @@ impl LeaderProxy {
                 seq,
                 answer,
             } => self.ask(OpenQuestion::IsInFlight(subscription, seq, answer)),
-            ClientRequest::Command { command, answer } => self.ask(OpenQuestion::Command(command, answer)),
-            ClientRequest::Operation { request, answer } => self.ask(OpenQuestion::Operation(request, answer)),
+            ClientRequest::Operation { operation, answer } => {
+                let TopicContext {
+                    settings,
+                    group,
+                    feature_level,
+                    ..
+                } = &self.context;
+                let may_be_earlier = *feature_level < Event::REQUESTS_LEVEL && !operation.has_id();
+                match may_be_earlier
+                    .then(|| earlier::Question::of(&operation, &settings.name, *group))
+                    .transpose()
+                {
+                    Ok(question) => self.ask(OpenQuestion::Operation(operation, question.map(Box::new), answer)),
+                    Err(error) => drop(answer.send(Err(error))),
+                }
+            }
             ClientRequest::Channels { answer } => self.ask(OpenQuestion::Channels(answer)),
             ClientRequest::Stats { channel, answer } => self.ask(OpenQuestion::Stats(channel, answer)),
         }

@@ -1,20 +1,25 @@
 //! Questions and commands of this node's clients that the leader has not answered.
 
+use nsquorum_ids::GroupId;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::Seq;
 use tokio::sync::oneshot;
 
-use crate::administration::AdminError;
+use crate::operation::{Operation, OperationResult};
 use crate::stats::TopicStats;
 use crate::subscription::SubscriptionId;
-use crate::topic_input::{ClientRequest, Command, OperationResult};
-use crate::wire::{Asked, Reply};
+use crate::topic_input::ClientRequest;
+use crate::wire::{Asked, Reply, earlier};
 
 /// A question, and who waits for the reply.
 #[derive(Debug)]
 pub(super) enum OpenQuestion {
-    Command(Command, oneshot::Sender<Result<(), AdminError>>),
-    Operation(nsquorum_api::Request, oneshot::Sender<OperationResult>),
+    /// With its form for a leader of an earlier release, if the cluster may have one.
+    Operation(
+        Operation,
+        Option<Box<earlier::Question>>,
+        oneshot::Sender<OperationResult>,
+    ),
     Channels(oneshot::Sender<Vec<ChannelName>>),
     Stats(Option<ChannelName>, oneshot::Sender<TopicStats>),
     IsInFlight(SubscriptionId, Seq, oneshot::Sender<bool>),
@@ -24,8 +29,8 @@ impl OpenQuestion {
     /// The question as the leader is asked it.
     pub(super) fn asked(&self) -> Asked {
         match self {
-            Self::Command(command, _) => Asked::Command(command.clone()),
-            Self::Operation(request, _) => Asked::Operation(request.clone()),
+            Self::Operation(_, Some(question), _) => Asked::Earlier((**question).clone()),
+            Self::Operation(operation, None, _) => Asked::Operation(operation.clone()),
             Self::Channels(_) => Asked::Channels,
             Self::Stats(channel, _) => Asked::Stats(channel.clone()),
             Self::IsInFlight(subscription, seq, _) => Asked::IsInFlight {
@@ -35,10 +40,10 @@ impl OpenQuestion {
         }
     }
 
-    /// Whether a leader may get it twice.
+    /// Whether a leader may get it twice. The broker decides that for changes.
     pub(super) const fn may_be_repeated(&self) -> bool {
         match self {
-            Self::Operation(request, _) => request.operation.may_be_repeated(),
+            Self::Operation(operation, ..) => !operation.has_effect(),
             _ => true,
         }
     }
@@ -46,20 +51,21 @@ impl OpenQuestion {
     /// Whether the client does not wait any longer.
     pub(super) fn is_given_up(&self) -> bool {
         match self {
-            Self::Command(_, answer) => answer.is_closed(),
-            Self::Operation(_, answer) => answer.is_closed(),
+            Self::Operation(.., answer) => answer.is_closed(),
             Self::Channels(answer) => answer.is_closed(),
             Self::Stats(_, answer) => answer.is_closed(),
             Self::IsInFlight(_, _, answer) => answer.is_closed(),
         }
     }
 
-    pub(super) fn reply(self, reply: Reply) {
+    pub(super) fn reply(self, reply: Reply, group: GroupId) {
         // A correct leader never sends the reply to another question. Dropping the sender tells the client that there
         // is no answer.
         match (self, reply) {
-            (Self::Command(_, answer), Reply::Command(result)) => drop(answer.send(result)),
-            (Self::Operation(_, answer), Reply::Operation(result)) => drop(answer.send(result)),
+            (Self::Operation(operation, _, answer), Reply::Earlier(reply)) => {
+                drop(answer.send(reply.result(&operation, group)))
+            }
+            (Self::Operation(.., answer), Reply::Operation(result)) => drop(answer.send(result)),
             (Self::Channels(answer), Reply::Channels(names)) => drop(answer.send(names)),
             (Self::Stats(_, answer), Reply::Stats(stats)) => drop(answer.send(stats)),
             (Self::IsInFlight(_, _, answer), Reply::IsInFlight(is_in_flight)) => drop(answer.send(is_in_flight)),
@@ -71,8 +77,7 @@ impl OpenQuestion {
 impl From<OpenQuestion> for ClientRequest {
     fn from(question: OpenQuestion) -> Self {
         match question {
-            OpenQuestion::Command(command, answer) => Self::Command { command, answer },
-            OpenQuestion::Operation(request, answer) => Self::Operation { request, answer },
+            OpenQuestion::Operation(operation, _, answer) => Self::Operation { operation, answer },
             OpenQuestion::Channels(answer) => Self::Channels { answer },
             OpenQuestion::Stats(channel, answer) => Self::Stats { channel, answer },
             OpenQuestion::IsInFlight(subscription, seq, answer) => Self::IsInFlight {

@@ -2,11 +2,11 @@
 //! click it posts `empty` or `delete` to each of them in turn. The first request is carried out. The others must not
 //! be, or they would drop what was published after the click.
 //!
-//! The same [action](RecentActions) through another node within [`REPEATED_WITHIN`] is a repetition. The topic's leader
-//! remembers [`changes`] of the topic and its channels. Every node remembers [`deletions`] of topics, because the
-//! leader ends with its topic.
+//! The same [action](RecentActions) through another node within [`REPEATED_WITHIN`] is a repetition. The topic's log
+//! remembers [`clicks`] on the topic and its channels. Every node remembers [`deletions`] of topics, because the
+//! log ends with its topic.
 
-mod changes;
+mod clicks;
 mod deletions;
 
 use std::collections::VecDeque;
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 
-pub(crate) use changes::RecentChanges;
+pub(crate) use clicks::{click_of, is_repeated};
 pub(crate) use deletions::TopicDeletions;
 
 /// How long after an action the same one is taken for its repetition if it comes through another node. nsqadmin gives a
@@ -35,17 +35,6 @@ impl<T> RecentActions<T> {
     fn remember(&mut self, action: T, now: Monotonic) {
         self.forget_old(now);
         self.0.push_back((now, action));
-    }
-
-    /// Forgets the oldest beyond so many.
-    fn keep_newest(&mut self, count_max: usize) {
-        let beyond = self.0.len().saturating_sub(count_max);
-        self.0.drain(..beyond);
-    }
-
-    fn has(&self, now: Monotonic, is_it: impl Fn(&T) -> bool) -> bool {
-        let mut recent = self.0.iter().filter(|(at, _)| now.since(*at) < REPEATED_WITHIN);
-        recent.any(|(_, action)| is_it(action))
     }
 
     /// Forgets the oldest that fits. False if none does.

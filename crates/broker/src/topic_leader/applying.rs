@@ -6,15 +6,16 @@ use std::ops::ControlFlow;
 use nsquorum_protocol::ChannelName;
 use nsquorum_storage::Entry;
 use nsquorum_topic::{
-    Accepted, Applied, BatchView, ChannelIncarnation, Effect, EntryPosition, Event, Seq, SeqRange, SeqSet,
+    Accepted, Applied, BatchView, ChannelIncarnation, Effect, EntryPosition, Event, MessageIds, Seq, SeqRange, SeqSet,
 };
 
 use super::leader::{LeaderOutput, LeadershipEnd, TopicLeader};
 use super::log_sizes::LogBytes;
-use super::refusals::explained;
+use super::pipeline::Done;
 use super::served_channel::Recipient;
 use super::served_topic::ServedTopic;
 use crate::publish::PublishError;
+use crate::refusals::explained;
 use crate::subscription::SubscriptionEvent;
 use crate::wire::FromLeader;
 
@@ -66,15 +67,10 @@ impl TopicLeader {
                 }
                 let flow = self.effects(&accepted, &mut changed);
                 // Consumers are told first. Whoever gave the command may tell them, too, and they may act on that.
-                for (event, answer) in done {
-                    let refusal = accepted.effects.iter().find_map(|effect| match (effect, &event) {
-                        (Effect::ChannelRefused { name, why }, Event::CreateChannel { name: own }) if name == own => {
-                            Some(why)
-                        }
-                        _ => None,
-                    });
-                    // The receiver may be gone; ignore the error.
-                    _ = answer.send(refusal.map_or(Ok(()), |why| Err(explained(why, &self.context.ids).into())));
+                answer_commands(done, &accepted, &self.context.ids);
+                if flow.is_break() {
+                    // There is no further step in which the deletion could be answered.
+                    self.step_operations(self.stepped_at);
                 }
                 flow?;
                 self.renew_queues(&accepted, &mut changed);
@@ -253,11 +249,12 @@ impl TopicLeader {
                     return ControlFlow::Break(LeadershipEnd::TopicDeleted);
                 }
                 Effect::ChannelUnpaused(channel) => _ = changed.insert(*channel),
-                Effect::ChannelRefused { .. } | Effect::Died { .. } | Effect::Redriven { .. } | Effect::Decided(_) => {
+                Effect::ChannelRefused { .. } | Effect::Died { .. } | Effect::Redriven { .. } => {
                     changed.extend(self.effect_of_settings(effect));
                 }
                 // See above for the deferred ones, and for order.
                 Effect::Deferred { .. }
+                | Effect::Decided(_)
                 | Effect::OrderSwitched(_)
                 | Effect::ChannelPaused { .. }
                 | Effect::TopicPaused
@@ -272,7 +269,6 @@ impl TopicLeader {
         let ServedTopic { state, channels, .. } = &mut self.topic;
         match effect {
             Effect::ChannelRefused { name, why } => self.refuse_waiting(name, why),
-            Effect::Decided(decision) => self.operations.decided(decision.clone()),
             Effect::Died { view, seq } => {
                 channels.get_mut(*view)?.add_dead_letter(*seq, state);
                 return Some(*view);
@@ -304,5 +300,25 @@ impl TopicLeader {
         for orphans in self.orphans.iter_mut().filter(|orphans| orphans.channel == channel) {
             orphans.leases.empty();
         }
+    }
+}
+
+/// Tells the senders of a batch's commands what apply has decided.
+fn answer_commands(done: Vec<Done>, accepted: &Accepted, ids: &MessageIds) {
+    let mut decisions = accepted.effects.iter().filter_map(|effect| match effect {
+        Effect::Decided(decision) => Some(decision.clone()),
+        _ => None,
+    });
+    for (event, answer) in done {
+        let decision = match event {
+            Event::Configure { .. } | Event::Redrive { .. } | Event::Seek { .. } => decisions.next(),
+            Event::CreateChannel { name: own } => accepted.effects.iter().find_map(|effect| match effect {
+                Effect::ChannelRefused { name, why } if *name == own => Some(Err(why.clone())),
+                _ => None,
+            }),
+            _ => None,
+        };
+        // The receiver may be gone; ignore the error.
+        _ = answer.send(decision.transpose().map_err(|why| explained(&why, ids)));
     }
 }

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use nsquorum_api::Error;
 use nsquorum_ids::Term;
 use nsquorum_topic::{
-    Attempts, BatchBuilder, ChannelIncarnation, Event, Keys, LogTime, RequeueCause, Seq, SeqRange, SessionId,
+    Attempts, BatchBuilder, ChannelIncarnation, Decision, Event, Keys, LogTime, RequestMark, RequeueCause, Seq,
+    SeqRange, SessionId,
 };
 use tokio::sync::oneshot;
 
-use crate::administration::AdminError;
 use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::publish::{PublishError, PublishResult};
 use crate::topic_input::{Publish, PublishAnswer};
@@ -36,6 +37,9 @@ impl Verdict {
     }
 }
 
+/// What apply has decided of an event, if it decides anything.
+pub(super) type CommandResult = Result<Option<Decision>, Error>;
+
 /// A change that has to be answered.
 #[derive(Debug)]
 pub(super) enum Request {
@@ -47,7 +51,9 @@ pub(super) enum Request {
     },
     Command {
         event: Event,
-        answer: Option<oneshot::Sender<Result<(), AdminError>>>,
+        /// Of an administrator's request that the log is to remember.
+        mark: Option<RequestMark>,
+        answer: Option<oneshot::Sender<CommandResult>>,
     },
     /// Writes nothing into its batch. That the batch is applied proves that this node still leads.
     Confirmation(oneshot::Sender<()>),
@@ -65,7 +71,7 @@ impl Request {
         }
     }
 
-    pub(super) fn fail(self, publish: PublishError, admin: AdminError) {
+    pub(super) fn fail(self, publish: PublishError, admin: Error) {
         // The receiver may be gone; ignore the error.
         match self {
             Self::Publish { publish: request, .. } => {
@@ -185,7 +191,12 @@ impl BatchContent {
         let mut builder = BatchBuilder::with_header_room(header_room);
         for request in &self.requests {
             match request {
-                Request::Command { event, .. } => builder.push_event(event),
+                Request::Command { event, mark, .. } => {
+                    if let Some(mark) = mark {
+                        builder.push_event(&Event::Request(mark.clone()));
+                    }
+                    builder.push_event(event);
+                }
                 Request::Confirmation(_) => {}
                 Request::Publish {
                     publish,

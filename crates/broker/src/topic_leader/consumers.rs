@@ -8,6 +8,7 @@ use nsquorum_protocol::{ChannelName, LOOKING_CHANNEL_PREFIX};
 use nsquorum_topic::{Channel, ChannelIncarnation, ChannelRules, Event, LogTime, Refusal, RequeueCause, TopicState};
 
 use super::leader::{Attaching, Orphans, TopicLeader};
+use super::new_channels::{limit_refusal, protection_refusal};
 use super::served_channel::{Consumer, ConsumerId, Recipient};
 use super::served_topic::ServedTopic;
 use crate::allowances::share_of_rest;
@@ -37,6 +38,8 @@ impl TopicLeader {
         let refusal = topic.state.channel_to_create(name).err().map(|why| why.to_string());
         let refusal = refusal
             .or_else(|| self.backlog_refusal(name))
+            .or_else(|| protection_refusal(name, &topic.state).map(str::to_owned))
+            .or_else(|| ended_view_refusal(name, &topic.state))
             .or_else(|| self.channel_refusal(name));
         if let Some(why) = refusal.or_else(|| self.client_refusal(name, options.client.ip(), now)) {
             return self.refuse(consumer, SubscribeError::Unavailable(why));
@@ -64,25 +67,11 @@ impl TopicLeader {
     }
 
     /// Why there cannot be a channel of this name, if it is not there yet.
-    pub(super) fn channel_refusal(&self, name: &ChannelName) -> Option<String> {
+    fn channel_refusal(&self, name: &ChannelName) -> Option<String> {
         if self.attaching.contains_key(name) {
             return None;
         }
-        let settings = &self.context.settings;
-        let (of_topic, of_node) = (settings.limits.channels_max, settings.limits.node_channels_max);
-        let coming = self.pipeline.creating();
-        let (limit, what) = if self.topic.state.channels().len() + coming >= of_topic {
-            (
-                "topic",
-                format!("channels for {} exceed limit of {of_topic}", settings.name),
-            )
-        } else if self.context.node_channels + coming >= of_node {
-            ("node", format!("channels for all topics exceed limit of {of_node}"))
-        } else {
-            return None;
-        };
-        metrics::counter!("nsquorum_channels_refused_total", "limit" => limit).increment(1);
-        Some(what)
+        limit_refusal(&self.topic.state, self.pipeline.creating(), &self.context)
     }
 
     /// Why this client may not create a channel of this name for now. If it may, that takes one off its allowances.
@@ -355,6 +344,14 @@ impl TopicLeader {
         self.orphans.retain(|orphans| !orphans.leases.is_empty());
         self.lease_events(&events, now);
     }
+}
+
+/// Consumers of dead letters connect again when their view ends, and must not get healthy messages then.
+fn ended_view_refusal(name: &ChannelName, state: &TopicState) -> Option<String> {
+    let advice = "set max_attempts again, or create an ordinary channel of that name";
+    state
+        .is_ended_view(name)
+        .then(|| format!("{name} showed dead letters and has ended: {advice}"))
 }
 
 /// `sample_rate` finishes what it skips.

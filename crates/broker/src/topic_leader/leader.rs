@@ -9,23 +9,20 @@ use nsquorum_consensus::Refusal;
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{NodeId, Term};
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{ChannelIncarnation, Event, Seq, SessionId, TopicState};
-use tokio::sync::oneshot;
+use nsquorum_topic::{ChannelIncarnation, Event, Seq, TopicState};
 
 use super::batch_content::Mark;
 use super::judging::Judging;
 use super::node_association::NodeAssociation;
 use super::old_log::Retaining;
-use super::operations::{Asker, Leader, Operations};
+use super::operations::{Asker, Operations};
 use super::pipeline::Pipeline;
 use super::reader::{Found, Reader, ReaderDone, ReaderJob};
 use super::releasing::Releasing;
 use super::served_channel::{ConsumerId, Recipient};
 use super::served_topic::ServedTopic;
-use crate::administration::AdminError;
 use crate::leases::OrphanedLeases;
 use crate::publish::PublishError;
-use crate::repeated_actions::RecentChanges;
 use crate::topic_context::{Replicas, TopicContext};
 use crate::topic_input::{ClientRequest, ClientState, LocalConsumer};
 use crate::wire::{Framed, FromLeader, Subscriber};
@@ -85,14 +82,6 @@ pub(super) struct AwaitedClaims {
     pub(super) until: Monotonic,
 }
 
-/// A command of another node's client that is not answered yet.
-#[derive(Debug)]
-pub(super) struct AskedCommand {
-    pub(super) proxy: SessionId,
-    pub(super) number: u64,
-    pub(super) answer: oneshot::Receiver<Result<(), AdminError>>,
-}
-
 /// The leader of one topic; see the module documentation.
 #[derive(Debug)]
 pub(crate) struct TopicLeader {
@@ -103,12 +92,9 @@ pub(crate) struct TopicLeader {
     pub(super) associations: BTreeMap<NodeId, NodeAssociation>,
     /// Claims that a new leader waits for. Nothing is delivered before they have come, or the wait is over.
     pub(super) awaited: Option<AwaitedClaims>,
-    /// Commands of other nodes' clients that are not answered yet.
-    pub(super) asked_commands: Vec<AskedCommand>,
     /// The topic is unused, and other lookup services are being asked for its channels. Nothing is proposed until they
     /// have answered.
     pub(super) is_asking_for_channels: bool,
-    pub(super) recent_changes: RecentChanges,
     pub(super) retaining: Retaining,
     releasing: Releasing,
     pub(super) judging: Judging,
@@ -158,9 +144,7 @@ impl TopicLeader {
             context,
             associations: BTreeMap::new(),
             awaited: None,
-            asked_commands: Vec::new(),
             is_asking_for_channels: false,
-            recent_changes: RecentChanges::default(),
             releasing: Releasing::default(),
             judging: Judging::default(),
             operations: Operations::default(),
@@ -238,7 +222,7 @@ impl TopicLeader {
         self.topic.channels.clear();
         self.attaching.clear();
         self.orphans.clear();
-        self.pipeline.abandon(why, AdminError::Unavailable(why.to_string()));
+        self.pipeline.abandon(why);
     }
 
     /// The term in which it leads.
@@ -298,8 +282,7 @@ impl TopicLeader {
                 // The receiver may be gone; ignore the error, here and below.
                 _ = answer.send(self.is_in_flight(ConsumerId::local(subscription), seq));
             }
-            ClientRequest::Command { command, answer } => self.command(command, None, now, answer),
-            ClientRequest::Operation { request, answer } => self.operate(request.operation, Asker::Client(answer), now),
+            ClientRequest::Operation { operation, answer } => self.operate(operation, Asker::Client(answer), now),
             ClientRequest::Channels { answer } => drop(answer.send(self.channels())),
             ClientRequest::Stats { channel, answer } => drop(answer.send(self.stats(channel.as_ref(), None, now))),
         }
@@ -315,18 +298,10 @@ impl TopicLeader {
             (Reader::Judging, Found::Examined(examined)) => return self.examined(examined),
             // Nothing of the kind was asked for.
             (Reader::Judging, _) => {}
-            (Reader::Operation, found) => {
-                let (topic, pipeline, context) = (&mut self.topic, &mut self.pipeline, &self.context);
-                let now = self.stepped_at;
-                self.operations.found(
-                    found,
-                    &Leader {
-                        topic,
-                        pipeline,
-                        context,
-                        now,
-                    },
-                );
+            (Reader::Operation(number), found) => {
+                if let Some(search) = self.operations.search_of(number) {
+                    search.found(found, &self.topic, &self.context.ids, self.stepped_at);
+                }
             }
         }
         ControlFlow::Continue(())
@@ -423,7 +398,6 @@ impl TopicLeader {
     pub(crate) fn step(&mut self, now: Monotonic) -> Vec<LeaderOutput> {
         self.stepped_at = now;
         self.expire_nodes(now);
-        self.answer_commands();
         self.expire_orphans(now);
         self.release_due(now);
         self.compare_clocks(now);

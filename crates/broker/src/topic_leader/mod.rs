@@ -16,8 +16,7 @@
 //! - [`associations`] with the other nodes; [`claims`]: what consumers hold when a leadership begins, or a link is
 //!   back; [`questions`]: what the other nodes' clients ask;
 //! - [`ephemeral`]: when ephemeral topics and channels end, and which messages they drop;
-//! - [`administration`]: what NSQ's tools change; [`operations`]: settings, peeking, seeking and dead letters;
-//!   [`refusals`] of both; [`statistics`];
+//! - [`operations`]: what administrators change and read; [`statistics`];
 //! - [`window`]: the newest entries in memory; [`reader`]: older ones from the log, [`read_ahead`] of deliveries;
 //! - [`old_log`]: when its unfinished messages are written into the log again, so that it can go; [`log_sizes`]: how
 //!   much that saves; [`retaining`] does it; [`releasing`]: when the kept log has had its time.
@@ -25,7 +24,6 @@
 //! There is one leader, not one per channel or connection. Numbering needs one place anyway. And everything that waits
 //! in one inbox becomes one entry and one sync: the batch grows while the disk works, without any timer.
 
-mod administration;
 mod applying;
 mod associations;
 mod batch_content;
@@ -40,6 +38,7 @@ mod figures;
 mod judging;
 mod leader;
 mod log_sizes;
+mod new_channels;
 mod node_association;
 mod old_log;
 mod operations;
@@ -49,7 +48,7 @@ mod publishing;
 mod questions;
 mod read_ahead;
 mod reader;
-mod refusals;
+
 mod releasing;
 mod retaining;
 mod schedule;

@@ -24,8 +24,8 @@ use nsquorum_topic::{Channel, Event, MessageView, RetainedMessage, RetainedPart,
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
+use super::batch_content::CommandResult;
 use super::log_sizes::{LogBytes, LogSizes};
-use crate::administration::AdminError;
 use crate::topic_context::LeaderLimits;
 
 /// The time between two looks is longer with many channels, because each of them has to be asked.
@@ -89,7 +89,7 @@ struct Run {
 enum Stage {
     Ready,
     Reading,
-    Storing(oneshot::Receiver<Result<(), AdminError>>),
+    Storing(oneshot::Receiver<CommandResult>),
 }
 
 /// The log before the end of a run.
@@ -232,7 +232,7 @@ fn backlog_begin(state: &TopicState) -> Option<Seq> {
 #[derive(Debug)]
 pub(super) enum NextStep {
     /// Propose this, and tell the sender when it is applied.
-    Store(Event, oneshot::Sender<Result<(), AdminError>>),
+    Store(Event, oneshot::Sender<CommandResult>),
     /// Read these messages, and say what was [found](Retaining::found).
     Read(Vec<Seq>),
 }
@@ -356,7 +356,7 @@ impl Run {
             Stage::Ready => ControlFlow::Continue(true),
             Stage::Reading => ControlFlow::Continue(false),
             Stage::Storing(answer) => match answer.try_recv() {
-                Ok(Ok(())) => {
+                Ok(Ok(_)) => {
                     self.stage = Stage::Ready;
                     ControlFlow::Continue(true)
                 }

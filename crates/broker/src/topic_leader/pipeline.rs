@@ -17,13 +17,13 @@ use nsquorum_environment::Monotonic;
 use nsquorum_ids::Term;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
-use nsquorum_topic::{BatchBuilder, ChannelIncarnation, Event, LogTime, Seq, SeqRange, SessionId};
+use nsquorum_topic::{BatchBuilder, ChannelIncarnation, Event, LogTime, RequestMark, Seq, SeqRange, SessionId};
 use tokio::sync::oneshot;
 
-use super::batch_content::{BatchContent, Mark, Request, Stored, Verdict, deferred_in, number_of};
-use crate::administration::AdminError;
+use super::batch_content::{BatchContent, CommandResult, Mark, Request, Stored, Verdict, deferred_in, number_of};
 use crate::leases::LeaseEvent;
 use crate::publish::{PublishError, Receipt};
+use crate::refusals::{no_topic, unavailable};
 use crate::topic_input::{Publish, PublishAnswer};
 
 /// FINs without publishes wait this long, so that several share one sync. Nobody waits for a FIN, and the next publish
@@ -100,7 +100,7 @@ pub(super) struct Pipeline {
 }
 
 /// An accepted command, and who waits for it.
-pub(super) type Done = (Event, oneshot::Sender<Result<(), AdminError>>);
+pub(super) type Done = (Event, oneshot::Sender<CommandResult>);
 
 const fn creates_channel(event: &Event) -> bool {
     matches!(event, Event::CreateChannel { .. })
@@ -260,16 +260,30 @@ impl Pipeline {
         publishes
     }
 
-    pub(super) fn command(&mut self, event: Event, answer: Option<oneshot::Sender<Result<(), AdminError>>>) {
+    pub(super) fn command(&mut self, event: Event, answer: Option<oneshot::Sender<CommandResult>>) {
+        self.marked_command(event, None, answer);
+    }
+
+    /// The mark goes into the log just before the event.
+    pub(super) fn marked_command(
+        &mut self,
+        event: Event,
+        mark: Option<RequestMark>,
+        answer: Option<oneshot::Sender<CommandResult>>,
+    ) {
         self.creating += usize::from(creates_channel(&event));
-        self.enter(Request::Command { event, answer });
+        self.enter(Request::Command { event, mark, answer });
     }
 
     /// Commands that go before everything that waits.
     pub(super) fn commands_first(&mut self, events: impl DoubleEndedIterator<Item = Event>) {
         for event in events.rev() {
             self.creating += usize::from(creates_channel(&event));
-            self.requests.push_front(Request::Command { event, answer: None });
+            self.requests.push_front(Request::Command {
+                event,
+                mark: None,
+                answer: None,
+            });
         }
     }
 
@@ -576,7 +590,7 @@ impl Pipeline {
                     }
                 }
                 Request::Confirmation(confirmed) => _ = confirmed.send(()),
-                Request::Command { event, answer } => {
+                Request::Command { event, answer, .. } => {
                     self.creating -= usize::from(creates_channel(&event));
                     if matches!(event, Event::Configure { .. }) {
                         self.is_configuring = false;
@@ -679,7 +693,7 @@ impl Pipeline {
                     }
                     request => request.fail(
                         PublishError::EndedHere,
-                        AdminError::Unavailable("the topic's leader has changed; it may still happen".into()),
+                        unavailable("the topic's leader has changed; it may still happen"),
                     ),
                 }
             }
@@ -688,7 +702,7 @@ impl Pipeline {
     }
 
     /// The topic is deleted: nothing more is going to be stored.
-    pub(super) fn abandon(&mut self, publish: PublishError, admin: AdminError) {
+    pub(super) fn abandon(&mut self, publish: PublishError) {
         let next = Self::new(self.next_seq, self.next_ticket);
         let Self {
             requests,
@@ -698,7 +712,7 @@ impl Pipeline {
         } = std::mem::replace(self, next);
         let under_way = under_way.into_iter().flat_map(|proposed| proposed.content.requests);
         for request in under_way.chain(requests).chain(unjudged) {
-            request.fail(publish, admin.clone());
+            request.fail(publish, no_topic());
         }
     }
 }

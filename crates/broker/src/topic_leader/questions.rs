@@ -1,13 +1,14 @@
-//! Answers to other nodes: to their clients' questions, and when something is in the log.
+//! Answers to the questions of clients, and what tells other nodes when something is in the log.
 
 use nsquorum_environment::Monotonic;
-use nsquorum_topic::SessionId;
-use tokio::sync::oneshot;
+use nsquorum_protocol::ChannelName;
+use nsquorum_topic::{Event, Seq, SessionId};
 
 use super::batch_content::{EventsMark, Mark, Stored};
-use super::leader::{AskedCommand, LeaderOutput, TopicLeader};
+use super::leader::{LeaderOutput, TopicLeader};
 use super::operations::{Asker, Leader};
 use super::served_channel::ConsumerId;
+use crate::operation::Operation;
 use crate::wire::{Asked, FromLeader, Question, Reply};
 
 impl TopicLeader {
@@ -20,48 +21,55 @@ impl TopicLeader {
             Asked::IsInFlight { subscription, seq } => {
                 Reply::IsInFlight(self.is_in_flight(ConsumerId::at(node, subscription), seq))
             }
-            Asked::Operation(request) => return self.operate(request.operation, Asker::Node(proxy, number), now),
-            Asked::Command(command) => {
-                let (sender, answer) = oneshot::channel();
-                self.command(command, Some(node), now, sender);
-                self.asked_commands.push(AskedCommand { proxy, number, answer });
-                return self.answer_commands();
-            }
+            Asked::Operation(operation) => return self.operate(operation, Asker::Node(proxy, number, None), now),
+            Asked::Earlier(question) => match question.operation() {
+                Ok(operation) => return self.operate(operation, Asker::Node(proxy, number, Some(question)), now),
+                Err(error) => Reply::Earlier(question.reply(Err(error))),
+            },
         };
         self.send(node, FromLeader::Reply { number, reply });
     }
 
-    /// Passes on the answers that have come.
-    pub(super) fn answer_commands(&mut self) {
-        let mut answers = Vec::new();
-        self.asked_commands.retain_mut(|asked| match asked.answer.try_recv() {
-            Ok(result) => {
-                answers.push((asked.proxy, asked.number, Reply::Command(result)));
-                false
-            }
-            Err(oneshot::error::TryRecvError::Empty) => true,
-            Err(oneshot::error::TryRecvError::Closed) => false,
-        });
-        for (proxy, number, reply) in answers {
-            self.send_to_incarnation(proxy, FromLeader::Reply { number, reply });
-        }
+    pub(super) fn is_in_flight(&self, id: ConsumerId, seq: Seq) -> bool {
+        let channels = &self.topic.channels;
+        let channel = channels.of(id).and_then(|channel| channels.get(channel));
+        channel.is_some_and(|served| served.in_flight.contains_key(&seq))
     }
 
-    /// Goes on with the requests about settings, messages and dead letters.
-    pub(super) fn step_operations(&mut self, now: Monotonic) {
-        // Before all claims are here, messages that consumers hold look as if they were waiting.
-        if self.awaited.is_none() {
-            let (topic, pipeline, context) = (&mut self.topic, &mut self.pipeline, &self.context);
-            let job = self.operations.step(&mut Leader {
-                topic,
-                pipeline,
-                context,
-                now,
-            });
-            self.outputs.extend(job.map(LeaderOutput::Read));
+    pub(super) fn channels(&self) -> Vec<ChannelName> {
+        let mut names: Vec<ChannelName> = self
+            .topic
+            .state
+            .channels()
+            .map(|channel| channel.name().clone())
+            .collect();
+        names.sort();
+        names
+    }
+
+    /// Takes an administrator's request. Its node has seen that all nodes know the feature level that it needs.
+    pub(super) fn operate(&mut self, operation: Operation, asker: Asker, now: Monotonic) {
+        let level = &mut self.context.feature_level;
+        if operation.has_id() {
+            *level = Event::REQUESTS_LEVEL.max(*level);
+        } else if matches!(&operation, Operation::Change(change, _) if !change.is_of_nsqd()) {
+            *level = Event::SETTINGS_LEVEL.max(*level);
         }
-        for (proxy, number, result) in self.operations.take_answers() {
-            let reply = Reply::Operation(result);
+        self.operations
+            .add(operation, asker, self.context.settings.session.node, now);
+        self.step_operations(now);
+    }
+
+    pub(super) fn step_operations(&mut self, now: Monotonic) {
+        let jobs = self.operations.step(&mut Leader {
+            topic: &mut self.topic,
+            pipeline: &mut self.pipeline,
+            context: &self.context,
+            has_claims: self.awaited.is_none(),
+            now,
+        });
+        self.outputs.extend(jobs.into_iter().map(LeaderOutput::Read));
+        for (proxy, number, reply) in self.operations.take_replies() {
             self.send_to_incarnation(proxy, FromLeader::Reply { number, reply });
         }
     }

@@ -30,7 +30,8 @@ pub(crate) enum Reader {
     /// Whoever writes old messages into the log again.
     Retaining,
     Judging,
-    Operation,
+    /// An administrator's request, by its number.
+    Operation(u64),
 }
 
 /// Where reading goes on.
@@ -162,7 +163,7 @@ pub(crate) enum ReaderJob {
     Fetch(FetchRequest),
     Examine(Term, Examination),
     /// Look up one dedup key.
-    LookUp(Term, Vec<u8>),
+    LookUp(Term, Reader, Vec<u8>),
 }
 
 /// The two kinds of jobs; a channel has at most one of each under way.
@@ -254,9 +255,9 @@ impl ReaderJob {
                     found: Found::Examined(examination.run(log)),
                 })
             }
-            Self::LookUp(term, key) => (source == Source::Disk).then(|| ReaderDone {
+            Self::LookUp(term, reader, key) => (source == Source::Disk).then(|| ReaderDone {
                 term: *term,
-                reader: Reader::Operation,
+                reader: *reader,
                 found: Found::Row(log.key(key)),
             }),
         }

@@ -5,14 +5,14 @@ use nsquorum_topic::Event;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
+use super::batch_content::CommandResult;
 use super::pipeline::Pipeline;
 use super::served_topic::ServedTopic;
-use crate::administration::AdminError;
 
 #[derive(Debug, Default)]
 pub(super) struct Releasing {
     /// A release that is not applied yet.
-    under_way: Option<oneshot::Receiver<Result<(), AdminError>>>,
+    under_way: Option<oneshot::Receiver<CommandResult>>,
 }
 
 impl Releasing {

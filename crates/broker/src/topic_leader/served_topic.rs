@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{LogIndex, Term};
-use nsquorum_topic::{Channel, EntryPosition, LogTime, MedianTime, TopicState};
+use nsquorum_topic::{Channel, EntryPosition, LogTime, MedianTime, Requests, TopicState};
 
 use super::channels::Channels;
 use super::published_deferrals::PublishedDeferrals;
@@ -23,6 +23,8 @@ pub(super) struct ServedTopic {
     pub(super) window: Window,
     pub(super) deliveries: u64,
     pub(super) spared: Spared,
+    /// What the state would remember if all nodes knew how.
+    pub(super) unlogged_requests: Requests,
     clock_start: LogTime,
     clock_started_at: Monotonic,
 }
@@ -44,6 +46,7 @@ impl ServedTopic {
             window: Window::default(),
             deliveries: 0,
             spared: Spared::default(),
+            unlogged_requests: Requests::default(),
         }
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nsquorum_consensus::{LeaderLocation, TopicEvent};
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{FeatureLevel, NodeId, Term};
+use nsquorum_ids::{FeatureLevel, GroupId, NodeId, Term};
 use nsquorum_links::Received;
 use nsquorum_protocol::ChannelName;
 use nsquorum_storage::SpaceState;
@@ -287,6 +287,13 @@ impl TopicRoles {
     pub(crate) fn set_blocked_budget(&mut self, budget: SharedBudget) {
         if let Some(context) = self.context_mut() {
             context.blocked_budget = budget;
+        }
+    }
+
+    /// The topic's group.
+    pub(crate) fn set_group(&mut self, group: GroupId) {
+        if let Some(context) = self.context_mut() {
+            context.group = group;
         }
     }
 

@@ -7,13 +7,13 @@ use nsquorum_topic::{Attempts, LogTime};
 use super::head::frame;
 use super::messages::head::Content;
 use super::messages::{self, reply};
+use super::operation::{result_from_wire, result_to_wire};
 use super::parts::{
-    admin_result_from_wire, admin_result_to_wire, channel_name, publish_answer_to_wire, publish_result_from_wire,
-    refusal_from_wire, refusal_to_wire, subscribe_result_from_wire, subscribe_result_to_wire, token_from_wire,
-    token_to_wire,
+    channel_name, publish_answer_to_wire, publish_result_from_wire, subscribe_result_from_wire,
+    subscribe_result_to_wire, token_from_wire, token_to_wire,
 };
 use super::stats::{stats_from_wire, stats_to_wire};
-use super::{Framed, FromLeader, Reply, WireError};
+use super::{Framed, FromLeader, Reply, WireError, earlier};
 use crate::leases::Delivery;
 use crate::subscription::SubscriptionId;
 
@@ -95,12 +95,13 @@ impl FromLeader {
 
 fn reply_to_wire(reply: &Reply) -> reply::Reply {
     match reply {
-        Reply::Command(result) => reply::Reply::Command(admin_result_to_wire(result)),
+        Reply::Operation(result) => result_to_wire(result.clone()),
         Reply::Channels(names) => reply::Reply::Channels(messages::ChannelNames {
             names: names.iter().map(ToString::to_string).collect(),
         }),
-        Reply::Operation(Ok(body)) => reply::Reply::OperationAnswer(body.clone()),
-        Reply::Operation(Err(error)) => reply::Reply::OperationRefusal(refusal_to_wire(error)),
+        Reply::Earlier(earlier::Reply::Command(result)) => reply::Reply::Command(result.clone()),
+        Reply::Earlier(earlier::Reply::Answer(body)) => reply::Reply::OperationAnswer(body.clone()),
+        Reply::Earlier(earlier::Reply::Refusal(body)) => reply::Reply::OperationRefusal(body.clone()),
         Reply::Stats(stats) => reply::Reply::Stats(stats_to_wire(stats)),
         Reply::IsInFlight(is_in_flight) => reply::Reply::IsInFlight(*is_in_flight),
     }
@@ -108,14 +109,15 @@ fn reply_to_wire(reply: &Reply) -> reply::Reply {
 
 fn reply_from_wire(reply: reply::Reply) -> Result<Reply, WireError> {
     Ok(match reply {
-        reply::Reply::Command(result) => Reply::Command(admin_result_from_wire(result)?),
+        reply::Reply::Command(result) => Reply::Earlier(earlier::Reply::Command(result)),
         reply::Reply::Channels(channels) => {
             let names = channels.names.iter().map(|name| channel_name(name));
             Reply::Channels(names.collect::<Result<_, _>>()?)
         }
-        reply::Reply::OperationAnswer(body) => Reply::Operation(Ok(body)),
-        reply::Reply::OperationRefusal(json) => Reply::Operation(Err(refusal_from_wire(&json)?)),
+        reply::Reply::OperationAnswer(body) => Reply::Earlier(earlier::Reply::Answer(body)),
+        reply::Reply::OperationRefusal(json) => Reply::Earlier(earlier::Reply::Refusal(json)),
         reply::Reply::Stats(stats) => Reply::Stats(stats_from_wire(stats)?),
         reply::Reply::IsInFlight(is_in_flight) => Reply::IsInFlight(is_in_flight),
+        result => Reply::Operation(result_from_wire(result)?),
     })
 }

@@ -14,10 +14,12 @@
 
 mod association;
 mod bundle;
+pub(crate) mod earlier;
 mod from_leader;
 mod head;
 #[cfg(any(test, fuzzing))]
 pub mod hostile;
+mod operation;
 mod parts;
 mod stats;
 mod to_leader;
@@ -34,12 +36,11 @@ use nsquorum_links::Class;
 use nsquorum_topic::{ChannelIncarnation, NewMessage, Seq};
 use thiserror::Error;
 
-use crate::administration::AdminError;
 use crate::leases::{Delivery, DeliveryToken, LeaseEvent};
+use crate::operation::{Operation, OperationResult};
 use crate::publish::PublishResult;
 use crate::stats::TopicStats;
 use crate::subscription::{SubscribeError, SubscriptionId, SubscriptionOptions};
-use crate::topic_input::{Command, OperationResult};
 use nsquorum_protocol::{ChannelName, GivenKeys};
 
 #[allow(
@@ -119,19 +120,19 @@ pub(crate) enum ToLeader {
 }
 
 /// A numbered question.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Question {
     pub(crate) number: u64,
     pub(crate) asked: Asked,
 }
 
 /// What is asked.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Asked {
-    /// Do this.
-    Command(Command),
-    /// Carry this out. Asked only from [`Event::SETTINGS_LEVEL`](nsquorum_topic::Event::SETTINGS_LEVEL) on.
-    Operation(nsquorum_api::Request),
+    /// Carry this out. Asked only from [`Event::REQUESTS_LEVEL`](nsquorum_topic::Event::REQUESTS_LEVEL) on.
+    Operation(Operation),
+    /// The same below that level.
+    Earlier(earlier::Question),
     /// Name the channels.
     Channels,
     /// Statistics of all channels, or of one.
@@ -249,7 +250,7 @@ pub(crate) enum FromLeader {
 /// Answers, each to its question.
 #[derive(Clone, Debug)]
 pub(crate) enum Reply {
-    Command(Result<(), AdminError>),
+    Earlier(earlier::Reply),
     Operation(OperationResult),
     Channels(Vec<ChannelName>),
     Stats(TopicStats),
@@ -281,7 +282,7 @@ impl FromLeader {
             Self::Subscribed { .. } | Self::Deliver { .. } | Self::Emptied { .. } | Self::Ended { .. } => Class::Bulk,
             // It may hold megabytes of messages. `SubscriptionHandle::round_trip` needs it behind the deliveries.
             Self::Reply {
-                reply: Reply::Operation(_),
+                reply: Reply::Operation(_) | Reply::Earlier(earlier::Reply::Answer(_) | earlier::Reply::Refusal(_)),
                 ..
             } => Class::Bulk,
             Self::Lead | Self::Answer { .. } | Self::EventsStored { .. } | Self::Reply { .. } => Class::Control,

@@ -11,8 +11,7 @@ use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Attempts, ChannelIncarnation, KeyError, Seq};
 
 use super::WireError;
-use super::messages::{self, command_result, subscribed};
-use crate::administration::AdminError;
+use super::messages::{self, subscribed};
 use crate::client_description::ClientDescription;
 use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::nearness::Nearness;
@@ -228,14 +227,6 @@ pub(super) fn publish_result_from_wire(answer: messages::PublishAnswer) -> Resul
     })
 }
 
-pub(super) fn refusal_to_wire(error: &nsquorum_api::Error) -> Bytes {
-    serde_json::to_vec(error).expect("a refusal is plain data").into()
-}
-
-pub(super) fn refusal_from_wire(json: &[u8]) -> Result<nsquorum_api::Error, WireError> {
-    serde_json::from_slice(json).map_err(|_| WireError::Value("refusal"))
-}
-
 pub(super) fn subscribe_result_to_wire(result: &Result<ChannelIncarnation, SubscribeError>) -> subscribed::Result {
     match result {
         Ok(channel) => subscribed::Result::Channel(channel.get()),
@@ -250,26 +241,4 @@ pub(super) fn subscribe_result_from_wire(result: subscribed::Result) -> Result<C
         subscribed::Result::Deleted(_) => Err(SubscribeError::Deleted),
         subscribed::Result::Unavailable(why) => Err(SubscribeError::Unavailable(why)),
     }
-}
-
-pub(super) fn admin_result_to_wire(result: &Result<(), AdminError>) -> messages::CommandResult {
-    let result = match result {
-        Ok(()) => command_result::Result::Done(messages::Nothing {}),
-        Err(AdminError::TopicNotFound) => command_result::Result::TopicNotFound(messages::Nothing {}),
-        Err(AdminError::ChannelNotFound) => command_result::Result::ChannelNotFound(messages::Nothing {}),
-        Err(AdminError::Refused(error)) => command_result::Result::Refused(refusal_to_wire(error)),
-        Err(AdminError::Unavailable(why)) => command_result::Result::Unavailable(why.to_string()),
-    };
-    let result = Some(result);
-    messages::CommandResult { result }
-}
-
-pub(super) fn admin_result_from_wire(result: messages::CommandResult) -> Result<Result<(), AdminError>, WireError> {
-    Ok(match result.result.ok_or(WireError::Missing("command result"))? {
-        command_result::Result::Done(_) => Ok(()),
-        command_result::Result::TopicNotFound(_) => Err(AdminError::TopicNotFound),
-        command_result::Result::ChannelNotFound(_) => Err(AdminError::ChannelNotFound),
-        command_result::Result::Refused(json) => Err(AdminError::Refused(refusal_from_wire(&json)?)),
-        command_result::Result::Unavailable(why) => Err(AdminError::Unavailable(why)),
-    })
 }

@@ -7,24 +7,24 @@ use bytes::Bytes;
 use nsquorum_environment::WallTime;
 use nsquorum_ids::Term;
 use nsquorum_protocol::{ChannelName, TopicName};
-use nsquorum_topic::{Attempts, ChannelIncarnation, Event, LogTime, NewMessage, Seq};
+use nsquorum_topic::{Attempts, ChannelIncarnation, LogTime, NewMessage, Seq};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
+use super::earlier;
 use super::hostile::{encoded, frame_seeds, frames, only_frame};
 use super::{
     Asked, Association, Claim, FrameOrder, Framed, FromLeader, Header, PublishFrame, Question, Reply, Subscriber,
     ToLeader, TopicFrame,
 };
-use crate::administration::AdminError;
 use crate::client_description::ClientDescription;
 use crate::latency::{LatencyPercentile, LatencySummary, Quantile};
 use crate::leases::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::nearness::{DeliveriesByNearness, Nearness};
+use crate::operation::{Answer, Operation};
 use crate::publish::PublishError;
 use crate::stats::{ChannelStats, SubscriptionStats, TopicStats};
 use crate::subscription::{SubscribeError, SubscriptionId, SubscriptionOptions};
-use crate::topic_input::{ChannelChange, Command};
 
 const HEADER: Header = Header {
     term: Term::new(3),
@@ -148,20 +148,6 @@ fn every_to_leader() -> Vec<ToLeader> {
             events: events(),
         },
     ];
-    let changes = [
-        ChannelChange::Delete,
-        ChannelChange::Empty,
-        ChannelChange::Pause,
-        ChannelChange::Unpause,
-    ]
-    .map(|change| Asked::Command(Command::Channel(name("a"), change)));
-    let topic = [
-        Event::EmptyTopic,
-        Event::PauseTopic,
-        Event::UnpauseTopic,
-        Event::DeleteTopic,
-    ]
-    .map(|event| Asked::Command(Command::Topic(event)));
     let others = [
         Asked::Channels,
         Asked::Stats(None),
@@ -170,11 +156,54 @@ fn every_to_leader() -> Vec<ToLeader> {
             subscription: SUBSCRIPTION,
             seq: Seq::new(4),
         },
-        Asked::Command(Command::CreateChannel(name("c"))),
     ];
-    let asked = changes.into_iter().chain(topic).chain(others);
+    let asked = operations().into_iter().map(Asked::Operation).chain(others);
     all.extend(asked.map(|asked| ToLeader::Question(Question { number: 3, asked })));
     all
+}
+
+fn operations() -> Vec<Operation> {
+    use nsquorum_api::TopicChange::*;
+    let of_channel =
+        [CreateChannel, DeleteChannel, EmptyChannel, PauseChannel, UnpauseChannel].map(|change| change(name("a")));
+    let of_nsqd = [EmptyTopic, PauseTopic, UnpauseTopic, DeleteTopic]
+        .into_iter()
+        .chain(of_channel);
+    let paths = [
+        "/topic/settings?",
+        "/topic/release?",
+        "/topic/drop_held?end=0000000000000007",
+        "/topic/configure?keep=&order=on&force=true",
+        "/messages?channel=c&state=dead&from=2026-12-01T00:00:00Z&count=7",
+        "/channel/seek?channel=c&to=end&drop=true",
+        "/channel/finish?channel=c&id=0000000000000007",
+        "/channel/redrive?channel=c&count=3",
+        "/channel/sweep?channel=c&kind=discard&id=0000000000000007",
+        "/channel/sweep?channel=c&kind=drop&bound=1.2.3.4",
+    ];
+    let others = paths.map(|path| earlier::parse(&format!("{path}&topic=t")).unwrap());
+    of_nsqd
+        .map(|change| Operation::Change(change, nsquorum_api::ChangeOptions::OF_NSQD))
+        .chain(others)
+        .collect()
+}
+
+#[test]
+fn a_request_and_its_refusal_mean_the_same_in_the_forms_of_earlier_releases() {
+    use crate::refusals::{no_channel, no_topic, unavailable};
+    let (topic, group) = ("t".parse().unwrap(), nsquorum_ids::GroupId::new(1));
+    for operation in operations() {
+        let question = earlier::Question::of(&operation, &topic, group).unwrap();
+        assert_eq!(question.operation().as_ref(), Ok(&operation));
+        for error in [
+            no_topic(),
+            no_channel(),
+            unavailable("why"),
+            nsquorum_api::ErrorCode::Protected.because("why"),
+        ] {
+            assert_eq!(question.reply(Err(error.clone())).result(&operation, group), Err(error));
+        }
+    }
 }
 
 fn stats() -> TopicStats {
@@ -279,15 +308,20 @@ fn every_from_leader() -> Vec<FromLeader> {
         result,
     }));
     let replies = [
-        Reply::Command(Ok(())),
-        Reply::Command(Err(AdminError::TopicNotFound)),
-        Reply::Command(Err(AdminError::ChannelNotFound)),
-        Reply::Command(Err(AdminError::Unavailable("why".into()))),
+        Reply::Operation(Ok(Answer::Barrier)),
         Reply::Channels(vec![name("a"), name("b")]),
         Reply::Stats(stats()),
         Reply::IsInFlight(true),
-        Reply::Command(Err(nsquorum_api::ErrorCode::Protected.because("why").into())),
-        Reply::Operation(Ok(Bytes::from_static(b"{}"))),
+        Reply::Earlier(earlier::Reply::Answer(Bytes::from_static(b"{}"))),
+        Reply::Operation(Ok(Answer::Effect(Box::new(nsquorum_api::Effect {
+            count: Some(1),
+            dropped: 2,
+            kept: 3,
+            keys: 4,
+            consumers: 5,
+            as_of: "1.2.3.4.5".parse().ok(),
+            ..Default::default()
+        })))),
         Reply::Operation(Err(nsquorum_api::ErrorCode::NotKept.because("why"))),
     ];
     all.extend(replies.map(|reply| FromLeader::Reply { number: 5, reply }));

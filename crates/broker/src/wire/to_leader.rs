@@ -1,20 +1,22 @@
 //! Frames from a proxy to the leader.
 
 use bytes::Bytes;
+use nsquorum_api::Read;
 use nsquorum_links::Frame;
 use nsquorum_protocol::GivenKeys;
-use nsquorum_topic::{ChannelIncarnation, Event, LogTime, NewMessage, Seq};
+use nsquorum_topic::{ChannelIncarnation, LogTime, NewMessage, Seq};
 
 use super::head::frame;
 use super::messages::head::Content;
 use super::messages::{self, question};
+use super::operation::{change_from_wire, operation_to_wire, peek_from_wire};
 use super::parts::{
     channel_name, event_from_wire, event_to_wire, options_from_wire, options_to_wire, split_body, token_from_wire,
     token_to_wire,
 };
-use super::{Asked, Claim, Framed, PublishFrame, Question, Subscriber, ToLeader, WireError};
+use super::{Asked, Claim, Framed, PublishFrame, Question, Subscriber, ToLeader, WireError, earlier};
+use crate::operation::Operation;
 use crate::subscription::SubscriptionId;
-use crate::topic_input::{ChannelChange, Command};
 
 impl Framed<ToLeader> {
     /// The frame as it travels.
@@ -187,14 +189,9 @@ fn claim_from_wire(claim: messages::Claim) -> Result<Claim, WireError> {
 }
 
 fn question_to_wire(question: &Question) -> messages::Question {
-    let channel_command = |channel: &nsquorum_protocol::ChannelName, change: messages::ChannelChange| {
-        question::Asked::ChannelCommand(messages::ChannelCommand {
-            channel: channel.to_string(),
-            change: change as i32,
-        })
-    };
     let asked = match &question.asked {
-        Asked::Operation(request) => question::Asked::Operation(request.to_string()),
+        Asked::Operation(operation) => operation_to_wire(operation),
+        Asked::Earlier(earlier::Question(asked)) => asked.clone(),
         Asked::Channels => question::Asked::Channels(messages::Nothing {}),
         Asked::Stats(channel) => question::Asked::Stats(messages::StatsRequest {
             channel: channel.as_ref().map(ToString::to_string),
@@ -203,26 +200,6 @@ fn question_to_wire(question: &Question) -> messages::Question {
             subscription: subscription.0,
             seq: seq.get(),
         }),
-        Asked::Command(Command::CreateChannel(channel)) => channel_command(channel, messages::ChannelChange::Create),
-        Asked::Command(Command::Channel(channel, change)) => {
-            let change = match change {
-                ChannelChange::Delete => messages::ChannelChange::Delete,
-                ChannelChange::Empty => messages::ChannelChange::Empty,
-                ChannelChange::Pause => messages::ChannelChange::Pause,
-                ChannelChange::Unpause => messages::ChannelChange::Unpause,
-            };
-            channel_command(channel, change)
-        }
-        Asked::Command(Command::Topic(event)) => {
-            let command = match event {
-                Event::DeleteTopic => messages::TopicCommand::Delete,
-                Event::EmptyTopic => messages::TopicCommand::Empty,
-                Event::PauseTopic => messages::TopicCommand::Pause,
-                Event::UnpauseTopic => messages::TopicCommand::Unpause,
-                other => unreachable!("{other:?} is not a command about a topic"),
-            };
-            question::Asked::TopicCommand(command as i32)
-        }
     };
     messages::Question {
         number: question.number,
@@ -232,38 +209,19 @@ fn question_to_wire(question: &Question) -> messages::Question {
 
 fn question_from_wire(question: messages::Question) -> Result<Question, WireError> {
     let asked = match question.asked.ok_or(WireError::Missing("question"))? {
-        question::Asked::Operation(text) => Asked::Operation(text.parse().map_err(|_| WireError::Value("operation"))?),
+        question::Asked::Change(change) => Asked::Operation(change_from_wire(change)?),
+        question::Asked::Settings(_) => Asked::Operation(Operation::Read(Read::Settings)),
+        question::Asked::Peek(peek) => Asked::Operation(Operation::Read(Read::Messages(peek_from_wire(peek)?))),
+        question::Asked::Barrier(_) => Asked::Operation(Operation::Barrier),
         question::Asked::Channels(_) => Asked::Channels,
         question::Asked::Stats(request) => Asked::Stats(request.channel.as_deref().map(channel_name).transpose()?),
         question::Asked::IsInFlight(message) => Asked::IsInFlight {
             subscription: SubscriptionId(message.subscription),
             seq: Seq::new(message.seq),
         },
-        question::Asked::ChannelCommand(messages::ChannelCommand { channel, change }) => {
-            let channel = channel_name(&channel)?;
-            let change = match messages::ChannelChange::try_from(change) {
-                Ok(messages::ChannelChange::Create) => None,
-                Ok(messages::ChannelChange::Delete) => Some(ChannelChange::Delete),
-                Ok(messages::ChannelChange::Empty) => Some(ChannelChange::Empty),
-                Ok(messages::ChannelChange::Pause) => Some(ChannelChange::Pause),
-                Ok(messages::ChannelChange::Unpause) => Some(ChannelChange::Unpause),
-                Ok(messages::ChannelChange::Unspecified) | Err(_) => return Err(WireError::Value("channel command")),
-            };
-            Asked::Command(match change {
-                None => Command::CreateChannel(channel),
-                Some(change) => Command::Channel(channel, change),
-            })
-        }
-        question::Asked::TopicCommand(command) => {
-            let event = match messages::TopicCommand::try_from(command) {
-                Ok(messages::TopicCommand::Delete) => Event::DeleteTopic,
-                Ok(messages::TopicCommand::Empty) => Event::EmptyTopic,
-                Ok(messages::TopicCommand::Pause) => Event::PauseTopic,
-                Ok(messages::TopicCommand::Unpause) => Event::UnpauseTopic,
-                Ok(messages::TopicCommand::Unspecified) | Err(_) => return Err(WireError::Value("topic command")),
-            };
-            Asked::Command(Command::Topic(event))
-        }
+        asked @ (question::Asked::ChannelCommand(_)
+        | question::Asked::TopicCommand(_)
+        | question::Asked::Operation(_)) => Asked::Earlier(earlier::Question(asked)),
     };
     Ok(Question {
         number: question.number,

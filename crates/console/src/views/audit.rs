@@ -28,7 +28,11 @@ pub(super) fn table(context: &Context<'_>, records: &[AuditRecord]) -> Block {
                 + small(format!("at {}", record.node)).class("wide")
                 + wrapped("narrow", outcome.clone()),
             wrapped("free", who),
-            code(&record.what).class("free long"),
+            code(&record.what).class("free long")
+                + record
+                    .effect
+                    .as_ref()
+                    .map(|effect| small(effect.to_string()).class("free long")),
             text(record.reason.as_deref().unwrap_or_default()).class("free"),
             outcome,
         ];

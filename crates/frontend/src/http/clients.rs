@@ -18,7 +18,7 @@ const STATS_WITHIN: Duration = Duration::from_millis(200);
 const TEXT_CHARS_MAX: usize = 200;
 const TOPICS_NAMED_MAX: usize = 5;
 
-pub(in crate::http) fn clients(registry: ConnectionRegistry, broker: Broker) -> ClientSource {
+pub(super) fn clients(registry: ConnectionRegistry, broker: Broker) -> ClientSource {
     Box::new(move |query| {
         let (registry, broker) = (registry.clone(), broker.clone());
         Box::pin(async move {

@@ -1,5 +1,7 @@
 //! GET and PUT /config/….
 
+use nsquorum_api::SettingValues;
+use nsquorum_display::shortened;
 use nsquorum_http::{BodyError, HttpError, Reply, Request};
 
 use super::{HttpFrontend, HttpResult};
@@ -8,6 +10,16 @@ use crate::settings::{SettingError, Shown};
 const INVALID_OPTION: HttpError = HttpError::bad_request("INVALID_OPTION");
 
 impl HttpFrontend {
+    /// For the audit trail.
+    pub(super) fn setting_value(&self, name: &str) -> SettingValues {
+        let text = self.settings.get(name).map(|setting| match setting.shown() {
+            _ if name == "log_level" => format!("{:?}", self.settings.log_level()).to_lowercase(),
+            Shown::Text(text) => text,
+            Shown::Json(value) => value.to_string(),
+        });
+        [(name.to_owned(), text.map(|text| shortened(&text, 2000).into_owned()))].into()
+    }
+
     pub(super) fn show_setting(&self, name: &str) -> HttpResult {
         let setting = self.settings.get(name).ok_or(INVALID_OPTION)?;
         Ok(match setting.shown() {

@@ -1,6 +1,6 @@
 //! GET /info.
 
-use nsquorum_http::{HttpError, Reply};
+use nsquorum_http::Reply;
 use serde::Serialize;
 
 use super::{HttpFrontend, HttpResult};
@@ -28,7 +28,7 @@ const NANOS_PER_MS: u64 = 1_000_000;
 impl HttpFrontend {
     pub(super) fn info(&self) -> HttpResult {
         let (limits, features) = (&self.config.limits, &self.config.features);
-        to_json(&Info {
+        Reply::serialized(&Info {
             version: &features.version,
             broadcast_address: &self.config.broadcast_address,
             hostname: &self.config.hostname,
@@ -48,11 +48,4 @@ impl HttpFrontend {
 /// What nsqd says of a socket in the file system.
 fn or_minus_one(port: Option<u16>) -> i32 {
     port.map_or(-1, i32::from)
-}
-
-/// The order of keys is that of the fields.
-pub(super) fn to_json(value: &impl Serialize) -> HttpResult {
-    serde_json::to_vec(value)
-        .map(Reply::RawJson)
-        .map_err(|_| HttpError::internal("INTERNAL_ERROR"))
 }

@@ -1,55 +1,47 @@
 //! nsqd's HTTP server.
 
-mod admin;
-mod backup;
 mod bodies;
+mod clients;
 mod configuration;
-mod console;
 mod debugging;
 mod go_format;
 mod info;
 pub(crate) mod memory;
-mod operations;
-mod placing;
 mod publish;
 mod routes;
 mod stats;
 mod stats_json;
 mod stats_text;
-mod status;
 mod topic_metrics;
-mod v1;
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusHandle;
+use nsquorum_admin::{Admin, Backups, Freeze, channel_argument, nsqd_refusal, query, refusal, topic_argument};
+use nsquorum_api::Effect;
 use nsquorum_api::v1::Route;
 use nsquorum_broker::{Broker, Health, NodeDescription};
 use nsquorum_http::{
-    Described, HttpError, Method, Query, RemoteClient, Reply, Request, Resolution, Response, RoutedReply, Service,
+    Described, HttpError, Method, Refusal, RemoteClient, Reply, Request, Resolution, Response, RoutedReply, Service,
     StatusCode,
 };
 use nsquorum_monitor::Monitor;
-use nsquorum_protocol::{ChannelName, TopicName};
 use tokio::sync::Semaphore;
 
 use crate::config::FrontendConfig;
 use crate::metrics::FrontendMetrics;
 use crate::registry::ConnectionRegistry;
 use crate::settings::EffectiveSettings;
-use backup::Backups;
-pub use backup::Freeze;
-use routes::{BackupAction, Endpoint, ROUTER, SettingAction};
+
+use routes::{BackupAction, Endpoint, ROUTER, SettingAction, Target};
 
 type HttpResult = Result<Reply, HttpError>;
 
 /// Answers about everything that are made at the same time: each needs memory for all topics.
 const REPORTS_MAX: usize = 4;
 
-/// Searches that read the log at the same time.
-const SCANS_MAX: usize = 2;
 /// So long a scrape waits for other nodes. Then it shows the problems as they were last known.
 const SNAPSHOT_AWAITED_MAX: Duration = Duration::from_millis(300);
 
@@ -65,8 +57,7 @@ pub struct HttpFrontend {
     metrics: FrontendMetrics,
     reports: Semaphore,
     backups: Option<Backups>,
-    monitor: Monitor,
-    scans: Semaphore,
+    admin: Admin,
     has_console: bool,
 }
 
@@ -83,6 +74,7 @@ impl HttpFrontend {
     ) -> Self {
         let monitor = Monitor::new(broker.clone(), nsquorum_monitor::Settings::default());
         let frontend = Self {
+            admin: Admin::new(broker.clone(), config.access.clone(), monitor.clone()),
             broker,
             config,
             settings,
@@ -93,8 +85,6 @@ impl HttpFrontend {
             metrics: FrontendMetrics::new(),
             reports: Semaphore::new(REPORTS_MAX),
             backups: None,
-            monitor: monitor.clone(),
-            scans: Semaphore::new(SCANS_MAX),
             has_console: true,
         };
         frontend.with_monitor(monitor)
@@ -116,7 +106,7 @@ impl HttpFrontend {
 
     /// Takes the figures of the cluster from this monitor, and tells it of this node and its clients.
     pub fn with_monitor(mut self, monitor: Monitor) -> Self {
-        monitor.know_clients(v1::clients(self.registry.clone(), self.broker.clone()));
+        monitor.know_clients(clients::clients(self.registry.clone(), self.broker.clone()));
         // Through the file system alone no other machine reaches the node.
         if let (Some(tcp_port), Some(http_port)) = (self.tcp_port, self.http_port) {
             monitor.know_description(NodeDescription {
@@ -130,7 +120,7 @@ impl HttpFrontend {
                 release: self.config.release.clone(),
             });
         }
-        self.monitor = monitor;
+        self.admin.monitor = monitor;
         self
     }
 
@@ -153,17 +143,17 @@ impl HttpFrontend {
             Endpoint::Info => self.info(),
             Endpoint::Stats => self.stats(&query(request)?).await,
             Endpoint::Metrics => self.metrics_text().await,
-            Endpoint::ClusterStatus => self.cluster_status().await,
+            Endpoint::ClusterStatus => self.admin.cluster_status().await,
             Endpoint::Pub => self.publish_one(request).await,
             Endpoint::Mpub => self.publish_many(request).await,
             Endpoint::ChannelMpub => self.publish_to_channel(request).await,
-            Endpoint::Operation(route) => Ok(self.operate(route, request).await),
-            Endpoint::Topic(action) => self.administer_topic(action, &query(request)?).await,
-            Endpoint::Channel(action) => self.administer_channel(action, &query(request)?).await,
+            Endpoint::Read(route) => self
+                .admin
+                .read_by(route, request)
+                .await
+                .or_else(|error| Ok(refusal(&error))),
             Endpoint::Setting(SettingAction::Show) => self.show_setting(parameter),
             Endpoint::Setting(SettingAction::Change) => self.change_setting(parameter, request).await,
-            Endpoint::Node(action) => self.change_node(action, &query(request)?).await,
-            Endpoint::Placement(action) => self.move_topic(action, &query(request)?).await,
             Endpoint::SetBlockRate => Ok(debugging::set_block_rate(&query(request)?)),
             Endpoint::FreeMemory => Ok(debugging::free_memory()),
             Endpoint::Backup(action) => self.back_up(action, parameter, request).await,
@@ -177,7 +167,7 @@ impl HttpFrontend {
             BackupAction::Read => backups.read(id, &query(request)?).await,
             BackupAction::End => backups.end(id).await,
             BackupAction::Complete => {
-                self.monitor.note_backup();
+                self.admin.monitor.note_backup();
                 Ok(Reply::Empty)
             }
         }
@@ -206,7 +196,7 @@ impl HttpFrontend {
         gauge("nsquorum_unread_bytes", self.config.client_memory.unread_bytes());
         let (topics, snapshot) = tokio::join!(
             self.broker.led_stats(),
-            self.monitor.snapshot_within(SNAPSHOT_AWAITED_MAX)
+            self.admin.monitor.snapshot_within(SNAPSHOT_AWAITED_MAX)
         );
         let report = move || prometheus.render() + &topic_metrics::text(&topics, snapshot.as_deref());
         let text = self.broker.environment().run_blocking(report).await;
@@ -218,13 +208,18 @@ impl Service for HttpFrontend {
     async fn handle(&self, request: &mut Request) -> Response {
         self.metrics.http_requests.increment(1);
         let (endpoint, parameter) = match ROUTER.resolve(request.method(), request.uri().path()) {
-            Resolution::Endpoint(endpoint) => (endpoint, String::new()),
-            Resolution::WithParameter(endpoint, parameter) => (endpoint, parameter),
-            Resolution::NotFound if request.uri().path().starts_with(v1::PREFIX) => {
-                return Box::pin(self.api(request)).await;
+            Resolution::Endpoint(Target::Change(route)) => {
+                return Box::pin(self.admin.change_by(route, request))
+                    .await
+                    .unwrap_or_else(Refusal::into_response);
             }
-            Resolution::NotFound if self.has_console && console::is_asked(request) => {
-                return Box::pin(self.console(request)).await;
+            Resolution::Endpoint(Target::Other(endpoint)) => (endpoint, String::new()),
+            Resolution::WithParameter(Target::Other(endpoint), parameter) => (endpoint, parameter),
+            Resolution::NotFound if Admin::is_api(request) => {
+                return Box::pin(self.admin.api(request)).await;
+            }
+            Resolution::NotFound if self.has_console && Admin::is_console(request) => {
+                return Box::pin(self.admin.console(request)).await;
             }
             routed => return RoutedReply::of(routed, request),
         };
@@ -242,11 +237,19 @@ impl Service for HttpFrontend {
             Ok(permit) => permit,
             Err(refusal) => return refusal.into_response(),
         };
+        let previous = (endpoint == Endpoint::Setting(SettingAction::Change)).then(|| self.setting_value(&parameter));
         let response = match self.answer(endpoint, &parameter, request).await {
             Ok(reply) => reply.into_response(),
             Err(error) => error.into_response(),
         };
-        permit.answered(response.status()).await;
+        let effect = previous
+            .filter(|_| response.status().is_success())
+            .map(|previous| Effect {
+                previous,
+                values: self.setting_value(&parameter),
+                ..Effect::default()
+            });
+        permit.answered(response.status(), effect).await;
         response
     }
 }
@@ -256,22 +259,4 @@ fn for_client(broker: &Broker, request: &Request) -> Broker {
     let client = request.extensions().get::<Arc<RemoteClient>>();
     let address = client.and_then(|client| client.ip);
     broker.for_client(address.unwrap_or(Ipv4Addr::UNSPECIFIED.into()))
-}
-
-fn query(request: &Request) -> Result<Query, HttpError> {
-    Query::parse(request.uri().query()).map_err(|_| HttpError::bad_request("INVALID_REQUEST"))
-}
-
-/// The topic that a request names, with the code for an invalid name: nsqd has two. A name that is given and empty is
-/// invalid.
-fn topic_argument(query: &Query, invalid: &'static str) -> Result<TopicName, HttpError> {
-    let name = query.get("topic").ok_or(HttpError::bad_request("MISSING_ARG_TOPIC"))?;
-    TopicName::try_from(name).map_err(|_| HttpError::bad_request(invalid))
-}
-
-fn channel_argument(query: &Query) -> Result<ChannelName, HttpError> {
-    let name = query
-        .get("channel")
-        .ok_or(HttpError::bad_request("MISSING_ARG_CHANNEL"))?;
-    ChannelName::try_from(name).map_err(|_| HttpError::bad_request("INVALID_ARG_CHANNEL"))
 }

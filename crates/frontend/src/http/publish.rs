@@ -14,8 +14,7 @@ use nsquorum_protocol::{ChannelName, GivenKeys, MpubBodyError, TopicName, mpub_b
 use nsquorum_topic::{KeyError, LogTime, NewMessage};
 
 use super::bodies::ArrivedBody;
-use super::operations::refusal;
-use super::{HttpFrontend, HttpResult, channel_argument, for_client, query, topic_argument};
+use super::{HttpFrontend, HttpResult, channel_argument, for_client, nsqd_refusal, query, refusal, topic_argument};
 
 impl HttpFrontend {
     pub(super) async fn publish_one(&self, request: &mut Request) -> HttpResult {
@@ -107,6 +106,12 @@ impl HttpFrontend {
         let arguments = query(request)?;
         let topic = topic_argument(&arguments, "INVALID_ARG_TOPIC")?;
         let channel = channel_argument(&arguments)?;
+        // It may just have been created through another node.
+        if !self.broker.has_topic(&topic)
+            && let Err(error) = self.broker.catch_up().await
+        {
+            return nsqd_refusal(&error);
+        }
         if !self.broker.has_topic(&topic) {
             return Err(HttpError::not_found("TOPIC_NOT_FOUND"));
         }
@@ -149,7 +154,7 @@ impl HttpFrontend {
         match broker.create_topic_by_use(topic).await {
             Ok(()) => Ok(()),
             Err(CreateError::Refused(error)) => publish_error(error).map(drop),
-            Err(CreateError::Failed(error)) => super::admin::admin_reply(Err(error)).map(drop),
+            Err(CreateError::Failed(error)) => nsqd_refusal(&error).map(drop),
         }
     }
 

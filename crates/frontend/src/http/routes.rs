@@ -1,9 +1,18 @@
 //! The table of endpoints.
 
-use nsquorum_api::{Route, cluster};
+use nsquorum_admin::ChangeRoute;
+use nsquorum_api::{Change, Route, TopicChange, cluster};
 use nsquorum_http::{Action, Method, Router, Scope};
 
-/// What can be asked.
+/// Where a route leads.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Target {
+    /// Its right follows from the parsed change.
+    Change(ChangeRoute),
+    Other(Endpoint),
+}
+
+/// What can be asked beside changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Endpoint {
     Ping,
@@ -16,15 +25,9 @@ pub(super) enum Endpoint {
     Mpub,
     /// For one channel: nsqd has no such thing.
     ChannelMpub,
-    Topic(TopicAction),
-    Channel(ChannelAction),
-    Operation(Route),
+    Read(Route),
     /// /config/…
     Setting(SettingAction),
-    /// /cluster/node/…
-    Node(NodeAction),
-    /// /cluster/topic/…
-    Placement(PlacementAction),
     SetBlockRate,
     FreeMemory,
     Backup(BackupAction),
@@ -40,19 +43,14 @@ impl Endpoint {
             | Self::Stats
             | Self::Metrics
             | Self::ClusterStatus
-            | Self::Operation(Route::ShowSettings)
+            | Self::Read(Route::ShowSettings)
             | Self::Setting(SettingAction::Show) => (Action::Read, Scope::Cluster),
-            Self::Operation(Route::Messages) => (Action::Inspect, Scope::Channel),
+            Self::Read(_) => (Action::Inspect, Scope::Channel),
             Self::Pub | Self::Mpub => (Action::Publish, Scope::Topic),
             Self::ChannelMpub => (Action::Administer, Scope::TopicAndChannel),
-            Self::Topic(_) | Self::Operation(Route::ConfigureTopic) => (Action::Administer, Scope::Topic),
-            Self::Channel(_) | Self::Operation(_) => (Action::Administer, Scope::Channel),
-            Self::Setting(SettingAction::Change)
-            | Self::Node(_)
-            | Self::Placement(_)
-            | Self::SetBlockRate
-            | Self::FreeMemory
-            | Self::Backup(_) => (Action::Administer, Scope::Cluster),
+            Self::Setting(SettingAction::Change) | Self::SetBlockRate | Self::FreeMemory | Self::Backup(_) => {
+                (Action::Administer, Scope::Cluster)
+            }
         }
     }
 }
@@ -73,101 +71,62 @@ pub(super) enum SettingAction {
     Change,
 }
 
-/// What can be done to a node of the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum NodeAction {
-    Drain,
-    Undrain,
-    Remove,
+type Row = (Method, &'static str, Target);
+
+const fn change(path: &'static str, route: ChangeRoute) -> Row {
+    (Method::POST, path, Target::Change(route))
 }
 
-/// What can be done to the replicas of a topic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PlacementAction {
-    Replicas,
-    Move,
+const fn other(method: Method, path: &'static str, endpoint: Endpoint) -> Row {
+    (method, path, Target::Other(endpoint))
 }
 
-/// What can be done to a topic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum TopicAction {
-    Create,
-    Delete,
-    Empty,
-    Pause,
-    Unpause,
+const fn operation(route: Route) -> Row {
+    match route.is_change() {
+        true => change(route.path(), ChangeRoute::Operation(route)),
+        false => other(Method::GET, route.path(), Endpoint::Read(route)),
+    }
 }
 
-/// What can be done to a channel.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ChannelAction {
-    Create,
-    Delete,
-    Empty,
-    Pause,
-    Unpause,
-}
+pub(super) static ROUTER: Router<Target> = Router::new(&ROUTES);
 
-const fn operation(route: Route) -> (Method, &'static str, Endpoint) {
-    let method = if route.is_change() { Method::POST } else { Method::GET };
-    (method, route.path(), Endpoint::Operation(route))
-}
-
-pub(super) static ROUTER: Router<Endpoint> = Router::new(&ROUTES);
-
-static ROUTES: [(Method, &str, Endpoint); 40] = [
-    (Method::GET, "/ping", Endpoint::Ping),
-    (Method::GET, "/ready", Endpoint::Ready),
-    (Method::GET, "/info", Endpoint::Info),
-    (Method::GET, "/stats", Endpoint::Stats),
-    (Method::GET, "/metrics", Endpoint::Metrics),
-    (Method::GET, cluster::STATUS, Endpoint::ClusterStatus),
-    (Method::POST, cluster::DRAIN, Endpoint::Node(NodeAction::Drain)),
-    (Method::POST, cluster::UNDRAIN, Endpoint::Node(NodeAction::Undrain)),
-    (Method::POST, cluster::REMOVE, Endpoint::Node(NodeAction::Remove)),
-    (
-        Method::POST,
-        cluster::REPLICAS,
-        Endpoint::Placement(PlacementAction::Replicas),
-    ),
-    (Method::POST, cluster::MOVE, Endpoint::Placement(PlacementAction::Move)),
-    (Method::POST, cluster::BACKUP, Endpoint::Backup(BackupAction::Begin)),
-    (Method::GET, "/cluster/backup/:id", Endpoint::Backup(BackupAction::Read)),
-    (
+static ROUTES: [Row; 40] = [
+    other(Method::GET, "/ping", Endpoint::Ping),
+    other(Method::GET, "/ready", Endpoint::Ready),
+    other(Method::GET, "/info", Endpoint::Info),
+    other(Method::GET, "/stats", Endpoint::Stats),
+    other(Method::GET, "/metrics", Endpoint::Metrics),
+    other(Method::GET, cluster::STATUS, Endpoint::ClusterStatus),
+    other(Method::POST, cluster::BACKUP, Endpoint::Backup(BackupAction::Begin)),
+    other(Method::GET, "/cluster/backup/:id", Endpoint::Backup(BackupAction::Read)),
+    other(
         Method::DELETE,
         "/cluster/backup/:id",
         Endpoint::Backup(BackupAction::End),
     ),
-    (
+    other(
         Method::POST,
         cluster::BACKUP_COMPLETE,
         Endpoint::Backup(BackupAction::Complete),
     ),
-    (Method::POST, "/pub", Endpoint::Pub),
-    (Method::POST, "/mpub", Endpoint::Mpub),
-    (Method::POST, "/channel/mpub", Endpoint::ChannelMpub),
-    (Method::POST, "/topic/create", Endpoint::Topic(TopicAction::Create)),
-    (Method::POST, "/topic/delete", Endpoint::Topic(TopicAction::Delete)),
-    (Method::POST, "/topic/empty", Endpoint::Topic(TopicAction::Empty)),
-    (Method::POST, "/topic/pause", Endpoint::Topic(TopicAction::Pause)),
-    (Method::POST, "/topic/unpause", Endpoint::Topic(TopicAction::Unpause)),
-    (
-        Method::POST,
-        "/channel/create",
-        Endpoint::Channel(ChannelAction::Create),
-    ),
-    (
-        Method::POST,
-        "/channel/delete",
-        Endpoint::Channel(ChannelAction::Delete),
-    ),
-    (Method::POST, "/channel/empty", Endpoint::Channel(ChannelAction::Empty)),
-    (Method::POST, "/channel/pause", Endpoint::Channel(ChannelAction::Pause)),
-    (
-        Method::POST,
-        "/channel/unpause",
-        Endpoint::Channel(ChannelAction::Unpause),
-    ),
+    other(Method::POST, "/pub", Endpoint::Pub),
+    other(Method::POST, "/mpub", Endpoint::Mpub),
+    other(Method::POST, "/channel/mpub", Endpoint::ChannelMpub),
+    change(cluster::DRAIN, ChangeRoute::Node(Change::DrainNode)),
+    change(cluster::UNDRAIN, ChangeRoute::Node(Change::UndrainNode)),
+    change(cluster::REMOVE, ChangeRoute::Node(Change::RemoveNode)),
+    change(cluster::REPLICAS, ChangeRoute::Replicas),
+    change(cluster::MOVE, ChangeRoute::Move),
+    change("/topic/create", ChangeRoute::CreateTopic),
+    change("/topic/delete", ChangeRoute::Topic(&TopicChange::DeleteTopic)),
+    change("/topic/empty", ChangeRoute::Topic(&TopicChange::EmptyTopic)),
+    change("/topic/pause", ChangeRoute::Topic(&TopicChange::PauseTopic)),
+    change("/topic/unpause", ChangeRoute::Topic(&TopicChange::UnpauseTopic)),
+    change("/channel/create", ChangeRoute::Channel(TopicChange::CreateChannel)),
+    change("/channel/delete", ChangeRoute::Channel(TopicChange::DeleteChannel)),
+    change("/channel/empty", ChangeRoute::Channel(TopicChange::EmptyChannel)),
+    change("/channel/pause", ChangeRoute::Channel(TopicChange::PauseChannel)),
+    change("/channel/unpause", ChangeRoute::Channel(TopicChange::UnpauseChannel)),
     operation(Route::ShowSettings),
     operation(Route::ConfigureTopic),
     operation(Route::ConfigureChannel),
@@ -176,10 +135,10 @@ static ROUTES: [(Method, &str, Endpoint); 40] = [
     operation(Route::Discard),
     operation(Route::Seek),
     operation(Route::Finish),
-    (Method::GET, "/config/:opt", Endpoint::Setting(SettingAction::Show)),
-    (Method::PUT, "/config/:opt", Endpoint::Setting(SettingAction::Change)),
-    (Method::PUT, "/debug/setblockrate", Endpoint::SetBlockRate),
-    (Method::POST, "/debug/freememory", Endpoint::FreeMemory),
+    other(Method::GET, "/config/:opt", Endpoint::Setting(SettingAction::Show)),
+    other(Method::PUT, "/config/:opt", Endpoint::Setting(SettingAction::Change)),
+    other(Method::PUT, "/debug/setblockrate", Endpoint::SetBlockRate),
+    other(Method::POST, "/debug/freememory", Endpoint::FreeMemory),
 ];
 
 #[cfg(test)]
@@ -200,37 +159,48 @@ mod tests {
                 matches!(ROUTER.resolve(&Method::POST, &path), Resolution::Endpoint(_)),
                 "{path}"
             );
-            let refused = Resolution::MethodNotAllowed("OPTIONS, POST".to_owned());
-            assert_eq!(ROUTER.resolve(&Method::GET, &path), refused, "{path}");
+            let found = ROUTER.resolve(&Method::GET, &path);
+            assert!(
+                matches!(found, Resolution::MethodNotAllowed(allowed) if allowed == "OPTIONS, POST"),
+                "{path}"
+            );
         }
         for path in gets {
             assert!(
                 matches!(ROUTER.resolve(&Method::GET, path), Resolution::Endpoint(_)),
                 "{path}"
             );
-            let refused = Resolution::MethodNotAllowed("GET, OPTIONS".to_owned());
-            assert_eq!(ROUTER.resolve(&Method::HEAD, path), refused, "{path}");
+            let found = ROUTER.resolve(&Method::HEAD, path);
+            assert!(
+                matches!(found, Resolution::MethodNotAllowed(allowed) if allowed == "GET, OPTIONS"),
+                "{path}"
+            );
         }
-        assert_eq!(ROUTER.resolve(&Method::GET, "/put"), Resolution::NotFound);
+        assert!(matches!(ROUTER.resolve(&Method::GET, "/put"), Resolution::NotFound));
     }
 
     #[test]
     fn topic_and_channel_actions_are_not_mixed_up() {
+        let channel: nsquorum_protocol::ChannelName = "c".parse().unwrap();
         let of = |path| match ROUTER.resolve(&Method::POST, path) {
-            Resolution::Endpoint(endpoint) => endpoint,
+            Resolution::Endpoint(Target::Change(ChangeRoute::Topic(change))) => change.clone(),
+            Resolution::Endpoint(Target::Change(ChangeRoute::Channel(change))) => change(channel.clone()),
             other => panic!("{path}: {other:?}"),
         };
-        assert_eq!(of("/topic/unpause"), Endpoint::Topic(TopicAction::Unpause));
-        assert_eq!(of("/topic/empty"), Endpoint::Topic(TopicAction::Empty));
-        assert_eq!(of("/channel/delete"), Endpoint::Channel(ChannelAction::Delete));
-        assert_eq!(of("/channel/pause"), Endpoint::Channel(ChannelAction::Pause));
+        assert_eq!(of("/topic/unpause"), TopicChange::UnpauseTopic);
+        assert_eq!(of("/topic/empty"), TopicChange::EmptyTopic);
+        assert_eq!(of("/channel/delete"), TopicChange::DeleteChannel(channel.clone()));
+        assert_eq!(of("/channel/pause"), TopicChange::PauseChannel(channel));
     }
 
     #[test]
     fn settings_are_shown_and_changed() {
         for (method, action) in [(Method::GET, SettingAction::Show), (Method::PUT, SettingAction::Change)] {
-            let found = Resolution::WithParameter(Endpoint::Setting(action), "log_level".to_owned());
-            assert_eq!(ROUTER.resolve(&method, "/config/log_level"), found);
+            let Resolution::WithParameter(Target::Other(endpoint), name) = ROUTER.resolve(&method, "/config/log_level")
+            else {
+                panic!("{method}")
+            };
+            assert_eq!((endpoint, &*name), (Endpoint::Setting(action), "log_level"));
         }
     }
 }

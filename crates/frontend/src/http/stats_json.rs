@@ -5,12 +5,12 @@ use nsquorum_broker::{
     ChannelStats, ClientDescription, DeliveriesByNearness, LatencyPercentile, LatencySummary, SubscriptionStats,
     TopicStats,
 };
+use nsquorum_http::Reply;
 use nsquorum_protocol::{Compression, ConnectionState};
 use serde::Serialize;
 use serde_json::Number;
 
 use super::HttpResult;
-use super::info::to_json;
 use super::memory::Memory;
 use super::stats::{Replication, Snapshot};
 use crate::registry::ConnectionView;
@@ -180,7 +180,7 @@ struct PublishedJson<'a> {
 impl Snapshot {
     pub(super) fn to_json(&self) -> HttpResult {
         let topics = self.topics.as_ref();
-        to_json(&StatsJson {
+        Reply::serialized(&StatsJson {
             version: &self.version,
             health: &self.health,
             start_time: self.started_at.as_secs(),

@@ -1,7 +1,7 @@
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
-use nsquorum_broker::AdminAction;
+use nsquorum_broker::TopicChange;
 use nsquorum_protocol::{ChannelName, Frame};
 
 use crate::http::request;
@@ -128,7 +128,7 @@ async fn deleting_a_channel_closes_its_consumers_without_a_word() {
     let mut consumer = Client::subscribed(&node, "c", 1).await;
     let mut unconcerned = Client::subscribed(&node, "d", 1).await;
     node.broker
-        .administer(&topic(), AdminAction::DeleteChannel(channel("c")))
+        .administer(&topic(), TopicChange::DeleteChannel(channel("c")))
         .await
         .expect("deleted");
     assert_eq!(consumer.frame().await, None);
@@ -144,7 +144,7 @@ async fn emptying_a_channel_frees_its_consumers() {
     producer.publish(b"a").await;
     assert_eq!(consumer.message().await.0, 1);
     node.broker
-        .administer(&topic(), AdminAction::EmptyChannel(channel("c")))
+        .administer(&topic(), TopicChange::EmptyChannel(channel("c")))
         .await
         .expect("emptied");
     producer.publish(b"b").await;

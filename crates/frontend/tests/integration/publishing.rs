@@ -167,7 +167,7 @@ async fn topic_deletion_leaves_producers_connected() {
     client.publish(b"x").await;
     assert_eq!(client.frame().await, Some(ok()));
     node.broker
-        .administer(&topic(), nsquorum_broker::AdminAction::DeleteTopic)
+        .administer(&topic(), nsquorum_broker::TopicChange::DeleteTopic)
         .await
         .expect("deleted");
     client.publish(b"y").await;
@@ -201,7 +201,7 @@ async fn what_is_published_into_a_deletion_is_told_so() {
         assert!(began.elapsed() < DEADLINE, "tcp {over_tcp}, http {over_http}");
         node.warm_up().await;
         let broker = node.broker.clone();
-        let action = nsquorum_broker::AdminAction::DeleteTopic;
+        let action = nsquorum_broker::TopicChange::DeleteTopic;
         let deleting = tokio::spawn(async move { broker.administer(&topic(), action).await });
         let producing = async {
             let mut client = Client::open(&node).await;

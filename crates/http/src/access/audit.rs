@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use hyper::StatusCode;
+use nsquorum_api::Effect;
 use nsquorum_api::v1::{About, Scope};
 
 use crate::{Query, RemoteClient, Request};
@@ -47,6 +48,8 @@ pub struct Described {
     pub reason: Option<String>,
     /// Whether it is to go on although it cannot be recorded.
     pub unaudited: bool,
+    /// What it did, once that is known.
+    pub effect: Option<Effect>,
 }
 
 impl Described {
@@ -93,8 +96,9 @@ pub struct Permit(pub(super) Option<(Arc<dyn Auditor>, Described)>);
 
 impl Permit {
     /// Records how a change was answered. The answer stands whether or not that succeeds.
-    pub async fn answered(self, status: StatusCode) {
+    pub async fn answered(self, status: StatusCode, effect: Option<Effect>) {
         if let Some((auditor, mut request)) = self.0 {
+            request.effect = effect.filter(|effect| *effect != Effect::default());
             auditor.record(&mut request, Occasion::Changed(status)).await;
         }
     }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_broker::{AdminAction, Broker, BrokerConfig, ChannelSource};
+use nsquorum_broker::{Broker, BrokerConfig, ChannelSource, TopicChange};
 use nsquorum_consensus::{ClusterNode, ConsensusOptions, NodeIdentity};
 use nsquorum_environment::Environment;
 use nsquorum_http::{Access, StopSource};
@@ -233,12 +233,12 @@ async fn a_node_is_registered_with_what_it_holds_wherever_it_is_told_to() {
     assert_eq!(said, [json!("n1"), json!(4150), json!("z")]);
 
     for channel in ["a", "b"] {
-        let create = AdminAction::CreateChannel(channel.parse().unwrap());
+        let create = TopicChange::CreateChannel(channel.parse().unwrap());
         broker.administer(&topic("orders"), create).await.unwrap();
     }
     let debug = |key: &'static str| move |answer: &Value| answer.get(key).is_some();
     lookup.until("/debug", debug("channel:orders:b")).await;
-    let delete = AdminAction::DeleteChannel("a".parse().unwrap());
+    let delete = TopicChange::DeleteChannel("a".parse().unwrap());
     broker.administer(&topic("orders"), delete).await.unwrap();
     lookup
         .until("/debug", |answer| !debug("channel:orders:a")(answer))
@@ -246,7 +246,7 @@ async fn a_node_is_registered_with_what_it_holds_wherever_it_is_told_to() {
     broker.create_topic(&topic("bills")).await.unwrap();
     lookup.until_node_holds(&["bills", "orders"]).await;
     broker
-        .administer(&topic("orders"), AdminAction::DeleteTopic)
+        .administer(&topic("orders"), TopicChange::DeleteTopic)
         .await
         .unwrap();
     lookup.until_node_holds(&["bills"]).await;

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use nsquorum_api::v1::{Client, GetClients, List};
-use nsquorum_api::{Error, Id, Operation, Peek, Request};
+use nsquorum_api::{Error, Id, Peek};
 use nsquorum_broker::{Oldest, TopicFigures};
 use nsquorum_environment::run_long;
 use nsquorum_ids::{GroupId, NodeId};
@@ -133,21 +133,11 @@ impl Monitor {
     }
 
     async fn read_time(&self, topic: &TopicName, id: Id) -> Option<Oldest> {
-        let operation = Operation::Messages(Peek {
+        let peek = Peek {
             id: Some(id),
             ..Peek::default()
-        });
-        let line = self
-            .0
-            .broker
-            .operate(Request {
-                topic: topic.clone(),
-                operation,
-            })
-            .await
-            .ok()?;
-        let message: nsquorum_api::Message =
-            run_long(line.len() > LONG_FRAME_BYTES, || serde_json::from_slice(&line)).ok()?;
+        };
+        let message = self.0.broker.peek(topic, peek).await.ok()?.pop()?;
         Some(Oldest::Since(id, message.timestamp))
     }
 

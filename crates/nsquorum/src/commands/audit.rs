@@ -41,12 +41,12 @@ pub(crate) async fn run(args: AuditArgs) -> anyhow::Result<()> {
         query.before = page.next;
     }
     args.common.list(&records, "no requests are recorded", |records| {
-        let headings = ["TIME", "WHO", "FROM", "STATUS", "WHAT", "REASON"];
+        let headings = ["TIME", "WHO", "FROM", "STATUS", "WHAT", "REASON", "EFFECT"];
         table(headings, records.iter().map(row))
     })
 }
 
-fn row(record: &AuditRecord) -> [String; 6] {
+fn row(record: &AuditRecord) -> [String; 7] {
     [
         time(record.time),
         or_dash(record.identity.as_ref()),
@@ -54,5 +54,6 @@ fn row(record: &AuditRecord) -> [String; 6] {
         or_dash(record.status),
         record.what.clone(),
         or_dash(record.reason.as_ref()),
+        or_dash(record.effect.as_ref()),
     ]
 }

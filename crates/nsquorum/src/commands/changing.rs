@@ -4,13 +4,15 @@ use std::io::{IsTerminal as _, Write as _};
 
 use anyhow::ensure;
 use clap::Args;
-use nsquorum_api::v1::{Action, ActionKind, Answer, Outcome, Route};
+use nsquorum_api::Count;
+use nsquorum_api::v1::{self, Action, ActionKind, ActionQuery, Answer, Outcome, Route};
 use nsquorum_display::visible;
+use nsquorum_environment::Environment;
 use nsquorum_http::Method;
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::output::Common;
-use super::reaching::{Nodes, Repeat, in_query, lacks_route, parse};
+use super::reaching::{Nodes, Repeat, lacks_route, parse};
 use crate::log_output;
 
 /// The manual describes the flags below this heading once, for all commands.
@@ -22,6 +24,9 @@ pub(crate) struct Changing {
     /// Only say what would happen.
     #[arg(long, help_heading = HEADING)]
     pub(super) dry_run: bool,
+    /// Do no more than the preview has shown whose command has this bound.
+    #[arg(long, value_name = "BOUND", help_heading = HEADING)]
+    as_of: Option<String>,
     /// Ask no question.
     #[arg(long, help_heading = HEADING)]
     yes: bool,
@@ -50,21 +55,39 @@ pub(super) fn on_channel(kind: ActionKind, topic: &TopicName, channel: &ChannelN
 }
 
 impl Changing {
-    /// A path with a query, and what the audit trail is told.
-    pub(super) fn audited(&self, mut path: String) -> String {
-        path.extend(self.reason.iter().map(|reason| format!("&reason={}", in_query(reason))));
-        path.extend(self.unaudited.then_some("&unaudited=true"));
-        path
+    /// Carries the action out. With `--dry-run` it prints what would happen, and returns `None`.
+    pub(super) async fn change(&self, action: Action) -> anyhow::Result<Option<Outcome>> {
+        let outcome = self.send(&self.common.nodes()?, action, self.dry_run).await?;
+        if outcome.done {
+            return Ok(Some(outcome));
+        }
+        let text = format!("{}\nThis was a dry run: nothing has changed.", preview(&outcome));
+        self.common.say(&text, &outcome).map(|()| None)
     }
 
-    /// Carries the action out; with `--dry-run` it only says what would happen.
+    /// The same for a change of the cluster, which nodes without `/api/v1` take at `path`. False after a dry run.
+    pub(super) async fn change_cluster(&self, action: Action, path: &str) -> anyhow::Result<bool> {
+        match self.change(action).await {
+            Err(error) if lacks_route(&error) && !self.dry_run => {
+                self.common.nodes()?.change(path).await.map(|()| true)
+            }
+            outcome => Ok(outcome?.is_some()),
+        }
+    }
+
+    /// Carries the action out, and says how many messages it has changed.
+    pub(super) async fn count(&self, action: Action, words: impl FnOnce(u64) -> String) -> anyhow::Result<()> {
+        let count = self
+            .change(action)
+            .await?
+            .map(|outcome| outcome.count.unwrap_or_default());
+        count.map_or(Ok(()), |count| self.common.say(&words(count), &Count { count }))
+    }
+
+    /// Carries the action out, and says so.
     pub(super) async fn act(&self, action: Action) -> anyhow::Result<()> {
-        let outcome = self.send(&self.common.nodes()?, action, self.dry_run).await?;
-        let text = match outcome.done {
-            true => format!("{}: done", visible(&outcome.label)),
-            false => format!("{}\nThis was a dry run: nothing has changed.", preview(&outcome)),
-        };
-        self.common.say(&text, &outcome)
+        let say = |outcome: Outcome| self.common.say(&format!("{}: done", visible(&outcome.label)), &outcome);
+        self.change(action).await?.map_or(Ok(()), say)
     }
 
     /// The same for what cannot be undone: it touches only what a preview has shown, and needs a person's word.
@@ -92,7 +115,7 @@ impl Changing {
 
     /// Whether a person is there to be asked.
     pub(super) fn may_ask(&self) -> bool {
-        !self.yes && has_terminal()
+        !self.yes && !self.dry_run && has_terminal()
     }
 
     /// Shows the preview, and has the person type `name`.
@@ -106,18 +129,23 @@ impl Changing {
     }
 
     async fn send(&self, nodes: &Nodes, action: Action, dry_run: bool) -> anyhow::Result<Outcome> {
+        use ActionKind::{Discard, EmptyTopic, Finish, Redrive, Seek};
+        // Nodes of earlier releases do not recognise a request that another node has carried out.
         let repeat = match action.kind {
-            ActionKind::EmptyTopic if !dry_run => Repeat::Never,
+            EmptyTopic | Seek | Finish | Redrive | Discard if !dry_run => Repeat::Never,
             _ => Repeat::Harmless,
         };
         let action = Action {
             dry_run,
+            as_of: self.as_of.clone().or(action.as_of),
             reason: self.reason.clone(),
             unaudited: self.unaudited,
             ..action
         };
         let body = serde_json::to_vec(&action)?.into();
-        let (_, answer) = nodes.ask(Method::POST, Route::Actions.path(), body, repeat).await?;
+        let request = Some(format!("{:016x}", Environment::system().random.next()));
+        let path = v1::path(Route::Actions, &ActionQuery { request });
+        let (_, answer) = nodes.ask(Method::POST, &path, body, repeat).await?;
         Ok(parse::<Answer<Outcome>>(answer)?.content)
     }
 }

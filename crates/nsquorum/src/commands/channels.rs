@@ -1,14 +1,15 @@
 //! `nsquorum channel`.
 
+use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use nsquorum_api::v1::{ActionKind, GetChannel, GetChannels, Sort};
-use nsquorum_api::{Count, ErrorCode, Id, Operation, Position, Sought, TopicSettings};
+use nsquorum_api::v1::{Action, ActionKind, GetChannel, GetChannels, Sort};
+use nsquorum_api::{ErrorCode, Id, Position, Read, Sought, TopicSettings};
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::changing::{Changing, on_channel};
-use super::operating::{ask, carry_out};
 use super::output::Common;
 use super::reaching::{PAGE_ROWS, code_of, parse};
+use super::reading::ask;
 use super::{settings, views};
 use crate::complaint::complain;
 
@@ -117,24 +118,45 @@ pub(crate) async fn run(commands: ChannelCommands) -> anyhow::Result<()> {
         ChannelCommand::Empty(named) => named.changing.destroy(action(ActionKind::EmptyChannel, &named)).await,
         ChannelCommand::Delete(named) => named.changing.destroy(action(ActionKind::DeleteChannel, &named)).await,
         ChannelCommand::Set { named, settings } => {
-            let change = settings::of_channel(&named.changing, &named.topic, named.channel.clone(), settings);
+            let change = settings::set(&named.changing, action(ActionKind::ConfigureChannel, &named), settings);
             telling_if_new(&named, change).await
         }
         ChannelCommand::Seek { named, to, drop } => {
-            let operation = Operation::Seek {
-                channel: named.channel.clone(),
-                to,
-                may_drop: drop,
+            let action = Action {
+                to: Some(to.to_string()),
+                force: drop,
+                ..action(ActionKind::Seek, &named)
             };
-            let words = |Sought { id }| format!("{} begins at {id}", named.channel);
-            telling_if_new(&named, carry_out(&named.changing, &named.topic, operation, words)).await
+            telling_if_new(&named, seek(&named, action)).await
         }
         ChannelCommand::Finish { named, id } => {
-            let operation = Operation::Finish(named.channel.clone(), id);
-            let words = |_: Count| format!("{id} is finished in {}", named.channel);
-            carry_out(&named.changing, &named.topic, operation, words).await
+            let action = Action {
+                id: Some(id),
+                ..action(ActionKind::Finish, &named)
+            };
+            named
+                .changing
+                .count(action, |_| format!("{id} is finished in {}", named.channel))
+                .await
         }
     }
+}
+
+async fn seek(named: &Named, action: Action) -> anyhow::Result<()> {
+    let Some(outcome) = named.changing.change(action).await? else {
+        return Ok(());
+    };
+    // Earlier releases name the id only at the end of the bound.
+    let in_bound = || outcome.as_of?.rsplit_once(':')?.1.parse().ok();
+    let id = outcome
+        .details
+        .first_id
+        .or_else(in_bound)
+        .context("done, but the node does not say where")?;
+    named
+        .changing
+        .common
+        .say(&format!("{} begins at {id}", named.channel), &Sought { id })
 }
 
 /// Makes a change that creates a missing channel, and says so: a mistyped name would hold on to the log unnoticed.
@@ -142,7 +164,7 @@ async fn telling_if_new(named: &Named, change: impl Future<Output = anyhow::Resu
     if named.changing.dry_run {
         return change.await;
     }
-    let shown = ask(&named.changing.common.nodes()?, &named.topic, Operation::ShowSettings).await;
+    let shown = ask(&named.changing.common.nodes()?, &named.topic, Read::Settings).await;
     let is_new = match shown {
         Ok(text) => !parse::<TopicSettings>(&text)?
             .channels

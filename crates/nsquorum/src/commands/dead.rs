@@ -2,12 +2,12 @@
 
 use anyhow::Context as _;
 use clap::{ArgGroup, Args, Subcommand};
-use nsquorum_api::v1::GetMessage;
-use nsquorum_api::{Count, Id, MessageState, Operation, Peek, Selection};
+use nsquorum_api::v1::{Action, ActionKind, GetMessage};
+use nsquorum_api::{Id, MessageState, Peek};
 use nsquorum_protocol::{ChannelName, TopicName};
 
+use super::changing::on_channel;
 use super::channels::Named;
-use super::operating::carry_out;
 use super::output::Common;
 use super::peek::{self, Form};
 use super::views;
@@ -38,13 +38,6 @@ struct Which {
     /// Only the oldest so many.
     #[arg(long, short = 'n', value_name = "COUNT")]
     count: Option<u64>,
-}
-
-impl Which {
-    fn selection(&self) -> Selection {
-        let first = self.count.map(Selection::First);
-        self.id.map(Selection::One).or(first).unwrap_or(Selection::All)
-    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -89,23 +82,22 @@ enum DeadCommand {
 
 /// Carries the command out.
 pub(crate) async fn run(commands: DeadCommands) -> anyhow::Result<()> {
-    let (named, operation, done) = match commands.command {
+    let (named, Which { id, count }, kind, done) = match commands.command {
         DeadCommand::List { shown, count } => {
             let form = if shown.common.json { Form::Json } else { Form::Line };
             return peek::print(&shown.common, &shown.topic, dead_letters(&shown, count), form).await;
         }
         DeadCommand::Show { shown, id } => return show(&shown, id).await,
-        DeadCommand::Redrive { named, which } => {
-            let operation = Operation::Redrive(named.channel.clone(), which.selection());
-            (named, operation, "redriven")
-        }
-        DeadCommand::Discard { named, which, all: _ } => {
-            let operation = Operation::Discard(named.channel.clone(), which.selection());
-            (named, operation, "discarded")
-        }
+        DeadCommand::Redrive { named, which } => (named, which, ActionKind::Redrive, "redriven"),
+        DeadCommand::Discard { named, which, all: _ } => (named, which, ActionKind::Discard, "discarded"),
     };
-    let words = |Count { count }| format!("{count} dead {} {done}", if count == 1 { "letter" } else { "letters" });
-    carry_out(&named.changing, &named.topic, operation, words).await
+    let words = |count| format!("{count} dead {} {done}", if count == 1 { "letter" } else { "letters" });
+    let action = Action {
+        id,
+        count,
+        ..on_channel(kind, &named.topic, &named.channel)
+    };
+    named.changing.count(action, words).await
 }
 
 fn dead_letters(shown: &Shown, count: u64) -> Peek {

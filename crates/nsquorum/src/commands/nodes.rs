@@ -208,9 +208,6 @@ async fn change(changing: &Changing, wanted: &str, kind: ActionKind, path: &str)
         node: Some(Names::of(&first.nodes).of_node(id)),
         ..Action::new(kind)
     };
-    if changing.dry_run {
-        return changing.act(action).await;
-    }
     let staying = first
         .nodes
         .iter()
@@ -218,9 +215,11 @@ async fn change(changing: &Changing, wanted: &str, kind: ActionKind, path: &str)
         .count();
     let loses_copies = first.topics.iter().any(|topic| topic.group.replicas.len() > staying);
     if changing.may_ask() && (kind == ActionKind::RemoveNode || kind == ActionKind::DrainNode && loses_copies) {
-        changing.confirm(&nodes, action, wanted).await?;
+        changing.confirm(&nodes, action.clone(), wanted).await?;
     }
-    nodes.change(&changing.audited(format!("{path}?node={id}"))).await?;
+    if !changing.change_cluster(action, &format!("{path}?node={id}")).await? {
+        return Ok(());
+    }
     match kind {
         ActionKind::UndrainNode => common.say(
             &format!("{wanted} may keep topics again"),

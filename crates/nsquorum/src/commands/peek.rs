@@ -3,14 +3,14 @@
 use std::io::{ErrorKind, Write as _};
 
 use clap::Args;
-use nsquorum_api::{Id, MESSAGES_MAX, Message, MessageState, Operation, Peek, Position};
+use nsquorum_api::{Id, MESSAGES_MAX, Message, MessageState, Peek, Position, Read};
 use nsquorum_display::visible;
 use nsquorum_keys::join_parts;
 use nsquorum_protocol::{ChannelName, TopicName};
 
-use super::operating::ask;
 use super::output::Common;
 use super::reaching::{Nodes, parse};
+use super::reading::ask;
 use crate::complaint::complain;
 
 /// Characters of a body in a line for people.
@@ -78,7 +78,7 @@ pub(super) async fn next_page(nodes: &Nodes, topic: &TopicName, wanted: &mut Pee
         count: wanted.count.min(MESSAGES_MAX),
         ..wanted.clone()
     };
-    let text = ask(nodes, topic, Operation::Messages(asked)).await?;
+    let text = ask(nodes, topic, Read::Messages(asked)).await?;
     let messages: Vec<Message> = String::from_utf8_lossy(&text)
         .lines()
         .map(parse)

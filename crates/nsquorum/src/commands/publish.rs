@@ -12,8 +12,8 @@ use nsquorum_protocol::TopicName;
 use tokio::sync::mpsc;
 
 use crate::cli::parse_duration;
-use crate::commands::operating::announce_creation;
 use crate::commands::reaching::{NodeArgs, Repeat, in_query, with_advice};
+use crate::commands::reading::announce_creation;
 use crate::complaint::complain;
 
 /// Lines that are read ahead, and as many that await their answer.

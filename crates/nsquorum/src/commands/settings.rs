@@ -1,10 +1,11 @@
 //! `nsquorum topic set` and `channel set`.
 
-use nsquorum_api::{ChannelSettings, Operation, SettingValues, TopicSettings};
-use nsquorum_protocol::{ChannelName, TopicName};
+use nsquorum_api::v1::Action;
+use nsquorum_api::{Read, SettingValues, TopicSettings};
 
 use super::changing::Changing;
-use super::operating::carry_out;
+use super::reaching::parse;
+use super::reading::ask;
 use super::views;
 
 /// What `--help` says about them.
@@ -38,33 +39,34 @@ pub(super) fn parse_setting(text: &str) -> Result<(String, String), &'static str
 }
 
 /// Changes these settings, and prints all.
-pub(super) async fn of_topic(
+pub(super) async fn set(
     changing: &Changing,
-    topic: &TopicName,
-    settings: Vec<(String, String)>,
-    force: bool,
-) -> anyhow::Result<()> {
-    let operation = Operation::Configure {
-        channel: None,
-        settings,
-        force,
-    };
-    carry_out(changing, topic, operation, |answer| topic_text(&answer)).await
-}
-
-pub(super) async fn of_channel(
-    changing: &Changing,
-    topic: &TopicName,
-    channel: ChannelName,
+    mut action: Action,
     settings: Vec<(String, String)>,
 ) -> anyhow::Result<()> {
-    let operation = Operation::Configure {
-        channel: Some(channel),
-        settings,
-        force: false,
+    for (name, value) in settings {
+        let is_new = action.settings.insert(name.clone(), value).is_none();
+        anyhow::ensure!(is_new, "{}: given twice (INVALID_SETTING)", name.escape_debug());
+    }
+    let Some(outcome) = changing.change(action.clone()).await? else {
+        return Ok(());
     };
-    let words = |answer: ChannelSettings| channel_line(&answer.channel, &answer.settings);
-    carry_out(changing, topic, operation, words).await
+    let all = match outcome.settings {
+        Some(all) => all,
+        // Earlier releases do not send them along.
+        None => parse(
+            ask(
+                &changing.common.nodes()?,
+                &action.topic.unwrap_or_default().parse()?,
+                Read::Settings,
+            )
+            .await?,
+        )?,
+    };
+    match action.channel.map(|name| all.of_channel(&name)) {
+        Some(one) => changing.common.say(&channel_line(&one.channel, &one.settings), &one),
+        None => changing.common.say(&topic_text(&all), &all),
+    }
 }
 
 pub(super) fn topic_text(answer: &TopicSettings) -> String {

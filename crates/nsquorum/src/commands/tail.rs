@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Args;
-use nsquorum_api::{Id, Message, Operation, Peek, Timestamp, TopicSettings};
+use nsquorum_api::{Id, Message, Peek, Read, Timestamp, TopicSettings};
 use nsquorum_client::{ClientError, Consumer, Event};
 use nsquorum_environment::Environment;
 use nsquorum_protocol::{ChannelName, LOOKING_CHANNEL_PREFIX, TopicName};
 
-use super::operating::{announce_creation, ask};
 use super::peek::{next_page, whole_body};
+use super::reading::{announce_creation, ask};
 use crate::commands::reaching::{NodeArgs, Nodes, TcpNodes, Unreached, parse};
 use crate::complaint::complain;
 
@@ -169,7 +169,7 @@ impl Tail {
     }
 
     async fn has_no_channel(&self) -> anyhow::Result<bool> {
-        let settings: TopicSettings = parse(&ask(&self.peek_at, &self.topic, Operation::ShowSettings).await?)?;
+        let settings: TopicSettings = parse(&ask(&self.peek_at, &self.topic, Read::Settings).await?)?;
         Ok(settings.channels.is_empty())
     }
 

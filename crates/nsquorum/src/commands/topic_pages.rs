@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use nsquorum_api::Operation;
+use nsquorum_api::Read;
 use nsquorum_api::cluster::Topic;
 use nsquorum_api::v1::{self, GetNodes, GetTopic, GetTopics, Sort, TopicDetail};
 use nsquorum_display::{bytes, duration, number, rate};
@@ -10,9 +10,9 @@ use nsquorum_protocol::TopicName;
 use serde_json::{Value, json};
 
 use super::copy_progress::describe_copies;
-use super::operating::ask;
 use super::output::{Common, facts, figure, or_dash, paragraphs, table};
 use super::reaching::{PAGE_ROWS, if_supported, parse};
+use super::reading::ask;
 use super::settings::topic_text;
 use super::status::Names;
 use super::views;
@@ -90,7 +90,7 @@ fn row(topic: &Topic, figures: Option<&v1::Topic>, names: &Names) -> [String; 8]
 
 pub(super) async fn show(common: &Common, topic: &TopicName) -> anyhow::Result<()> {
     let nodes = common.nodes()?;
-    let settings = ask(&nodes, topic, Operation::ShowSettings).await?;
+    let settings = ask(&nodes, topic, Read::Settings).await?;
     let topic = topic.to_string();
     let detail = if_supported(nodes.get(&GetTopic { topic }).await);
     let text = paragraphs([

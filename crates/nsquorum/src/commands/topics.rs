@@ -109,7 +109,13 @@ pub(crate) async fn run(commands: TopicCommands) -> anyhow::Result<()> {
             changed,
             settings,
             force,
-        } => settings::of_topic(&changed.changing, &changed.topic, settings, force).await,
+        } => {
+            let action = Action {
+                force,
+                ..on_topic(ActionKind::ConfigureTopic, &changed.topic)
+            };
+            settings::set(&changed.changing, action, settings).await
+        }
         TopicCommand::Replicas { changed, replicas } => set_replicas(&changed, replicas).await,
         TopicCommand::Move { changed, from, to } => move_replica(&changed, &from, &to).await,
     }
@@ -120,20 +126,19 @@ async fn set_replicas(Changed { topic, changing }: &Changed, replicas: u8) -> an
         count: Some(replicas.into()),
         ..on_topic(ActionKind::SetReplicas, topic)
     };
-    if changing.dry_run {
-        return changing.act(action).await;
-    }
     let nodes = changing.common.nodes()?;
     let has_more = |found: &Topic| found.name == topic.as_str() && found.group.replicas.len() > replicas.into();
     if changing.may_ask() && nodes.report().await?.topics.iter().any(has_more) {
-        changing.confirm(&nodes, action, topic.as_str()).await?;
+        changing.confirm(&nodes, action.clone(), topic.as_str()).await?;
     }
     let path = format!(
         "{}?topic={}&replicas={replicas}",
         cluster::REPLICAS,
         in_query(topic.as_str())
     );
-    nodes.change(&changing.audited(path)).await?;
+    if !changing.change_cluster(action, &path).await? {
+        return Ok(());
+    }
     let text = match replicas {
         1 => format!("{topic} keeps one replica: if that node's disk is lost, so is the topic"),
         _ => format!("{topic} gets {replicas} replicas, if the cluster has so many nodes"),
@@ -146,21 +151,20 @@ async fn move_replica(Changed { topic, changing }: &Changed, from: &str, to: &st
     let nodes = changing.common.nodes()?;
     let first = nodes.report().await?;
     let (from, to) = (find(&first, from)?.id, find(&first, to)?.id);
-    if changing.dry_run {
-        let names = Names::of(&first.nodes);
-        let action = Action {
-            node: Some(names.of_node(from)),
-            to: Some(names.of_node(to)),
-            ..on_topic(ActionKind::MoveReplica, topic)
-        };
-        return changing.act(action).await;
-    }
+    let names = Names::of(&first.nodes);
+    let action = Action {
+        node: Some(names.of_node(from)),
+        to: Some(names.of_node(to)),
+        ..on_topic(ActionKind::MoveReplica, topic)
+    };
     let path = format!(
         "{}?topic={}&from={from}&to={to}",
         cluster::MOVE,
         in_query(topic.as_str())
     );
-    nodes.change(&changing.audited(path)).await?;
+    if !changing.change_cluster(action, &path).await? {
+        return Ok(());
+    }
     complain("moving; Ctrl-C ends this command, and the move goes on");
     let name = Names::of(&until_moved(&nodes, &first, topic, from, to).await?.nodes).of_node(to);
     let json = serde_json::json!({"topic": topic.as_str(), "from": from, "to": to});

@@ -2,7 +2,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use nsquorum_api::{Operation, Request};
+use nsquorum_api::{Operation, Request, TopicChange};
 use nsquorum_fuzz_parsers::{bounded, write_seeds};
 use nsquorum_topic::Setting;
 
@@ -15,7 +15,7 @@ fuzz_target!(
         let Ok(request) = bounded(160 * text.len() + 4096, || text.parse::<Request>()) else {
             return;
         };
-        if let Operation::Configure { settings, .. } = &request.operation {
+        if let Operation::Change(TopicChange::Configure { settings, .. }) = &request.operation {
             let parsed = settings.iter().map(|(name, value)| Setting::parse(name, value));
             // No leader takes it, however it is passed on.
             let Ok(settings) = parsed.collect::<Result<Vec<Setting>, _>>() else {
@@ -26,7 +26,7 @@ fuzz_target!(
                 assert_eq!(again, Ok(setting), "the log holds a setting as text");
             }
         }
-        let passed_on = request.to_string().parse::<Request>();
+        let passed_on = request.path().expect("it came from one").parse::<Request>();
         assert_eq!(passed_on.ok(), Some(request), "the leader gets another request");
     }
 );

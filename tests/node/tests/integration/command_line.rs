@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use nsquorum_client::{Connection, Event, IdentifyOptions};
-use nsquorum_node_tests::{Node, NodeFlags, get, nsquorum_program, until};
+use nsquorum_node_tests::{Node, NodeFlags, get, nsquorum_program, post, until};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -230,6 +230,63 @@ async fn a_channel_is_emptied_only_when_that_is_meant() {
     shell.refused("topic delete orders", "--yes");
     shell.must("topic delete orders --yes");
     shell.refused("topic show orders", "TOPIC_NOT_FOUND");
+}
+
+#[tokio::test]
+async fn a_copied_command_keeps_to_its_preview_and_the_trail_has_its_effect() {
+    let mut shell = Shell::new();
+    let _node = shell.start("--audit-topic=audit").await;
+    shell.must("status --wait");
+    shell.must("channel set orders ledger max_attempts=3");
+    shell.run_with("pub orders --lines", "a\nb");
+    let preview = &shell.lines("channel empty orders ledger --dry-run")[0];
+    shell.must("pub orders later");
+    let copied = preview["command"].as_str().unwrap().trim_start_matches("nsquorum ");
+    shell.must(&format!("{} --yes", copied.replace("--yes", "")));
+    assert_eq!(shell.must("peek orders --channel ledger --raw"), "later");
+    shell.until_shown("audit", "count=2 first_id=").await;
+    shell.until_shown("audit", r#"values={"max_attempts":"3"}"#).await;
+}
+
+#[tokio::test]
+async fn an_action_that_is_sent_again_with_its_request_takes_no_later_messages() {
+    let mut shell = Shell::new();
+    let node = shell.start("").await;
+    shell.must("status --wait");
+    shell.must("topic set orders protect=off");
+    let client = async |request: &str| {
+        let body = json!({"kind": "empty_topic", "topic": "orders"}).to_string();
+        let answer = post(
+            node.http(),
+            &format!("/api/v1/actions?request={request}"),
+            body.as_bytes(),
+        )
+        .await
+        .unwrap();
+        serde_json::from_str::<Value>(&answer.text).unwrap()["count"]
+            .as_u64()
+            .ok_or(answer.text)
+    };
+    shell.run_with("pub orders --lines", "a\nb");
+    assert_eq!(client("one").await, Ok(2));
+    shell.must("pub orders later");
+    assert_eq!([client("one").await, client("two").await], [Ok(2), Ok(1)]);
+}
+
+#[tokio::test]
+async fn tail_uses_up_no_attempt_of_a_message_that_it_does_not_print() {
+    let mut shell = Shell::new();
+    let _node = shell.start("").await;
+    shell.must("status --wait");
+    shell.must("channel set orders ledger max_attempts=1");
+    shell.run_with("pub orders --lines", &"m\n".repeat(600));
+    for (count, left) in [(1, 599), (3, 596), (300, 296)] {
+        assert_eq!(
+            shell.must(&format!("tail orders --channel ledger -n {count}")),
+            "m\n".repeat(count)
+        );
+        assert_eq!(shell.lines("channel empty orders ledger --dry-run")[0]["count"], left);
+    }
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use bytes::{Buf as _, Bytes};
-use nsquorum_broker::{AdminAction, Broker, LeaseTable, SubscriptionEvent, SubscriptionOptions};
+use nsquorum_broker::{Broker, LeaseTable, SubscriptionEvent, SubscriptionOptions, TopicChange};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_topic::{LogTime, NewMessage};
 use parking_lot::Mutex;
@@ -127,7 +127,7 @@ fn channel() -> ChannelName {
 
 async fn create_topic(broker: Broker, topic: TopicName) -> Result<()> {
     broker.create_topic(&topic).await?;
-    Ok(broker.administer(&topic, AdminAction::CreateChannel(channel())).await?)
+    Ok(broker.administer(&topic, TopicChange::CreateChannel(channel())).await?)
 }
 
 /// Finishes each message at once.

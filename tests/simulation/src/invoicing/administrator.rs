@@ -1,10 +1,8 @@
 //! An administrator who peeks, redrives, discards, seeks and changes limits, and tries to destroy what is protected.
 
-use bytes::Bytes;
 use nsquorum_api::{
-    Error, ErrorCode, Id, MESSAGES_MAX, Message, MessageState, Operation, Peek, Position, Selection, Sought,
+    ChangeOptions, Effect, Error, ErrorCode, Id, MESSAGES_MAX, MessageState, Peek, Position, Selection, TopicChange,
 };
-use nsquorum_broker::AdminAction;
 use nsquorum_protocol::ChannelName;
 
 use super::invoice::Invoice;
@@ -21,7 +19,7 @@ pub(super) async fn administer(connection: &Connection) {
             // A consumer that disconnects can still use up a message's attempts.
             Phase::Mended => {
                 for channel in setup.channels.iter().filter(|channel| channel.max_attempts.is_some()) {
-                    operate(connection, Operation::Redrive(channel.name.clone(), Selection::All)).await;
+                    operate(connection, TopicChange::Redrive(channel.name.clone(), Selection::All)).await;
                 }
             }
         }
@@ -47,17 +45,17 @@ async fn act(connection: &Connection, channel: &ChannelSetup) {
     let operation = match (choice, id, channel.max_attempts) {
         (0..30, Some(id), Some(_)) => {
             let selections = [Selection::All, Selection::First(2), Selection::One(id)];
-            Operation::Redrive(name, *dice.pick(&selections))
+            TopicChange::Redrive(name, *dice.pick(&selections))
         }
         // Rare, because afterwards the checker cannot tell which dead letters may go.
-        (30..32, Some(_), Some(_)) => Operation::Discard(name, Selection::First(2)),
-        (32..60, Some(id), Some(_)) => Operation::Discard(name, Selection::One(id)),
-        (60..75, Some(id), _) => Operation::Finish(name, id),
+        (30..32, Some(_), Some(_)) => TopicChange::Discard(name, Selection::First(2)),
+        (32..60, Some(id), Some(_)) => TopicChange::Discard(name, Selection::One(id)),
+        (60..75, Some(id), _) => TopicChange::Finish(name, id),
         (75..85, _, Some(limit)) if !setup.is_protected => {
             let limit = *dice.pick(&[limit, limit.div_ceil(2), 1]);
             configure(Some(&name), &[("max_attempts", limit.to_string())])
         }
-        (88.., _, _) if setup.span().is_some() => Operation::Seek {
+        (88.., _, _) if setup.span().is_some() => TopicChange::Seek {
             channel: setup.sought().clone(),
             to: *dice.pick(&[Position::Begin, Position::Begin, id.map_or(Position::End, Position::Id)]),
             may_drop: true,
@@ -74,10 +72,9 @@ async fn peek(connection: &Connection, of: &ChannelName, state: Option<MessageSt
         count,
         ..Peek::default()
     };
-    let lines = operate(connection, Operation::Messages(peek)).await?;
+    let found = connection.broker.peek(&topic(), peek).await;
     let mut ids = Vec::new();
-    for message in serde_json::Deserializer::from_slice(&lines).into_iter::<Message>() {
-        let message = message.expect("each line is a message");
+    for message in judge(connection, "a peek", false, found)? {
         match Invoice::of_body(&message.body, &connection.setup) {
             Some(invoice) => connection.record.lock().peeked.push((message.id, invoice)),
             None => trace::fail(format_args!("invoices/{of}: {} shows what nobody sent", message.id)),
@@ -88,10 +85,9 @@ async fn peek(connection: &Connection, of: &ChannelName, state: Option<MessageSt
 }
 
 /// Returns the answer, if the request was carried out.
-async fn operate(connection: &Connection, operation: Operation) -> Option<Bytes> {
-    let is_seek = matches!(operation, Operation::Seek { .. });
-    let is_forbidden =
-        connection.setup.is_protected && !matches!(operation, Operation::Messages(_) | Operation::Redrive(..));
+async fn operate(connection: &Connection, operation: TopicChange) -> Option<Effect> {
+    let is_seek = matches!(operation, TopicChange::Seek { .. });
+    let is_forbidden = connection.setup.is_protected && !matches!(operation, TopicChange::Redrive(..));
     if let Some(removal) = removal(&operation).filter(|_| !is_forbidden) {
         let mut record = connection.record.lock();
         let at = record.next_moment();
@@ -101,22 +97,25 @@ async fn operate(connection: &Connection, operation: Operation) -> Option<Bytes>
         connection.record.lock().asks_seek();
     }
     let request = request(operation);
-    let what = request.to_string();
+    let what = format!("{request:?}");
     trace::line(format_args!("{what} is asked"));
-    let answer = connection.broker.operate(request).await;
+    let answer = connection.broker.change(request, ChangeOptions::default()).await;
     let answer = judge(connection, &what, is_forbidden, answer)?;
     if is_seek {
-        let sought: Sought = serde_json::from_slice(&answer).expect("a seek answers with an id");
-        connection.record.lock().sought.push(sought.id);
+        connection
+            .record
+            .lock()
+            .sought
+            .push(answer.first_id.expect("a seek answers with an id"));
     }
     Some(answer)
 }
 
-fn removal(operation: &Operation) -> Option<(ChannelName, Removal)> {
+fn removal(operation: &TopicChange) -> Option<(ChannelName, Removal)> {
     match operation {
-        Operation::Discard(name, Selection::One(id)) => Some((name.clone(), Removal::Dead(*id))),
-        Operation::Discard(name, _) => Some((name.clone(), Removal::AnyDead)),
-        Operation::Finish(name, id) => Some((name.clone(), Removal::Unfinished(*id))),
+        TopicChange::Discard(name, Selection::One(id)) => Some((name.clone(), Removal::Dead(*id))),
+        TopicChange::Discard(name, _) => Some((name.clone(), Removal::AnyDead)),
+        TopicChange::Finish(name, id) => Some((name.clone(), Removal::Unfinished(*id))),
         _ => None,
     }
 }
@@ -124,20 +123,20 @@ fn removal(operation: &Operation) -> Option<(ChannelName, Removal)> {
 async fn destroy(connection: &Connection, channel: &ChannelSetup) {
     let name = channel.name.clone();
     let action = match connection.dice.below(7) {
-        0 => AdminAction::DeleteTopic,
-        1 => AdminAction::EmptyTopic,
-        2 => AdminAction::DeleteChannel(name),
-        3 => AdminAction::EmptyChannel(name),
-        4 if channel.max_attempts.is_some() => AdminAction::EmptyChannel(channel.view()),
+        0 => TopicChange::DeleteTopic,
+        1 => TopicChange::EmptyTopic,
+        2 => TopicChange::DeleteChannel(name),
+        3 => TopicChange::EmptyChannel(name),
+        4 if channel.max_attempts.is_some() => TopicChange::EmptyChannel(channel.view()),
         5 => return drop(operate(connection, configure(None, &[("keep", "9s".to_owned())])).await),
         _ => {
             let (channel, to, may_drop) = (name, Position::End, true);
-            return drop(operate(connection, Operation::Seek { channel, to, may_drop }).await);
+            return drop(operate(connection, TopicChange::Seek { channel, to, may_drop }).await);
         }
     };
     let what = format!("{action:?}");
     let answer = connection.broker.administer(&topic(), action).await;
-    judge(connection, &what, true, answer.map_err(Error::from));
+    judge(connection, &what, true, answer);
 }
 
 fn judge<T>(connection: &Connection, what: &str, is_forbidden: bool, answer: Result<T, Error>) -> Option<T> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nsquorum_api::{Operation, Request};
+use nsquorum_api::{Change, TopicChange};
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use crate::dice::Dice;
@@ -48,16 +48,13 @@ pub(crate) fn topic() -> TopicName {
     "invoices".parse().expect("a valid name")
 }
 
-pub(crate) fn request(operation: Operation) -> Request {
-    Request {
-        topic: topic(),
-        operation,
-    }
+pub(crate) fn request(operation: TopicChange) -> Change {
+    Change::Topic(topic(), operation)
 }
 
-pub(super) fn configure(channel: Option<&ChannelName>, settings: &[(&str, String)]) -> Operation {
+pub(super) fn configure(channel: Option<&ChannelName>, settings: &[(&str, String)]) -> TopicChange {
     let owned = |(name, value): &(&str, String)| ((*name).to_owned(), value.clone());
-    Operation::Configure {
+    TopicChange::Configure {
         channel: channel.cloned(),
         settings: settings.iter().map(owned).collect(),
         force: false,
@@ -110,7 +107,7 @@ impl Setup {
     }
 
     /// The requests that make it so, in their order.
-    pub(crate) fn operations(&self) -> Vec<Operation> {
+    pub(crate) fn operations(&self) -> Vec<TopicChange> {
         let rule = |rule: Option<Rule>, json, xml| match rule {
             None => String::new(),
             Some(Rule::Field) => word(self.is_xml, xml, json),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use nsquorum_api::{Id, Operation, Position};
+use nsquorum_api::{ChangeOptions, Id, Position, TopicChange};
 use nsquorum_consensus::Cluster as _;
 use nsquorum_ids::NodeId;
 use nsquorum_storage::{GroupLog as _, NodeStore as _};
@@ -34,13 +34,15 @@ impl Run {
         }
     }
 
-    fn carry_out(&mut self, through: NodeId, operation: &Operation) {
+    fn carry_out(&mut self, through: NodeId, operation: &TopicChange) {
         self.until("the request is carried out", |run| {
-            if let (Operation::Seek { .. }, Some(invoicing)) = (operation, &run.invoicing) {
+            if let (TopicChange::Seek { .. }, Some(invoicing)) = (operation, &run.invoicing) {
                 invoicing.record.lock().asks_seek();
             }
             let request = invoicing::request(operation.clone());
-            let answer = run.ask(through, |broker| async move { broker.operate(request).await });
+            let answer = run.ask(through, |broker| async move {
+                broker.change(request, ChangeOptions::default()).await
+            });
             matches!(answer, Some(Ok(_)))
         });
     }
@@ -114,7 +116,7 @@ impl Run {
         record.lock().phase = Phase::Mended;
         if setup.span().is_some() && !setup.is_protected {
             let (channel, to, may_drop) = (setup.sought().clone(), Position::Begin, true);
-            self.carry_out(through, &Operation::Seek { channel, to, may_drop });
+            self.carry_out(through, &TopicChange::Seek { channel, to, may_drop });
         }
         self.until_worked_off("all invoices are finished", |run| run.unfinished_invoices() == 0);
         if setup.expires() {

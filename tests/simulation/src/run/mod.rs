@@ -8,13 +8,14 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_broker::{AdminAction, Broker};
+use nsquorum_broker::{Broker, TopicChange};
 use nsquorum_consensus::{Cluster as _, ClusterNode, MetadataState, Voters};
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_storage::NodeStore as _;
 use nsquorum_topic::{LogTime, NewMessage, Seq};
 
+use crate::changes::Changes;
 use crate::clients::{Clients, Role};
 use crate::dice::Dice;
 use crate::faults::{Fault, Faults};
@@ -52,12 +53,14 @@ pub(crate) struct Outcome {
     pub(crate) acknowledged: usize,
     pub(crate) retained: usize,
     pub(crate) tally: Option<Tally>,
+    pub(crate) answers: usize,
 }
 
 struct Run {
     world: World,
     clients: Clients,
     history: History,
+    changes: Changes,
     /// The topic with settings, which has a history and checks of its own.
     invoicing: Option<Invoicing>,
     channels: Vec<(TopicName, ChannelName)>,
@@ -94,6 +97,9 @@ pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
             }
         }
         faults.act(&mut run.world);
+        if growth.is_none() {
+            run.changes.send(&run.world);
+        }
         if let Some(growth) = &mut growth {
             let topics: Vec<TopicName> = run.logs.keys().cloned().collect();
             let logs = &run.logs;
@@ -124,6 +130,7 @@ pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
         acknowledged: run.history.acknowledged(),
         retained: run.logs.values().map(|log| log.retained).sum(),
         tally,
+        answers: run.changes.check(),
     }
 }
 
@@ -151,6 +158,7 @@ impl Run {
             world: World::new(seed, founders, newcomers),
             clients: Clients::new(seed, history.clone(), roles),
             history,
+            changes: Changes::new(seed),
             invoicing,
             channels,
             logs: BTreeMap::new(),
@@ -177,7 +185,7 @@ impl Run {
             let created = run.ask(through, |broker| async move {
                 broker.create_topic(&topic).await?;
                 match channel {
-                    Some(channel) => broker.administer(&topic, AdminAction::CreateChannel(channel)).await,
+                    Some(channel) => broker.administer(&topic, TopicChange::CreateChannel(channel)).await,
                     None => Ok(()),
                 }
             });
@@ -198,6 +206,7 @@ impl Run {
             self.history.doubt_clocks();
         }
         self.compare();
+        self.changes.follow(&self.world);
         self.check_expiry();
     }
 

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use nsquorum_broker::NodeChange;
+use nsquorum_api::{Change, ChangeOptions};
 use nsquorum_consensus::Cluster as _;
 use nsquorum_ids::{GroupId, LogIndex, NodeId};
 use nsquorum_storage::{GroupLog as _, NodeStore as _};
@@ -60,21 +60,21 @@ impl Run {
             CreateTopicInBadTimes => {
                 self.world.kill(node);
                 self.pass(NOTICED);
-                self.change(other, NodeChange::Drain(other));
+                self.change(other, Change::DrainNode(other));
                 self.create_late_topic(other);
-                self.change(other, NodeChange::Undrain(other));
+                self.change(other, Change::UndrainNode(other));
                 self.world.start(node);
                 self.watch(node, other);
             }
             Drain => {
                 let committed = self.committed();
-                self.change(other, NodeChange::Drain(node));
+                self.change(other, Change::DrainNode(node));
                 let end = self.world.now() + dice.millis(0, 3000);
                 while self.world.now() < end {
                     self.check_in_sync(other, &committed);
                     self.tick();
                 }
-                self.change(other, NodeChange::Undrain(node));
+                self.change(other, Change::UndrainNode(node));
                 self.until("all is whole after the drain", |run| {
                     run.check_in_sync(other, &committed);
                     is_whole(&run.world, &run.logs)
@@ -99,9 +99,12 @@ impl Run {
         }
     }
 
-    fn change(&mut self, through: NodeId, change: NodeChange) {
+    fn change(&mut self, through: NodeId, change: Change) {
         self.until("the change is made", |run| {
-            let changed = run.ask(through, |broker| async move { broker.change_node(change).await });
+            let change = change.clone();
+            let changed = run.ask(through, |broker| async move {
+                broker.change(change, ChangeOptions::default()).await
+            });
             matches!(changed, Some(Ok(_)))
         });
     }

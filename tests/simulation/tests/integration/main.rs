@@ -41,3 +41,12 @@ fn a_few_seeds_come_to_every_case() {
     }
     assert_eq!(reached, cases);
 }
+
+#[test]
+fn a_run_holds_answers_against_the_log() {
+    let printed = simulate(2);
+    let count = printed
+        .lines()
+        .find_map(|line| line.strip_prefix("answers held against the log: "));
+    assert!(count.is_some_and(|count| count != "0"), "{printed}");
+}

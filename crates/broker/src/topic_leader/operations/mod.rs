@@ -1,30 +1,38 @@
-//! Requests about settings, messages and dead letters. They are carried out one at a time, so each is checked against
-//! a state that has all earlier ones, and the next decision of apply is its own.
+//! What administrators change and read.
 //!
-//! [`changes`] says what each request needs; [`search`] finds messages; [`sweep`] goes through dead letters.
+//! A change waits for earlier changes of its channel and of the whole topic, so it is checked against a state that has
+//! them. Reads wait for each other. [`change`] carries a change out, by the [`plan`] for its kind; [`search`] finds
+//! messages; [`sweep`] goes through many of them.
 
-mod changes;
+mod change;
+mod plan;
 mod search;
+mod step;
 mod sweep;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use nsquorum_api::{ErrorCode, Operation};
+use nsquorum_api::{Error, ErrorCode, Read};
 use nsquorum_environment::Monotonic;
-use nsquorum_topic::{Decision, Refusal, SessionId};
+use nsquorum_ids::NodeId;
+use nsquorum_topic::SessionId;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-pub(super) use changes::Leader;
-use changes::{Next, Work};
+use change::RunningChange;
+use search::Search;
+pub(super) use step::Leader;
+use step::Next;
 
-use super::reader::{Found, ReaderJob};
-use super::refusals::explained;
-use crate::administration::AdminError;
-use crate::topic_input::OperationResult;
+use super::batch_content::CommandResult;
+use super::reader::{Reader, ReaderJob};
+use crate::operation::{Answer, Operation, OperationResult};
+use crate::refusals::{no_topic, unavailable};
+use crate::wire::{Reply, earlier};
 
-const WAITING_MAX: usize = 256;
+/// Of reads, and of changes.
+const WAITING_MAX: [usize; 2] = [256, 4096];
 
 /// Whoever asked gives up a little later. A change is not begun after that, and a search ends.
 const TIME_MAX: Duration = Duration::from_millis(4500);
@@ -33,68 +41,85 @@ const TIME_MAX: Duration = Duration::from_millis(4500);
 #[derive(Debug)]
 pub(super) enum Asker {
     Client(oneshot::Sender<OperationResult>),
-    /// Another node, by the number of its question.
-    Node(SessionId, u64),
+    /// Another node, by the number of its question; with the question if it has the form of an earlier release.
+    Node(SessionId, u64, Option<earlier::Question>),
+}
+
+#[derive(Debug)]
+enum Work {
+    Read(Read),
+    Search(Box<Search>),
+    Change(Box<RunningChange>),
 }
 
 #[derive(Debug)]
 enum Awaited {
     Nothing,
     Reader,
-    Apply(oneshot::Receiver<Result<(), AdminError>>),
+    Apply(oneshot::Receiver<CommandResult>),
+    /// An answer that rests on no entry of its own is true only if this node still led.
+    Confirmation(oneshot::Receiver<()>, OperationResult),
 }
 
 #[derive(Debug)]
 struct Asked {
+    number: u64,
     work: Work,
-    is_change: bool,
     asker: Asker,
     deadline: Monotonic,
     awaited: Awaited,
-    /// What apply has decided of its last event.
-    decision: Option<Result<Decision, Refusal>>,
 }
 
 /// See the module documentation.
 #[derive(Debug, Default)]
 pub(super) struct Operations {
-    /// The first is being carried out.
-    asked: VecDeque<Asked>,
+    /// Reads, and changes.
+    queues: [VecDeque<Asked>; 2],
+    count: u64,
     /// For other nodes.
-    answers: Vec<(SessionId, u64, OperationResult)>,
-    /// Answers that wait until a majority has confirmed this leader.
-    unconfirmed: Vec<(oneshot::Receiver<()>, Asker, OperationResult)>,
+    replies: Vec<(SessionId, u64, Reply)>,
     has_more: bool,
 }
 
 impl Operations {
-    pub(super) fn add(&mut self, operation: Operation, asker: Asker, now: Monotonic) {
-        if self.asked.len() >= WAITING_MAX {
-            return self.answer(
-                asker,
-                Err(ErrorCode::Unavailable.because("too many requests wait for this topic")),
-            );
+    pub(super) fn add(&mut self, operation: Operation, asker: Asker, me: NodeId, now: Monotonic) {
+        let node = match &asker {
+            Asker::Client(_) => me,
+            Asker::Node(proxy, ..) => proxy.node,
+        };
+        let (queue, work) = match operation {
+            Operation::Barrier => return self.answer(asker, Ok(Answer::Barrier)),
+            Operation::Read(read) => (0, Work::Read(read)),
+            Operation::Change(change, options) => {
+                (1, Work::Change(Box::new(RunningChange::new(change, options, node))))
+            }
+        };
+        if self.queues[queue].len() >= WAITING_MAX[queue] {
+            return self.answer(asker, Err(unavailable("too many requests wait for this topic")));
         }
-        self.asked.push_back(Asked {
-            is_change: !matches!(operation, Operation::ShowSettings | Operation::Messages(_)),
-            work: Work::New(operation),
+        self.count += 1;
+        self.queues[queue].push_back(Asked {
+            number: self.count,
+            work,
             asker,
             deadline: now + TIME_MAX,
             awaited: Awaited::Nothing,
-            decision: None,
         });
     }
 
-    pub(super) fn answer(&mut self, asker: Asker, result: OperationResult) {
+    fn answer(&mut self, asker: Asker, result: OperationResult) {
         match asker {
             // The client may be gone; ignore the error.
             Asker::Client(answer) => drop(answer.send(result)),
-            Asker::Node(session, number) => self.answers.push((session, number, result)),
+            Asker::Node(proxy, number, None) => self.replies.push((proxy, number, Reply::Operation(result))),
+            Asker::Node(proxy, number, Some(asked)) => {
+                self.replies.push((proxy, number, Reply::Earlier(asked.reply(result))))
+            }
         }
     }
 
-    pub(super) fn take_answers(&mut self) -> Vec<(SessionId, u64, OperationResult)> {
-        std::mem::take(&mut self.answers)
+    pub(super) fn take_replies(&mut self) -> Vec<(SessionId, u64, Reply)> {
+        std::mem::take(&mut self.replies)
     }
 
     /// Whether [`step`](Self::step) has more to do at once.
@@ -102,68 +127,120 @@ impl Operations {
         self.has_more
     }
 
-    pub(super) fn decided(&mut self, decision: Result<Decision, Refusal>) {
-        if let Some(asked) = self.asked.front_mut() {
-            asked.decision = Some(decision);
+    /// The search whose reader is done.
+    pub(super) fn search_of(&mut self, number: u64) -> Option<&mut Search> {
+        let asked = self.queues.iter_mut().flatten().find(|asked| asked.number == number)?;
+        asked.awaited = Awaited::Nothing;
+        match &mut asked.work {
+            Work::Read(_) => None,
+            Work::Search(search) => Some(search),
+            Work::Change(change) => change.search(),
         }
     }
 
-    pub(super) fn found(&mut self, found: Found, leader: &Leader<'_>) {
-        if let Some(asked) = self.asked.front_mut() {
-            asked.awaited = Awaited::Nothing;
-            asked.work.found(found, leader);
-        }
-    }
-
-    /// Goes on until something has to be waited for. Returns what is to be read for that.
-    pub(super) fn step(&mut self, leader: &mut Leader<'_>) -> Option<ReaderJob> {
+    /// Goes on until every request has to wait. Returns what is to be read for them.
+    pub(super) fn step(&mut self, leader: &mut Leader<'_>) -> Vec<ReaderJob> {
+        let mut jobs = Vec::new();
         self.has_more = false;
-        let confirmed: Vec<_> = self
-            .unconfirmed
-            .extract_if(.., |(confirmed, ..)| confirmed.try_recv().is_ok())
-            .collect();
-        for (_, asker, result) in confirmed {
-            self.answer(asker, result);
-        }
-        loop {
-            let asked = self.asked.front_mut()?;
-            let applied = match &mut asked.awaited {
-                Awaited::Nothing => Ok(()),
-                Awaited::Reader => return None,
-                Awaited::Apply(applied) => match applied.try_recv() {
-                    Err(TryRecvError::Empty) => return None,
-                    applied => applied.unwrap_or(Err(AdminError::TopicNotFound)),
-                },
-            };
-            asked.awaited = Awaited::Nothing;
-            let next = applied.map_err(Into::into).and_then(|()| {
-                let decision = asked.decision.take().transpose();
-                let decision = decision.map_err(|why| explained(&why, &leader.context.ids))?;
-                asked.work.next(decision, asked.deadline <= leader.now, leader)
-            });
-            let result = match next {
-                Ok(Next::Store(event)) => {
-                    let (answer, applied) = oneshot::channel();
-                    leader.pipeline.command(event, Some(answer));
-                    asked.awaited = Awaited::Apply(applied);
-                    return None;
+        for queue in 0..self.queues.len() {
+            let (mut place, mut busy) = (0, BTreeSet::<String>::new());
+            while let Some(asked) = self.queues[queue].get_mut(place) {
+                let has_turn = asked
+                    .channel()
+                    .map_or(busy.is_empty(), |channel| !busy.contains(channel));
+                if has_turn && let Some(result) = asked.step(leader, &mut jobs, &mut self.has_more) {
+                    let asked = self.queues[queue].remove(place).expect("it was just looked at");
+                    self.answer(asked.asker, result);
+                    continue;
                 }
-                Ok(Next::Read(job)) => {
-                    asked.awaited = Awaited::Reader;
-                    return Some(job);
+                if !matches!(asked.awaited, Awaited::Confirmation(..)) {
+                    let Some(channel) = asked.channel() else { break };
+                    busy.insert(channel.to_owned());
                 }
-                Ok(Next::Yield) => {
-                    self.has_more = true;
-                    return None;
-                }
-                Ok(Next::Answer(body)) => Ok(body),
-                Err(error) => Err(error),
-            };
-            let asked = self.asked.pop_front()?;
-            match asked.is_change {
-                true => self.unconfirmed.push((leader.pipeline.confirm(), asked.asker, result)),
-                false => self.answer(asked.asker, result),
+                place += 1;
             }
         }
+        jobs
+    }
+}
+
+impl Asked {
+    /// The channel that it changes, which is the same for a view. `None`: it runs alone in its queue.
+    fn channel(&self) -> Option<&str> {
+        let Work::Change(running) = &self.work else { return None };
+        Some(running.change.channel()?.as_str().trim_end_matches(".dead"))
+    }
+
+    /// Returns the answer, once there is one.
+    fn step(
+        &mut self,
+        leader: &mut Leader<'_>,
+        jobs: &mut Vec<ReaderJob>,
+        has_more: &mut bool,
+    ) -> Option<OperationResult> {
+        let applied = match &mut self.awaited {
+            Awaited::Nothing => None,
+            Awaited::Reader => return None,
+            Awaited::Apply(applied) => Some(received(applied)?.flatten()),
+            Awaited::Confirmation(confirmed, result) => return Some(received(confirmed)?.and(result.clone())),
+        };
+        let needs_confirmation = applied.is_none() && matches!(self.work, Work::Change(_));
+        self.awaited = Awaited::Nothing;
+        let result = match self.next(applied, leader) {
+            Ok(Next::Answer(answer)) => Ok(answer),
+            Err(error) if matches!(error.code, ErrorCode::Unavailable | ErrorCode::TopicNotFound) => {
+                return Some(Err(error));
+            }
+            Err(error) => Err(error),
+            Ok(Next::Apply(applied)) => {
+                self.awaited = Awaited::Apply(applied);
+                return None;
+            }
+            Ok(Next::Read(job)) => {
+                self.awaited = Awaited::Reader;
+                jobs.push(job);
+                return None;
+            }
+            Ok(Next::Yield) => {
+                *has_more = true;
+                return None;
+            }
+            Ok(Next::Claims) => return None,
+        };
+        if !needs_confirmation {
+            return Some(result);
+        }
+        self.awaited = Awaited::Confirmation(leader.pipeline.confirm(), result);
+        None
+    }
+
+    fn next(&mut self, applied: Option<CommandResult>, leader: &mut Leader<'_>) -> Result<Next, Error> {
+        let reader = Reader::Operation(self.number);
+        match (&mut self.work, applied) {
+            (Work::Change(change), Some(applied)) => change.applied(applied, leader),
+            _ if leader.topic.state.is_deleted() => Err(no_topic()),
+            _ if self.deadline <= leader.now => Err(unavailable(
+                "it has waited or searched too long; a search is shorter from an id",
+            )),
+            (Work::Change(change), None) => change.begin(reader, leader),
+            (Work::Read(Read::Settings), _) => Ok(Next::Answer(Answer::Settings(leader.settings(None)))),
+            (Work::Read(_), _) if !leader.has_claims => Ok(Next::Claims),
+            (Work::Read(Read::Messages(peek)), _) => {
+                self.work = Work::Search(Box::new(Search::new(peek, &leader.topic.state, &leader.context.ids)?));
+                self.next(None, leader)
+            }
+            (Work::Search(search), _) => match search.step(reader, leader.topic, leader.now)? {
+                Some(next) => Ok(next),
+                None => Ok(Next::Answer(Answer::Messages(search.take_messages()?))),
+            },
+        }
+    }
+}
+
+/// The pipeline drops a sender only when the topic ends.
+fn received<T>(receiver: &mut oneshot::Receiver<T>) -> Option<Result<T, Error>> {
+    match receiver.try_recv() {
+        Err(TryRecvError::Empty) => None,
+        received => Some(received.map_err(|_| no_topic())),
     }
 }

@@ -1,14 +1,14 @@
 //! Finding messages without consuming them. Numbers are chosen by the state; only then is the log read, a mebibyte at a
 //! time.
 
-use bytes::Bytes;
 use nsquorum_api::{Death, Error, ErrorCode, Id, Message, MessageState, Peek, Position, Timestamp};
 use nsquorum_environment::Monotonic;
 use nsquorum_topic::{
-    Channel, ChannelIncarnation, LogTime, MessageIds, MessageView, Refusal, RequeueCause, SeekTarget, Seq, TopicState,
+    Channel, ChannelIncarnation, LogTime, MessageIds, MessageView, Refusal, RequeueCause, Seq, TopicState,
 };
 
-use crate::administration::AdminError;
+use super::step::Next;
+use crate::refusals::no_channel;
 use crate::topic_leader::reader::{FetchRequest, Found, LogPart, Reader, ReaderJob};
 use crate::topic_leader::served_topic::ServedTopic;
 
@@ -27,14 +27,7 @@ const FETCH_MAX: usize = 4096;
 const FAILURES_MAX: u32 = 2;
 
 #[derive(Debug)]
-pub(super) enum SearchStep {
-    Read(ReaderJob),
-    Yield,
-    Done,
-}
-
-#[derive(Debug)]
-pub(super) struct Search {
+pub(in crate::topic_leader) struct Search {
     channel: Option<ChannelIncarnation>,
     state: Option<MessageState>,
     /// A dedup key that has yet to be looked up.
@@ -48,14 +41,16 @@ pub(super) struct Search {
     left: u64,
     /// The first message found, and whether it is later than `since`.
     first: Option<(Seq, bool)>,
-    lines: Vec<u8>,
+    messages: Vec<Message>,
+    /// What they take in an answer, at most.
+    bytes: usize,
     /// Reads in a row that have failed, and why the last one did.
     failures: (u32, String),
 }
 
 impl Search {
     pub(super) fn new(peek: &Peek, state: &TopicState, ids: &MessageIds) -> Result<Self, Error> {
-        let named = |name| state.channel_by_name(name).ok_or(AdminError::ChannelNotFound);
+        let named = |name| state.channel_by_name(name).ok_or_else(no_channel);
         let channel = peek.channel.as_ref().map(named).transpose()?;
         let dead = channel.and_then(Channel::as_view);
         let mut search = Self {
@@ -102,7 +97,8 @@ impl Search {
             since: None,
             left: 1,
             first: None,
-            lines: Vec::new(),
+            messages: Vec::new(),
+            bytes: 0,
             failures: (0, String::new()),
         }
     }
@@ -112,15 +108,15 @@ impl Search {
         self.end = self.end.min(self.from.next());
     }
 
-    pub(super) fn take_lines(&mut self) -> Result<Bytes, Error> {
+    pub(super) fn take_messages(&mut self) -> Result<Vec<Message>, Error> {
         match self.is_exact && self.first.is_none() {
             true => Err(ErrorCode::MessageNotFound.because("no such message is kept or unfinished")),
-            false => Ok(std::mem::take(&mut self.lines).into()),
+            false => Ok(std::mem::take(&mut self.messages)),
         }
     }
 
     /// Refused if messages of that time may lie before the oldest kept one: the replay would lack them in silence.
-    pub(super) fn seek_target(&self, state: &TopicState) -> Result<SeekTarget, Refusal> {
+    pub(super) fn seek_target(&self, state: &TopicState) -> Result<Seq, Refusal> {
         let (seq, is_later) = self.first.unwrap_or((self.end, true));
         let oldest = state.kept_from();
         if seq <= oldest && is_later && oldest > state.seq_base().next() {
@@ -128,20 +124,21 @@ impl Search {
                 Some(oldest).filter(|oldest| *oldest < state.next_seq()),
             ));
         }
-        Ok(SeekTarget::At(seq))
+        Ok(seq)
     }
 
-    pub(super) fn step(&mut self, topic: &ServedTopic, now: Monotonic) -> Result<SearchStep, Error> {
+    /// `None` when it is done.
+    pub(super) fn step(&mut self, reader: Reader, topic: &ServedTopic, now: Monotonic) -> Result<Option<Next>, Error> {
         let (term, state) = (topic.term, &topic.state);
         if self.failures.0 > FAILURES_MAX {
             return Err(ErrorCode::Unavailable.because(format!("the log cannot be read: {}", self.failures.1)));
         }
         if let Some(key) = &self.key {
-            return Ok(SearchStep::Read(ReaderJob::LookUp(term, key.clone())));
+            return Ok(Some(Next::Read(ReaderJob::LookUp(term, reader, key.clone()))));
         }
         let channel = self
             .channel
-            .map(|id| state.channel(id).ok_or(AdminError::ChannelNotFound))
+            .map(|id| state.channel(id).ok_or_else(no_channel))
             .transpose()?;
         if let Some(time) = self.since.filter(|_| self.from < self.end) {
             let readable = state.next_readable(self.from);
@@ -173,18 +170,14 @@ impl Search {
         }
         if seqs.is_empty() {
             self.from = from;
-            return Ok(if from < self.end {
-                SearchStep::Yield
-            } else {
-                SearchStep::Done
-            });
+            return Ok((from < self.end).then_some(Next::Yield));
         }
-        Ok(SearchStep::Read(ReaderJob::Fetch(FetchRequest {
+        Ok(Some(Next::Read(ReaderJob::Fetch(FetchRequest {
             term,
-            reader: Reader::Operation,
+            reader,
             parts: LogPart::with(&seqs, state),
             end: topic.applied_end,
-        })))
+        }))))
     }
 
     /// The first readable number from `from` on that may be in the wanted state.
@@ -213,7 +206,13 @@ impl Search {
         }
     }
 
-    pub(super) fn found(&mut self, found: Found, topic: &ServedTopic, ids: &MessageIds, now: Monotonic) {
+    pub(in crate::topic_leader) fn found(
+        &mut self,
+        found: Found,
+        topic: &ServedTopic,
+        ids: &MessageIds,
+        now: Monotonic,
+    ) {
         let messages = match found {
             Found::Messages(messages) => messages,
             Found::Row(Ok(row)) => {
@@ -237,13 +236,13 @@ impl Search {
             let is_later = self.since.take() < Some(message.published_at);
             self.first.get_or_insert((message.seq, is_later));
             let channel = self.channel.and_then(|id| topic.state.channel(id));
-            let line = serde_json::to_vec(&shown(&message, channel, topic, ids, now)).expect("a message is plain data");
-            if self.lines.len() + line.len() >= ANSWER_BYTES_MAX {
+            let message = shown(&message, channel, topic, ids, now);
+            self.bytes += text_bytes_max(&message);
+            if self.bytes >= ANSWER_BYTES_MAX {
                 self.left = 0;
                 return;
             }
-            self.lines.extend(line);
-            self.lines.push(b'\n');
+            self.messages.push(message);
             self.left -= 1;
             if self.left == 0 {
                 return;
@@ -254,6 +253,13 @@ impl Search {
     fn fail(&mut self, why: &dyn std::fmt::Display) {
         self.failures = (self.failures.0 + 1, why.to_string());
     }
+}
+
+/// With its body in base64, and every character of its texts escaped.
+fn text_bytes_max(message: &Message) -> usize {
+    let consumer = message.death.iter().flat_map(|death| &death.consumer);
+    let texts = message.dedup_key.iter().chain(&message.order_key).chain(consumer);
+    400 + message.body.len() * 4 / 3 + texts.map(|text| 6 * text.len()).sum::<usize>()
 }
 
 fn state_of(seq: Seq, channel: &Channel, topic: &ServedTopic, now: Monotonic) -> MessageState {

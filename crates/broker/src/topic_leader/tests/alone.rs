@@ -1,17 +1,17 @@
 //! A topic on a node that is alone: what its clients meet when its leadership begins, and when the topic is over.
 
-use nsquorum_topic::{Event, SESSION_WINDOW, Seq};
+use nsquorum_api::TopicChange;
+use nsquorum_topic::{SESSION_WINDOW, Seq};
 use tokio::sync::oneshot;
 
 use super::channel;
 use super::consumers::Consumer;
 use super::group::ME;
 use super::history::History;
-use crate::administration::AdminError;
 use crate::publish::PublishError;
 use crate::subscription::{SubscribeError, SubscriptionId};
 use crate::topic_context::LeaderLimits;
-use crate::topic_input::{ClientRequest, Command, TopicInput};
+use crate::topic_input::{ClientRequest, TopicInput};
 
 const WINDOW: usize = 4 << 20;
 
@@ -78,7 +78,7 @@ fn an_ephemeral_channel_of_an_earlier_start_is_not_taken_over() {
 fn a_deleted_topic_refuses_everything() {
     let mut history = History::quiet(LeaderLimits::default(), WINDOW);
     history.settle();
-    history.command(Command::Topic(Event::DeleteTopic));
+    history.command(TopicChange::DeleteTopic);
     history.settle();
     assert_eq!(history.deleted, Some(Seq::new(0)));
 
@@ -95,9 +95,9 @@ fn a_deleted_topic_refuses_everything() {
     assert_eq!(subscribed, Some(Ok(Err(SubscribeError::Deleted))));
 
     let (answer, mut commanded) = oneshot::channel();
-    let command = Command::CreateChannel(channel("ledger"));
-    history.leader.request(ClientRequest::Command { command, answer }, now);
-    assert_eq!(commanded.try_recv(), Ok(Err(AdminError::TopicNotFound)));
+    let command = TopicChange::CreateChannel(channel("ledger"));
+    history.leader.request(ClientRequest::of_nsqd(command, answer), now);
+    assert_eq!(commanded.try_recv(), Ok(Err(crate::refusals::no_topic())));
 
     let (answer, mut channels) = oneshot::channel();
     history.leader.request(ClientRequest::Channels { answer }, now);

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use nsquorum_api::TopicChange;
 use nsquorum_protocol::ChannelName;
 use nsquorum_storage::SpaceState;
-use nsquorum_topic::{Event, Seq};
+use nsquorum_topic::Seq;
 use tokio::sync::oneshot;
 
 use super::channel;
@@ -13,7 +14,7 @@ use super::history::History;
 use crate::leases::LeaseEvent;
 use crate::stats::TopicStats;
 use crate::subscription::SubscriptionId;
-use crate::topic_input::{ChannelChange, ClientRequest, Command};
+use crate::topic_input::ClientRequest;
 
 const CHANNELS: [&str; 4] = ["ledger", "archive", "audit", "tail#ephemeral"];
 const CONSUMERS_MAX: usize = 7;
@@ -166,23 +167,23 @@ impl History {
         true
     }
 
-    pub(super) fn command(&mut self, command: Command) {
+    pub(super) fn command(&mut self, command: TopicChange) {
         let answer = self.publishers.command();
-        self.input(ClientRequest::Command { command, answer });
+        self.input(ClientRequest::of_nsqd(command, answer));
     }
 
     pub(super) fn administer(&mut self) {
         let name = channel(self.dice.pick(&CHANNELS).expect("not empty"));
-        let change = |change| Command::Channel(name.clone(), change);
+        let change = |change: fn(_) -> _| change(name.clone());
         let command = match self.dice.below(14) {
-            0 => change(ChannelChange::Delete),
-            1..3 => change(ChannelChange::Empty),
-            3..5 => change(ChannelChange::Pause),
-            5..7 => change(ChannelChange::Unpause),
-            7 => Command::CreateChannel(name),
-            8 => Command::Topic(Event::PauseTopic),
-            9..11 => Command::Topic(Event::UnpauseTopic),
-            11 => Command::Topic(Event::EmptyTopic),
+            0 => change(TopicChange::DeleteChannel),
+            1..3 => change(TopicChange::EmptyChannel),
+            3..5 => change(TopicChange::PauseChannel),
+            5..7 => change(TopicChange::UnpauseChannel),
+            7 => TopicChange::CreateChannel(name),
+            8 => TopicChange::PauseTopic,
+            9..11 => TopicChange::UnpauseTopic,
+            11 => TopicChange::EmptyTopic,
             _ => {
                 self.space = self
                     .dice

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use nsquorum_api::TopicChange;
 use nsquorum_protocol::ChannelName;
 use nsquorum_storage::SpaceState;
-use nsquorum_topic::{Event, Seq};
+use nsquorum_topic::Seq;
 
 use super::group::ME;
 use super::history::History;
 use crate::leases::LeaseEvent;
 use crate::subscription::SubscriptionId;
-use crate::topic_input::{ChannelChange, Command};
 
 const ROUNDS_MAX: usize = 3_000;
 
@@ -65,7 +65,7 @@ impl History {
     }
 
     fn unpause(&mut self) {
-        self.command(Command::Topic(Event::UnpauseTopic));
+        self.command(TopicChange::UnpauseTopic);
         let names: Vec<ChannelName> = self
             .group
             .state
@@ -74,7 +74,7 @@ impl History {
             .map(|channel| channel.name().clone())
             .collect();
         for name in names {
-            self.command(Command::Channel(name, ChannelChange::Unpause));
+            self.command(TopicChange::UnpauseChannel(name));
         }
         self.settle();
     }

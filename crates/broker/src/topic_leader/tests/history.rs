@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use nsquorum_api::TopicChange;
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::Term;
 use nsquorum_storage::SpaceState;
-use nsquorum_topic::{Event, Seq};
+use nsquorum_topic::Seq;
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::oneshot;
 
@@ -19,7 +20,7 @@ use crate::dice::Dice;
 use crate::leases::{LeaseEvent, OrphanedLeases};
 use crate::subscription::{SubscriptionEvent, SubscriptionId};
 use crate::topic_context::{LeaderLimits, Replicas};
-use crate::topic_input::{ClientRequest, Command};
+use crate::topic_input::ClientRequest;
 use crate::topic_leader::{LeaderOutput, ReaderDone, ReaderJob};
 use crate::topic_task::{RoleOutput, TopicRoles};
 
@@ -156,7 +157,7 @@ impl History {
             }
         }
         if deletes_topic {
-            self.command(Command::Topic(Event::DeleteTopic));
+            self.command(TopicChange::DeleteTopic);
             for _ in 0..30 {
                 self.tick();
                 self.step();

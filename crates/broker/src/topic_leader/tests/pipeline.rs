@@ -9,9 +9,9 @@ use nsquorum_topic::{
 use tokio::sync::oneshot;
 
 use super::{at_ms, channel, message};
-use crate::administration::AdminError;
 use crate::publish::PublishError;
 use crate::topic_input::{BodyRoom, Publish};
+use crate::topic_leader::batch_content::CommandResult;
 use crate::topic_leader::batch_content::{EventsMark, Mark, Stored};
 use crate::topic_leader::pipeline::{BUSY_FINISHES_MAX, FINISH_LINGER, Pipeline, REFUSAL_PAUSE, Ready};
 
@@ -53,7 +53,7 @@ fn publish_to(pipeline: &mut Pipeline, name: &str, bodies: &[&str]) -> PublishAn
     receiver
 }
 
-fn command(pipeline: &mut Pipeline, event: Event) -> oneshot::Receiver<Result<(), AdminError>> {
+fn command(pipeline: &mut Pipeline, event: Event) -> oneshot::Receiver<CommandResult> {
     let (answer, receiver) = oneshot::channel();
     pipeline.command(event, Some(answer));
     receiver
@@ -62,7 +62,7 @@ fn command(pipeline: &mut Pipeline, event: Event) -> oneshot::Receiver<Result<()
 /// The commands that were accepted are in effect.
 fn take_effect(pipeline: &mut Pipeline) {
     for (_, answer) in pipeline.take_done() {
-        answer.send(Ok(())).unwrap();
+        answer.send(Ok(None)).unwrap();
     }
 }
 
@@ -176,7 +176,7 @@ fn after_a_refusal_everything_goes_again_in_its_order() {
     }
     assert!(create.try_recv().is_err(), "answered before it was in effect");
     take_effect(&mut pipeline);
-    assert_eq!(create.try_recv(), Ok(Ok(())));
+    assert_eq!(create.try_recv(), Ok(Ok(None)));
 }
 
 #[test]
@@ -357,7 +357,7 @@ fn the_end_of_a_topic_stands_alone_in_its_batch() {
     pipeline.accepted(Seq::new(1));
     pipeline.accepted(Seq::new(2));
     take_effect(&mut pipeline);
-    assert_eq!(end.try_recv(), Ok(Ok(())));
+    assert_eq!(end.try_recv(), Ok(Ok(None)));
     pipeline.void(Seq::new(2));
     assert!(after.try_recv().is_err());
 }
@@ -434,12 +434,12 @@ fn the_end_of_a_leadership_answers_everybody() {
     commands.push(command(&mut pipeline, Event::UnpauseTopic));
     pipeline.finish(FIRST, Seq::new(1), NOW);
     pipeline.requeue(requeue(1));
-    pipeline.abandon(PublishError::EndedHere, AdminError::TopicNotFound);
+    pipeline.abandon(PublishError::EndedHere);
     for mut answer in publishes {
         assert_eq!(answer.try_recv(), Ok(Err(PublishError::EndedHere)));
     }
     for mut answer in commands {
-        assert_eq!(answer.try_recv(), Ok(Err(AdminError::TopicNotFound)));
+        assert_eq!(answer.try_recv(), Ok(Err(crate::refusals::no_topic())));
     }
     assert_eq!((pipeline.finishing(FIRST), pipeline.ready_at(8)), (0, None));
     let mut pipeline = Pipeline::new(Seq::new(9), pipeline.next_ticket());

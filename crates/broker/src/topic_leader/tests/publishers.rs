@@ -8,8 +8,8 @@ use nsquorum_topic::NewMessage;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::oneshot::{self, Receiver};
 
-use crate::administration::AdminError;
 use crate::dice::Dice;
+use crate::operation::OperationResult;
 use crate::publish::PublishError;
 use crate::topic_input::{BodyRoom, Publish};
 
@@ -25,7 +25,7 @@ struct Waiting {
 pub(super) struct Publishers {
     count: u64,
     waiting: Vec<Waiting>,
-    commands: Vec<Receiver<Result<(), AdminError>>>,
+    commands: Vec<Receiver<OperationResult>>,
     /// Answered `OK`.
     pub(super) safe: Vec<Bytes>,
     /// Refused with a promise that nothing is stored.
@@ -92,7 +92,7 @@ impl Publishers {
     }
 
     /// Somebody to whom a command is answered.
-    pub(super) fn command(&mut self) -> oneshot::Sender<Result<(), AdminError>> {
+    pub(super) fn command(&mut self) -> oneshot::Sender<OperationResult> {
         let (answer, receiver) = oneshot::channel();
         self.commands.push(receiver);
         answer
@@ -151,11 +151,9 @@ impl Publishers {
             }
         }
         self.waiting = still;
-        self.commands.retain_mut(|answer| match answer.try_recv() {
-            Ok(_) => false,
-            Err(TryRecvError::Empty) => true,
-            Err(TryRecvError::Closed) => panic!("a command was dropped without an answer"),
-        });
+        // A change whose answer is dropped goes to the next leader, which is the broker's job.
+        self.commands
+            .retain_mut(|answer| answer.try_recv() == Err(TryRecvError::Empty));
     }
 
     /// Whether everybody has an answer.

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use nsquorum_api::TopicChange;
 use nsquorum_consensus::{Refusal, TopicEvent};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{NodeIncarnation, Term};
 use nsquorum_protocol::ChannelName;
 use nsquorum_storage::SpaceState;
-use nsquorum_topic::{Event, LogTime, MedianTime, Seq};
+use nsquorum_topic::{LogTime, MedianTime, Seq};
 
 use super::consumers::Consumer;
 use super::group::{GroupEvent, ME};
@@ -23,7 +24,7 @@ use crate::shared_budget::{BudgetShare, SharedBudget};
 use crate::stats::ChannelStats;
 use crate::subscription::SubscriptionId;
 use crate::topic_context::{LeaderLimits, Replicas};
-use crate::topic_input::{ChannelChange, ClientRequest, Command};
+use crate::topic_input::ClientRequest;
 use crate::topic_leader::LeaderOutput;
 use crate::topic_task::RoleOutput;
 
@@ -237,7 +238,7 @@ fn a_requeue_comes_back_while_the_topic_is_paused() {
     let (mut history, id) = leading(LeaderLimits::default(), WINDOW, 1);
     publish(&mut history, 1);
     assert_eq!(take(&mut history, id), [1]);
-    history.command(Command::Topic(Event::PauseTopic));
+    history.command(TopicChange::PauseTopic);
     history.settle();
     publish(&mut history, 1);
     requeue(&mut history, id, 1, 0);
@@ -248,7 +249,7 @@ fn a_requeue_comes_back_while_the_topic_is_paused() {
     );
     requeue(&mut history, id, 1, 3);
     assert_eq!(take(&mut history, id), [1], "nor what was deferred");
-    history.command(Command::Topic(Event::UnpauseTopic));
+    history.command(TopicChange::UnpauseTopic);
     history.settle();
     finish(&mut history, id, 1);
     assert_eq!(take(&mut history, id), [2]);
@@ -487,7 +488,7 @@ fn the_last_space_is_for_what_frees_some() {
         .expect("a consumer of the test")
         .finish(Seq::new(1));
     history.lease_events(vec![event]);
-    history.command(Command::CreateChannel(channel("audit")));
+    history.command(TopicChange::CreateChannel(channel("audit")));
     rest(&mut history);
     let state = &history.group.state;
     assert_eq!((state.message_count(), state.channels().len()), (1, 2));
@@ -609,7 +610,7 @@ fn an_emptied_channel_takes_everything_out_of_its_consumers_hands() {
     let (mut history, id) = leading(LeaderLimits::default(), WINDOW, 2);
     publish(&mut history, 4);
     assert_eq!(take(&mut history, id), [1, 2]);
-    history.command(Command::Channel(channel("ledger"), ChannelChange::Empty));
+    history.command(TopicChange::EmptyChannel(channel("ledger")));
     history.settle();
     publish(&mut history, 3);
     assert_eq!(
@@ -623,7 +624,7 @@ fn an_emptied_channel_takes_everything_out_of_its_consumers_hands() {
 fn the_end_of_a_topic_is_reported_with_its_last_number() {
     let (mut history, id) = leading(LeaderLimits::default(), WINDOW, 0);
     publish(&mut history, 3);
-    history.command(Command::Topic(Event::DeleteTopic));
+    history.command(TopicChange::DeleteTopic);
     history.settle();
     assert_eq!(history.deleted, Some(Seq::new(3)));
     assert!(history.consumers[&id].is_closed);
@@ -718,11 +719,11 @@ fn what_is_for_one_channel_is_not_held_back_for_all_by_a_pause_that_comes_at_the
     let (mut history, id) = leading(LeaderLimits::default(), WINDOW, 9);
     let other = subscribe(&mut history, "other", 9);
     publish_to(&mut history, "ledger", 2);
-    history.command(Command::Topic(Event::PauseTopic));
+    history.command(TopicChange::PauseTopic);
     publish_to(&mut history, "ledger", 1);
     history.settle();
     assert_eq!(take(&mut history, id), [1, 2]);
-    history.command(Command::Topic(Event::UnpauseTopic));
+    history.command(TopicChange::UnpauseTopic);
     history.settle();
     assert_eq!(history.publishers.refused.len(), 1, "after the pause");
     publish(&mut history, 1);
@@ -734,7 +735,7 @@ fn what_is_for_one_channel_is_not_held_back_for_all_by_a_pause_that_comes_at_the
 
 #[test]
 fn what_is_for_a_channel_that_ends_at_the_same_time_goes_to_no_other() {
-    let delete = || Command::Channel(channel("ledger"), ChannelChange::Delete);
+    let delete = || TopicChange::DeleteChannel(channel("ledger"));
     for others in [false, true] {
         let (mut history, _) = leading(LeaderLimits::default(), WINDOW, 9);
         let other = others.then(|| subscribe(&mut history, "other", 9));
@@ -759,13 +760,11 @@ fn what_is_for_a_channel_that_ends_at_the_same_time_goes_to_no_other() {
 #[test]
 fn a_leader_that_nobody_confirms_does_not_say_that_a_channel_is_missing() {
     let (mut history, _) = leading(LeaderLimits::default(), WINDOW, 0);
-    for (is_confirmed, refused) in [(false, 0), (true, 1)] {
-        history.leader.set_confirmed(is_confirmed, false);
-        publish_to(&mut history, "missing", 1);
-        history.settle();
-        assert!(history.publishers.are_answered());
-        assert_eq!(history.publishers.refused.len(), refused, "confirmed: {is_confirmed}");
-    }
+    publish_to(&mut history, "missing", 1);
+    history.step();
+    assert!(!history.publishers.are_answered());
+    history.settle();
+    assert_eq!(history.publishers.refused.len(), 1);
 }
 
 #[test]
@@ -869,8 +868,8 @@ fn leading_ephemeral() -> History {
     history
 }
 
-fn change(history: &mut History, name: &str, change: ChannelChange) {
-    history.command(Command::Channel(channel(name), change));
+fn change(history: &mut History, name: &str, change: fn(nsquorum_protocol::ChannelName) -> TopicChange) {
+    history.command(change(channel(name)));
 }
 
 #[test]
@@ -879,13 +878,13 @@ fn an_ephemeral_topic_goes_with_its_last_channel() {
     publish(&mut history, 1);
     assert_eq!(history.deleted, None, "it never had a channel");
     for name in ["a", "b"] {
-        history.command(Command::CreateChannel(channel(name)));
+        history.command(TopicChange::CreateChannel(channel(name)));
     }
     history.settle();
-    change(&mut history, "a", ChannelChange::Delete);
+    change(&mut history, "a", TopicChange::DeleteChannel);
     history.settle();
     assert_eq!(history.deleted, None, "it has another one");
-    change(&mut history, "b", ChannelChange::Delete);
+    change(&mut history, "b", TopicChange::DeleteChannel);
     history.settle();
     assert_eq!(history.deleted, Some(Seq::new(1)));
 }
@@ -893,9 +892,9 @@ fn an_ephemeral_topic_goes_with_its_last_channel() {
 #[test]
 fn an_ephemeral_topic_stays_for_a_channel_that_is_on_its_way() {
     let mut history = leading_ephemeral();
-    history.command(Command::CreateChannel(channel("a")));
+    history.command(TopicChange::CreateChannel(channel("a")));
     history.settle();
-    change(&mut history, "a", ChannelChange::Delete);
+    change(&mut history, "a", TopicChange::DeleteChannel);
     history.step();
     history.subscribe_to(channel("b"));
     history.settle();
@@ -906,9 +905,9 @@ fn an_ephemeral_topic_stays_for_a_channel_that_is_on_its_way() {
 #[test]
 fn the_next_leader_ends_an_ephemeral_topic_that_has_lost_its_last_channel() {
     let mut history = leading_ephemeral();
-    history.command(Command::CreateChannel(channel("a")));
+    history.command(TopicChange::CreateChannel(channel("a")));
     history.settle();
-    change(&mut history, "a", ChannelChange::Delete);
+    change(&mut history, "a", TopicChange::DeleteChannel);
     history.step();
     // The leader does not live to hear of it.
     while history.group.apply_one() {}
@@ -1159,11 +1158,11 @@ fn a_topic_has_so_many_channels_and_a_node_too() {
         let is_closed = history.consumers.values().map(|consumer| consumer.is_closed);
         assert_eq!(is_closed.collect::<Vec<_>>(), [false, false, false, true, false]);
         history.leader.set_node_channels(node_channels + 3);
-        history.command(Command::CreateChannel(channel("d")));
-        history.command(Command::CreateChannel(channel("a")));
+        history.command(TopicChange::CreateChannel(channel("d")));
+        history.command(TopicChange::CreateChannel(channel("a")));
         history.settle();
         assert_eq!(history.group.state.channels().len(), 3);
-        history.command(Command::Channel(channel("a"), ChannelChange::Delete));
+        history.command(TopicChange::DeleteChannel(channel("a")));
         history.leader.set_node_channels(node_channels + 2);
         history.settle();
         subscribe(&mut history, "d", 1);
@@ -1181,14 +1180,14 @@ fn channels_that_are_created_at_the_same_time_do_not_pass_the_bound() {
     let mut history = History::quiet(limits, WINDOW);
     history.settle();
     for name in ["a", "b", "c", "d", "e"] {
-        history.command(Command::CreateChannel(channel(name)));
+        history.command(TopicChange::CreateChannel(channel(name)));
     }
     history.subscribe_to(channel("f"));
     history.settle();
     assert_eq!(history.group.state.channels().len(), 3);
-    history.command(Command::Channel(channel("a"), ChannelChange::Delete));
+    history.command(TopicChange::DeleteChannel(channel("a")));
     history.settle();
-    history.command(Command::CreateChannel(channel("g")));
+    history.command(TopicChange::CreateChannel(channel("g")));
     history.settle();
     assert_eq!(history.group.state.channels().len(), 3, "there is room again");
 }
@@ -1230,7 +1229,7 @@ fn one_client_leaves_channels_to_the_others() {
 fn only_channels_with_something_to_do_are_looked_at() {
     let (mut history, id) = leading(LeaderLimits::default(), WINDOW, 0);
     for name in 0..20 {
-        history.command(Command::CreateChannel(channel(&format!("idle{name}"))));
+        history.command(TopicChange::CreateChannel(channel(&format!("idle{name}"))));
     }
     history.settle();
     let with_room = |history: &mut History| {

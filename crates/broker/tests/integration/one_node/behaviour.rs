@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_broker::{AdminAction, AdminError, PublishError, ReplicaFault, SubscribeError, SubscriptionEvent};
+use nsquorum_broker::{ErrorCode, PublishError, ReplicaFault, SubscribeError, SubscriptionEvent, TopicChange};
 use nsquorum_consensus::Cluster as _;
 use nsquorum_ids::FEATURE_LEVEL;
 use nsquorum_protocol::TopicName;
@@ -109,9 +109,9 @@ async fn messages_for_one_channel_need_it_and_a_topic_that_flows() {
     let mut ledger = node.subscribe("ledger", 10).await;
     let refused = node.publish_to("missing", &["a"]).await;
     assert_eq!(refused, Err(PublishError::ChannelNotFound));
-    node.administer(AdminAction::PauseTopic).await.expect("paused");
+    node.administer(TopicChange::PauseTopic).await.expect("paused");
     assert_eq!(node.publish_to("ledger", &["b"]).await, Err(PublishError::TopicPaused));
-    node.administer(AdminAction::UnpauseTopic).await.expect("unpaused");
+    node.administer(TopicChange::UnpauseTopic).await.expect("unpaused");
     node.publish_to("ledger", &["c"]).await.expect("published");
     assert_eq!(ledger.take(1).await, [(1, 1, "c".to_owned())]);
 }
@@ -193,16 +193,16 @@ async fn what_a_lost_consumer_held_comes_back_at_its_deadline_and_the_rest_at_on
 async fn pause_empty_and_delete_do_what_they_say() {
     let node = Node::start(&store(), 1).await;
     let mut consumer = node.subscribe("c", 10).await;
-    node.administer(AdminAction::PauseChannel(name("c")))
+    node.administer(TopicChange::PauseChannel(name("c")))
         .await
         .expect("paused");
     node.publish(&["a", "b"]).await;
     node.wait_for_stats(|stats| stats.channels[0].depth == 2 && stats.channels[0].paused)
         .await;
-    node.administer(AdminAction::EmptyChannel(name("c")))
+    node.administer(TopicChange::EmptyChannel(name("c")))
         .await
         .expect("emptied");
-    node.administer(AdminAction::UnpauseChannel(name("c")))
+    node.administer(TopicChange::UnpauseChannel(name("c")))
         .await
         .expect("unpaused");
     node.publish(&["c"]).await;
@@ -216,15 +216,15 @@ async fn pause_empty_and_delete_do_what_they_say() {
             None => panic!("closed"),
         }
     }
-    node.administer(AdminAction::DeleteChannel(name("c")))
+    node.administer(TopicChange::DeleteChannel(name("c")))
         .await
         .expect("deleted");
     assert!(
         within(consumer.subscription.deliveries.next()).await.is_none(),
         "its consumers are closed"
     );
-    let missing = node.administer(AdminAction::PauseChannel(name("c"))).await;
-    assert_eq!(missing, Err(AdminError::ChannelNotFound));
+    let missing = node.administer(TopicChange::PauseChannel(name("c"))).await;
+    assert_eq!(missing, Err(ErrorCode::ChannelNotFound));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -233,7 +233,7 @@ async fn a_deleted_topic_comes_back_with_higher_numbers() {
     let mut consumer = node.subscribe("c", 10).await;
     node.publish(&["a", "b"]).await;
     assert_eq!(consumer.take(2).await.len(), 2);
-    node.administer(AdminAction::DeleteTopic).await.expect("deleted");
+    node.administer(TopicChange::DeleteTopic).await.expect("deleted");
     assert!(node.broker.topics().is_empty());
     assert!(within(consumer.subscription.deliveries.next()).await.is_none());
     node.publish(&["c"]).await;
@@ -416,7 +416,7 @@ async fn subscribing_while_a_topic_is_deleted_ends_in_a_typed_error_or_a_new_top
     node.publish(&["a"]).await;
     let client = node.subscribe("c", 1).await.subscription;
     drop(client);
-    let (deleted, subscribed) = tokio::join!(node.administer(AdminAction::DeleteTopic), async {
+    let (deleted, subscribed) = tokio::join!(node.administer(TopicChange::DeleteTopic), async {
         let options = options(PATIENCE);
         within(node.broker.subscribe(&topic(), &name("c"), options)).await
     });
@@ -433,7 +433,7 @@ async fn a_topic_answers_as_soon_as_its_creation_has_resolved() {
     for round in 0..50 {
         let topic = TopicName::try_from(format!("t{round}").as_str()).expect("valid");
         within(node.broker.create_topic(&topic)).await.expect("created");
-        let create = AdminAction::CreateChannel(name("c"));
+        let create = TopicChange::CreateChannel(name("c"));
         within(node.broker.administer(&topic, create))
             .await
             .expect("its group may still be starting");

@@ -41,7 +41,9 @@ async fn start(environment: &Environment, store: &MemoryStore, incarnation: u64)
 /// `path` is that of the HTTP API, with a query that lacks the topic.
 async fn operate(node: &Node, path: &str) -> Bytes {
     let request = format!("{path}&topic={}", topic()).parse().expect("a valid request");
-    within(node.broker.operate(request)).await.expect("carried out")
+    within(crate::operate(&node.broker, request))
+        .await
+        .expect("carried out")
 }
 
 /// The last purged entry of the topic's log, and its last one.

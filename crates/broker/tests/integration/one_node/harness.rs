@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nsquorum_broker::{
-    AdminAction, AdminError, Broker, BrokerConfig, ClientDescription, Delivery, LeaseTable, PublishError,
-    SubscribeError, Subscription, SubscriptionEvent, SubscriptionOptions, TopicStats,
+    Broker, BrokerConfig, ClientDescription, Delivery, ErrorCode, LeaseTable, PublishError, SubscribeError,
+    Subscription, SubscriptionEvent, SubscriptionOptions, TopicChange, TopicStats,
 };
 use nsquorum_consensus::{ClusterNode, ConsensusOptions, NodeIdentity};
 use nsquorum_environment::{Environment, Monotonic};
@@ -124,8 +124,10 @@ impl Node {
             .expect("the topic exists")
     }
 
-    pub(crate) async fn administer(&self, action: AdminAction) -> Result<(), AdminError> {
-        within(self.broker.administer(&topic(), action)).await
+    pub(crate) async fn administer(&self, action: TopicChange) -> Result<(), ErrorCode> {
+        within(self.broker.administer(&topic(), action))
+            .await
+            .map_err(|error| error.code)
     }
 
     pub(crate) fn now(&self) -> Monotonic {

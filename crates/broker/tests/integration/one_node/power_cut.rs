@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use nsquorum_broker::AdminAction;
+use nsquorum_broker::TopicChange;
 use nsquorum_storage::{Durability, MemoryStore};
 use parking_lot::Mutex;
 
@@ -96,12 +96,12 @@ async fn load(store: MemoryStore, known: Arc<Mutex<Known>>) {
             consumer.finish(&delivery);
         }
         if round % 10 == 5 {
-            node.administer(AdminAction::CreateChannel(name("other")))
+            node.administer(TopicChange::CreateChannel(name("other")))
                 .await
                 .expect("created");
         }
         if round % 10 == 9 {
-            node.administer(AdminAction::DeleteChannel(name("other")))
+            node.administer(TopicChange::DeleteChannel(name("other")))
                 .await
                 .expect("deleted");
         }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use nsquorum_api::{Change, ChangeOptions, Effect};
 use nsquorum_broker::{
-    AdminAction, AdminError, Broker, BrokerConfig, ChannelStats, ClientDescription, Delivery, LeaseTable, PublishError,
-    PublishTicket, SubscribeError, Subscription, SubscriptionEvent, SubscriptionOptions, TopicStats,
+    Broker, BrokerConfig, ChannelStats, ClientDescription, Delivery, ErrorCode, LeaseTable, PublishError,
+    PublishTicket, SubscribeError, Subscription, SubscriptionEvent, SubscriptionOptions, TopicChange, TopicStats,
 };
 use nsquorum_consensus::{Cluster as _, ClusterNode, ClusterPeers, ConsensusOptions, CopyRate, NodeIdentity};
 use nsquorum_environment::Environment;
@@ -54,7 +55,7 @@ impl Drop for TestCluster {
 }
 
 pub(crate) struct TestCluster {
-    mesh: MemoryMesh,
+    pub(crate) mesh: MemoryMesh,
     nodes: BTreeMap<NodeId, Node>,
 }
 
@@ -229,8 +230,21 @@ impl TestCluster {
         async move { broker.subscribe(&topic(), &channel, options).await }
     }
 
-    pub(crate) async fn administer(&self, node: NodeId, action: AdminAction) -> Result<(), AdminError> {
-        within(self.nodes[&node].broker.administer(&topic(), action)).await
+    pub(crate) async fn administer(&self, node: NodeId, action: TopicChange) -> Result<(), ErrorCode> {
+        within(self.nodes[&node].broker.administer(&topic(), action))
+            .await
+            .map_err(|error| error.code)
+    }
+
+    pub(crate) async fn change(
+        &self,
+        node: NodeId,
+        change: Change,
+        options: ChangeOptions,
+    ) -> Result<Effect, ErrorCode> {
+        within(self.nodes[&node].broker.change(change, options))
+            .await
+            .map_err(|error| error.code)
     }
 
     /// All nodes say what their release knows. Settings need that.
@@ -245,7 +259,7 @@ impl TestCluster {
     /// `path` is that of the HTTP API, with a query that lacks the topic.
     pub(crate) async fn operate(&self, node: NodeId, path: &str) -> Result<Bytes, nsquorum_api::Error> {
         let request = format!("{path}&topic={}", topic()).parse().expect("a valid request");
-        within(self.nodes[&node].broker.operate(request)).await
+        within(crate::operate(&self.nodes[&node].broker, request)).await
     }
 
     pub(crate) async fn channels(&self, node: NodeId) -> Vec<ChannelName> {
@@ -300,8 +314,10 @@ impl TestCluster {
         .await;
     }
 
-    pub(crate) async fn create_topic(&self, node: NodeId) -> Result<(), AdminError> {
-        within(self.nodes[&node].broker.create_topic(&topic())).await
+    pub(crate) async fn create_topic(&self, node: NodeId) -> Result<(), ErrorCode> {
+        within(self.nodes[&node].broker.create_topic(&topic()))
+            .await
+            .map_err(|error| error.code)
     }
 
     pub(crate) async fn tombstone(&self, through: NodeId, node: NodeId, lifetime: Duration) {
@@ -359,7 +375,7 @@ impl Consumer {
     }
 }
 
-fn topic() -> TopicName {
+pub(crate) fn topic() -> TopicName {
     TopicName::try_from("invoices").expect("valid")
 }
 

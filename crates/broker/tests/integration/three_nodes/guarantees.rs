@@ -7,7 +7,7 @@ use nsquorum_ids::NodeId;
 use super::cluster::{NODES, TestCluster, within};
 
 /// With the leader and the two followers.
-async fn configured(settings: &str) -> (TestCluster, NodeId, Vec<NodeId>) {
+pub(super) async fn configured(settings: &str) -> (TestCluster, NodeId, Vec<NodeId>) {
     let cluster = TestCluster::start().await;
     cluster.announce_levels().await;
     let leader = cluster.leader().await;

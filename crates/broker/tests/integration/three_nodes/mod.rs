@@ -1,5 +1,6 @@
 //! Three brokers over links and stores in memory: any node takes any request, and a leader's death is a pause.
 
+mod changes;
 mod cluster;
 mod guarantees;
 
@@ -7,7 +8,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use cluster::{NODES, TestCluster, within};
-use nsquorum_broker::{AdminAction, AdminError, PublishError, SubscribeError};
+use nsquorum_broker::{ErrorCode, PublishError, SubscribeError, TopicChange};
 use nsquorum_storage::SpaceState;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -107,11 +108,11 @@ async fn any_node_administers() {
     for (node, name) in NODES.into_iter().zip(["a", "b", "c"]) {
         let channel = cluster::name(name);
         cluster
-            .administer(node, AdminAction::CreateChannel(channel.clone()))
+            .administer(node, TopicChange::CreateChannel(channel.clone()))
             .await
             .expect("created");
         cluster
-            .administer(node, AdminAction::PauseChannel(channel))
+            .administer(node, TopicChange::PauseChannel(channel))
             .await
             .expect("paused");
     }
@@ -123,11 +124,8 @@ async fn any_node_administers() {
             .map(|name| name.as_str().to_owned())
             .collect();
         assert_eq!(names, ["a", "b", "c"]);
-        let missing = AdminAction::DeleteChannel(cluster::name("missing"));
-        assert_eq!(
-            cluster.administer(node, missing).await,
-            Err(AdminError::ChannelNotFound)
-        );
+        let missing = TopicChange::DeleteChannel(cluster::name("missing"));
+        assert_eq!(cluster.administer(node, missing).await, Err(ErrorCode::ChannelNotFound));
     }
     for node in NODES {
         let stats = cluster.stats(node).await;
@@ -253,14 +251,14 @@ async fn what_is_asked_of_every_node_is_done_once() {
         move |stats: &nsquorum_broker::TopicStats| stats.channels.first().map(|of| of.depth) == Some(depth)
     };
     cluster
-        .administer(NODES[0], AdminAction::CreateChannel(channel.clone()))
+        .administer(NODES[0], TopicChange::CreateChannel(channel.clone()))
         .await
         .expect("created");
     cluster.publish(NODES[0], &["before the click"]).await.expect("stored");
     cluster.wait_for_stats(depth(1)).await;
     for (posted, node) in NODES.into_iter().enumerate() {
         cluster
-            .administer(node, AdminAction::EmptyChannel(channel.clone()))
+            .administer(node, TopicChange::EmptyChannel(channel.clone()))
             .await
             .expect("200");
         cluster.wait_for_stats(depth(posted as u64)).await;
@@ -269,49 +267,49 @@ async fn what_is_asked_of_every_node_is_done_once() {
     }
     // The same node means it.
     cluster
-        .administer(NODES[0], AdminAction::EmptyChannel(channel.clone()))
+        .administer(NODES[0], TopicChange::EmptyChannel(channel.clone()))
         .await
         .expect("200");
     cluster.wait_for_stats(depth(0)).await;
 
     cluster.publish(NODES[0], &["before the click"]).await.expect("stored");
     cluster
-        .administer(NODES[0], AdminAction::DeleteChannel(channel.clone()))
+        .administer(NODES[0], TopicChange::DeleteChannel(channel.clone()))
         .await
         .expect("200");
     cluster
-        .administer(NODES[1], AdminAction::DeleteChannel(channel.clone()))
+        .administer(NODES[1], TopicChange::DeleteChannel(channel.clone()))
         .await
         .expect("200, and not 404");
     cluster
-        .administer(NODES[1], AdminAction::CreateChannel(channel.clone()))
+        .administer(NODES[1], TopicChange::CreateChannel(channel.clone()))
         .await
         .expect("created");
     cluster.publish(NODES[0], &["after the click"]).await.expect("stored");
     cluster
-        .administer(NODES[2], AdminAction::DeleteChannel(channel))
+        .administer(NODES[2], TopicChange::DeleteChannel(channel))
         .await
         .expect("200");
     cluster.wait_for_stats(depth(1)).await;
 
     // The topic is used again while the click is still being carried out.
     for (posted, node) in NODES.into_iter().enumerate() {
-        cluster.administer(node, AdminAction::DeleteTopic).await.expect("200");
+        cluster.administer(node, TopicChange::DeleteTopic).await.expect("200");
         cluster.create_topic(node).await.expect("created");
         cluster.publish(node, &["after the click"]).await.expect("stored");
         cluster
             .wait_for_stats(|stats| stats.message_count == posted as u64 + 1)
             .await;
     }
-    let again = cluster.administer(NODES[0], AdminAction::DeleteTopic).await;
+    let again = cluster.administer(NODES[0], TopicChange::DeleteTopic).await;
     assert_eq!(
         (again, cluster.has_topic(NODES[0])),
         (Ok(()), false),
         "the same node means it"
     );
     assert_eq!(
-        cluster.administer(NODES[0], AdminAction::DeleteTopic).await,
-        Err(AdminError::TopicNotFound)
+        cluster.administer(NODES[0], TopicChange::DeleteTopic).await,
+        Err(ErrorCode::TopicNotFound)
     );
 }
 
@@ -323,7 +321,7 @@ async fn clients_of_a_node_that_was_cut_off_hear_that_their_topic_was_deleted() 
     let away = NODES.into_iter().find(|node| *node != leader).expect("two follow");
     let mut consumer = cluster.subscribe(away, "ledger", 10).await;
     cluster.isolate(away);
-    cluster.administer(leader, AdminAction::DeleteTopic).await.expect("200");
+    cluster.administer(leader, TopicChange::DeleteTopic).await.expect("200");
     let mut subscribing = pin!(cluster.start_subscribe(away, "archive"));
     let answered = tokio::time::timeout(Duration::ZERO, subscribing.as_mut()).await;
     assert!(answered.is_err(), "the node does not know yet, and waits for a leader");
@@ -342,7 +340,7 @@ async fn a_topic_is_not_deleted_through_a_node_that_is_tombstoned_for_it() {
             .tombstone(NODES[through], NODES[node], Duration::from_secs(3600))
             .await;
         cluster
-            .administer(NODES[node], AdminAction::DeleteTopic)
+            .administer(NODES[node], TopicChange::DeleteTopic)
             .await
             .expect("200");
         cluster.wait_for_stats(|stats| stats.message_count == 1).await;
@@ -358,6 +356,6 @@ async fn a_topic_is_not_deleted_through_a_node_that_is_tombstoned_for_it() {
 
     let over = TestCluster::start().await;
     over.tombstone(NODES[0], NODES[1], Duration::ZERO).await;
-    over.administer(NODES[1], AdminAction::DeleteTopic).await.expect("200");
+    over.administer(NODES[1], TopicChange::DeleteTopic).await.expect("200");
     assert!(!over.has_topic(NODES[1]), "a tombstone ends with its time");
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use nsquorum_api::Id;
+use nsquorum_api::TopicChange;
 use nsquorum_storage::SpaceState;
 use nsquorum_topic::Seq;
 use tokio::sync::oneshot;
@@ -13,10 +14,10 @@ use super::rig::{DEDUP, REQ, Rig};
 use crate::dice::Dice;
 use crate::histories;
 use crate::leases::{DeliveryToken, LeaseOutcome};
+use crate::operation::OperationResult;
 use crate::publish::{PublishError, PublishResult, Receipt};
 use crate::shared_budget::SharedBudget;
 use crate::topic_context::LeaderLimits;
-use crate::topic_input::{ChannelChange, OperationResult};
 use crate::topic_leader::tests::channel;
 use crate::topic_leader::tests::group::{ME, OTHER};
 use crate::topic_leader::{ReaderDone, ReaderJob};
@@ -238,7 +239,7 @@ impl History {
             ),
             20 => {
                 let name = self.pick(&[name, "billing.dead"]);
-                return self.rig.start_change(name, ChannelChange::Empty);
+                return self.rig.start_change(name, TopicChange::EmptyChannel);
             }
             _ => {
                 let space = self.pick(&[SpaceState::Ok, SpaceState::Ok, SpaceState::Ok, SpaceState::RefuseAll]);

@@ -147,14 +147,13 @@ fn duplicates_inside_a_command_are_skipped_and_a_conflict_refuses_all_of_it() {
 }
 
 #[test]
-fn a_duplicate_of_a_deferred_message_writes_nothing_and_does_not_change_its_time() {
+fn a_duplicate_of_a_deferred_message_stores_nothing_and_does_not_change_its_time() {
     let mut rig = Rig::new(DEDUP);
     let worker = rig.subscribe("billing", 10);
     assert_eq!(rig.try_publish("a", 1000), checked(1, 0));
-    let last = rig.last_applied();
     assert_eq!(rig.try_publish("a", 0), checked(1, 1));
     assert_eq!(rig.try_publish("a", 5000), checked(1, 1));
-    assert_eq!((rig.last_applied(), rig.stats_of("billing").deferred_count), (last, 1));
+    assert_eq!((&*rig.stored(), rig.stats_of("billing").deferred_count), ("a", 1));
     assert_eq!(rig.held(worker), NOTHING);
     rig.pass_ms(1000);
     assert_eq!(rig.drain(worker), [1]);

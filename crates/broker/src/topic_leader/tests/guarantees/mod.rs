@@ -4,6 +4,7 @@
 //! and in the random histories of [`history`]. [`broken_promises`] shows that it notices.
 
 mod broken_promises;
+mod changes;
 mod dead_letters;
 mod history;
 mod keys;

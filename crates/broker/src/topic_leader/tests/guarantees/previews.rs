@@ -1,16 +1,19 @@
 //! Sweeps that are bound to a dry run, and the figures of a channel.
 
-use nsquorum_api::{ErrorCode, Id, Swept};
+use nsquorum_api::{ErrorCode, Id, TopicChange};
 
-use super::rig::{DEDUP, NOTHING, REQ, Rig};
+use super::rig::{DEDUP, NOTHING, REQ, Rig, effect};
 use crate::figures::Oldest;
-use crate::topic_input::ChannelChange;
 
 /// The count of a dry run, and the request that does what it has counted.
 fn preview(rig: &mut Rig, query: &str) -> (u64, String) {
     let path = format!("/channel/sweep?channel=billing&{query}");
-    let swept: Swept = serde_json::from_slice(&rig.operate(&path).unwrap()).unwrap();
-    (swept.count, format!("{path}&bound={}", swept.bound.unwrap()))
+    let swept = effect(rig.operate(&path)).unwrap();
+    let bound = swept.as_of.unwrap().to_string();
+    (
+        swept.count.unwrap(),
+        format!("{path}&bound={}", bound.strip_prefix("0.").unwrap()),
+    )
 }
 
 #[test]
@@ -63,7 +66,7 @@ fn a_bound_does_not_outlive_its_channel_and_protection_holds() {
 
 fn without_channel(settings: &str) -> Rig {
     let mut rig = Rig::new("");
-    rig.start_change("billing", ChannelChange::Delete);
+    rig.start_change("billing", TopicChange::DeleteChannel);
     rig.settle();
     rig.set(settings);
     rig

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nsquorum_api::{Operation, Sweep, SweepKind};
+use nsquorum_api::TopicChange;
 use nsquorum_environment::Monotonic;
 use nsquorum_topic::{Channel, ChannelIncarnation, Seq, TopicState};
 
 use crate::leases::{Delivery, DeliveryToken};
+use crate::operation::Operation;
 use crate::topic_leader::tests::group::FakeGroup;
 
 /// A field of a test message: `d` is its dedup key, `o` its order key.
@@ -35,24 +36,14 @@ impl Promises {
     }
 
     pub(super) fn asked(&mut self, operation: &Operation) {
-        match operation {
-            Operation::Finish(_, id) => _ = self.cancelled.insert(id.0),
-            Operation::Sweep(
-                _,
-                Sweep {
-                    kind: SweepKind::Drop,
-                    bound: Some(bound),
-                    ..
-                },
-            ) => self.cancelled.extend(1..bound.end),
-            Operation::Discard(..)
-            | Operation::Sweep(
-                _,
-                Sweep {
-                    kind: SweepKind::Discard,
-                    ..
-                },
-            ) => self.may_discard = true,
+        let Operation::Change(change, options) = operation else {
+            return;
+        };
+        match (change, options.as_of) {
+            _ if options.dry_run => {}
+            (TopicChange::Finish(_, id), _) => _ = self.cancelled.insert(id.0),
+            (TopicChange::DropWaiting(_), Some(bound)) => self.cancelled.extend(1..bound.end),
+            (TopicChange::Discard(..), _) => self.may_discard = true,
             _ => {}
         }
     }

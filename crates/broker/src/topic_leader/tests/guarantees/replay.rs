@@ -1,8 +1,8 @@
 //! The kept log, and channels that begin anew in it.
 
-use nsquorum_api::{ErrorCode, Id, Sought};
+use nsquorum_api::{ErrorCode, Id};
 
-use super::rig::{NOTHING, REQ, Rig};
+use super::rig::{NOTHING, REQ, Rig, effect};
 use crate::leases::LeaseOutcome;
 use crate::topic_context::LeaderLimits;
 
@@ -11,8 +11,11 @@ fn seek_path(to: impl std::fmt::Display) -> String {
 }
 
 fn seek(rig: &mut Rig, to: impl std::fmt::Display) -> u64 {
-    let answer = rig.operate(&seek_path(to)).expect("sought");
-    serde_json::from_slice::<Sought>(&answer).expect("an id").id.0
+    effect(rig.operate(&seek_path(to)))
+        .expect("sought")
+        .first_id
+        .expect("an id")
+        .0
 }
 
 /// Three finished messages, of the seconds 10, 20 and 30, each behind a void batch with its number.

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_api::{Count, ErrorCode, Id, Message, Request};
+use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode, Id, Message, TopicChange};
 use nsquorum_environment::{Monotonic, WallTime};
 use nsquorum_ids::{FEATURE_LEVEL, LogIndex, NodeId, NodeIncarnation, Term};
 use nsquorum_protocol::GivenKeys;
@@ -18,16 +18,17 @@ use crate::client_description::ClientDescription;
 use crate::dice::Dice;
 use crate::figures::TopicFigures;
 use crate::leases::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome};
+use crate::operation::{Answer, Operation, OperationResult};
 use crate::publish::{PublishResult, Receipt};
 use crate::stats::{ChannelStats, TopicStats};
 use crate::subscription::{SubscribeError, SubscriptionEvent, SubscriptionId, SubscriptionOptions};
 use crate::topic_context::{LeaderLimits, Replicas};
-use crate::topic_input::{BodyRoom, ChannelChange, ClientRequest, Command, OperationResult, Publish, Subscribe};
+use crate::topic_input::{BodyRoom, ClientRequest, Publish, Subscribe};
 use crate::topic_leader::tests::group::{FakeGroup, ME};
 use crate::topic_leader::tests::{at_ms, channel, message, on_node, topic};
 use crate::topic_leader::{LeaderOutput, ReaderJob};
 use crate::topic_task::{RoleOutput, TopicRoles};
-use crate::wire::FromLeader;
+use crate::wire::{FromLeader, earlier};
 
 pub(super) const DEDUP: &str = "dedup_key=json:/d";
 pub(super) const ORDER: &str = "order_key=json:/o&order=on";
@@ -43,6 +44,13 @@ pub(super) fn body(keys: &str) -> String {
     let mut parts = keys.split('/');
     let [d, o, rest] = [(); 3].map(|()| parts.next());
     serde_json::json!({ "d": d, "o": o, "rest": rest }).to_string()
+}
+
+pub(super) fn effect(result: OperationResult) -> Result<Effect, Error> {
+    result.map(|answer| match answer {
+        Answer::Effect(effect) => *effect,
+        other => panic!("{other:?}"),
+    })
 }
 
 pub(super) fn checked(id: u64, duplicates: u32) -> PublishResult {
@@ -105,7 +113,7 @@ impl Rig {
             window_bytes_max,
         };
         rig.lead_again();
-        rig.command(Command::CreateChannel(channel("billing")));
+        rig.command(TopicChange::CreateChannel(channel("billing")));
         rig.settle();
         if !settings.is_empty() {
             rig.set(settings);
@@ -408,26 +416,29 @@ impl Rig {
 // === administrators ===
 
 impl Rig {
-    fn command(&mut self, command: Command) {
+    fn command(&mut self, command: TopicChange) {
         let answer = oneshot::channel().0;
-        self.request(ClientRequest::Command { command, answer });
+        self.request(ClientRequest::of_nsqd(command, answer));
     }
 
-    pub(super) fn start_change(&mut self, name: &str, change: ChannelChange) {
-        self.command(Command::Channel(channel(name), change));
+    pub(super) fn start_change(&mut self, name: &str, change: fn(nsquorum_protocol::ChannelName) -> TopicChange) {
+        self.command(change(channel(name)));
     }
 
     pub(super) fn empty(&mut self, name: &str) {
-        self.start_change(name, ChannelChange::Empty);
+        self.start_change(name, TopicChange::EmptyChannel);
         self.settle();
     }
 
     /// `path` is that of the HTTP API, with a query that lacks the topic.
     pub(super) fn start(&mut self, path: &str) -> oneshot::Receiver<OperationResult> {
-        let request: Request = format!("{path}&topic={}", topic()).parse().expect("a valid request");
-        self.promises.asked(&request.operation);
+        self.start_operation(earlier::parse(&format!("{path}&topic={}", topic())).expect("a valid request"))
+    }
+
+    pub(super) fn start_operation(&mut self, operation: Operation) -> oneshot::Receiver<OperationResult> {
+        self.promises.asked(&operation);
         let (answer, answered) = oneshot::channel();
-        self.request(ClientRequest::Operation { request, answer });
+        self.request(ClientRequest::Operation { operation, answer });
         answered
     }
 
@@ -435,6 +446,12 @@ impl Rig {
         let mut answer = self.start(path);
         self.settle();
         answer.try_recv().expect("answered")
+    }
+
+    pub(super) fn change(&mut self, change: TopicChange, options: ChangeOptions) -> Result<Effect, Error> {
+        let mut answer = self.start_operation(Operation::Change(change, options));
+        self.settle();
+        effect(answer.try_recv().expect("answered"))
     }
 
     pub(super) fn refusal(&mut self, path: &str) -> ErrorCode {
@@ -447,14 +464,14 @@ impl Rig {
     }
 
     pub(super) fn count(&mut self, path: &str) -> u64 {
-        let answer = self.operate(path).expect("carried out");
-        serde_json::from_slice::<Count>(&answer).expect("a count").count
+        effect(self.operate(path)).expect("carried out").count.expect("a count")
     }
 
     pub(super) fn peek(&mut self, query: &str) -> Vec<Message> {
-        let lines = self.operate(&format!("/messages?{query}")).expect("found");
-        let messages = serde_json::Deserializer::from_slice(&lines).into_iter::<Message>();
-        messages.collect::<Result<_, _>>().expect("lines of messages")
+        match self.operate(&format!("/messages?{query}")) {
+            Ok(Answer::Messages(messages)) => messages,
+            other => panic!("{other:?}"),
+        }
     }
 
     pub(super) fn peek_ids(&mut self, query: &str) -> Vec<u64> {

@@ -1,6 +1,7 @@
 //! Changes of settings among other proposals, and requests on their way to the leader.
 
 use nsquorum_api::ErrorCode;
+use nsquorum_api::TopicChange;
 use nsquorum_ids::{NodeIncarnation, Term};
 use nsquorum_topic::{KeyError, SessionId};
 use tokio::sync::oneshot::error::TryRecvError;
@@ -9,7 +10,6 @@ use super::rig::{DEDUP, Rig, checked};
 use crate::leader_proxy::ProxyOutput;
 use crate::publish::{PublishError, Receipt};
 use crate::subscription::SubscribeError;
-use crate::topic_input::ChannelChange;
 use crate::topic_leader::tests::group::OTHER;
 use crate::topic_task::RoleOutput;
 use crate::wire::{Association, Framed, FromLeader, ToLeader};
@@ -96,7 +96,7 @@ fn a_protected_topic_keeps_its_messages() {
     ] {
         assert_eq!(rig.refusal(path), ErrorCode::Protected, "{path}");
     }
-    rig.start_change("billing", ChannelChange::Delete);
+    rig.start_change("billing", TopicChange::DeleteChannel);
     rig.empty("billing");
     assert_eq!(rig.unfinished("billing"), [1]);
     rig.set("protect=off");

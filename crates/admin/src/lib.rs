@@ -1,0 +1,18 @@
+//! Administration over HTTP: changes, `/api/v1`, the console, the cluster's status and backups.
+//!
+//! Every route that changes a topic, a channel or the cluster is a parser into one
+//! [`Change`](nsquorum_api::Change). The module `change` checks its right, has the broker carry it out, and records its
+//! effect. This crate knows nothing of NSQ's clients, and decides nothing about a topic.
+
+mod admin;
+mod backup;
+mod change;
+mod console;
+mod older_routes;
+mod status;
+mod upgrade;
+mod v1;
+
+pub use admin::Admin;
+pub use backup::{Backups, Freeze};
+pub use older_routes::{ChangeRoute, channel_argument, nsqd_refusal, query, refusal, topic_argument};

@@ -1,0 +1,332 @@
+//! What administrators change, whichever route they use, and what comes of it.
+
+use std::fmt;
+use std::str::FromStr;
+
+use nsquorum_ids::NodeId;
+use nsquorum_protocol::{ChannelName, TopicName};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::answer::{SettingValues, TopicSettings};
+use crate::error::{Error, ErrorCode};
+use crate::position::{Id, Position};
+
+/// A change. Its right, its preview, its effect and its audit record all follow from this value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    /// Creates a topic unless it exists.
+    CreateTopic(TopicName),
+    /// What the topic's leader carries out.
+    Topic(TopicName, TopicChange),
+    /// Deletes a topic, also one that is known to have no leader.
+    ForceDeleteTopic(TopicName),
+    /// Gives a topic so many replicas, from 1 to [`REPLICAS_MAX`].
+    SetReplicas(TopicName, u8),
+    /// Moves one replica.
+    MoveReplica {
+        /// Of this topic.
+        topic: TopicName,
+        /// Where it is.
+        from: NodeId,
+        /// Where it should be.
+        to: NodeId,
+    },
+    /// Moves all topics off a node.
+    DrainNode(NodeId),
+    /// Takes a drain or a removal back.
+    UndrainNode(NodeId),
+    /// Drains a node, and then removes it for good.
+    RemoveNode(NodeId),
+}
+
+/// The most replicas of one topic.
+pub const REPLICAS_MAX: u8 = 9;
+
+/// A change of a topic's state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TopicChange {
+    /// Stops the flow from the topic to its channels.
+    PauseTopic,
+    /// Lets it go on.
+    UnpauseTopic,
+    /// Drops the messages that no channel has yet.
+    EmptyTopic,
+    /// Deletes the topic with all channels.
+    DeleteTopic,
+    /// Lets the messages of a topic without channels stop waiting for one, if all of them are kept. They then expire
+    /// with `keep`.
+    Release,
+    /// Changes settings, and creates the topic or channel if it is missing.
+    Configure {
+        /// The channel; `None` for the topic.
+        channel: Option<ChannelName>,
+        /// Names and values. An empty value removes a setting.
+        settings: Vec<(String, String)>,
+        /// Changes a key rule, or shortens the dedup window, although keys are in use.
+        force: bool,
+    },
+    /// Creates a channel unless it exists.
+    CreateChannel(ChannelName),
+    /// Stops a channel's deliveries.
+    PauseChannel(ChannelName),
+    /// Lets them go on.
+    UnpauseChannel(ChannelName),
+    /// Drops a channel's messages as nsqd does, also those that consumers hold.
+    EmptyChannel(ChannelName),
+    /// Drops a channel's waiting and deferred messages.
+    DropWaiting(ChannelName),
+    /// Deletes a channel with all its messages, and disconnects its consumers.
+    DeleteChannel(ChannelName),
+    /// Makes a channel anew at a kept message.
+    Seek {
+        /// The channel.
+        channel: ChannelName,
+        /// Where it begins.
+        to: Position,
+        /// Whether unfinished messages before that may be dropped.
+        may_drop: bool,
+    },
+    /// Finishes a message that no consumer holds.
+    Finish(ChannelName, Id),
+    /// Tries dead letters again.
+    Redrive(ChannelName, Selection),
+    /// Finishes dead letters.
+    Discard(ChannelName, Selection),
+}
+
+/// Which dead letters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Selection {
+    /// All that no consumer of the view holds.
+    All,
+    /// The oldest so many of those.
+    First(u64),
+    /// This one.
+    One(Id),
+}
+
+/// How a [`Change`] is carried out.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ChangeOptions {
+    /// Stops before anything is changed.
+    pub dry_run: bool,
+    /// From a dry run.
+    pub as_of: Option<Bound>,
+    /// nsqadmin may have sent it, and then sends the same to every node.
+    pub from_nsq_route: bool,
+    /// Of all requests with this id at most one takes effect.
+    pub request: Option<u64>,
+}
+
+/// Keeps a change to what its dry run has shown.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Bound {
+    /// The topic's Raft group; 0 if there was no such topic.
+    pub group: u64,
+    /// The channel's incarnation; 0 if there was no such channel.
+    pub channel: u64,
+    /// Where the counted messages end: an id for a seek or the emptying of a topic, else a number of the log. For
+    /// settings it is 0 if they gave nothing up.
+    pub end: u64,
+    /// How many messages had ever died in the channel.
+    pub deaths: u64,
+    /// Names the messages that the leader has left out because they were held or dead; 0 if there were none.
+    pub spared: u64,
+}
+
+/// What a change did, or would do. Fields that say nothing are left out.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub struct Effect {
+    /// Unfinished messages that it acts on, once for each channel. Of a seek: those that the channel then has.
+    #[serde(skip_serializing_if = "is_default")]
+    pub count: Option<u64>,
+    /// None of them has a lower id. Of a seek: where the channel begins.
+    #[serde(skip_serializing_if = "is_default")]
+    pub first_id: Option<Id>,
+    /// None of them has a higher id.
+    #[serde(skip_serializing_if = "is_default")]
+    pub last_id: Option<Id>,
+    /// Unfinished messages that a seek drops.
+    #[serde(skip_serializing_if = "is_default")]
+    pub dropped: u64,
+    /// At most so many messages of the kept log are lost.
+    #[serde(skip_serializing_if = "is_default")]
+    pub kept: u64,
+    /// At most so many dedup keys are forgotten.
+    #[serde(skip_serializing_if = "is_default")]
+    pub keys: u64,
+    /// Consumers of the topic or channel.
+    #[serde(skip_serializing_if = "is_default")]
+    pub consumers: u64,
+    /// Topics that are left with fewer replicas, because too few nodes stay.
+    #[serde(skip_serializing_if = "is_default")]
+    pub thinned_topics: u64,
+    /// The settings that it sets.
+    #[serde(skip_serializing_if = "is_default")]
+    #[schema(value_type = std::collections::BTreeMap<String, Option<String>>)]
+    pub values: SettingValues,
+    /// What they were before.
+    #[serde(skip_serializing_if = "is_default")]
+    #[schema(value_type = std::collections::BTreeMap<String, Option<String>>)]
+    pub previous: SettingValues,
+    /// Nothing was done: nsqadmin has sent the same to another node, or means this node alone.
+    #[serde(skip_serializing_if = "is_default")]
+    pub skipped: bool,
+    /// The topic's leader has not checked this dry run, because the cluster is being upgraded.
+    #[serde(skip_serializing_if = "is_default")]
+    pub estimated: bool,
+    /// All settings after a change of settings.
+    #[serde(skip)]
+    pub settings: Option<TopicSettings>,
+    /// For the real change.
+    #[serde(skip)]
+    pub as_of: Option<Bound>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+impl Change {
+    /// The topic that it is about.
+    pub const fn topic(&self) -> Option<&TopicName> {
+        match self {
+            Self::CreateTopic(topic)
+            | Self::Topic(topic, _)
+            | Self::ForceDeleteTopic(topic)
+            | Self::SetReplicas(topic, _)
+            | Self::MoveReplica { topic, .. } => Some(topic),
+            Self::DrainNode(_) | Self::UndrainNode(_) | Self::RemoveNode(_) => None,
+        }
+    }
+}
+
+impl TopicChange {
+    /// The channel that it is about.
+    pub const fn channel(&self) -> Option<&ChannelName> {
+        match self {
+            Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic | Self::Release => None,
+            Self::Configure { channel, .. } => channel.as_ref(),
+            Self::CreateChannel(channel)
+            | Self::PauseChannel(channel)
+            | Self::UnpauseChannel(channel)
+            | Self::EmptyChannel(channel)
+            | Self::DropWaiting(channel)
+            | Self::DeleteChannel(channel)
+            | Self::Seek { channel, .. }
+            | Self::Finish(channel, _)
+            | Self::Redrive(channel, _)
+            | Self::Discard(channel, _) => Some(channel),
+        }
+    }
+
+    /// Whether it can lose or move messages. The other changes ignore a [`Bound`].
+    pub const fn takes_bound(&self) -> bool {
+        !matches!(
+            self,
+            Self::PauseTopic
+                | Self::UnpauseTopic
+                | Self::CreateChannel(_)
+                | Self::PauseChannel(_)
+                | Self::UnpauseChannel(_)
+                | Self::Configure { channel: Some(_), .. }
+        )
+    }
+
+    /// Whether nsqd has it too. Every release can carry those out.
+    pub const fn is_of_nsqd(&self) -> bool {
+        matches!(
+            self,
+            Self::PauseTopic
+                | Self::UnpauseTopic
+                | Self::EmptyTopic
+                | Self::DeleteTopic
+                | Self::CreateChannel(_)
+                | Self::PauseChannel(_)
+                | Self::UnpauseChannel(_)
+                | Self::EmptyChannel(_)
+                | Self::DeleteChannel(_)
+        )
+    }
+}
+
+impl Selection {
+    /// By the fields that requests have for it.
+    pub fn of(id: Option<Id>, count: Option<u64>) -> Result<Self, Error> {
+        match (id, count) {
+            (None, None) => Ok(Self::All),
+            (Some(id), None) => Ok(Self::One(id)),
+            (None, Some(count)) => Ok(Self::First(count)),
+            (Some(_), Some(_)) => Err(ErrorCode::InvalidRequest.because("id and count exclude each other")),
+        }
+    }
+
+    /// Those fields.
+    pub const fn id_and_count(self) -> (Option<Id>, Option<u64>) {
+        match self {
+            Self::All => (None, None),
+            Self::First(count) => (None, Some(count)),
+            Self::One(id) => (Some(id), None),
+        }
+    }
+}
+
+impl ChangeOptions {
+    /// Those of nsqd's own routes.
+    pub const OF_NSQD: Self = Self {
+        dry_run: false,
+        as_of: None,
+        from_nsq_route: true,
+        request: None,
+    };
+}
+
+impl Bound {
+    /// Refuses a change whose topic or channel is not the one of this bound.
+    pub fn check_subject(&self, present: &Self) -> Result<(), Error> {
+        match (self.group == 0 || self.group == present.group) && self.channel == present.channel {
+            true => Ok(()),
+            false => Err(ErrorCode::Changed.because("it was made anew since the preview")),
+        }
+    }
+}
+
+impl fmt::Display for Bound {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{}.{}.{}.{}.{}",
+            self.group, self.channel, self.end, self.deaths, self.spared
+        )
+    }
+}
+
+impl FromStr for Bound {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self, Error> {
+        let numbers: Option<Vec<u64>> = text.splitn(5, '.').map(|number| number.parse().ok()).collect();
+        match numbers.as_deref() {
+            Some(&[group, channel, end, deaths, spared]) => Ok(Self {
+                group,
+                channel,
+                end,
+                deaths,
+                spared,
+            }),
+            _ => Err(ErrorCode::Changed.because("as_of is not from a preview of this release")),
+        }
+    }
+}
+
+/// For people: `count=37 first_id=…`.
+impl fmt::Display for Effect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let fields = serde_json::to_value(self).map_err(|_| fmt::Error)?;
+        let fields = fields.as_object().into_iter().flatten();
+        let fields = fields.map(|(name, value)| format!("{name}={}", value.to_string().trim_matches('"')));
+        f.write_str(&fields.collect::<Vec<_>>().join(" "))
+    }
+}

@@ -1,0 +1,30 @@
+//! Why a channel cannot be created, whether a consumer or an administrator asks.
+
+use nsquorum_protocol::ChannelName;
+use nsquorum_topic::TopicState;
+
+use crate::topic_context::TopicContext;
+
+/// A topic's first channel takes all messages that wait, and an ephemeral one drops them when it ends.
+pub(super) fn protection_refusal(name: &ChannelName, state: &TopicState) -> Option<&'static str> {
+    let would_drop = name.is_ephemeral() && state.channels().len() == 0 && state.settings().is_protected();
+    would_drop.then_some("the topic is protected and has no channel, so an ephemeral one would drop its messages")
+}
+
+/// `coming` channels are being created already.
+pub(super) fn limit_refusal(state: &TopicState, coming: usize, context: &TopicContext) -> Option<String> {
+    let settings = &context.settings;
+    let (of_topic, of_node) = (settings.limits.channels_max, settings.limits.node_channels_max);
+    let (limit, what) = if state.channels().len() + coming >= of_topic {
+        (
+            "topic",
+            format!("channels for {} exceed limit of {of_topic}", settings.name),
+        )
+    } else if context.node_channels + coming >= of_node {
+        ("node", format!("channels for all topics exceed limit of {of_node}"))
+    } else {
+        return None;
+    };
+    metrics::counter!("nsquorum_channels_refused_total", "limit" => limit).increment(1);
+    Some(what)
+}

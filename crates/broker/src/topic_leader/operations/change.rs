@@ -1,0 +1,259 @@
+//! Carries a change out. A dry run takes the same steps, and stops before it proposes.
+
+use nsquorum_api::{Bound, ChangeOptions, Effect, Error, ErrorCode, Position, TopicChange};
+use nsquorum_ids::NodeId;
+use nsquorum_topic::{Decision, Event, Executed, Impact, RequestMark, Seq};
+use tokio::sync::oneshot;
+
+use super::plan::{Plan, outdated, plan};
+use super::search::Search;
+use super::step::{Leader, Next};
+use super::sweep::Sweep;
+use crate::operation::{Answer, values};
+use crate::refusals::{explained, no_channel, unavailable};
+use crate::repeated_actions::{click_of, is_repeated};
+use crate::topic_leader::batch_content::CommandResult;
+use crate::topic_leader::reader::Reader;
+use crate::topic_leader::served_topic::ServedTopic;
+
+#[derive(Debug)]
+pub(super) struct RunningChange {
+    pub(super) change: TopicChange,
+    options: ChangeOptions,
+    mark: RequestMark,
+    /// What is left to do.
+    rest: Plan,
+    /// As foreseen, until apply has told.
+    impact: Impact,
+    /// What only the state before the change tells.
+    effect: Effect,
+}
+
+impl RunningChange {
+    /// `node` was asked for it.
+    pub(super) fn new(change: TopicChange, options: ChangeOptions, node: NodeId) -> Self {
+        let click = click_of(&change)
+            .filter(|_| options.from_nsq_route)
+            .unwrap_or_default()
+            .into();
+        Self {
+            change,
+            options,
+            mark: RequestMark {
+                id: options.request.unwrap_or_default(),
+                node,
+                is_complete: true,
+                click,
+            },
+            rest: Plan::Nothing,
+            impact: Impact::default(),
+            effect: Effect::default(),
+        }
+    }
+
+    pub(super) fn search(&mut self) -> Option<&mut Search> {
+        match &mut self.rest {
+            Plan::Search(search) => Some(search),
+            _ => None,
+        }
+    }
+
+    /// The steps before the first event.
+    pub(super) fn begin(&mut self, reader: Reader, leader: &mut Leader<'_>) -> Result<Next, Error> {
+        if let Some(answer) = self.answer_repetition(leader) {
+            return answer;
+        }
+        if !leader.has_claims && !self.change.is_of_nsqd() {
+            return Ok(Next::Claims);
+        }
+        if let (Plan::Search(search), TopicChange::Seek { to, .. }) = (&mut self.rest, &mut self.change) {
+            if let Some(next) = search.step(reader, leader.topic, leader.now)? {
+                return Ok(next);
+            }
+            let target = search.seek_target(&leader.topic.state);
+            *to = Position::Id(leader.id(target.map_err(|why| explained(&why, &leader.context.ids))?));
+            self.rest = Plan::Nothing;
+        }
+        let channel = self.change.channel().and_then(|name| leader.source_of(name));
+        let mut bound = Bound {
+            group: leader.context.group.get(),
+            channel: channel.map_or(0, |channel| channel.incarnation().get()),
+            ..Bound::default()
+        };
+        let plan = plan(&self.change, self.options.as_of, leader)?;
+        self.options.as_of.unwrap_or(bound).check_subject(&bound)?;
+        match &plan {
+            Plan::Event(event) => bound.end = self.foresee(event, leader)?,
+            Plan::Sweep(sweep) if self.options.dry_run => self.impact = sweep.foresee(&mut bound, leader),
+            Plan::Nothing | Plan::Sweep(_) | Plan::Search(_) => {}
+        }
+        self.effect.as_of = self.options.as_of.or(Some(bound));
+        self.effect.consumers = self.consumers(leader.topic);
+        match plan {
+            Plan::Search(_) => {
+                self.rest = plan;
+                Ok(Next::Yield)
+            }
+            _ if self.options.dry_run => Ok(self.answer(leader)),
+            Plan::Nothing => Ok(self.answer(leader)),
+            Plan::Event(event) => Ok(self.propose(event, leader)),
+            Plan::Sweep(sweep) => self.sweep_on(sweep, leader),
+        }
+    }
+
+    /// The step after an event.
+    pub(super) fn applied(&mut self, applied: CommandResult, leader: &mut Leader<'_>) -> Result<Next, Error> {
+        if let Some(Decision::Sought(target)) = applied.map_err(|error| self.against_bound(error))? {
+            self.impact.first = target;
+        }
+        if self.options.request.is_some() {
+            // An ephemeral channel may have ended just before the event.
+            self.impact = self.executed(leader.topic).ok_or_else(no_channel)?.impact;
+        }
+        match std::mem::replace(&mut self.rest, Plan::Nothing) {
+            Plan::Sweep(sweep) if !self.mark.is_complete => self.sweep_on(sweep, leader),
+            _ => Ok(self.answer(leader)),
+        }
+    }
+
+    fn executed<'a>(&self, topic: &'a ServedTopic) -> Option<&'a Executed> {
+        topic.state.requests().get(self.options.request?)
+    }
+
+    /// For a request that has taken effect already, or whose click in nsqadmin has.
+    fn answer_repetition(&mut self, leader: &Leader<'_>) -> Option<Result<Next, Error>> {
+        let (topic, now) = (&*leader.topic, leader.topic.clock(leader.now));
+        if let Some(Executed { mark, impact, .. }) = self.executed(topic) {
+            self.impact = *impact;
+            return Some(match mark.is_complete {
+                true => Ok(self.answer(leader)),
+                false => Err(unavailable(format!(
+                    "a change of leader has stopped it after {} messages",
+                    impact.messages
+                ))),
+            });
+        }
+        let known = [topic.state.requests(), &topic.unlogged_requests];
+        known
+            .iter()
+            .any(|executed| is_repeated(&self.mark, executed, now))
+            .then(|| {
+                let (topic, click) = (&leader.context.settings.name, &*self.mark.click);
+                tracing::info!(%topic, click, "not done again: another node has just asked for the same");
+                metrics::counter!("nsquorum_actions_skipped_total", "why" => "repeated").increment(1);
+                self.effect.skipped = true;
+                Ok(self.answer(leader))
+            })
+    }
+
+    /// Asks the state what the event would do. Returns the end for the change's [`Bound`].
+    fn foresee(&mut self, event: &Event, leader: &Leader<'_>) -> Result<u64, Error> {
+        let state = &leader.topic.state;
+        let impact = state.impact_of(event, leader.topic.clock(leader.now));
+        let impact = impact.map_err(|why| self.against_bound(explained(&why, &leader.context.ids)))?;
+        self.impact = self.impact.followed_by(impact);
+        Ok(match event {
+            Event::Seek { .. } => leader.id(impact.first).0,
+            Event::Configure { channel, changes, .. } => {
+                let loses = impact.kept > 0 || impact.keys > 0;
+                if loses && self.options.as_of.is_some_and(|bound| bound.end == 0) {
+                    return Err(outdated());
+                }
+                self.effect.values = values(changes);
+                self.effect.previous = match channel {
+                    Some(name) => values(&state.rules_for(name).shown()),
+                    None => values(&state.settings().all()),
+                };
+                self.effect
+                    .previous
+                    .retain(|name, _| self.effect.values.contains_key(name));
+                loses.into()
+            }
+            _ => leader.id(state.next_seq()).0,
+        })
+    }
+
+    /// The target of a previewed seek was kept, or was the end.
+    fn against_bound(&self, error: Error) -> Error {
+        if error.code == ErrorCode::NotKept && self.options.as_of.is_some() {
+            outdated()
+        } else {
+            error
+        }
+    }
+
+    fn consumers(&self, topic: &ServedTopic) -> u64 {
+        let channels = topic.channels.iter().map(|(_, served)| served);
+        let named = channels.filter(|served| self.change.channel().is_none_or(|name| *name == served.name));
+        named.map(|served| served.consumers.iter().count() as u64).sum()
+    }
+
+    fn sweep_on(&mut self, mut sweep: Sweep, leader: &mut Leader<'_>) -> Result<Next, Error> {
+        let Some((event, is_last)) = sweep.next(leader) else {
+            return Ok(self.answer(leader));
+        };
+        self.foresee(&event, leader)?;
+        (self.rest, self.mark.is_complete) = (Plan::Sweep(sweep), is_last);
+        Ok(self.propose(event, leader))
+    }
+
+    fn propose(&self, event: Event, leader: &mut Leader<'_>) -> Next {
+        withhold(&event, leader.topic);
+        let is_logged = leader.context.feature_level >= Event::REQUESTS_LEVEL;
+        if !is_logged {
+            let now = leader.topic.clock(leader.now);
+            leader
+                .topic
+                .unlogged_requests
+                .record(self.mark.clone(), now, self.impact);
+        }
+        let (answer, applied) = oneshot::channel();
+        leader
+            .pipeline
+            .marked_command(event, is_logged.then(|| self.mark.clone()), Some(answer));
+        Next::Apply(applied)
+    }
+
+    fn answer(&mut self, leader: &Leader<'_>) -> Next {
+        let Impact {
+            messages,
+            dropped,
+            kept,
+            keys,
+            first,
+            end,
+        } = self.impact;
+        let is_of_settings = matches!(self.change, TopicChange::Configure { .. });
+        let has_first = messages > 0 || matches!(self.change, TopicChange::Seek { .. });
+        Next::Answer(Answer::Effect(Box::new(Effect {
+            count: (!is_of_settings).then_some(messages),
+            first_id: has_first.then(|| leader.id(first)),
+            last_id: (messages > 0).then(|| leader.id(Seq::new(end.get().saturating_sub(1)))),
+            dropped,
+            kept,
+            keys,
+            settings: (is_of_settings && !self.options.dry_run).then(|| leader.settings(self.change.channel())),
+            ..std::mem::take(&mut self.effect)
+        })))
+    }
+}
+
+/// Takes the event's messages out of their queues, so that none is delivered before the event is applied.
+fn withhold(event: &Event, ServedTopic { state, channels, .. }: &mut ServedTopic) {
+    let (Event::Finish { channel, ranges } | Event::Redrive { channel, ranges }) = event else {
+        return;
+    };
+    let own = matches!(event, Event::Finish { .. }).then_some(*channel);
+    let view = state
+        .channel(*channel)
+        .and_then(|channel| state.channel(channel.view()?));
+    let numbers = ranges.iter().flat_map(|range| range.first().get()..=range.last().get());
+    for seq in numbers.map(Seq::new) {
+        let dead_in = view
+            .filter(|view| !view.is_finished(seq))
+            .map(|view| view.incarnation());
+        for place in own.into_iter().chain(dead_in) {
+            channels.get_mut(place).map(|served| served.queue.take_away(seq, state));
+        }
+    }
+}

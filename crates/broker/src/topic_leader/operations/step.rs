@@ -1,0 +1,70 @@
+//! What a step of a request is given, and how it ends.
+
+use nsquorum_api::{Id, TopicSettings};
+use nsquorum_environment::Monotonic;
+use nsquorum_protocol::ChannelName;
+use nsquorum_topic::{Channel, Seq};
+use tokio::sync::oneshot;
+
+use crate::operation::{Answer, values};
+use crate::topic_context::TopicContext;
+use crate::topic_leader::batch_content::CommandResult;
+use crate::topic_leader::pipeline::Pipeline;
+use crate::topic_leader::reader::ReaderJob;
+use crate::topic_leader::served_topic::ServedTopic;
+
+/// The parts of a leader that requests use.
+#[derive(Debug)]
+pub(in crate::topic_leader) struct Leader<'a> {
+    pub(in crate::topic_leader) topic: &'a mut ServedTopic,
+    pub(in crate::topic_leader) pipeline: &'a mut Pipeline,
+    pub(in crate::topic_leader) context: &'a TopicContext,
+    /// Before all claims are here, messages that consumers hold look as if they were waiting.
+    pub(in crate::topic_leader) has_claims: bool,
+    pub(in crate::topic_leader) now: Monotonic,
+}
+
+/// What a request needs next.
+#[derive(Debug)]
+pub(super) enum Next {
+    Apply(oneshot::Receiver<CommandResult>),
+    Read(ReaderJob),
+    Claims,
+    /// Another step, after other work has had its turn.
+    Yield,
+    Answer(Answer),
+}
+
+impl Leader<'_> {
+    pub(super) fn id(&self, seq: Seq) -> Id {
+        Id(self.context.ids.of(seq))
+    }
+
+    /// The channel of this name; for a view, the channel whose dead letters it shows.
+    pub(super) fn source_of(&self, name: &ChannelName) -> Option<&Channel> {
+        let state = &self.topic.state;
+        let named = state.channel_by_name(name)?;
+        named.as_view().map_or(Some(named), |dead| state.channel(dead.source()))
+    }
+
+    /// Of the topic, and of one channel or all.
+    pub(super) fn settings(&self, only: Option<&ChannelName>) -> TopicSettings {
+        let state = &self.topic.state;
+        let row = |name: &ChannelName, channel: &Channel| (name.to_string(), values(&channel.rules().shown()));
+        let all = state.channels().filter(|channel| channel.takes_settings());
+        let oldest = Some(state.kept_from()).filter(|oldest| *oldest < state.next_seq());
+        TopicSettings {
+            topic: self.context.settings.name.to_string(),
+            settings: values(&state.settings().all()),
+            channels: match only {
+                Some(name) => self
+                    .source_of(name)
+                    .map(|channel| row(name, channel))
+                    .into_iter()
+                    .collect(),
+                None => all.map(|channel| row(channel.name(), channel)).collect(),
+            },
+            oldest_kept_id: oldest.map(|oldest| self.id(oldest)),
+        }
+    }
+}

@@ -1,0 +1,299 @@
+//! Administrators' requests and their answers.
+
+use nsquorum_api::{
+    Bound, ChangeOptions, Death, Effect, Error, ErrorCode, Id, MESSAGES_MAX, Message, MessageState, Peek, Position,
+    Read, Selection, SettingValues, Timestamp, TopicChange, TopicSettings,
+};
+
+use super::WireError;
+use super::messages::change::Kind;
+use super::messages::position::Place;
+use super::messages::question::Asked;
+use super::messages::reply::Reply;
+use super::messages::{self, Nothing};
+use super::parts::channel_name;
+use crate::operation::{Answer, Operation, OperationResult};
+
+pub(super) fn operation_to_wire(operation: &Operation) -> Asked {
+    match operation {
+        Operation::Barrier => Asked::Barrier(Nothing {}),
+        Operation::Read(Read::Settings) => Asked::Settings(Nothing {}),
+        Operation::Read(Read::Messages(peek)) => Asked::Peek(messages::Peek {
+            channel: peek.channel.as_ref().map(ToString::to_string),
+            state: peek.state.map(|state| state.to_string()),
+            from: Some(position_to_wire(peek.from)),
+            id: peek.id.map(|id| id.0),
+            dedup_key: peek.dedup_key.clone().map(Into::into),
+            count: peek.count,
+        }),
+        Operation::Change(change, options) => Asked::Change(messages::Change {
+            request: options.request,
+            dry_run: options.dry_run,
+            from_nsq_route: options.from_nsq_route,
+            as_of: options.as_of.map(bound_to_wire),
+            channel: change.channel().map(ToString::to_string),
+            kind: Some(kind_to_wire(change.clone())),
+        }),
+    }
+}
+
+fn kind_to_wire(change: TopicChange) -> Kind {
+    let selected = |(id, count): (Option<Id>, _)| messages::Selection {
+        id: id.map(|id| id.0),
+        count,
+    };
+    match change {
+        TopicChange::CreateChannel(_) => Kind::Create(Nothing {}),
+        TopicChange::PauseTopic | TopicChange::PauseChannel(_) => Kind::Pause(true),
+        TopicChange::UnpauseTopic | TopicChange::UnpauseChannel(_) => Kind::Pause(false),
+        TopicChange::EmptyTopic | TopicChange::EmptyChannel(_) => Kind::Empty(Nothing {}),
+        TopicChange::DropWaiting(_) => Kind::DropWaiting(Nothing {}),
+        TopicChange::DeleteTopic | TopicChange::DeleteChannel(_) => Kind::Delete(Nothing {}),
+        TopicChange::Release => Kind::Release(Nothing {}),
+        TopicChange::Configure { settings, force, .. } => {
+            let settings = values_to_wire(settings.into_iter().map(|(name, value)| (name, Some(value))));
+            Kind::Configure(messages::Configure { settings, force })
+        }
+        TopicChange::Seek { to, may_drop, .. } => Kind::Seek(messages::Seek {
+            to: Some(position_to_wire(to)),
+            may_drop,
+        }),
+        TopicChange::Finish(_, id) => Kind::Finish(id.0),
+        TopicChange::Redrive(_, selection) => Kind::Redrive(selected(selection.id_and_count())),
+        TopicChange::Discard(_, selection) => Kind::Discard(selected(selection.id_and_count())),
+    }
+}
+
+pub(super) fn change_from_wire(wire: messages::Change) -> Result<Operation, WireError> {
+    let selection =
+        |of: messages::Selection| Selection::of(of.id.map(Id), of.count).map_err(|_| WireError::Value("selection"));
+    let channel = wire.channel.as_deref().map(channel_name).transpose()?;
+    let change = match (wire.kind.ok_or(WireError::Missing("change"))?, channel) {
+        (Kind::Pause(true), channel) => channel.map_or(TopicChange::PauseTopic, TopicChange::PauseChannel),
+        (Kind::Pause(false), channel) => channel.map_or(TopicChange::UnpauseTopic, TopicChange::UnpauseChannel),
+        (Kind::Empty(_), channel) => channel.map_or(TopicChange::EmptyTopic, TopicChange::EmptyChannel),
+        (Kind::Delete(_), channel) => channel.map_or(TopicChange::DeleteTopic, TopicChange::DeleteChannel),
+        (Kind::Release(_), _) => TopicChange::Release,
+        (Kind::Configure(messages::Configure { settings, force }), channel) => {
+            let settings = settings
+                .into_iter()
+                .map(|set| (set.name, set.value.unwrap_or_default()))
+                .collect();
+            TopicChange::Configure {
+                channel,
+                settings,
+                force,
+            }
+        }
+        (_, None) => return Err(WireError::Missing("channel")),
+        (Kind::Create(_), Some(channel)) => TopicChange::CreateChannel(channel),
+        (Kind::DropWaiting(_), Some(channel)) => TopicChange::DropWaiting(channel),
+        (Kind::Seek(seek), Some(channel)) => TopicChange::Seek {
+            channel,
+            to: position_from_wire(seek.to),
+            may_drop: seek.may_drop,
+        },
+        (Kind::Finish(id), Some(channel)) => TopicChange::Finish(channel, Id(id)),
+        (Kind::Redrive(selected), Some(channel)) => TopicChange::Redrive(channel, selection(selected)?),
+        (Kind::Discard(selected), Some(channel)) => TopicChange::Discard(channel, selection(selected)?),
+    };
+    let options = ChangeOptions {
+        dry_run: wire.dry_run,
+        as_of: wire.as_of.map(bound_from_wire),
+        from_nsq_route: wire.from_nsq_route,
+        request: wire.request,
+    };
+    Ok(Operation::Change(change, options))
+}
+
+pub(super) fn peek_from_wire(peek: messages::Peek) -> Result<Peek, WireError> {
+    Ok(Peek {
+        channel: peek.channel.as_deref().map(channel_name).transpose()?,
+        state: state_from_wire(peek.state)?,
+        from: position_from_wire(peek.from),
+        id: peek.id.map(Id),
+        dedup_key: peek.dedup_key.map(Into::into),
+        count: peek.count.clamp(1, MESSAGES_MAX),
+    })
+}
+
+pub(super) fn result_to_wire(result: OperationResult) -> Reply {
+    match result {
+        Ok(Answer::Barrier) => Reply::Barrier(Nothing {}),
+        Ok(Answer::Settings(settings)) => Reply::Settings(settings_to_wire(settings)),
+        Ok(Answer::Messages(found)) => Reply::Messages(messages::PeekedMessages {
+            messages: found.into_iter().map(message_to_wire).collect(),
+        }),
+        Ok(Answer::Effect(effect)) => Reply::Effect(Box::new(messages::Effect {
+            count: effect.count,
+            first_id: effect.first_id.map(|id| id.0),
+            last_id: effect.last_id.map(|id| id.0),
+            dropped: effect.dropped,
+            kept: effect.kept,
+            keys: effect.keys,
+            consumers: effect.consumers,
+            values: values_to_wire(effect.values),
+            previous: values_to_wire(effect.previous),
+            skipped: effect.skipped,
+            settings: effect.settings.map(settings_to_wire),
+            as_of: effect.as_of.map(bound_to_wire),
+        })),
+        Err(Error { code, detail, id }) => Reply::Refusal(messages::Refusal {
+            code: code.to_string(),
+            detail,
+            id: id.map(|id| id.0),
+        }),
+    }
+}
+
+pub(super) fn result_from_wire(reply: Reply) -> Result<OperationResult, WireError> {
+    Ok(match reply {
+        Reply::Barrier(_) => Ok(Answer::Barrier),
+        Reply::Settings(settings) => Ok(Answer::Settings(settings_from_wire(settings))),
+        Reply::Messages(found) => Ok(Answer::Messages(
+            found
+                .messages
+                .into_iter()
+                .map(message_from_wire)
+                .collect::<Result<_, _>>()?,
+        )),
+        Reply::Effect(effect) => Ok(Answer::Effect(Box::new(Effect {
+            count: effect.count,
+            first_id: effect.first_id.map(Id),
+            last_id: effect.last_id.map(Id),
+            dropped: effect.dropped,
+            kept: effect.kept,
+            keys: effect.keys,
+            consumers: effect.consumers,
+            values: values_from_wire(effect.values),
+            previous: values_from_wire(effect.previous),
+            skipped: effect.skipped,
+            settings: effect.settings.map(settings_from_wire),
+            as_of: effect.as_of.map(bound_from_wire),
+            ..Effect::default()
+        }))),
+        Reply::Refusal(messages::Refusal { code, detail, id }) => Err(Error {
+            code: code.parse().unwrap_or(ErrorCode::Other),
+            detail,
+            id: id.map(Id),
+        }),
+        _ => return Err(WireError::Value("reply")),
+    })
+}
+
+const fn position_to_wire(position: Position) -> messages::Position {
+    let place = match position {
+        Position::Begin => None,
+        Position::End => Some(Place::End(Nothing {})),
+        Position::Id(id) => Some(Place::Id(id.0)),
+        Position::Time(time) => Some(Place::Time(time.0)),
+    };
+    messages::Position { place }
+}
+
+fn position_from_wire(position: Option<messages::Position>) -> Position {
+    match position.and_then(|position| position.place) {
+        None => Position::Begin,
+        Some(Place::End(_)) => Position::End,
+        Some(Place::Id(id)) => Position::Id(Id(id)),
+        Some(Place::Time(time)) => Position::Time(Timestamp(time)),
+    }
+}
+
+const fn bound_to_wire(bound: Bound) -> messages::Bound {
+    messages::Bound {
+        group: bound.group,
+        channel: bound.channel,
+        end: bound.end,
+        deaths: bound.deaths,
+        spared: bound.spared,
+    }
+}
+
+const fn bound_from_wire(bound: messages::Bound) -> Bound {
+    Bound {
+        group: bound.group,
+        channel: bound.channel,
+        end: bound.end,
+        deaths: bound.deaths,
+        spared: bound.spared,
+    }
+}
+
+fn state_from_wire(state: Option<String>) -> Result<Option<MessageState>, WireError> {
+    state
+        .map(|state| state.parse().map_err(|_| WireError::Value("state")))
+        .transpose()
+}
+
+fn values_to_wire(values: impl IntoIterator<Item = (String, Option<String>)>) -> Vec<messages::Setting> {
+    values
+        .into_iter()
+        .map(|(name, value)| messages::Setting { name, value })
+        .collect()
+}
+
+fn values_from_wire(values: Vec<messages::Setting>) -> SettingValues {
+    values.into_iter().map(|set| (set.name, set.value)).collect()
+}
+
+fn settings_to_wire(all: TopicSettings) -> messages::TopicSettings {
+    let row = |(channel, values)| messages::ChannelSettings {
+        channel,
+        settings: values_to_wire(values),
+    };
+    messages::TopicSettings {
+        topic: all.topic,
+        settings: values_to_wire(all.settings),
+        channels: all.channels.into_iter().map(row).collect(),
+        oldest_kept_id: all.oldest_kept_id.map(|id| id.0),
+    }
+}
+
+fn settings_from_wire(all: messages::TopicSettings) -> TopicSettings {
+    let row = |row: messages::ChannelSettings| (row.channel, values_from_wire(row.settings));
+    TopicSettings {
+        topic: all.topic,
+        settings: values_from_wire(all.settings),
+        channels: all.channels.into_iter().map(row).collect(),
+        oldest_kept_id: all.oldest_kept_id.map(Id),
+    }
+}
+
+fn message_to_wire(message: Message) -> messages::PeekedMessage {
+    messages::PeekedMessage {
+        id: message.id.0,
+        timestamp: message.timestamp.0,
+        dedup_key: message.dedup_key,
+        order_key: message.order_key,
+        state: message.state.map(|state| state.to_string()),
+        attempts: message.attempts.map(u32::from),
+        death: message.death.map(|death| messages::Death {
+            cause: death.cause,
+            consumer: death.consumer,
+            time: death.time.0,
+        }),
+        parked: message.parked,
+        size: message.size,
+        body: message.body.into(),
+    }
+}
+
+fn message_from_wire(message: messages::PeekedMessage) -> Result<Message, WireError> {
+    Ok(Message {
+        id: Id(message.id),
+        timestamp: Timestamp(message.timestamp),
+        dedup_key: message.dedup_key,
+        order_key: message.order_key,
+        state: state_from_wire(message.state)?,
+        attempts: message.attempts.map(|count| count.try_into().unwrap_or(u16::MAX)),
+        death: message.death.map(|death| Death {
+            cause: death.cause,
+            consumer: death.consumer,
+            time: Timestamp(death.time),
+        }),
+        parked: message.parked,
+        size: message.size,
+        body: message.body.into(),
+    })
+}

@@ -1,0 +1,110 @@
+//! Changes through followers, with lost replies and lost leaders.
+
+use nsquorum_api::{Change, ChangeOptions, ErrorCode, TopicChange};
+use nsquorum_ids::GroupId;
+use nsquorum_links::{Lane, Service};
+
+use super::cluster::{NODES, name, topic};
+use super::guarantees::configured;
+
+fn on_topic(change: TopicChange) -> Change {
+    Change::Topic(topic(), change)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_nsqds_routes_take_a_second_deletion_for_a_repetition() {
+    let (cluster, ..) = configured("protect=off").await;
+    for deletion in [TopicChange::DeleteChannel(name("billing")), TopicChange::DeleteTopic] {
+        for node in NODES {
+            cluster
+                .operate(node, "/channel/configure?channel=billing")
+                .await
+                .unwrap();
+            cluster
+                .change(node, on_topic(deletion.clone()), ChangeOptions::default())
+                .await
+                .unwrap();
+            assert!(
+                cluster
+                    .administer(node, TopicChange::PauseChannel(name("billing")))
+                    .await
+                    .is_err()
+            );
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_next_leader_knows_a_click_and_a_request() {
+    let (mut cluster, leader, followers) = configured("protect=off").await;
+    let once = ChangeOptions {
+        request: Some(7),
+        ..ChangeOptions::OF_NSQD
+    };
+    cluster.publish(leader, &["a", "b"]).await.unwrap();
+    let first = cluster
+        .change(followers[0], on_topic(TopicChange::EmptyTopic), once)
+        .await;
+    cluster.publish(leader, &["c"]).await.unwrap();
+    cluster.kill(leader);
+    cluster.administer(followers[1], TopicChange::EmptyTopic).await.unwrap();
+    let again = cluster
+        .change(followers[0], on_topic(TopicChange::EmptyTopic), once)
+        .await;
+    assert_eq!([first.unwrap().count, again.unwrap().count], [Some(2); 2]);
+    assert_eq!(
+        cluster
+            .change(
+                followers[1],
+                on_topic(TopicChange::EmptyTopic),
+                ChangeOptions::default()
+            )
+            .await
+            .unwrap()
+            .count,
+        Some(1)
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dry_run_about_nodes_is_refused_as_its_change_is() {
+    let (cluster, ..) = configured("protect=off").await;
+    let [first, second, last] = NODES;
+    for (change, expected) in [
+        (
+            Change::MoveReplica {
+                topic: topic(),
+                from: first,
+                to: second,
+            },
+            Err(ErrorCode::ReplicaNotThere),
+        ),
+        (Change::DrainNode(first), Ok(())),
+        (Change::DrainNode(second), Ok(())),
+        (Change::RemoveNode(last), Err(ErrorCode::LastNode)),
+    ] {
+        for dry_run in [true, false] {
+            let options = ChangeOptions {
+                dry_run,
+                ..ChangeOptions::default()
+            };
+            assert_eq!(cluster.change(last, change.clone(), options).await.map(drop), expected);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_is_silent_to_one_node_still_protects_its_topic_from_force() {
+    let (cluster, leader, followers) = configured("protect=on").await;
+    cluster.publish(leader, &["a"]).await.unwrap();
+    cluster
+        .mesh
+        .hold(followers[0], leader, Some(Lane::new(Service::Broker, GroupId::new(1))));
+    let forced = cluster.change(
+        followers[0],
+        Change::ForceDeleteTopic(topic()),
+        ChangeOptions::default(),
+    );
+    assert_eq!(forced.await, Err(ErrorCode::Unavailable));
+    assert_eq!(cluster.stats(leader).await.depth, 1);
+}

@@ -1,0 +1,206 @@
+//! An answer is true if the topic had a state that gives it, between the request and the answer. What a state gives is
+//! worked out here message by message, without the leader's code.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use nsquorum_api::{ChangeOptions, Effect, ErrorCode, TopicChange};
+use nsquorum_ids::{GroupId, LogIndex, NodeId};
+use nsquorum_topic::{Channel, Seq, TopicState};
+
+use crate::replicated::ReplicatedLog;
+
+/// A later topic of the name has a higher group.
+pub(super) type LogPosition = (GroupId, LogIndex);
+
+#[derive(Clone, Debug)]
+pub(super) enum Asked {
+    Publish(Bytes),
+    Change(TopicChange, ChangeOptions),
+}
+
+#[derive(Debug)]
+pub(super) struct Request {
+    pub(super) asked: Asked,
+    pub(super) node: NodeId,
+    /// `None` before the first topic.
+    pub(super) sent: Option<LogPosition>,
+    pub(super) answer: Option<(Option<LogPosition>, Result<Effect, ErrorCode>)>,
+}
+
+type Logs = BTreeMap<GroupId, ReplicatedLog>;
+
+fn require(holds: bool, otherwise: &'static str) -> Result<(), &'static str> {
+    holds.then_some(()).ok_or(otherwise)
+}
+
+/// The states before and after each batch in which the request took effect.
+fn executions<'a>(request: &Request, logs: &'a Logs) -> Vec<(&'a TopicState, &'a TopicState)> {
+    let Asked::Change(_, options) = &request.asked else {
+        return Vec::new();
+    };
+    let mut found = Vec::new();
+    for [before, step] in logs.values().flat_map(|log| log.steps.array_windows()) {
+        let own = step
+            .requests
+            .iter()
+            .filter(|id| Some(**id) == options.request && step.state.requests().get(**id).is_some());
+        found.extend(own.map(|_| (&before.state, &step.state)));
+    }
+    found
+}
+
+pub(super) fn check(request: &Request, all: &[Request], logs: &Logs) -> Result<(), &'static str> {
+    let executed = executions(request, logs);
+    require(executed.len() <= 1, "took effect twice")?;
+    let Some((answered, answer)) = request
+        .answer
+        .as_ref()
+        .filter(|(_, answer)| *answer != Err(ErrorCode::Unavailable))
+    else {
+        return Ok(());
+    };
+    let steps = logs
+        .values()
+        .flat_map(|log| log.steps.iter().map(move |step| (log, step)));
+    let meanwhile = steps.filter(|(log, step)| (request.sent..=*answered).contains(&Some((log.group(), step.index))));
+    let was_absent = request.sent.is_none() || meanwhile.clone().any(|(_, step)| step.state.is_deleted());
+    let mut meanwhile = meanwhile
+        .map(|(log, step)| (log, &step.state))
+        .filter(|(_, state)| !state.is_deleted());
+    let (change, options) = match &request.asked {
+        Asked::Change(change, options) => (change, options),
+        Asked::Publish(body) => {
+            let is_stored =
+                meanwhile.any(|(log, state)| log.messages.range(..state.next_seq()).any(|(_, stored)| stored == body));
+            return require(is_stored, "was answered OK, and the topic did not have it");
+        }
+    };
+    let said = answer
+        .as_ref()
+        .map(|effect| effect.count.map(|count| count + effect.dropped))
+        .map_err(|code| *code);
+    let gives_it = |state| said == expected(change, state);
+    let (is_deletion, is_of_settings) = (
+        *change == TopicChange::DeleteTopic,
+        matches!(change, TopicChange::Configure { .. }),
+    );
+    if let Some((before, after)) = executed.first() {
+        require(
+            !options.dry_run && answer.as_ref().is_ok_and(|effect| !effect.skipped),
+            "took effect, and says otherwise",
+        )?;
+        if let (TopicChange::DropWaiting(name), Ok(effect)) = (change, answer) {
+            // It spares what is applied between its check and its event.
+            let left = |state: &TopicState| {
+                state
+                    .channel_by_name(name)
+                    .map_or(0, |of| unfinished(of, before).count() as u64)
+            };
+            let is_right =
+                effect.count == Some(left(before) - left(after)) && meanwhile.any(|(_, state)| gives_it(state));
+            return require(is_right, "has a wrong count");
+        }
+        require(is_in_effect(change, before, after), "is in the log, without its effect")?;
+        // Another channel may come or go earlier in the batch, and a leader may end with its topic.
+        let is_uncertain = before.channels().len() <= 1 && matches!(change, TopicChange::Seek { .. })
+            || is_deletion && said == Ok(None);
+        return require(is_uncertain || gives_it(before), "has a wrong count");
+    }
+    match answer {
+        Ok(effect) if effect.skipped => {
+            let is_same = |other: &Request| matches!(&other.asked, Asked::Change(done, _) if done == change);
+            let mut done = all
+                .iter()
+                .filter(|other| is_same(other) && !executions(other, logs).is_empty());
+            require(
+                options.from_nsq_route && done.any(|other| is_deletion || other.node != request.node),
+                "was skipped for no reason",
+            )
+        }
+        Err(ErrorCode::TopicNotFound) => require(was_absent, "did not find a topic that was there"),
+        Ok(_) if was_absent && said == Ok(None) && (is_deletion || is_of_settings && options.dry_run) => Ok(()),
+        Ok(_) if !options.dry_run => {
+            let had_nothing_to_do = meanwhile.any(|(_, state)| gives_it(state) && is_in_effect(change, state, state));
+            require(had_nothing_to_do, "says done, and is not in the log")
+        }
+        _ => require(
+            meanwhile.any(|(_, state)| gives_it(state)),
+            "has an answer that no state gave meanwhile",
+        ),
+    }
+}
+
+fn unfinished<'a>(channel: &'a Channel, state: &TopicState) -> impl Iterator<Item = Seq> + use<'a> {
+    (state.seq_base().get() + 1..state.readable_end().get())
+        .map(Seq::new)
+        .filter(|seq| !channel.is_finished(*seq))
+}
+
+/// The count, with the messages that a seek drops. The topic has neither consumers nor dead letters.
+fn expected(change: &TopicChange, state: &TopicState) -> Result<Option<u64>, ErrorCode> {
+    use TopicChange::*;
+    let count = |channel| unfinished(channel, state).count() as u64;
+    let channel = change
+        .channel()
+        .and_then(|name| state.channel_by_name(name))
+        .ok_or(ErrorCode::ChannelNotFound);
+    let unprotected = if state.settings().is_protected() {
+        Err(ErrorCode::Protected)
+    } else {
+        Ok(())
+    };
+    let all = state.held_count() + state.channels().map(count).sum::<u64>();
+    Ok(Some(match change {
+        Configure { settings, .. } if settings[0].0 == "protect" || is_in_effect(change, state, state) => {
+            return Ok(None);
+        }
+        Configure { .. } | Release => return unprotected.and(Ok(None)),
+        PauseTopic | UnpauseTopic => all,
+        DeleteTopic => unprotected.and(Ok(all))?,
+        EmptyTopic => unprotected.and(Ok(state.held_count()))?,
+        CreateChannel(_) => channel.map_or(0, count),
+        PauseChannel(_) | UnpauseChannel(_) => count(channel?),
+        DeleteChannel(_) | EmptyChannel(_) | DropWaiting(_) => unprotected.and(Ok(count(channel?)))?,
+        Redrive(..) => channel.and(Ok(0))?,
+        Discard(..) => unprotected.and(channel).and(Ok(0))?,
+        Finish(_, id) => {
+            unprotected?;
+            let is_stored = state.seq_base().get() < id.0 && id.0 < state.next_seq().get();
+            (is_stored && unfinished(channel?, state).any(|seq| seq.get() == id.0))
+                .then_some(1)
+                .ok_or(ErrorCode::MessageNotFound)?
+        }
+        Seek { may_drop, .. } => {
+            unprotected?;
+            let passed = channel.map_or(0, count) + state.paused_at().map_or(state.held_count(), |_| 0);
+            (passed == 0 || *may_drop)
+                .then_some(channel.map_or(0, count) + state.held_count())
+                .ok_or(ErrorCode::WouldDrop)?
+        }
+    }))
+}
+
+fn is_in_effect(change: &TopicChange, before: &TopicState, after: &TopicState) -> bool {
+    use TopicChange::*;
+    let channel = change.channel().and_then(|name| after.channel_by_name(name));
+    match change {
+        Configure { settings, .. } => after
+            .settings()
+            .all()
+            .iter()
+            .any(|set| set.name() == settings[0].0 && set.value().as_ref() == Some(&settings[0].1)),
+        PauseTopic | UnpauseTopic => after.paused_at().is_some() == (*change == PauseTopic),
+        DeleteTopic => after.is_deleted(),
+        EmptyTopic | Release => after.readable_end() >= before.next_seq(),
+        DeleteChannel(_) => channel.is_none(),
+        CreateChannel(_) | Redrive(..) | Discard(..) => channel.is_some(),
+        PauseChannel(_) | UnpauseChannel(_) => {
+            channel.map(Channel::is_paused) == Some(matches!(change, PauseChannel(_)))
+        }
+        EmptyChannel(_) | DropWaiting(_) | Seek { .. } => {
+            channel.is_some_and(|channel| unfinished(channel, before).count() == 0)
+        }
+        Finish(_, id) => channel.is_some_and(|channel| channel.is_finished(Seq::new(id.0))),
+    }
+}
