@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use nsquorum_cluster_tests::{CHANNELS, Clients, Fleet, Plan, TOPIC};
 use nsquorum_node_tests::{Disk, get, nsquorum_program, post, seed};
 
-use crate::guarantees;
+use crate::guarantees::{self, ask, must};
 
 /// From this feature level on topics take settings.
 const SETTINGS_LEVEL: u64 = 8;
@@ -38,6 +38,39 @@ async fn restart_with(program: &Path, fleet: &mut Fleet, load: &Clients, nodes: 
         replica.until_serving().await.unwrap();
         load.until_oks(OKS_BETWEEN_RESTARTS).await.unwrap();
         println!("node {node} runs {}", program.display());
+    }
+}
+
+/// Three new topics get different leaders, so each release asks each.
+async fn administer_through_each_node(fleet: &Fleet) {
+    for (number, node) in fleet.nodes.iter().enumerate() {
+        for topic in ["first", "second", "third"] {
+            let (http, both) = (node.place().http(), format!("{topic} c{number}"));
+            must(&http, &format!("topic set {topic} keep=1h"));
+            must(&http, &format!("channel set {both} max_attempts=3"));
+            assert_eq!(
+                post(&http, &format!("/mpub?topic={topic}"), b"a\nb")
+                    .await
+                    .unwrap()
+                    .status,
+                200
+            );
+            let empty = || {
+                let outcome = must(&http, &format!("channel empty {both} --yes --json"));
+                serde_json::from_str::<serde_json::Value>(&outcome).unwrap()["count"].clone()
+            };
+            must(&http, &format!("channel empty {both} --dry-run"));
+            assert_eq!(empty(), 2);
+            must(&http, &format!("channel seek {both} --to begin --yes"));
+            assert_eq!(empty(), 2 * (number + 1));
+            must(&http, &format!("dead redrive {both} --all"));
+            must(&http, &format!("channel delete {both} --yes"));
+            assert!(
+                ask(&http, &format!("channel pause {both}"))
+                    .1
+                    .contains("CHANNEL_NOT_FOUND")
+            );
+        }
     }
 }
 
@@ -70,6 +103,8 @@ async fn nothing_is_lost_while_nodes_change_their_release_one_by_one() {
             let answer = post(&http, path, b"x").await.unwrap();
             assert!(answer.text.contains("UPGRADE_NOT_FINISHED"), "{path}: {answer:?}");
         }
+    } else {
+        administer_through_each_node(&fleet).await;
     }
     restart_with(&old, &mut fleet, &load, &[1, 0]).await;
 
