@@ -124,12 +124,13 @@ pub struct ChangeOptions {
 pub struct Bound {
     /// The topic's Raft group; 0 if there was no such topic.
     pub group: u64,
-    /// The channel's incarnation; 0 if there was no such channel.
+    /// The channel's incarnation, or that of its view where `deaths` counts and the view is younger; 0 if
+    /// there was no such channel.
     pub channel: u64,
     /// Where the counted messages end: an id for a seek or the emptying of a topic, else a number of the log. For
     /// settings it is 0 if they gave nothing up.
     pub end: u64,
-    /// How many messages had ever died in the channel.
+    /// How many messages had ever died in the channel. For a seek: how many of those were dead no more.
     pub deaths: u64,
     /// Names the messages that the leader has left out because they were held or dead; 0 if there were none.
     pub spared: u64,
@@ -163,7 +164,7 @@ pub struct Effect {
     /// Topics that are left with fewer replicas, because too few nodes stay.
     #[serde(skip_serializing_if = "is_default")]
     pub thinned_topics: u64,
-    /// The settings that it sets.
+    /// The settings that it sets, or the nodes that it names.
     #[serde(skip_serializing_if = "is_default")]
     #[schema(value_type = std::collections::BTreeMap<String, Option<String>>)]
     pub values: SettingValues,
@@ -174,6 +175,9 @@ pub struct Effect {
     /// Nothing was done: nsqadmin has sent the same to another node, or means this node alone.
     #[serde(skip_serializing_if = "is_default")]
     pub skipped: bool,
+    /// An earlier attempt with the same id has taken effect, and the counts are those of that attempt.
+    #[serde(skip_serializing_if = "is_default")]
+    pub repeated: bool,
     /// The topic's leader has not checked this dry run, because the cluster is being upgraded.
     #[serde(skip_serializing_if = "is_default")]
     pub estimated: bool,

@@ -61,6 +61,7 @@ pub trait Cluster: Send + Sync {
         name: TopicName,
         group: GroupId,
         last_seq: Seq,
+        request: Option<u64>,
     ) -> BoxFuture<'static, Result<(), ConsensusError>>;
 
     /// Hides this replica of the topic from those who look the topic up, until `until`. Resolves when that is on a

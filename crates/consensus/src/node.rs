@@ -486,12 +486,15 @@ impl Cluster for ClusterNode {
         name: TopicName,
         group: GroupId,
         last_seq: Seq,
+        request: Option<u64>,
     ) -> BoxFuture<'static, Result<(), ConsensusError>> {
-        self.command(MetadataCommand::DeleteTopic {
+        let deletion = MetadataCommand::DeleteTopic {
             name: name.as_str().to_owned(),
             group: group.get(),
             last_seq: last_seq.get(),
-        })
+        };
+        // The topic's log has ended, so the topic must go even if the id is known.
+        self.command(deletion.once(request.filter(|id| !self.metadata().borrow().has_executed(*id))))
     }
 
     fn tombstone_replica(

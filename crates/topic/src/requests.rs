@@ -19,7 +19,7 @@ const ENCODED_BYTES_MAX: u64 = 150;
 /// Says for which request the next event of a batch is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestMark {
-    /// The same each time that the request is sent.
+    /// The same each time that the request is sent; 0 if the sender gave none.
     pub id: u64,
     /// The node that was asked.
     pub node: NodeId,
@@ -92,6 +92,11 @@ impl Impact {
         Self {
             messages: self.messages.saturating_add(next.messages),
             first: if self.messages == 0 { next.first } else { self.first },
+            end: if next.messages == 0 && self.messages > 0 {
+                self.end
+            } else {
+                next.end
+            },
             ..next
         }
     }
@@ -101,6 +106,11 @@ impl Requests {
     /// The request with this id.
     pub fn get(&self, id: u64) -> Option<&Executed> {
         self.0.iter().rfind(|executed| executed.mark.id == id)
+    }
+
+    /// The id of the latest, if it has one. Of a topic that was deleted on request, that is the deletion.
+    pub fn latest_id(&self) -> Option<u64> {
+        self.0.back().map(|executed| executed.mark.id).filter(|id| *id != 0)
     }
 
     /// Those that are younger than `age`, newest first.

@@ -125,7 +125,7 @@ pub struct Outcome {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, IntoParams)]
 pub struct ActionQuery {
     /// Any unique text. For five minutes, the same action with the same text changes a topic once at most, through
-    /// whichever nodes it is sent. Only `as_of` keeps it from a later topic of the same name.
+    /// whichever nodes it is sent.  Only `as_of` keeps it from a later topic of the same name.
     pub request: Option<String>,
 }
 

@@ -24,6 +24,14 @@ impl Broker {
         if options.dry_run {
             return ended.await;
         }
+        let cluster = self.started_cluster()?;
+        let has_executed = || options.request.map(|id| cluster.metadata().borrow().has_executed(id));
+        if has_executed() == Some(true) {
+            return Ok(Effect {
+                repeated: true,
+                ..Effect::default()
+            });
+        }
         if options.from_nsq_route
             && let Some(why) = self.reason_to_skip_deletion(topic)
         {
@@ -34,25 +42,28 @@ impl Broker {
                 ..Effect::default()
             });
         }
-        let (group, mut metadata) = (
-            self.group_of(topic).ok_or_else(no_topic)?,
-            self.started_cluster()?.metadata(),
-        );
+        let (group, mut metadata) = (self.group_of(topic).ok_or_else(no_topic)?, cluster.metadata());
         self.0.deletions.begin(group);
         let stopping = |_| unavailable("the node is stopping");
         let deletion = async {
             let mut gone =
                 std::pin::pin!(metadata.wait_for(|state| state.topic(topic).is_none_or(|now| now.group != group)));
-            // A leader may end with its topic before it has answered. The metadata then tell.
+            // A leader may end with its topic before it has answered. The metadata then tell whose request it was.
+            let by_metadata = || {
+                (has_executed() != Some(false))
+                    .then(Effect::default)
+                    .ok_or_else(no_topic)
+            };
             let effect = tokio::select! {
                 biased;
                 ended = ended => match ended {
-                    Err(error) if error.code == ErrorCode::Unavailable => Effect::default(),
-                    effect => effect?,
+                    Err(error) if error.code == ErrorCode::Unavailable => None,
+                    effect => Some(effect?),
                 },
-                gone = &mut gone => return gone.map(|_| Effect::default()).map_err(stopping),
+                gone = &mut gone => return gone.map(drop).map_err(stopping).and_then(|()| by_metadata()),
             };
-            gone.await.map(|_| effect).map_err(stopping)
+            gone.await.map_err(stopping)?;
+            effect.map_or_else(by_metadata, Ok)
         };
         let result = tokio::time::timeout(ADMIN_TIMEOUT, deletion).await;
         let result = result.unwrap_or_else(|_| Err(unavailable("timed out; it may still happen")));
@@ -113,7 +124,7 @@ impl Broker {
             tracing::warn!(%topic, "deleting a topic without its leader, on request");
             let last_seq = record.seq_base.plus(cluster.wall_time().as_nanos() / 1000);
             cluster
-                .delete_topic(topic.clone(), record.group, last_seq)
+                .delete_topic(topic.clone(), record.group, last_seq, options.request)
                 .await
                 .map_err(unavailable)?;
         }

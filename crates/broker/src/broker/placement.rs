@@ -22,11 +22,21 @@ fn no_node() -> Error {
     ErrorCode::NodeNotFound.because("the cluster has no such node, or it is drained or leaving")
 }
 
+fn naming(nodes: &[(&str, NodeId)]) -> Effect {
+    let values = nodes
+        .iter()
+        .map(|(name, node)| ((*name).to_owned(), Some(node.get().to_string())));
+    Effect {
+        values: values.collect(),
+        ..Effect::default()
+    }
+}
+
 impl Broker {
     pub(super) async fn change_node(&self, change: NodeChange, options: ChangeOptions) -> Result<Effect, Error> {
         let (NodeChange::Drain(node) | NodeChange::Undrain(node) | NodeChange::Remove(node)) = change;
         self.note(options, |metadata| {
-            let mut effect = Effect::default();
+            let mut effect = naming(&[("node", node)]);
             metadata.members().find(|member| *member == node).ok_or_else(no_node)?;
             if change != NodeChange::Undrain(node) {
                 if metadata.is_last_node(node) {
@@ -94,7 +104,7 @@ impl Broker {
             }
             Ok((
                 Note::Topic(topic, record.group, PlacementChange::Nodes(nodes)),
-                Effect::default(),
+                naming(&[("from", from), ("to", to)]),
             ))
         })
         .await
@@ -111,7 +121,10 @@ impl Broker {
         let metadata = || Arc::clone(&cluster.metadata().borrow());
         let has_executed = || request.map(|request| metadata().has_executed(request));
         if has_executed() == Some(true) {
-            return Ok(Effect::default());
+            return Ok(Effect {
+                repeated: true,
+                ..Effect::default()
+            });
         }
         let (note, effect) = check(&metadata())?;
         let noted = match note {

@@ -568,7 +568,7 @@ fn consumers_of_other_nodes_hear_that_their_topic_is_deleted() {
     let (mut has_ended, mut last) = (Vec::new(), None);
     for output in scene.leader.step(NOW) {
         match output {
-            RoleOutput::Leader(LeaderOutput::TopicDeleted { last_seq }) => last = Some(last_seq),
+            RoleOutput::Leader(LeaderOutput::TopicDeleted { last_seq, .. }) => last = Some(last_seq),
             RoleOutput::Leader(LeaderOutput::Send { to, frame }) => {
                 if let FromLeader::Ended { subscription } = frame.content {
                     has_ended.push((to, subscription));

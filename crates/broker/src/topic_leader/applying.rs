@@ -244,7 +244,8 @@ impl TopicLeader {
                 }
                 Effect::TopicDeleted { next_seq } => {
                     let last_seq = Seq::new(next_seq.get() - 1);
-                    self.outputs.push(LeaderOutput::TopicDeleted { last_seq });
+                    let request = topic.state.requests().latest_id();
+                    self.outputs.push(LeaderOutput::TopicDeleted { last_seq, request });
                     self.close(PublishError::TopicDeleted);
                     return ControlFlow::Break(LeadershipEnd::TopicDeleted);
                 }

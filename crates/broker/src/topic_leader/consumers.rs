@@ -8,7 +8,7 @@ use nsquorum_protocol::{ChannelName, LOOKING_CHANNEL_PREFIX};
 use nsquorum_topic::{Channel, ChannelIncarnation, ChannelRules, Event, LogTime, Refusal, RequeueCause, TopicState};
 
 use super::leader::{Attaching, Orphans, TopicLeader};
-use super::new_channels::{limit_refusal, protection_refusal};
+use super::new_channels::{ended_view_refusal, limit_refusal, protection_refusal};
 use super::served_channel::{Consumer, ConsumerId, Recipient};
 use super::served_topic::ServedTopic;
 use crate::allowances::share_of_rest;
@@ -344,14 +344,6 @@ impl TopicLeader {
         self.orphans.retain(|orphans| !orphans.leases.is_empty());
         self.lease_events(&events, now);
     }
-}
-
-/// Consumers of dead letters connect again when their view ends, and must not get healthy messages then.
-fn ended_view_refusal(name: &ChannelName, state: &TopicState) -> Option<String> {
-    let advice = "set max_attempts again, or create an ordinary channel of that name";
-    state
-        .is_ended_view(name)
-        .then(|| format!("{name} showed dead letters and has ended: {advice}"))
 }
 
 /// `sample_rate` finishes what it skips.

@@ -44,7 +44,7 @@ pub(crate) enum LeaderOutput {
     /// Do this on a thread that may touch the disk.
     Read(ReaderJob),
     /// The topic's end was applied: metadata must learn of it.
-    TopicDeleted { last_seq: Seq },
+    TopicDeleted { last_seq: Seq, request: Option<u64> },
     /// Ask which channels the topic has elsewhere, and tell [`TopicLeader::channels_known`].
     AskForChannels { term: Term },
     /// The log cannot be read here.

@@ -73,7 +73,8 @@ impl TopicRoles {
         if state.is_deleted() {
             // The node had stopped after the topic's log ended and before the metadata knew of it.
             let last_seq = Seq::new(state.next_seq().get() - 1);
-            self.outputs.push(LeaderOutput::TopicDeleted { last_seq });
+            let request = state.requests().latest_id();
+            self.outputs.push(LeaderOutput::TopicDeleted { last_seq, request });
             return self.end(PublishError::TopicDeleted, now);
         }
         self.change(|role| match role {

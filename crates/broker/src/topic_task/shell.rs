@@ -333,7 +333,7 @@ impl TopicTask {
                 log.propose(term, EntryKind::TopicBatch, buffer, ticket).await
             }
             LeaderOutput::Read(job) => self.read(job, log, reads),
-            LeaderOutput::TopicDeleted { last_seq } => self.report_deletion(last_seq),
+            LeaderOutput::TopicDeleted { last_seq, request } => self.report_deletion(last_seq, request),
             LeaderOutput::AskForChannels { term } => self.ask_for_channels(term, known.clone()),
             LeaderOutput::Unreadable { cause } => log.unreadable(&cause),
             LeaderOutput::Send { to, frame } => bundles.push(to, frame.content.class(), frame.encode()),
@@ -396,8 +396,10 @@ impl TopicTask {
         metrics::counter!("nsquorum_subscriptions_closed_total", "why" => "cut_off").increment(subscriptions as u64);
     }
 
-    fn report_deletion(&self, last_seq: Seq) {
-        let deletion = self.cluster.delete_topic(self.name.clone(), self.group, last_seq);
+    fn report_deletion(&self, last_seq: Seq, request: Option<u64>) {
+        let deletion = self
+            .cluster
+            .delete_topic(self.name.clone(), self.group, last_seq, request);
         let name = self.name.clone();
         self.environment.spawn.spawn(Box::pin(async move {
             if let Err(error) = deletion.await {

@@ -135,6 +135,7 @@ pub(super) fn result_to_wire(result: OperationResult) -> Reply {
             values: values_to_wire(effect.values),
             previous: values_to_wire(effect.previous),
             skipped: effect.skipped,
+            repeated: effect.repeated,
             settings: effect.settings.map(settings_to_wire),
             as_of: effect.as_of.map(bound_to_wire),
         })),
@@ -168,6 +169,7 @@ pub(super) fn result_from_wire(reply: Reply) -> Result<OperationResult, WireErro
             values: values_from_wire(effect.values),
             previous: values_from_wire(effect.previous),
             skipped: effect.skipped,
+            repeated: effect.repeated,
             settings: effect.settings.map(settings_from_wire),
             as_of: effect.as_of.map(bound_from_wire),
             ..Effect::default()

@@ -587,7 +587,7 @@ async fn a_deleted_topic_is_gone_on_every_node_also_on_one_that_was_away() {
     cluster.kill(node(3));
     let deleted = cluster
         .cluster(node(2))
-        .delete_topic(name("orders"), record.group, last);
+        .delete_topic(name("orders"), record.group, last, None);
     within(deleted).await.unwrap();
     for id in [node(1), node(2)] {
         until("the group has stopped", || {

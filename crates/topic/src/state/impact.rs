@@ -24,6 +24,9 @@ impl TopicState {
         Ok(match event {
             Event::CreateChannel { name } => match self.channel_by_name(name) {
                 Some(channel) => self.backlog_of(channel),
+                None if self.channels.is_empty() && self.paused_at().is_none() => {
+                    self.channel_to_create(name).map(|_| self.held())?
+                }
                 None => self.channel_to_create(name).map(|_| Impact::default())?,
             },
             Event::DeleteChannel { channel } | Event::PauseChannel { channel } | Event::UnpauseChannel { channel } => {

@@ -103,7 +103,8 @@ pub(super) fn check(request: &Request, all: &[Request], logs: &Logs) -> Result<(
         }
         require(is_in_effect(change, before, after), "is in the log, without its effect")?;
         // Another channel may come or go earlier in the batch, and a leader may end with its topic.
-        let is_uncertain = before.channels().len() <= 1 && matches!(change, TopicChange::Seek { .. })
+        let is_uncertain = before.channels().len() <= 1
+            && matches!(change, TopicChange::Seek { .. } | TopicChange::CreateChannel(_))
             || is_deletion && said == Ok(None);
         return require(is_uncertain || gives_it(before), "has a wrong count");
     }
@@ -119,7 +120,7 @@ pub(super) fn check(request: &Request, all: &[Request], logs: &Logs) -> Result<(
             )
         }
         Err(ErrorCode::TopicNotFound) => require(was_absent, "did not find a topic that was there"),
-        Ok(_) if was_absent && said == Ok(None) && (is_deletion || is_of_settings && options.dry_run) => Ok(()),
+        Ok(_) if was_absent && said == Ok(None) && is_of_settings && options.dry_run => Ok(()),
         Ok(_) if !options.dry_run => {
             let had_nothing_to_do = meanwhile.any(|(_, state)| gives_it(state) && is_in_effect(change, state, state));
             require(had_nothing_to_do, "says done, and is not in the log")
@@ -159,7 +160,7 @@ fn expected(change: &TopicChange, state: &TopicState) -> Result<Option<u64>, Err
         PauseTopic | UnpauseTopic => all,
         DeleteTopic => unprotected.and(Ok(all))?,
         EmptyTopic => unprotected.and(Ok(state.held_count()))?,
-        CreateChannel(_) => channel.map_or(0, count),
+        CreateChannel(_) => channel.map_or(state.paused_at().map_or(state.held_count(), |_| 0), count),
         PauseChannel(_) | UnpauseChannel(_) => count(channel?),
         DeleteChannel(_) | EmptyChannel(_) | DropWaiting(_) => unprotected.and(Ok(count(channel?)))?,
         Redrive(..) => channel.and(Ok(0))?,

@@ -9,7 +9,7 @@ use super::plan::{Plan, outdated, plan};
 use super::search::Search;
 use super::step::{Leader, Next};
 use super::sweep::Sweep;
-use crate::operation::{Answer, values};
+use crate::operation::{Answer, parse_settings, values};
 use crate::refusals::{explained, no_channel, unavailable};
 use crate::repeated_actions::{click_of, is_repeated};
 use crate::topic_leader::batch_content::CommandResult;
@@ -74,18 +74,22 @@ impl RunningChange {
             *to = Position::Id(leader.id(target.map_err(|why| explained(&why, &leader.context.ids))?));
             self.rest = Plan::Nothing;
         }
-        let channel = self.change.channel().and_then(|name| leader.source_of(name));
-        let mut bound = Bound {
-            group: leader.context.group.get(),
-            channel: channel.map_or(0, |channel| channel.incarnation().get()),
-            ..Bound::default()
-        };
+        let mut bound = self.subject(leader);
         let plan = plan(&self.change, self.options.as_of, leader)?;
         self.options.as_of.unwrap_or(bound).check_subject(&bound)?;
         match &plan {
             Plan::Event(event) => bound.end = self.foresee(event, leader)?,
             Plan::Sweep(sweep) if self.options.dry_run => self.impact = sweep.foresee(&mut bound, leader),
             Plan::Nothing | Plan::Sweep(_) | Plan::Search(_) => {}
+        }
+        // A seek keeps dead letters, but would drop those that were redriven since its preview.
+        if self.impact.dropped > 0
+            && self
+                .options
+                .as_of
+                .is_some_and(|previewed| previewed.deaths != bound.deaths)
+        {
+            return Err(ErrorCode::Changed.because("dead letters were redriven or finished since the preview"));
         }
         self.effect.as_of = self.options.as_of.or(Some(bound));
         self.effect.consumers = self.consumers(leader.topic);
@@ -99,6 +103,27 @@ impl RunningChange {
             Plan::Event(event) => Ok(self.propose(event, leader)),
             Plan::Sweep(sweep) => self.sweep_on(sweep, leader),
         }
+    }
+
+    /// The part of its bound that says what it acts on.
+    fn subject(&self, leader: &Leader<'_>) -> Bound {
+        use TopicChange::{Discard, Redrive, Seek};
+        let mut bound = Bound {
+            group: leader.context.group.get(),
+            ..Bound::default()
+        };
+        let Some(channel) = self.change.channel().and_then(|name| leader.source_of(name)) else {
+            return bound;
+        };
+        bound.channel = channel.incarnation().get();
+        if let (Seek { .. } | Redrive(..) | Discard(..), Some(view), Some(dead)) =
+            (&self.change, channel.view(), leader.topic.state.dead_letters(channel))
+        {
+            // Each view counts its deaths from 0.
+            bound.channel = bound.channel.max(view.get());
+            bound.deaths = dead.total().saturating_sub(dead.numbers().len());
+        }
+        bound
     }
 
     /// The step after an event.
@@ -124,7 +149,11 @@ impl RunningChange {
     fn answer_repetition(&mut self, leader: &Leader<'_>) -> Option<Result<Next, Error>> {
         let (topic, now) = (&*leader.topic, leader.topic.clock(leader.now));
         if let Some(Executed { mark, impact, .. }) = self.executed(topic) {
-            self.impact = *impact;
+            (self.impact, self.effect.repeated) = (*impact, true);
+            if let TopicChange::Configure { channel, settings, .. } = &self.change {
+                let changes = parse_settings(&leader.context.settings.name, channel.as_ref(), settings);
+                self.effect.values = values(&changes.unwrap_or_default());
+            }
             return Some(match mark.is_complete {
                 true => Ok(self.answer(leader)),
                 false => Err(unavailable(format!(
@@ -189,7 +218,9 @@ impl RunningChange {
     }
 
     fn sweep_on(&mut self, mut sweep: Sweep, leader: &mut Leader<'_>) -> Result<Next, Error> {
-        let Some((event, is_last)) = sweep.next(leader) else {
+        // A request that finds nothing is remembered too, or its repetition would take later messages.
+        let nothing = self.options.request.map(|_| (sweep.empty_event(), true));
+        let Some((event, is_last)) = sweep.next(leader).or(nothing) else {
             return Ok(self.answer(leader));
         };
         self.foresee(&event, leader)?;

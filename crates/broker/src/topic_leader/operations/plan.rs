@@ -9,7 +9,7 @@ use super::step::Leader;
 use super::sweep::{Sweep, SweepKind};
 use crate::operation::parse_settings;
 use crate::refusals::{check_unprotected, explained, no_channel, unavailable};
-use crate::topic_leader::new_channels::{limit_refusal, protection_refusal};
+use crate::topic_leader::new_channels::{ended_view_refusal, has_lasting_channel, limit_refusal, protection_refusal};
 use crate::topic_leader::served_topic::ServedTopic;
 
 #[derive(Debug)]
@@ -34,6 +34,14 @@ pub(super) fn plan(change: &TopicChange, bound: Option<Bound>, leader: &Leader<'
         }
     };
     let sweep = |kind, name, selection| Sweep::new(kind, name, selection, bound, leader).map(Plan::Sweep);
+    if let TopicChange::Seek { channel, .. }
+    | TopicChange::Configure {
+        channel: Some(channel), ..
+    } = change
+        && let Some(why) = ended_view_refusal(channel, state)
+    {
+        return Err(ErrorCode::DeadLetterChannel.because(why));
+    }
     Ok(Plan::Event(match change {
         TopicChange::PauseTopic => Event::PauseTopic,
         TopicChange::UnpauseTopic => Event::UnpauseTopic,
@@ -154,6 +162,10 @@ fn configure(
         };
         let is_so = present.is_some_and(|present| changes.iter().all(|change| present.contains(change)));
         return is_so.then_some(None).ok_or(protected);
+    }
+    if changes.contains(&Setting::Protect(Some(true))) && state.channels().len() > 0 && !has_lasting_channel(state) {
+        let why = "the topic has only ephemeral channels, which drop its messages: create a lasting one first";
+        return Err(ErrorCode::Ephemeral.because(why));
     }
     Ok(Some(Event::Configure {
         channel,

@@ -3,7 +3,7 @@
 
 use nsquorum_api::{Bound, Error, ErrorCode, Selection};
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Channel, ChannelIncarnation, Event, Impact, Seq, SeqSet};
+use nsquorum_topic::{Channel, ChannelIncarnation, Event, Impact, Seq, SeqRange, SeqSet};
 
 use super::step::Leader;
 use crate::refusals::no_channel;
@@ -140,6 +140,14 @@ impl Sweep {
             first,
             end,
             ..Impact::default()
+        }
+    }
+
+    /// An event that changes nothing: no message has the number 0.
+    pub(super) fn empty_event(&self) -> Event {
+        Event::Redrive {
+            channel: self.channel,
+            ranges: vec![SeqRange::single(Seq::new(0))],
         }
     }
 

@@ -250,7 +250,7 @@ impl History {
                 }
                 self.jobs.push(job);
             }
-            LeaderOutput::TopicDeleted { last_seq } => self.deleted = Some(last_seq),
+            LeaderOutput::TopicDeleted { last_seq, .. } => self.deleted = Some(last_seq),
             LeaderOutput::AskForChannels { term } => self.asked_in = Some(term),
             LeaderOutput::Unreadable { cause } => panic!("the leader has given up on an intact log: {cause}"),
             LeaderOutput::Send { .. } => panic!("a lone leader has nobody to send to"),

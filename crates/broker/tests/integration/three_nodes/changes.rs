@@ -108,3 +108,23 @@ async fn a_leader_that_is_silent_to_one_node_still_protects_its_topic_from_force
     assert_eq!(forced.await, Err(ErrorCode::Unavailable));
     assert_eq!(cluster.stats(leader).await.depth, 1);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_of_two_deletions_is_done_and_its_repetition_spares_the_next_topic() {
+    let (cluster, leader, followers) = configured("protect=off").await;
+    let delete = |node, id| {
+        let options = ChangeOptions {
+            request: Some(id),
+            ..ChangeOptions::default()
+        };
+        cluster.change(node, on_topic(TopicChange::DeleteTopic), options)
+    };
+    let done = match tokio::join!(delete(followers[0], 1), delete(followers[1], 2)) {
+        (Ok(_), Err(ErrorCode::TopicNotFound)) => 1,
+        (Err(ErrorCode::TopicNotFound), Ok(_)) => 2,
+        answers => panic!("{answers:?}"),
+    };
+    cluster.create_topic(leader).await.unwrap();
+    assert!(delete(leader, done).await.unwrap().repeated);
+    cluster.administer(leader, TopicChange::PauseTopic).await.unwrap();
+}

@@ -199,7 +199,52 @@ fn an_ended_view_becomes_an_ordinary_channel_only_on_request() {
         assert_eq!(TopicState::decode(&rig.group.state.encode()).unwrap(), rig.group.state);
         assert_eq!(subscribes(&mut rig, "billing.dead"), has_view);
     }
+    for path in [
+        "/channel/seek?channel=billing.dead&to=end",
+        "/channel/configure?channel=billing.dead&order=on",
+    ] {
+        assert_eq!(rig.refusal(path), ErrorCode::DeadLetterChannel);
+    }
     rig.change(TopicChange::CreateChannel(channel("billing.dead")), once(4))
         .unwrap();
     assert!(subscribes(&mut rig, "billing.dead") && subscribes(&mut rig, "other.dead"));
+}
+
+#[test]
+fn a_topic_with_only_ephemeral_channels_cannot_be_protected() {
+    let mut rig = Rig::new("");
+    rig.subscribe("x#ephemeral", 0);
+    rig.change(TopicChange::DeleteChannel(channel("billing")), once(1))
+        .unwrap();
+    assert_eq!(rig.refusal("/topic/configure?protect=on"), ErrorCode::Ephemeral);
+}
+
+#[test]
+fn a_request_that_found_nothing_takes_nothing_when_it_comes_again() {
+    let mut rig = Rig::new("");
+    for repeated in [false, true] {
+        let effect = rig
+            .change(TopicChange::DropWaiting(channel("billing")), once(1))
+            .unwrap();
+        assert_eq!((effect.count, effect.repeated), (Some(0), repeated));
+        rig.publish("later");
+    }
+    assert_eq!(rig.unfinished("billing"), [1, 2]);
+}
+
+#[test]
+fn a_bound_ends_when_dead_letters_return_or_their_view_is_made_anew() {
+    let discard = TopicChange::Discard(channel("billing"), Selection::All);
+    for (change, limits) in [
+        (seek(Position::End, true), &[][..]),
+        (discard, &["max_attempts=off", "max_attempts=1"]),
+    ] {
+        let mut rig = busy();
+        let as_of = rig.change(change.clone(), dry_run()).unwrap().as_of;
+        rig.change(TopicChange::Redrive(channel("billing"), Selection::All), once(1))
+            .unwrap();
+        limits.iter().for_each(|limit| rig.set(limit));
+        let refused = rig.change(change, ChangeOptions { as_of, ..once(2) });
+        assert_eq!(refused.unwrap_err().code, ErrorCode::Changed);
+    }
 }
