@@ -90,7 +90,15 @@ impl ChangeRoute {
 impl Admin {
     /// Answers such a route, if the caller has the right to the change that it asks for.
     pub async fn change_by(&self, route: ChangeRoute, request: &Request) -> Result<Response, Refusal> {
-        let described = Described::of(request, Scope::Channel);
+        // This scope counts only if the query names no change.
+        let scope = match route {
+            ChangeRoute::CreateTopic | ChangeRoute::Topic(_) | ChangeRoute::Operation(Route::ConfigureTopic) => {
+                Scope::Topic
+            }
+            ChangeRoute::Channel(_) | ChangeRoute::Operation(_) => Scope::Channel,
+            ChangeRoute::Node(_) | ChangeRoute::Replicas | ChangeRoute::Move => Scope::Cluster,
+        };
+        let described = Described::of(request, scope);
         let change = match route.parse(request) {
             Ok(change) => change,
             Err(malformed) => {

@@ -37,6 +37,7 @@ pub use client::{
 };
 pub use gate::Gate;
 pub use handshake::{RenewableAcceptor, log_failed_handshake};
+pub use nsquorum_api::Effect;
 pub use nsquorum_api::v1::Scope;
 pub use nsquorum_protocol::{InvalidQuery, Query};
 pub use places::{ClientMachine, Place};

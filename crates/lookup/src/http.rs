@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use nsquorum_broker::{Broker, Error, ErrorCode};
 use nsquorum_http::{
-    Access, HttpError, Method, Query, Refusal, Reply, Request, Resolution, Response, RoutedReply, Service, StatusCode,
+    Access, Effect, HttpError, Method, Query, Refusal, Reply, Request, Resolution, Response, RoutedReply, Service,
+    StatusCode,
 };
 use nsquorum_protocol::{ChannelName, TopicName};
 use tokio::sync::Semaphore;
@@ -252,7 +253,13 @@ impl Service for LookupFrontend {
                     Ok(reply) => reply.into_response(),
                     Err(error) => error.into_response(),
                 };
-                permit.answered(response.status(), None).await;
+                // These forget registrations, and delete no message.
+                let deletes = matches!(endpoint, Endpoint::DeleteTopic | Endpoint::DeleteChannel);
+                let effect = Effect {
+                    skipped: deletes && response.status().is_success(),
+                    ..Effect::default()
+                };
+                permit.answered(response.status(), Some(effect)).await;
                 response
             }
             routed => RoutedReply::of(routed, request),

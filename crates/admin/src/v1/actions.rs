@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use nsquorum_api::v1::{self, About, Action, ActionKind as Kind, ActionQuery, Outcome, Route, Scope};
-use nsquorum_api::{Change, ChangeOptions, Error, REPLICAS_MAX, Selection, TopicChange};
-use nsquorum_http::{Described, Request};
+use nsquorum_api::{Change, ChangeOptions, Error, ErrorCode, REPLICAS_MAX, Selection, TopicChange};
+use nsquorum_http::{Described, Query, Request};
 use nsquorum_ids::NodeId;
 use sha2::{Digest as _, Sha256};
 
@@ -39,6 +39,11 @@ fn takes_bound(change: &Change) -> bool {
 }
 
 fn options_of(action: &Action, change: &Change, request: &Request) -> Result<ChangeOptions, Error> {
+    // Ignoring one of these would turn a preview into its change, or lift a bound.
+    let given = Query::parse(request.uri().query()).unwrap_or_default();
+    if let Some(name) = ["dry_run", "as_of"].into_iter().find(|name| given.get(name).is_some()) {
+        return Err(invalid(format!("{name} belongs in the body")));
+    }
     let ActionQuery { request } = v1::parse(request.uri().query().unwrap_or_default())?;
     // With the action, so that a text which is used twice cannot make another action seem done.
     let id = |text| {
@@ -61,6 +66,7 @@ fn options_of(action: &Action, change: &Change, request: &Request) -> Result<Cha
 
 impl Admin {
     pub(crate) async fn act(&self, action: Action, request: &Request) -> Result<Bytes, Error> {
+        let (path, query) = (Route::Actions.path(), request.uri().query().unwrap_or_default());
         let asked = Described {
             what: Some(
                 Action {
@@ -68,7 +74,8 @@ impl Admin {
                     as_of: None,
                     ..action.clone()
                 }
-                .command(),
+                .command()
+                    + if action.dry_run { " --dry-run" } else { "" },
             ),
             about: About {
                 topic: action.topic.clone(),
@@ -76,7 +83,7 @@ impl Admin {
             },
             reason: action.reason.clone(),
             unaudited: action.unaudited,
-            ..Described::on_behalf_of(request, Route::Actions.path(), "", Scope::Channel)
+            ..Described::on_behalf_of(request, path, query, Scope::Channel)
         };
         let parsed = self.change_of(action.clone()).await;
         let (options, change) = match parsed.and_then(|change| Ok((options_of(&action, &change, request)?, change))) {
@@ -86,7 +93,14 @@ impl Admin {
                 return Err(noted.await.map_or_else(refused, |()| error));
             }
         };
-        let mut details = self.change(request, asked, &change, options).await.map_err(refused)??;
+        let changed = self.change(request, asked, &change, options).await.map_err(refused)?;
+        let mut details = changed.map_err(|error| match (error.code, &action.topic, &action.channel) {
+            (ErrorCode::TopicNotFound, Some(topic), _) => error.code.because(format!("there is no topic {topic}")),
+            (ErrorCode::ChannelNotFound, Some(topic), Some(channel)) => {
+                error.code.because(format!("{topic} has no channel {channel}"))
+            }
+            _ => error,
+        })?;
         // Before the change is noted: the answer must not wait for other nodes.
         let origin = self.monitor.snapshot().await.map(|snapshot| snapshot.origin());
         if !action.dry_run {

@@ -51,7 +51,7 @@ fn losses(effect: &Effect) -> String {
             effect.keys,
             "dedup key",
             "forgets as many as",
-            ", whose messages can then be stored again",
+            ", and later ones likewise: their messages can then be stored again",
         ),
     ]
     .concat()
@@ -62,8 +62,12 @@ fn settings(action: &Action) -> String {
         .settings
         .iter()
         .map(|(name, value)| format!("{}={}", visible(name), visible(value)));
+    let order = match action.force && action.settings.contains_key("order_key") {
+        true => " Under another order_key, later messages can overtake earlier ones.",
+        false => "",
+    };
     format!(
-        "{} holds from now on. What is missing is created.",
+        "{} holds from now on. What is missing is created.{order}",
         settings.collect::<Vec<_>>().join(" ")
     )
 }

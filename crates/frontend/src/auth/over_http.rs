@@ -102,10 +102,7 @@ impl Authority for HttpAuthority {
                 tls: wish.client.is_encrypted,
             };
             let grants = self.grants(credentials).await?;
-            match is_granted(&grants, &wish) {
-                true => Ok(grants.identity.clone()),
-                false => Err(Refusal::NotAllowed),
-            }
+            Ok((grants.identity.clone(), is_granted(&grants, &wish)))
         })
     }
 }

@@ -242,13 +242,14 @@ impl Service for HttpFrontend {
             Ok(reply) => reply.into_response(),
             Err(error) => error.into_response(),
         };
-        let effect = previous
-            .filter(|_| response.status().is_success())
-            .map(|previous| Effect {
-                previous,
-                values: self.setting_value(&parameter),
-                ..Effect::default()
-            });
+        let effect = previous.map(|previous| Effect {
+            previous,
+            values: self.setting_value(&parameter),
+            ..Effect::default()
+        });
+        let effect = effect
+            .or_else(|| request.extensions_mut().remove())
+            .filter(|_| response.status().is_success());
         permit.answered(response.status(), effect).await;
         response
     }

@@ -4,6 +4,7 @@
 //! /mpub.
 
 use bytes::Bytes;
+use nsquorum_api::Effect;
 use nsquorum_api::{
     DUPLICATE_HEADER, DUPLICATES_HEADER, Error, ErrorCode, IDEMPOTENCY_KEY_HEADER, Id, MESSAGE_ID_HEADER,
 };
@@ -124,6 +125,11 @@ impl HttpFrontend {
             Err(BodyError::Broken) => return Err(HttpError::internal("INTERNAL_ERROR")),
         };
         let (bodies, admitted) = self.messages(body, true).await.map_err(mpub_error)?;
+        // For the audit trail.
+        request.extensions_mut().insert(Effect {
+            count: Some(bodies.len() as u64),
+            ..Effect::default()
+        });
         let target = (&topic, Some(channel), GivenKeys::default());
         let published = self.publish(request, target, bodies, admitted, 0).await;
         published.map_or_else(publish_error, |_| Ok(Reply::Text("OK".to_owned())))

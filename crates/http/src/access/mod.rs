@@ -80,11 +80,11 @@ pub struct Wish<'a> {
 }
 
 /// An answer of [`Authority::allows`].
-pub type Judgement<'a> = Pin<Box<dyn Future<Output = Result<String, Refusal>> + Send + 'a>>;
+pub type Judgement<'a> = Pin<Box<dyn Future<Output = Result<(String, bool), Refusal>> + Send + 'a>>;
 
 /// Knows what clients with a secret may do.
 pub trait Authority: Send + Sync {
-    /// Refuses the wish, or says who the client is.
+    /// Says who the client is, and whether it has the permission.
     fn allows<'a>(&'a self, wish: Wish<'a>) -> Judgement<'a>;
 }
 
@@ -191,10 +191,10 @@ impl Access {
             .holder(request)
             .filter(|_| action != Action::Publish)
             .map(|(holder, _)| holder);
-        let judged = self.judge(request, holder.as_ref(), action, &described).await;
-        described.identity = holder
-            .map(|holder| holder.name)
-            .or_else(|| judged.clone().ok().flatten());
+        described.identity = holder.as_ref().map(|holder| holder.name.clone());
+        // Only a change may go on while the trail is down.
+        described.unaudited &= action == Action::Administer;
+        let judged = self.judge(request, holder.as_ref(), action, &mut described).await;
         let auditor = self
             .0
             .auditor
@@ -234,7 +234,7 @@ impl Access {
         let mut refusal = None;
         for action in [Action::Inspect, Action::Administer] {
             refusal = refusal.or(self
-                .judge(request, holder.as_ref(), action, &Described::default())
+                .judge(request, holder.as_ref(), action, &mut Described::default())
                 .await
                 .err());
         }
@@ -300,15 +300,15 @@ impl Access {
         may
     }
 
-    /// Returns who the auth server says the client is, if it was asked. A token or certificate of the file
+    /// Notes who the auth server says the client is, if it was asked. A token or certificate of the file
     /// decides alone.
     async fn judge(
         &self,
         request: &Request,
         holder: Option<&Holder>,
         action: Action,
-        asked: &Described,
-    ) -> Result<Option<String>, Refusal> {
+        asked: &mut Described,
+    ) -> Result<(), Refusal> {
         // Every connection has one. Who is nobody may nothing.
         let nobody = RemoteClient::default();
         let client = request
@@ -324,17 +324,17 @@ impl Access {
             return Err(Refusal::ForeignPage);
         }
         if let Some(holder) = holder {
-            return (holder.role >= needed).then_some(None).ok_or(Refusal::Role(needed));
+            return (holder.role >= needed).then_some(()).ok_or(Refusal::Role(needed));
         }
         let standing = self.standing(client);
         match action {
-            Action::Read | Action::View => Ok(None),
+            Action::Read | Action::View => Ok(()),
             Action::Publish => self.prove(client, request, asked).await,
             _ if standing == Standing::Stranger => Err(Refusal::Network),
             Action::Inspect if is_for_foreign_host(request.headers(), |name| self.is_own_name(name)) => {
                 Err(Refusal::ForeignHost)
             }
-            _ if standing == Standing::Trusted => Ok(None),
+            _ if standing == Standing::Trusted => Ok(()),
             Action::Inspect | Action::Administer => self.prove(client, request, asked).await,
         }
     }
@@ -358,17 +358,12 @@ impl Access {
     }
 
     /// Asks for what TCP clients have to prove.
-    async fn prove(
-        &self,
-        client: &RemoteClient,
-        request: &Request,
-        asked: &Described,
-    ) -> Result<Option<String>, Refusal> {
+    async fn prove(&self, client: &RemoteClient, request: &Request, asked: &mut Described) -> Result<(), Refusal> {
         if let (Some(https_port), None) = (self.0.settings.certificate_at, &client.certificate) {
             return Err(Refusal::NoCertificate { https_port });
         }
         let Some(authority) = &self.0.settings.authority else {
-            return Ok(None);
+            return Ok(());
         };
         let secret = bearer(request).ok_or(Refusal::NoSecret)?;
         let wish = |channel| Wish {
@@ -378,16 +373,19 @@ impl Access {
             channel,
         };
         let channel = asked.about.channel.as_deref().map(str::as_bytes);
-        let identity = match asked.scope {
-            Scope::Cluster => return Err(Refusal::NotAllowed),
-            Scope::Topic => authority.allows(wish(None)).await?,
-            Scope::Channel => authority.allows(wish(channel)).await?,
-            Scope::TopicAndChannel => {
-                authority.allows(wish(None)).await?;
-                authority.allows(wish(channel)).await?
-            }
+        let channels: &[_] = match asked.scope {
+            Scope::Cluster | Scope::Topic => &[None],
+            Scope::Channel => &[channel],
+            Scope::TopicAndChannel => &[None, channel],
         };
-        Ok(Some(identity))
+        for channel in channels {
+            let (identity, is_allowed) = authority.allows(wish(*channel)).await?;
+            asked.identity = Some(identity);
+            if !is_allowed || asked.scope == Scope::Cluster {
+                return Err(Refusal::NotAllowed);
+            }
+        }
+        Ok(())
     }
 }
 
