@@ -3,16 +3,17 @@
 use std::io::{IsTerminal as _, Write as _};
 
 use anyhow::ensure;
+use bytes::Bytes;
 use clap::Args;
-use nsquorum_api::Count;
 use nsquorum_api::v1::{self, Action, ActionKind, ActionQuery, Answer, Outcome, Route};
+use nsquorum_api::{Count, Request};
 use nsquorum_display::visible;
 use nsquorum_environment::Environment;
 use nsquorum_http::Method;
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::output::Common;
-use super::reaching::{Nodes, Repeat, lacks_route, parse};
+use super::reaching::{Nodes, Repeat, in_query, lacks_route, parse};
 use crate::log_output;
 
 /// The manual describes the flags below this heading once, for all commands.
@@ -73,6 +74,19 @@ impl Changing {
             }
             outcome => Ok(outcome?.is_some()),
         }
+    }
+
+    /// Posts to an older route, unless the flags need `/api/v1`.
+    pub(super) async fn by_older_route(&self, request: &Request) -> anyhow::Result<Option<Bytes>> {
+        let Some(mut path) = request.path().filter(|_| !self.dry_run && self.as_of.is_none()) else {
+            return Ok(None);
+        };
+        path.extend(self.reason.iter().map(|reason| format!("&reason={}", in_query(reason))));
+        path.extend(self.unaudited.then_some("&unaudited=true"));
+        let nodes = self.common.nodes()?;
+        Ok(Some(
+            nodes.ask(Method::POST, &path, Bytes::new(), Repeat::Never).await?.1,
+        ))
     }
 
     /// Carries the action out, and says how many messages it has changed.

@@ -3,7 +3,7 @@
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nsquorum_api::v1::{Action, ActionKind, GetChannel, GetChannels, Sort};
-use nsquorum_api::{ErrorCode, Id, Position, Read, Sought, TopicSettings};
+use nsquorum_api::{ErrorCode, Id, Operation, Position, Read, Request, Sought, TopicChange, TopicSettings};
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::changing::{Changing, on_channel};
@@ -121,14 +121,7 @@ pub(crate) async fn run(commands: ChannelCommands) -> anyhow::Result<()> {
             let change = settings::set(&named.changing, action(ActionKind::ConfigureChannel, &named), settings);
             telling_if_new(&named, change).await
         }
-        ChannelCommand::Seek { named, to, drop } => {
-            let action = Action {
-                to: Some(to.to_string()),
-                force: drop,
-                ..action(ActionKind::Seek, &named)
-            };
-            telling_if_new(&named, seek(&named, action)).await
-        }
+        ChannelCommand::Seek { named, to, drop } => telling_if_new(&named, seek(&named, to, drop)).await,
         ChannelCommand::Finish { named, id } => {
             let action = Action {
                 id: Some(id),
@@ -142,7 +135,24 @@ pub(crate) async fn run(commands: ChannelCommands) -> anyhow::Result<()> {
     }
 }
 
-async fn seek(named: &Named, action: Action) -> anyhow::Result<()> {
+async fn seek(named: &Named, to: Position, may_drop: bool) -> anyhow::Result<()> {
+    let say = |sought: Sought| {
+        named
+            .changing
+            .common
+            .say(&format!("{} begins at {}", named.channel, sought.id), &sought)
+    };
+    let (topic, channel) = (named.topic.clone(), named.channel.clone());
+    let operation = Operation::Change(TopicChange::Seek { channel, to, may_drop });
+    // Only there do nodes of earlier releases say where a seek without a bound has led.
+    if let Some(answer) = named.changing.by_older_route(&Request { topic, operation }).await? {
+        return say(parse(answer)?);
+    }
+    let action = Action {
+        to: Some(to.to_string()),
+        force: may_drop,
+        ..on_channel(ActionKind::Seek, &named.topic, &named.channel)
+    };
     let Some(outcome) = named.changing.change(action).await? else {
         return Ok(());
     };
@@ -153,10 +163,7 @@ async fn seek(named: &Named, action: Action) -> anyhow::Result<()> {
         .first_id
         .or_else(in_bound)
         .context("done, but the node does not say where")?;
-    named
-        .changing
-        .common
-        .say(&format!("{} begins at {id}", named.channel), &Sought { id })
+    say(Sought { id })
 }
 
 /// Makes a change that creates a missing channel, and says so: a mistyped name would hold on to the log unnoticed.

@@ -2,14 +2,15 @@
 
 use anyhow::Context as _;
 use clap::{ArgGroup, Args, Subcommand};
-use nsquorum_api::v1::{Action, ActionKind, GetMessage};
-use nsquorum_api::{Id, MessageState, Peek};
+use nsquorum_api::v1::{Action, ActionKind, GetMessage, MessageDetail};
+use nsquorum_api::{ErrorCode, Id, MessageState, Peek};
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::changing::on_channel;
 use super::channels::Named;
 use super::output::Common;
 use super::peek::{self, Form};
+use super::reaching::code_of;
 use super::views;
 
 /// Flags of `dead`.
@@ -124,6 +125,14 @@ async fn show(shown: &Shown, id: Option<Id>) -> anyhow::Result<()> {
         id: Some(dead.id),
         key: None,
     };
-    let detail = nodes.get(&query).await?;
+    let detail = match nodes.get(&query).await {
+        // The right to one channel does not cover the message's state in the others.
+        Err(error) if code_of(&error) == Some(ErrorCode::Unauthorized) => MessageDetail {
+            topic: query.topic,
+            message: dead.clone(),
+            channels: Vec::new(),
+        },
+        detail => detail?,
+    };
     shown.common.say(&views::message(&detail), &detail)
 }

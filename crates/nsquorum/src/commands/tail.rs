@@ -15,7 +15,7 @@ use super::reading::{announce_creation, ask};
 use crate::commands::reaching::{NodeArgs, Nodes, TcpNodes, Unreached, parse};
 use crate::complaint::complain;
 
-/// Messages that may be on their way at once.
+/// Messages of an ephemeral channel that may be on their way at once.
 const READY: u32 = 100;
 /// A node that cannot reach the topic's leader answers SUB when it can; another may be able to at once.
 const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -85,6 +85,12 @@ pub(crate) async fn run(args: TailArgs) -> anyhow::Result<()> {
         Some(consumer) => consumer.close().await.context("the connection did not end cleanly"),
         None => Ok(()),
     }
+}
+
+/// One at a time from a lasting channel: if the output fails, every message that is held loses an attempt.
+fn ready(channel: &ChannelName, left: u64) -> u32 {
+    let most = if channel.is_ephemeral() { READY } else { 1 };
+    u32::try_from(left).unwrap_or(most).min(most)
 }
 
 /// Returns whether anybody still reads the output.
@@ -211,8 +217,8 @@ impl Tail {
                     }
                     self.left -= 1;
                     // Before the FIN makes room: a message that is received and not printed loses an attempt.
-                    if let Ok(left @ ..READY) = u32::try_from(self.left) {
-                        drop(consumer.set_rdy(left));
+                    if u64::from(ready(&self.channel, self.left)) == self.left {
+                        drop(consumer.set_rdy(ready(&self.channel, self.left)));
                     }
                     // On a lost connection the next event says so, and the message comes again.
                     drop(consumer.fin(message.id));
@@ -253,7 +259,7 @@ impl Tail {
 
     async fn subscribe_at(&self, address: &str) -> Result<Consumer, ClientError> {
         let connection = self.nodes.connect_to(address).await?;
-        let ready = u32::try_from(self.left).unwrap_or(READY).min(READY);
+        let ready = ready(&self.channel, self.left);
         connection.subscribe(&self.topic, &self.channel, ready).await
     }
 }

@@ -243,7 +243,7 @@ async fn a_copied_command_keeps_to_its_preview_and_the_trail_has_its_effect() {
     shell.must("pub orders later");
     let copied = preview["command"].as_str().unwrap().trim_start_matches("nsquorum ");
     shell.must(&format!("{} --yes", copied.replace("--yes", "")));
-    assert_eq!(shell.must("peek orders --channel ledger --raw"), "later");
+    assert_eq!(shell.must("peek orders ledger --raw"), "later");
     shell.until_shown("audit", "count=2 first_id=").await;
     shell.until_shown("audit", r#"values={"max_attempts":"3"}"#).await;
 }
@@ -268,6 +268,12 @@ async fn an_action_that_is_sent_again_with_its_request_takes_no_later_messages()
             .ok_or(answer.text)
     };
     shell.run_with("pub orders --lines", "a\nb");
+    assert!(
+        client("one&dry_run=true")
+            .await
+            .unwrap_err()
+            .contains("belongs in the body")
+    );
     assert_eq!(client("one").await, Ok(2));
     shell.must("pub orders later");
     assert_eq!([client("one").await, client("two").await], [Ok(2), Ok(1)]);
@@ -287,6 +293,16 @@ async fn tail_uses_up_no_attempt_of_a_message_that_it_does_not_print() {
         );
         assert_eq!(shell.lines("channel empty orders ledger --dry-run")[0]["count"], left);
     }
+    let mut tail = Command::new(nsquorum_program().unwrap());
+    tail.args(["tail", "orders", "--channel", "ledger", "--server", &shell.server]);
+    assert!(
+        !tail
+            .stdout(std::fs::File::create("/dev/full").unwrap())
+            .status()
+            .unwrap()
+            .success()
+    );
+    assert_eq!(shell.lines("channel empty orders ledger --dry-run")[0]["count"], 295);
 }
 
 #[tokio::test]
