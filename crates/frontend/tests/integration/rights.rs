@@ -1,12 +1,14 @@
 //! Every route and every action, with every weak right. What is not listed here must be refused.
 
 use std::collections::BTreeSet;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use nsquorum_environment::Environment;
 use nsquorum_frontend::{HttpAuthority, HttpFrontend};
-use nsquorum_http::{AccessSettings, Authority, Method, Operators, Tokens};
+use nsquorum_http::{AccessSettings, Auditor, Authority, Described, Method, Occasion, Operators, Tokens};
 use nsquorum_lookup::{Directory, Lifetimes, LookupFrontend};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::access::{node_with, only_from, with_headers};
@@ -164,5 +166,35 @@ async fn a_token_reaches_only_what_its_role_may() {
             now: Box::new(|| 0),
         });
         assert_eq!(reach(&mut node, &OWN).await, words(expected), "{role}");
+    }
+}
+
+#[derive(Default)]
+struct Trail(Mutex<Vec<Described>>);
+
+impl Auditor for Trail {
+    fn record<'a>(
+        &'a self,
+        request: &'a mut Described,
+        _: Occasion,
+    ) -> Pin<Box<dyn Future<Output = bool> + Send + 'a>> {
+        self.0.lock().push(request.clone());
+        Box::pin(async { true })
+    }
+}
+
+#[tokio::test]
+async fn the_trail_names_a_refused_caller_and_no_foreign_parameter() {
+    let node = node_that_grants(&json!([{"topic": "t", "channels": ["c"], "permissions": ["subscribe"]}])).await;
+    let trail = Arc::new(Trail::default());
+    node.config.access.audit_with(Arc::clone(&trail) as Arc<dyn Auditor>);
+    for path in ["/topic/delete", "/cluster/node/remove"] {
+        let answer = with_headers(&node, &format!("POST {path}?topic=t&channel=c"), SECRET, "").await;
+        let record = trail.0.lock().pop().expect("a record");
+        assert_eq!(
+            (answer.status, record.identity.is_some(), record.about.channel),
+            (401, true, None),
+            "{path}"
+        );
     }
 }

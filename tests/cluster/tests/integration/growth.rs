@@ -94,15 +94,10 @@ async fn a_copy_ends_if_its_original_answers_at_the_recorded_address() {
             .unwrap()
             .success()
     );
-    // No other member runs that could refuse the copy.
-    original.nodes[0].start().unwrap();
-    let answers = until("the original answers", DEADLINE, async || {
-        Ok(original.nodes[0]
-            .status()
-            .await
-            .is_ok_and(|status| status["nodes"].is_array()))
-    });
-    answers.await.unwrap();
+    original.start_all().unwrap();
+    original.until_serving().await.unwrap();
+    // So that no other member can refuse the copy.
+    original.nodes[1].kill().unwrap();
     copy.nodes[0].start().unwrap();
     let ended = until("the copy ends", DEADLINE, async || {
         Ok(copy.nodes[0].ended()? == Some(ExitReason::Code(75)))

@@ -63,7 +63,7 @@ async fn administer_through_each_node(fleet: &Fleet) {
             assert_eq!(empty(), 2);
             must(&http, &format!("channel seek {both} --to begin --yes"));
             assert_eq!(empty(), 2 * (number + 1));
-            must(&http, &format!("dead redrive {both} --all"));
+            must(&http, &format!("dead discard {both} --all"));
             must(&http, &format!("channel delete {both} --yes"));
             assert!(
                 ask(&http, &format!("channel pause {both}"))

@@ -247,6 +247,10 @@ async fn without_a_record_nothing_changes_unless_the_caller_insists() {
         ask(&node, "POST", "/topic/create?topic=orders&unaudited=true", "", "").status,
         200
     );
+    assert_eq!(
+        ask(&node, "GET", "/messages?topic=orders&unaudited=true", "", "").status,
+        503
+    );
     assert!(
         ask(&node, "GET", "/metrics", "", "")
             .body

@@ -227,7 +227,7 @@ fn a_request_that_found_nothing_takes_nothing_when_it_comes_again() {
             .change(TopicChange::DropWaiting(channel("billing")), once(1))
             .unwrap();
         assert_eq!((effect.count, effect.repeated), (Some(0), repeated));
-        rig.publish("later");
+        rig.publish(&repeated.to_string());
     }
     assert_eq!(rig.unfinished("billing"), [1, 2]);
 }
