@@ -49,6 +49,8 @@ pub(crate) struct Machine {
     is_damaged: bool,
     /// Since when the process stands still.
     paused_since: Option<Duration>,
+    /// A process that wakes may serve its clients before it reads what its peers have sent: until then.
+    deaf_until: Option<Duration>,
 }
 
 pub(crate) struct World {
@@ -79,6 +81,7 @@ impl Machine {
             is_set_back: false,
             is_damaged: false,
             paused_since: None,
+            deaf_until: None,
         }
     }
 
@@ -360,20 +363,29 @@ impl World {
     }
 
     pub(crate) fn resume(&mut self, node: NodeId) {
-        let now = self.now;
+        let (now, deaf_for) = (self.now, self.dice.millis(0, 20));
         let machine = self.machine(node);
         if let (Some(since), Some(running)) = (machine.paused_since.take(), &machine.running) {
             running.wake_after(now.saturating_sub(since));
         }
-        for peer in self.machines.keys() {
-            self.mesh.release(*peer, node, None);
-        }
+        machine.deaf_until = Some(now + deaf_for);
     }
 
     /// A paused node's clocks stand still here, so a frame would seem to arrive before it was sent. The end of another
     /// fault may release the frames, so they are held anew at every tick.
-    fn hold_frames_for_paused(&self) {
-        for (node, _) in self.machines().filter(|(_, machine)| machine.paused_since.is_some()) {
+    fn hold_frames_for_paused(&mut self) {
+        let now = self.now;
+        for node in self.nodes() {
+            if self.machine(node).deaf_until.take_if(|until| *until <= now).is_some() {
+                self.machines
+                    .keys()
+                    .for_each(|peer| self.mesh.release(*peer, node, None));
+            }
+        }
+        for (node, _) in self
+            .machines()
+            .filter(|(_, machine)| machine.paused_since.or(machine.deaf_until).is_some())
+        {
             for peer in self.machines.keys().filter(|peer| **peer != node) {
                 self.mesh.hold(*peer, node, None);
             }

@@ -4,6 +4,7 @@
 mod check;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ use crate::trace;
 use crate::world::World;
 
 /// So few, that most publishes are duplicates.
-const BODIES: u64 = 12;
+const BODIES: u64 = 8;
 
 pub(crate) struct Changes {
     dice: Dice,
@@ -52,9 +53,11 @@ impl Changes {
     pub(crate) fn send(&mut self, world: &World) -> Option<()> {
         (world.now() >= self.next_at).then(|| self.next_at = world.now() + self.dice.millis(0, 120))?;
         let node: NodeId = *self.dice.pick(&world.nodes());
+        let metadata = Arc::clone(&world.running(node)?.cluster()?.metadata().borrow());
         // A real node serves only when its metadata are current.
-        (world.running(node)?.cluster()?.metadata().borrow().feature_level() >= Event::REQUESTS_LEVEL).then_some(())?;
-        let (place, asked) = (self.requests.len(), self.choose());
+        (metadata.feature_level() >= Event::REQUESTS_LEVEL).then_some(())?;
+        let group = metadata.topic(&topic()).map_or(0, |record| record.group.get());
+        let (place, asked) = (self.requests.len(), self.choose(group));
         trace::line(format_args!("changing/{place} goes to {node}: {asked:?}"));
         self.requests.push(Request {
             asked: asked.clone(),
@@ -80,7 +83,8 @@ impl Changes {
         Some(())
     }
 
-    fn choose(&self) -> Asked {
+    /// Bodies name the group that the node knows, so that no later topic makes an outdated `OK` true by chance.
+    fn choose(&self, group: u64) -> Asked {
         let dice = &self.dice;
         let channel = dice.pick(&["a", "b"]).parse().expect("a valid name");
         let set = |name: &str, value: &str| TopicChange::Configure {
@@ -108,7 +112,7 @@ impl Changes {
                 to: Position::End,
                 may_drop: dice.percent(50),
             },
-            _ => return Asked::Publish(format!("body {}", dice.below(BODIES)).into()),
+            _ => return Asked::Publish(format!("body {group}/{}", dice.below(BODIES)).into()),
         };
         let dry_run = dice.percent(25);
         let from_nsq_route = !dry_run && change.is_of_nsqd() && dice.percent(25);
