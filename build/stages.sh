@@ -161,6 +161,8 @@ stage_simulation() {
     local options=(--seconds 10 --jobs "$(nproc)" --seed "$NSQUORUM_SEED")
     "${simulate[@]}" "${options[@]}" --seeds 1000
     "${simulate[@]}" "${options[@]}" --seeds 100 --joining 2
+    # Among all other faults, a deposed leader is seldom asked at the right moment.
+    "${simulate[@]}" "${options[@]}" --seeds 200 --faults pause --nodes 3 --settings false
     grep '^--' tests/simulation/failed-seeds.txt | xargs -L 1 "${simulate[@]}"
 }
 

@@ -89,6 +89,10 @@ impl Machine {
         self.starts
     }
 
+    pub(crate) const fn is_paused(&self) -> bool {
+        self.paused_since.is_some()
+    }
+
     pub(crate) const fn is_damaged(&self) -> bool {
         self.is_damaged
     }

@@ -27,6 +27,8 @@ const BODIES: u64 = 8;
 pub(crate) struct Changes {
     dice: Dice,
     next_at: Duration,
+    /// Whether this run [aims](Self::aim) at paused nodes.
+    aims: bool,
     /// Of each topic that has had the name.
     logs: BTreeMap<GroupId, ReplicatedLog>,
     requests: Vec<Request>,
@@ -43,6 +45,7 @@ impl Changes {
         Self {
             dice: Dice::new(seed, "changes"),
             next_at: Duration::ZERO,
+            aims: seed.is_multiple_of(2),
             logs: BTreeMap::new(),
             requests: Vec::new(),
             unanswered: Vec::new(),
@@ -57,7 +60,7 @@ impl Changes {
         // A real node serves only when its metadata are current.
         (metadata.feature_level() >= Event::REQUESTS_LEVEL).then_some(())?;
         let group = metadata.topic(&topic()).map_or(0, |record| record.group.get());
-        let (place, asked) = (self.requests.len(), self.choose(group));
+        let (place, asked) = (self.requests.len(), self.aim(self.choose(group), node, world)?);
         trace::line(format_args!("changing/{place} goes to {node}: {asked:?}"));
         self.requests.push(Request {
             asked: asked.clone(),
@@ -81,6 +84,28 @@ impl Changes {
         })?;
         self.unanswered.push((place, answer));
         Some(())
+    }
+
+    /// Deletes the topic of a paused node, and only then asks that node what it could answer without an entry.
+    /// Any other request would hold those up until the node knows that it leads no more.
+    fn aim(&self, asked: Asked, node: NodeId, world: &World) -> Option<Asked> {
+        let Some((paused, _)) = world.machines().find(|(_, machine)| self.aims && machine.is_paused()) else {
+            return Some(asked);
+        };
+        let known = world.running(paused)?.cluster()?.metadata().borrow().topic(&topic())?;
+        match (asked, node == paused, self.logs.get(&known.group)?.state().is_deleted()) {
+            (_, true, false) => None,
+            (Asked::Change(_, options), false, false) => Some(Asked::Change(TopicChange::DeleteTopic, options)),
+            (Asked::Change(change, options), true, true) => Some(Asked::Change(
+                change,
+                ChangeOptions {
+                    dry_run: true,
+                    from_nsq_route: false,
+                    ..options
+                },
+            )),
+            (asked, ..) => Some(asked),
+        }
     }
 
     /// Bodies name the group that the node knows, so that no later topic makes an outdated `OK` true by chance.
