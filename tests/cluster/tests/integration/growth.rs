@@ -80,15 +80,14 @@ async fn the_other_nodes_warn_of_a_sole_seed_without_another_exit_code() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_ends_if_its_original_answers_at_the_recorded_address() {
     let mut places = Fleet::local_places(4).unwrap();
-    let mut copy = Fleet::found(places.split_off(2), Disk::plain, &[]).await.unwrap();
+    let mut copy = Fleet::begin_alone(places.split_off(2), Disk::plain, &[]).await.unwrap();
     let mut original = Fleet::found(places, Disk::plain, &[]).await.unwrap();
     original.stop_all().await.unwrap();
-    copy.stop_all().await.unwrap();
-    let [from, to] = [&original, &copy].map(|fleet| fleet.nodes[0].disk().data());
-    std::fs::remove_dir_all(&to).unwrap();
+    copy.nodes[0].kill().unwrap();
+    let [from, to] = [&original.nodes[0], &copy.nodes[1]].map(|node| node.disk().data());
     assert!(
         Command::new("cp")
-            .arg("-a")
+            .arg("-aT")
             .args([from, to])
             .status()
             .unwrap()
@@ -98,9 +97,9 @@ async fn a_copy_ends_if_its_original_answers_at_the_recorded_address() {
     original.until_serving().await.unwrap();
     // So that no other member can refuse the copy.
     original.nodes[1].kill().unwrap();
-    copy.nodes[0].start().unwrap();
+    copy.nodes[1].start().unwrap();
     let ended = until("the copy ends", DEADLINE, async || {
-        Ok(copy.nodes[0].ended()? == Some(ExitReason::Code(75)))
+        Ok(copy.nodes[1].ended()? == Some(ExitReason::Code(75)))
     });
     ended.await.unwrap();
     original.start_all().unwrap();
