@@ -46,7 +46,7 @@ impl Admin {
         Ok(result)
     }
 
-    /// Records a request that is no change at all, and is answered with this status unless its caller has no right.
+    /// Records a request that could not be parsed, with its status. A caller without the right is refused instead.
     pub(crate) async fn note_malformed(
         &self,
         request: &Request,

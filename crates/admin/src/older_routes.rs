@@ -90,7 +90,7 @@ impl ChangeRoute {
 impl Admin {
     /// Answers such a route, if the caller has the right to the change that it asks for.
     pub async fn change_by(&self, route: ChangeRoute, request: &Request) -> Result<Response, Refusal> {
-        // This scope counts only if the query names no change.
+        // This scope counts only if the query cannot be parsed.
         let scope = match route {
             ChangeRoute::CreateTopic | ChangeRoute::Topic(_) | ChangeRoute::Operation(Route::ConfigureTopic) => {
                 Scope::Topic

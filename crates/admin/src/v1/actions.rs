@@ -7,6 +7,7 @@ use nsquorum_http::{Described, Query, Request};
 use nsquorum_ids::NodeId;
 use sha2::{Digest as _, Sha256};
 
+use super::figures::no_channel;
 use super::messages::{channel_name, topic_name};
 use super::previews::described;
 use super::{answer, invalid, refused, to_bytes};
@@ -45,7 +46,7 @@ fn options_of(action: &Action, change: &Change, request: &Request) -> Result<Cha
         return Err(invalid(format!("{name} belongs in the body")));
     }
     let ActionQuery { request } = v1::parse(request.uri().query().unwrap_or_default())?;
-    // With the action, so that a text which is used twice cannot make another action seem done.
+    // The id covers the action too, so that a reused text cannot make another action seem done.
     let id = |text| {
         Sha256::digest(to_bytes(&(text, action)))
             .iter()
@@ -96,9 +97,7 @@ impl Admin {
         let changed = self.change(request, asked, &change, options).await.map_err(refused)?;
         let mut details = changed.map_err(|error| match (error.code, &action.topic, &action.channel) {
             (ErrorCode::TopicNotFound, Some(topic), _) => error.code.because(format!("there is no topic {topic}")),
-            (ErrorCode::ChannelNotFound, Some(topic), Some(channel)) => {
-                error.code.because(format!("{topic} has no channel {channel}"))
-            }
+            (ErrorCode::ChannelNotFound, Some(topic), Some(channel)) => no_channel(topic, channel),
             _ => error,
         })?;
         // Before the change is noted: the answer must not wait for other nodes.

@@ -41,7 +41,7 @@ fn origin_with(snapshot: &Snapshot, replied: &[NodeId]) -> Origin {
     }
 }
 
-fn no_channel(topic: &str, channel: &str) -> Error {
+pub(super) fn no_channel(topic: &str, channel: &str) -> Error {
     ErrorCode::ChannelNotFound.because(format!("{topic} has no channel {}", shortened(channel, 64)))
 }
 

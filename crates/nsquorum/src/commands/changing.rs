@@ -25,7 +25,7 @@ pub(crate) struct Changing {
     /// Only say what would happen.
     #[arg(long, help_heading = HEADING)]
     pub(super) dry_run: bool,
-    /// Do no more than the preview has shown whose command has this bound.
+    /// Keep to what a preview showed. BOUND is the as_of of `--dry-run --json`.
     #[arg(long, value_name = "BOUND", help_heading = HEADING)]
     as_of: Option<String>,
     /// Ask no question.

@@ -144,7 +144,7 @@ async fn seek(named: &Named, to: Position, may_drop: bool) -> anyhow::Result<()>
     };
     let (topic, channel) = (named.topic.clone(), named.channel.clone());
     let operation = Operation::Change(TopicChange::Seek { channel, to, may_drop });
-    // Only there do nodes of earlier releases say where a seek without a bound has led.
+    // Nodes of earlier releases name the true first id of a seek only at the older route.
     if let Some(answer) = named.changing.by_older_route(&Request { topic, operation }).await? {
         return say(parse(answer)?);
     }

@@ -217,8 +217,9 @@ impl Tail {
                     }
                     self.left -= 1;
                     // Before the FIN makes room: a message that is received and not printed loses an attempt.
-                    if u64::from(ready(&self.channel, self.left)) == self.left {
-                        drop(consumer.set_rdy(ready(&self.channel, self.left)));
+                    let ready = ready(&self.channel, self.left);
+                    if u64::from(ready) == self.left {
+                        drop(consumer.set_rdy(ready));
                     }
                     // On a lost connection the next event says so, and the message comes again.
                     drop(consumer.fin(message.id));
