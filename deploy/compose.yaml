@@ -4,7 +4,6 @@
 x-seeds: &seeds node-1:4170,node-2:4170,node-3:4170
 x-node: &node
   image: nsquorum
-  build: {context: .., dockerfile: deploy/Dockerfile, args: [NSQUORUM_COMMIT]}
   # A node ends with 0 when the engine stops, so on-failure would leave it down.
   restart: unless-stopped
   healthcheck:
@@ -18,6 +17,8 @@ x-node: &node
 services:
   node-1:
     <<: *node
+    # The image of all three nodes. Parallel builds of one tag would collide.
+    build: {context: .., dockerfile: deploy/Dockerfile, args: [NSQUORUM_COMMIT]}
     hostname: node-1
     command:
       [serve, --admin-networks=all, --cluster-secret-file=/run/secrets/cluster, --peer-broadcast-address=node-1:4170,
@@ -28,6 +29,7 @@ services:
     ports: ["127.0.0.1:4150:4150", "127.0.0.1:4151:4151", "127.0.0.1:4161:4161"]
   node-2:
     <<: *node
+    pull_policy: never
     hostname: node-2
     command:
       [serve, --admin-networks=all, --cluster-secret-file=/run/secrets/cluster, --peer-broadcast-address=node-2:4170,
@@ -35,6 +37,7 @@ services:
     volumes: ["node-2:/data"]
   node-3:
     <<: *node
+    pull_policy: never
     hostname: node-3
     command:
       [serve, --admin-networks=all, --cluster-secret-file=/run/secrets/cluster, --peer-broadcast-address=node-3:4170,
