@@ -34,6 +34,12 @@ step_manifests() {
     refused 'unknown field "spec.podManagmentPolicy"' validate -f - < <(sed s/Management/Managment/ "$work/all.yaml")
     refused 'would violate PodSecurity "restricted' validate -f - < <(sed /runAsNonRoot/d "$work/all.yaml")
 
+    # A pod with pull secrets of its own does not get those of its ServiceAccount.
+    same '' "$(sed -n /imagePullSecrets/p "$work/all.yaml")"
+    overlay three backup pull-secret
+    validate -k "$work/queue"
+    same 3 "$(kubectl kustomize "$work/queue" | grep -c 'name: nsquorum-pull$')"
+
     overlay three monitoring tls-required
     shows 'scheme: https' kubectl kustomize "$work/queue"
     echo "not shown: this cluster lacks the kinds ServiceMonitor and PrometheusRule, and enforces no NetworkPolicy"
