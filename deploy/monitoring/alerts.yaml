@@ -125,9 +125,12 @@ groups:
           manual: docs/operating/monitoring.md#nsquorumbackupold
 
       - alert: NsquorumCertificateEnds
-        expr: nsquorum_certificate_expiry_timestamp_seconds - time() < 21 * 86400
+        # cert-manager renews when a third of the lifetime is left, or 15 days in its manual's example.
+        expr: |
+          nsquorum_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          unless nsquorum_certificate_expiry_timestamp_seconds - time() > nsquorum_certificate_lifetime_seconds / 4
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "The TLS certificate of {{ $labels.instance }} has ended, or ends within 21 days"
+          summary: "The TLS certificate of {{ $labels.instance }} has expired, or expires soon"
           manual: docs/operating/monitoring.md#nsquorumcertificateends

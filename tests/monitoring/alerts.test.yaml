@@ -363,13 +363,13 @@ tests:
         exp_samples:
           - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
 
-  - name: a certificate with 20 days left makes a ticket, and one with 22 does not
+  - name: a certificate of unknown lifetime with 13 days left makes a ticket, and one with 15 does not
     interval: 1m
     input_series:
       - series: 'nsquorum_certificate_expiry_timestamp_seconds{job="nsquorum",instance="a"}'
-        values: '1728000x20'
+        values: '1123200x20'
       - series: 'nsquorum_certificate_expiry_timestamp_seconds{job="nsquorum",instance="b"}'
-        values: '1900800x20'
+        values: '1296000x20'
     promql_expr_test:
       - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumCertificateEnds",alertstate="firing"})
         eval_time: 14m
@@ -378,3 +378,34 @@ tests:
         eval_time: 15m
         exp_samples:
           - {labels: '{job="nsquorum",instance="a",severity="ticket"}', value: 1}
+
+  - name: a certificate makes a ticket only after cert-manager would have renewed it
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_certificate_expiry_timestamp_seconds{job="nsquorum",instance="15d-of-90d"}'
+        values: '1296000x20'
+      - series: 'nsquorum_certificate_lifetime_seconds{job="nsquorum",instance="15d-of-90d"}'
+        values: '7776000x20'
+      - series: 'nsquorum_certificate_expiry_timestamp_seconds{job="nsquorum",instance="13d-of-90d"}'
+        values: '1123200x20'
+      - series: 'nsquorum_certificate_lifetime_seconds{job="nsquorum",instance="13d-of-90d"}'
+        values: '7776000x20'
+      - series: 'nsquorum_certificate_expiry_timestamp_seconds{job="nsquorum",instance="8h-of-24h"}'
+        values: '28800x20'
+      - series: 'nsquorum_certificate_lifetime_seconds{job="nsquorum",instance="8h-of-24h"}'
+        values: '86400x20'
+      - series: 'nsquorum_certificate_expiry_timestamp_seconds{job="nsquorum",instance="5h-of-24h"}'
+        values: '18000x20'
+      - series: 'nsquorum_certificate_lifetime_seconds{job="nsquorum",instance="5h-of-24h"}'
+        values: '86400x20'
+      - series: 'nsquorum_certificate_expiry_timestamp_seconds{job="nsquorum",instance="expired"}'
+        values: '0x20'
+      - series: 'nsquorum_certificate_lifetime_seconds{job="nsquorum",instance="expired"}'
+        values: '86400x20'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumCertificateEnds",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{job="nsquorum",instance="13d-of-90d",severity="ticket"}', value: 1}
+          - {labels: '{job="nsquorum",instance="5h-of-24h",severity="ticket"}', value: 1}
+          - {labels: '{job="nsquorum",instance="expired",severity="ticket"}', value: 1}

@@ -116,9 +116,11 @@ spec:
             summary: "No backup of {{ $labels.job }} is known from the last two days"
             manual: docs/operating/monitoring.md#nsquorumbackupold
         - alert: NsquorumCertificateEnds
-          expr: nsquorum_certificate_expiry_timestamp_seconds - time() < 21 * 86400
+          expr: |
+            nsquorum_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+            unless nsquorum_certificate_expiry_timestamp_seconds - time() > nsquorum_certificate_lifetime_seconds / 4
           for: 15m
           labels: {severity: ticket}
           annotations:
-            summary: "The TLS certificate of {{ $labels.instance }} has ended, or ends within 21 days"
+            summary: "The TLS certificate of {{ $labels.instance }} has expired, or expires soon"
             manual: docs/operating/monitoring.md#nsquorumcertificateends
