@@ -16,7 +16,7 @@ install_packages() {
     [ $# -gt 0 ] || return 0
     local line="apt-get install -y --no-install-recommends $*"
     if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
-        echo "installing $* (a minute or two)" >&2
+        echo "installing $* (some minutes)" >&2
         apt-get update -qq >&2 && DEBIAN_FRONTEND=noninteractive $line >/dev/null && {
             [[ " $* " != *" prometheus "* ]] || disable_service prometheus
             return

@@ -16,38 +16,49 @@ clients_fail() {
 # shellcheck source=build/packages.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../../build/packages.sh"
 
+# is_recent MINIMUM COMMAND...: fails, and says why, if the command prints an earlier version.
+is_recent() {
+    local version
+    command -v "$2" >/dev/null || return 0
+    # Java first repeats its options from the environment.
+    version="$("${@:2}" 2>&1 | sed -nE '/Picked up /d; s/^[^0-9]*([0-9]+(\.[0-9]+)*).*/\1/p')"
+    printf '%s\n' "$1" "${version%%$'\n'*}" | sort --version-sort --check=quiet && return
+    echo "error: $2 is too old: it has version ${version:-unknown}. Put $1 or later on PATH." >&2
+    return 1
+}
+
+# Debian 12's versions must be enough. test_tools.py checks every package-lock.json against this Node.
+oldest_python=3.11 oldest_node=18.18.0 oldest_go=1.19 oldest_java=17
+
 # missing_tools [python] [node] [go] [java]: the packages of what is missing, one a line.
+# Fails after it has named every tool that is too old.
 missing_tools() {
-    local tool
+    local tool status=0
     for tool in "$@"; do
         case "$tool" in
         python)
-            if ! command -v python3 >/dev/null; then
-                printf '%s\n' python3 python3-venv
-            elif ! python3 -c 'import venv, ensurepip' 2>/dev/null; then
-                echo python3-venv
-            elif ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))'; then
-                clients_fail "python3 is $(python3 -V), but 3.10 or newer is needed"
-            fi
+            command -v python3 >/dev/null || echo python3
+            python3 -c 'import venv, ensurepip' 2>/dev/null || echo python3-venv
+            is_recent $oldest_python python3 --version || status=2
             ;;
         node)
             command -v node >/dev/null || echo nodejs
             command -v npm >/dev/null || echo npm
+            is_recent $oldest_node node --version || status=2
             ;;
         go)
             command -v go >/dev/null || echo golang-go
+            GOTOOLCHAIN=local is_recent $oldest_go go version || status=2
             ;;
         java)
-            if ! command -v javac >/dev/null; then
-                echo default-jdk-headless
-            elif [ "$(javac -version 2>&1 | sed 's/[^0-9]*\([0-9]*\).*/\1/')" -lt 17 ]; then
-                clients_fail "javac is $(javac -version 2>&1), but 17 or newer is needed"
-            fi
+            command -v javac >/dev/null || echo default-jdk-headless
             command -v mvn >/dev/null || echo maven
+            is_recent $oldest_java javac -version || status=2
             ;;
         *) clients_fail "missing_tools does not know $tool" ;;
         esac
     done
+    return $status
 }
 
 # require_tools [python] [node] [go] [java]: installs what is missing, or says how.
@@ -93,7 +104,7 @@ node_client() {
         rm -rf "$dir.new"
         mkdir -p "$dir.new"
         cp "$from/package.json" "$from/package-lock.json" "$dir.new/"
-        (cd "$dir.new" && npm ci --ignore-scripts --no-audit --no-fund --silent >&2)
+        (cd "$dir.new" && npm ci --engine-strict --ignore-scripts --no-audit --no-fund --loglevel=error >&2)
         mv "$dir.new" "$dir"
     fi
     export NODE_PATH="$dir/node_modules"
