@@ -128,7 +128,7 @@ impl Receiver for Admission {
     fn frame(&self, from: PeerIdentity, _epoch: LinkEpoch, _lane: Lane, frame: Received) {
         let is_guest = from.cluster.is_none();
         match Message::decode(&frame) {
-            Some(Message::Here { address }) => self.tell_of_founding(from, &address),
+            Some(Message::Here { address, .. }) => self.tell_of_founding(from, &address),
             Some(Message::Join { address, level, former }) if is_guest && address.len() <= ADDRESS_BYTES_MAX => {
                 let level = FeatureLevel::new(level);
                 let newcomer = Newcomer { address, level, former };

@@ -7,6 +7,9 @@ use nsquorum_storage::Member;
 
 use super::message::Message;
 
+/// How many nodes with other seeds one report names.
+const REPORTED_MAX: usize = 16;
+
 /// A cluster and its first members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Founded {
@@ -39,6 +42,8 @@ pub(super) struct Founding {
     seeds: BTreeSet<String>,
     /// Who is at each seed's address, of those that are empty.
     empty: BTreeMap<String, NodeId>,
+    /// The seeds of the nodes that were heard since the last report, by their addresses, where they differ.
+    other_seeds: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// What follows from a message.
@@ -63,6 +68,7 @@ impl Founding {
             address,
             seeds,
             empty,
+            other_seeds: BTreeMap::new(),
         }
     }
 
@@ -70,11 +76,12 @@ impl Founding {
     pub(super) fn announcement(&self) -> Message {
         Message::Here {
             address: self.address.clone(),
+            seeds: self.seeds.iter().cloned().collect(),
         }
     }
 
     /// The seeds that have not said that they are empty.
-    pub(super) fn missing(&self) -> Vec<&str> {
+    fn missing(&self) -> Vec<&str> {
         self.seeds
             .iter()
             .filter(|seed| !self.empty.contains_key(*seed))
@@ -82,10 +89,41 @@ impl Founding {
             .collect()
     }
 
+    /// How the seeds of each node that was heard since the last call differ from this node's.
+    fn take_differences(&mut self) -> Vec<String> {
+        let describe = |(address, theirs): (String, BTreeSet<String>)| {
+            let there = Vec::from_iter(theirs.difference(&self.seeds));
+            let here = Vec::from_iter(self.seeds.difference(&theirs));
+            format!("the node at {address:?} has other --cluster-seeds: only there {there:?}, only here {here:?}")
+        };
+        std::mem::take(&mut self.other_seeds)
+            .into_iter()
+            .map(describe)
+            .collect()
+    }
+
+    /// Says in the log what this node waits for.
+    pub(super) fn log_waiting(&mut self) {
+        for difference in self.take_differences() {
+            tracing::warn!("{difference}; give all seeds the same list");
+        }
+        match self.missing().as_slice() {
+            [] => tracing::info!(
+                first = self.seeds.first(),
+                "waiting for the first seed to form a cluster; see its log"
+            ),
+            missing => tracing::info!(?missing, "waiting for the other seeds to form a cluster"),
+        }
+    }
+
     /// A message from a node; `is_empty` iff its handshake named no cluster.
     pub(super) fn hear(&mut self, from: NodeId, is_empty: bool, message: Message) -> Outcome {
         match message {
-            Message::Here { address } => {
+            Message::Here { address, seeds } => {
+                let seeds = BTreeSet::from_iter(seeds);
+                if !seeds.is_empty() && seeds != self.seeds && self.other_seeds.len() < REPORTED_MAX {
+                    self.other_seeds.insert(address.clone(), seeds);
+                }
                 if is_empty && self.seeds.contains(&address) && address != self.address {
                     // A node that lost its empty directory comes back as another.
                     self.empty.insert(address, from);
@@ -141,9 +179,20 @@ mod tests {
     }
 
     fn here(number: u64) -> Message {
-        Message::Here {
-            address: node(number).1,
-        }
+        founding(number).announcement()
+    }
+
+    #[test]
+    fn a_seed_with_another_list_is_named_with_the_difference() {
+        let mut second = founding(2);
+        let first = Founding::new(node(1).0, node(1).1, [1, 2, 4].map(|number| node(number).1).into());
+        second.hear(node(1).0, true, first.announcement());
+        second.hear(node(3).0, true, here(3));
+        let [difference] = second.take_differences().try_into().unwrap();
+        assert!(difference.contains(&node(1).1), "{difference}");
+        assert!(difference.ends_with(r#"only there ["10.0.0.4:4170"], only here ["10.0.0.3:4170"]"#));
+        second.hear(node(1).0, true, here(1));
+        assert!(second.take_differences().is_empty());
     }
 
     #[test]

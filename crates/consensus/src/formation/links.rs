@@ -66,7 +66,7 @@ pub async fn find_cluster(
                 if founded_since.is_some() {
                     request.log_waiting(&links.peers().borrow());
                 } else {
-                    tracing::info!(missing = ?founding.missing(), "waiting for the other seeds to form a cluster");
+                    founding.log_waiting();
                 }
                 continue;
             }

@@ -37,6 +37,8 @@ pub(super) enum Message {
     Here {
         /// `host:port`.
         address: String,
+        /// My seeds, only for your log. Earlier releases send none.
+        seeds: Vec<String>,
     },
     /// There is a cluster, and you belong to it.
     Founded {
@@ -95,7 +97,7 @@ fn from_wire(members: Vec<generated::Member>) -> Vec<Member> {
 impl Message {
     pub(super) fn encode(&self) -> Vec<u8> {
         let content = match self.clone() {
-            Self::Here { address } => Content::Here(generated::Here { address }),
+            Self::Here { address, seeds } => Content::Here(generated::Here { address, seeds }),
             Self::Founded { cluster, members } => {
                 let members = to_wire(members);
                 Content::Founded(generated::Founded { cluster, members })
@@ -126,7 +128,7 @@ impl Message {
             return None;
         }
         Some(match generated::FormationFrame::decode(bytes).ok()?.content? {
-            Content::Here(generated::Here { address }) => Self::Here { address },
+            Content::Here(generated::Here { address, seeds }) => Self::Here { address, seeds },
             Content::Founded(generated::Founded { cluster, members }) => {
                 let members = from_wire(members);
                 Self::Founded { cluster, members }
@@ -167,6 +169,7 @@ mod tests {
         let messages = [
             Message::Here {
                 address: "a:4152".into(),
+                seeds: vec!["b:4152".into()],
             },
             Message::Founded {
                 cluster: cluster.clone(),
