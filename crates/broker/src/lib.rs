@@ -72,6 +72,7 @@ pub use outages::Outages;
 pub use publish::{MANY_MESSAGES, PublishError, PublishTicket, Receipt};
 pub use stats::{ChannelStats, KeyCounts, SubscriptionStats, TopicStats};
 pub use subscription::{
-    DeliveryReceiver, SubscribeError, SubscriptionEvent, SubscriptionId, SubscriptionOptions, UNWRITTEN_BYTES_MAX,
+    DeliveryReceiver, PREFETCH_WAIT_MAX, SubscribeError, SubscriptionEvent, SubscriptionId, SubscriptionOptions,
+    UNWRITTEN_BYTES_MAX,
 };
 pub use subscription_handle::{Subscription, SubscriptionHandle};

@@ -14,6 +14,10 @@ use crate::nearness::Nearness;
 /// passes. What waits for a client that reads nothing is held in memory.
 pub const UNWRITTEN_BYTES_MAX: u64 = 1 << 20;
 
+/// How long a prefetched message may wait at its consumer's node, and how long prefetching lasts without a delivery.
+/// A fast consumer takes all its messages in less.
+pub const PREFETCH_WAIT_MAX: Duration = Duration::from_millis(100);
+
 /// One subscription on this node; never reused while the process lives. None has the default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SubscriptionId(pub u64);

@@ -15,6 +15,7 @@ use tokio::sync::oneshot;
 use super::{ADMIN_TIMEOUT, Broker};
 use crate::operation::{Answer, Operation, OperationResult, parse_settings, values};
 use crate::refusals::{explained, no_topic, unavailable};
+use crate::subscription::PREFETCH_WAIT_MAX;
 use crate::topic_input::{ClientRequest, TopicInput};
 
 /// A cluster that has just started reaches its feature level within this time.
@@ -35,6 +36,7 @@ impl Broker {
         match change {
             Change::CreateTopic(topic) => self.create(topic, options).await,
             Change::Topic(topic, TopicChange::DeleteTopic) => self.delete_topic(&topic, options).await,
+            Change::Topic(topic, pause @ TopicChange::PauseChannel(_)) => self.pause(&topic, pause, options).await,
             Change::Topic(topic, change) => self.change_topic(&topic, change, options).await,
             Change::ForceDeleteTopic(topic) => self.force_delete_topic(&topic, options).await,
             Change::SetReplicas(topic, count) => self.set_replicas(&topic, count, options).await,
@@ -88,6 +90,18 @@ impl Broker {
             cluster.create_topic_once(topic, options.request)
         };
         done.await.map(|()| Effect::default()).map_err(unavailable)
+    }
+
+    /// Answers when no node hands out prefetched messages any more: one wait for those on their way, one for their stay.
+    async fn pause(&self, topic: &TopicName, pause: TopicChange, options: ChangeOptions) -> Result<Effect, Error> {
+        let effect = self.change_topic(topic, pause, options).await?;
+        // Leaders of earlier releases count no consumers, and neither do answers to repeated requests.
+        let is_unused = effect.consumers == 0 && options.request.is_some() && !effect.repeated && !effect.skipped;
+        let has_peers = self.started_cluster()?.metadata().borrow().members().count() > 1;
+        if has_peers && !is_unused && !options.dry_run {
+            tokio::time::sleep(2 * PREFETCH_WAIT_MAX).await;
+        }
+        Ok(effect)
     }
 
     pub(super) async fn change_topic(

@@ -191,7 +191,7 @@ impl Consumer {
     pub(crate) fn room(&self) -> Room {
         let is_free = self.leases.len() + self.unwritten.len() < self.ready as usize;
         match self.prefetch {
-            Prefetch::Off { .. } | Prefetch::On if is_free => Room::Free,
+            Prefetch::Off { .. } | Prefetch::On(_) if is_free => Room::Free,
             Prefetch::Off { .. } if self.lowered_at.is_none() => Room::None,
             _ => Room::Awaited,
         }
@@ -199,13 +199,18 @@ impl Consumer {
 
     pub(crate) fn arrived(&mut self, delivery: Delivery, now: Monotonic) {
         self.allows_prefetch = delivery.allows_prefetch;
+        if self.prefetch.is_on() {
+            self.prefetch = Prefetch::On(now);
+        }
         self.arrived_bytes += delivery.weight_bytes();
         self.arrived.push_back((delivery, now));
     }
 
     fn recall_at(&self) -> Option<Monotonic> {
-        let (_, since) = self.arrived.front().filter(|_| self.prefetch == Prefetch::On)?;
-        Some(*since + prefetch::WAIT_MAX)
+        let Prefetch::On(last_arrival) = self.prefetch else {
+            return None;
+        };
+        Some(self.arrived.front().map_or(last_arrival, |(_, since)| *since) + prefetch::WAIT_MAX)
     }
 
     /// The round trip of a recall is over, and every delivery before it has arrived.
@@ -328,7 +333,7 @@ impl Consumer {
         if self.allows_prefetch && (1..=prefetch::MESSAGES).contains(&self.ready) && self.prefetch.finished(now) {
             self.to_leader.ready = Some(self.ready);
         }
-        if self.prefetch == Prefetch::On && self.to_leader.events.is_empty() {
+        if self.prefetch.is_on() && self.to_leader.events.is_empty() {
             self.gather_until = Some(now + prefetch::FINS_GATHER);
         }
         self.to_leader.events.push(event);

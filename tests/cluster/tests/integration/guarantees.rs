@@ -411,3 +411,27 @@ async fn the_next_leader_and_a_restored_backup_keep_them_too() {
     );
     refused(node.http(), "peek invoices --id 0000000000000004", "MESSAGE_NOT_FOUND");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_node_hands_out_prefetched_messages_after_a_pause() {
+    let cluster = Cluster::start(3).await.unwrap();
+    let nodes = cluster.nodes().unwrap();
+    for node in &nodes {
+        must(&node.http, "status --wait");
+        let ask = async |path, body: &[u8]| assert_eq!(post(&node.http, path, body).await.unwrap().status, 200);
+        ask("/mpub?topic=t", &b"x\n".repeat(1000)).await;
+        let mut consumer = subscribe(&node.tcp, "t", "c", 1).await;
+        let mut held = next(&mut consumer).await.id;
+        for _ in 0..300 {
+            consumer.fin(held).unwrap();
+            held = next(&mut consumer).await.id;
+        }
+        ask("/channel/pause?topic=t&channel=c", b"").await;
+        // The second FIN is refused after a question to the leader, so a prefetched message would come first.
+        consumer.fin(held).and(consumer.fin(held)).unwrap();
+        let event = consumer.next().await;
+        assert!(matches!(event, Ok(Some(Event::Refused(_)))), "{event:?}");
+        consumer.close().await.unwrap();
+        ask("/channel/unpause?topic=t&channel=c", b"").await;
+    }
+}

@@ -94,6 +94,17 @@ fn what_the_client_never_saw_costs_no_attempt() {
     }
 }
 
+#[test]
+fn what_a_stalled_link_has_held_is_not_handed_out() {
+    let (mut script, _) = worked(true, 1);
+    script.advance(WAIT_MAX);
+    assert!(script.machine.take_to_leader().recalls);
+    (17..=33).for_each(|seq| script.arrive(seq, true));
+    script.machine.recalled();
+    assert!(script.read_numbers().is_empty());
+    assert_eq!(script.machine.take_to_leader().events.len(), 17);
+}
+
 /// Delivers the lowest number whenever the consumer has room.
 #[derive(Default)]
 struct Leader {
