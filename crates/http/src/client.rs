@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::client::conn::http1;
-use hyper::header::{HOST, HeaderValue, LOCATION};
+use hyper::header::{HOST, HeaderMap};
+use hyper::http::response::Parts;
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -24,8 +25,8 @@ const NODE_ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 pub struct ServerAnswer {
     /// Its status.
     pub status: StatusCode,
-    /// Where a redirect leads.
-    pub location: Option<HeaderValue>,
+    /// Its headers.
+    pub headers: HeaderMap,
     /// Its whole body.
     pub body: Bytes,
 }
@@ -53,12 +54,10 @@ where
 {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     let exchanging = async {
-        let response = sender.send_request(request).await?;
-        let status = response.status();
-        let location = response.headers().get(LOCATION).cloned();
-        let body = Limited::new(response.into_body(), body_bytes_max).collect().await;
+        let (Parts { status, headers, .. }, body) = sender.send_request(request).await?.into_parts();
+        let body = Limited::new(body, body_bytes_max).collect().await;
         let body = body.map_err(ExchangeError::Body)?.to_bytes();
-        Ok(ServerAnswer { status, location, body })
+        Ok(ServerAnswer { status, headers, body })
     };
     // The connection's future moves the bytes; what goes wrong in it reaches the exchange too.
     let mut exchanging = std::pin::pin!(exchanging);

@@ -58,10 +58,18 @@ impl Cluster {
     /// # Errors
     /// If they do not, with the ends of their logs.
     pub async fn start(nodes: usize) -> Result<Self> {
+        Self::start_with(nodes, &[]).await
+    }
+
+    /// The same with further flags of `up`.
+    ///
+    /// # Errors
+    /// As [`Cluster::start`].
+    pub async fn start_with(nodes: usize, more: &[&str]) -> Result<Self> {
         let dir = tempfile::tempdir()?;
         let base = free_base(u16::try_from(nodes)?)?;
-        let flags = ["--nodes", &nodes.to_string(), "--base-port", &base.to_string()].map(str::to_owned);
-        let up = spawn(dir.path(), &flags)?;
+        let flags = ["--nodes", &nodes.to_string(), "--base-port", &base.to_string()];
+        let up = spawn(dir.path(), &[&flags, more].concat())?;
         let mut cluster = Self { up, dir, nodes };
         cluster.until_served().await?;
         Ok(cluster)
@@ -239,7 +247,7 @@ impl Drop for Cluster {
     }
 }
 
-fn spawn(dir: &Path, flags: &[String]) -> Result<Child> {
+fn spawn(dir: &Path, flags: &[&str]) -> Result<Child> {
     let log = File::options().create(true).append(true).open(dir.join("up.log"))?;
     Command::new(nsquorum_program()?)
         .arg("up")

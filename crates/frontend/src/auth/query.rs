@@ -84,7 +84,7 @@ async fn follow_redirects(
             StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT => {}
             _ => return Ok(answer),
         }
-        url = redirected(&url, answer.location.as_ref())?;
+        url = redirected(&url, answer.headers.get("location"))?;
     }
     Err(AuthError::Redirect("there are too many"))
 }

@@ -88,6 +88,6 @@ async fn one_server(args: &BenchCommand) -> anyhow::Result<(Nodes, TcpNodes)> {
 fn http_node(node: Nodes) -> HttpNode {
     Box::new(move |method, path| {
         let node = node.clone();
-        Box::pin(async move { Ok(node.ask(method, &path, Bytes::new(), Repeat::Harmless).await?.1) })
+        Box::pin(async move { Ok(node.ask(method, &path, Bytes::new(), Repeat::Harmless).await?.1.body) })
     })
 }

@@ -85,7 +85,11 @@ impl Changing {
         path.extend(self.unaudited.then_some("&unaudited=true"));
         let nodes = self.common.nodes()?;
         Ok(Some(
-            nodes.ask(Method::POST, &path, Bytes::new(), Repeat::Never).await?.1,
+            nodes
+                .ask(Method::POST, &path, Bytes::new(), Repeat::Never)
+                .await?
+                .1
+                .body,
         ))
     }
 
@@ -127,21 +131,6 @@ impl Changing {
         self.act(Action { as_of, ..action }).await
     }
 
-    /// Whether a person is there to be asked.
-    pub(super) fn may_ask(&self) -> bool {
-        !self.yes && !self.dry_run && has_terminal()
-    }
-
-    /// Shows the preview, and has the person type `name`.
-    pub(super) async fn confirm(&self, nodes: &Nodes, action: Action, name: &str) -> anyhow::Result<()> {
-        match self.send(nodes, action, true).await {
-            Ok(outcome) => ask(&outcome, name).await,
-            // Earlier releases have no previews.
-            Err(error) if lacks_route(&error) => Ok(()),
-            Err(error) => Err(error),
-        }
-    }
-
     async fn send(&self, nodes: &Nodes, action: Action, dry_run: bool) -> anyhow::Result<Outcome> {
         use ActionKind::{Discard, EmptyTopic, Finish, Redrive, Seek};
         // Nodes of earlier releases do not recognise a request that another node has carried out.
@@ -160,7 +149,7 @@ impl Changing {
         let request = Some(format!("{:016x}", Environment::system().random.next()));
         let path = v1::path(Route::Actions, &ActionQuery { request });
         let (_, answer) = nodes.ask(Method::POST, &path, body, repeat).await?;
-        Ok(parse::<Answer<Outcome>>(answer)?.content)
+        Ok(parse::<Answer<Outcome>>(answer.body)?.content)
     }
 }
 

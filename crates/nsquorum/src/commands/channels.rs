@@ -33,7 +33,7 @@ pub(super) struct Named {
 
 #[derive(Debug, Subcommand)]
 enum ChannelCommand {
-    /// List channels with their state and figures.
+    /// List channels with their state and metrics.
     #[command(visible_alias = "ls")]
     List {
         /// Only the channels of this topic.
@@ -44,7 +44,7 @@ enum ChannelCommand {
         #[command(flatten)]
         common: Common,
     },
-    /// Show a channel's figures, settings, problems and consumers.
+    /// Show a channel's metrics, settings, problems and consumers.
     Show {
         /// The topic.
         topic: TopicName,

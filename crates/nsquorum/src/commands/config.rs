@@ -12,7 +12,7 @@ use crate::exit::Exit;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Name all mistakes in a file for `serve --config`. Ends with 2 if it has any.
+    /// Name all mistakes in a file for `serve --config`. Exits with 2 if it has any.
     Check {
         /// The file. The files that it names are not opened.
         file: PathBuf,

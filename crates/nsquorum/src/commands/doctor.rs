@@ -30,7 +30,7 @@ pub(crate) struct DoctorArgs {
     /// Check this machine and this directory before a node's first start. No node is asked.
     #[arg(long, value_name = "DIR")]
     data_path: Option<PathBuf>,
-    /// Also save the findings and the cluster's figures as JSON, without bodies, keys or secrets.
+    /// Also save the findings and the cluster's metrics as JSON, without bodies, keys or secrets.
     #[arg(long, value_name = "FILE")]
     bundle: Option<PathBuf>,
     #[command(flatten)]

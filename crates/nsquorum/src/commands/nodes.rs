@@ -208,15 +208,7 @@ async fn change(changing: &Changing, wanted: &str, kind: ActionKind, path: &str)
         node: Some(Names::of(&first.nodes).of_node(id)),
         ..Action::new(kind)
     };
-    let staying = first
-        .nodes
-        .iter()
-        .filter(|node| node.id != id && !node.draining)
-        .count();
-    let loses_copies = first.topics.iter().any(|topic| topic.group.replicas.len() > staying);
-    if changing.may_ask() && (kind == ActionKind::RemoveNode || kind == ActionKind::DrainNode && loses_copies) {
-        changing.confirm(&nodes, action.clone(), wanted).await?;
-    }
+
     if !changing.change_cluster(action, &format!("{path}?node={id}")).await? {
         return Ok(());
     }

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use clap::Args;
+use nsquorum_api::{DUPLICATE_HEADER, MESSAGE_ID_HEADER};
 use nsquorum_client::{ClientError, Producer, PublishAck};
 use nsquorum_http::Method;
 use nsquorum_protocol::TopicName;
 use tokio::sync::mpsc;
 
 use crate::cli::parse_duration;
-use crate::commands::reaching::{NodeArgs, Repeat, in_query, with_advice};
+use crate::commands::reaching::{NodeArgs, Refusal, Repeat, Unreached, in_query, with_advice};
 use crate::commands::reading::announce_creation;
 use crate::complaint::complain;
 
@@ -75,11 +76,17 @@ impl PubArgs {
 /// Returns when all messages are safe.
 pub(crate) async fn run(args: PubArgs) -> anyhow::Result<()> {
     let failed = || format!("cannot publish to {}", args.topic);
-    announce_creation(&args.nodes.http()?, &args.topic).await;
-    if args.key.is_some() || args.order_key.is_some() {
-        return with_keys(&args).await.with_context(failed);
-    }
+    let topic = announce_creation(&args.nodes.http()?, &args.topic).await;
+    let has_rule = topic.is_some_and(|topic| topic.settings.get("dedup_key").is_some_and(Option::is_some));
+    let has_keys = args.key.is_some() || args.order_key.is_some();
     let body = (!args.lines).then(|| args.message()).transpose()?;
+    // Only HTTP tells whether a message was a duplicate.
+    if let Some(body) = body.as_ref().filter(|_| has_keys || has_rule) {
+        match over_http(&args, body).await {
+            Err(error) if !has_keys && tcp_may_work(&error) => {}
+            published => return published.with_context(failed),
+        }
+    }
     let producer = args.nodes.tcp().await?.connect().await?.into_producer();
     let published = match body {
         Some(body) => {
@@ -92,7 +99,15 @@ pub(crate) async fn run(args: PubArgs) -> anyhow::Result<()> {
     producer.close().await.context("the connection did not end cleanly")
 }
 
-async fn with_keys(args: &PubArgs) -> anyhow::Result<()> {
+/// HTTP is unreachable, or its guards or a proxy have refused.
+fn tcp_may_work(error: &anyhow::Error) -> bool {
+    error.is::<Unreached>()
+        || error
+            .downcast_ref()
+            .is_some_and(|refusal: &Refusal| refusal.word.is_empty() && refusal.status.is_client_error())
+}
+
+async fn over_http(args: &PubArgs, body: &[u8]) -> anyhow::Result<()> {
     let nodes = args.nodes.http()?;
     anyhow::ensure!(!nodes.addresses.is_empty(), "a key needs --server");
     let mut path = format!("/pub?topic={}", in_query(args.topic.as_str()));
@@ -100,10 +115,14 @@ async fn with_keys(args: &PubArgs) -> anyhow::Result<()> {
     path.extend(args.order_key.iter().map(|key| format!("&order_key={}", in_query(key))));
     path.extend(args.defer_ms().map(|delay_ms| format!("&defer={delay_ms}")));
     // A stock nsqd ignores keys, and would store the message twice.
-    nodes
-        .ask(Method::POST, &path, args.message()?.into(), Repeat::Never)
-        .await
-        .map(drop)
+    let (_, answer) = nodes
+        .ask(Method::POST, &path, body.to_vec().into(), Repeat::Never)
+        .await?;
+    let header = |name| answer.headers.get(name).and_then(|value| value.to_str().ok());
+    if let (Some("true"), Some(id)) = (header(DUPLICATE_HEADER), header(MESSAGE_ID_HEADER)) {
+        complain(&format!("duplicate of {id}; nothing stored"));
+    }
+    Ok(())
 }
 
 /// Publishes the lines as they come, in their order.

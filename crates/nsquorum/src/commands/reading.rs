@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use nsquorum_api::{ErrorCode, Read};
+use nsquorum_api::{ErrorCode, Read, TopicSettings};
 use nsquorum_protocol::TopicName;
 
-use super::reaching::{Nodes, code_of};
+use super::reaching::{Nodes, code_of, parse};
 use crate::complaint::complain;
 
 /// The body of the answer to a request that changes nothing.
@@ -15,13 +15,13 @@ pub(super) async fn ask(nodes: &Nodes, topic: &TopicName, read: Read) -> anyhow:
 }
 
 /// Tells the user if publishing or subscribing will create the topic, whose name may be a typing error. Says nothing
-/// if no node answers in time.
-pub(super) async fn announce_creation(nodes: &Nodes, topic: &TopicName) {
+/// if no node answers in time. Returns the settings of a topic that exists.
+pub(super) async fn announce_creation(nodes: &Nodes, topic: &TopicName) -> Option<TopicSettings> {
     const ANSWER_WITHIN: Duration = Duration::from_secs(1);
     let asked = Box::pin(ask(nodes, topic, Read::Settings));
-    if let Ok(Err(error)) = tokio::time::timeout(ANSWER_WITHIN, asked).await
-        && code_of(&error) == Some(ErrorCode::TopicNotFound)
-    {
+    let answer = tokio::time::timeout(ANSWER_WITHIN, asked).await.ok()?;
+    if answer.as_ref().err().and_then(code_of) == Some(ErrorCode::TopicNotFound) {
         complain(&format!("there is no topic {topic} yet: creating it"));
     }
+    answer.and_then(parse).ok()
 }

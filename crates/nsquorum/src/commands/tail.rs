@@ -39,6 +39,9 @@ pub(crate) struct TailArgs {
     /// End after so many messages.
     #[arg(long, short = 'n', value_name = "COUNT")]
     count: Option<u64>,
+    /// Requeue each message instead of finishing it, as a failing consumer does. That uses up one of its attempts.
+    #[arg(long, requires_all = ["channel", "count"])]
+    requeue: bool,
     /// Print each message as a JSON object on a line, as `peek --json` does. Its body is in base64.
     #[arg(long)]
     json: bool,
@@ -69,6 +72,7 @@ pub(crate) async fn run(args: TailArgs) -> anyhow::Result<()> {
         channel,
         left: args.count.unwrap_or(u64::MAX),
         json: args.json,
+        requeues: args.requeue,
         nodes: args.nodes.tcp().await?,
         peek_at,
         consumer: None,
@@ -132,6 +136,7 @@ struct Tail {
     /// None if it does not peek.
     peek_at: Nodes,
     json: bool,
+    requeues: bool,
     consumer: Option<Consumer>,
 }
 
@@ -222,7 +227,11 @@ impl Tail {
                         drop(consumer.set_rdy(ready));
                     }
                     // On a lost connection the next event says so, and the message comes again.
-                    drop(consumer.fin(message.id));
+                    drop(if self.requeues {
+                        consumer.req(message.id, 0)
+                    } else {
+                        consumer.fin(message.id)
+                    });
                 }
                 // It took longer than the message timeout and will come again.
                 Ok(Some(Event::Refused(_))) => {}
@@ -319,6 +328,7 @@ mod tests {
             left: count,
             nodes: TcpNodes::at(addresses, &Link::default()).unwrap(),
             json: false,
+            requeues: false,
             consumer: None,
             peek_at: Nodes::default(),
         }

@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use nsquorum_api::cluster::{self, Report, Topic};
+use nsquorum_api::cluster::{self, Report};
 use nsquorum_api::v1::{Action, ActionKind, Sort};
 use nsquorum_protocol::TopicName;
 
@@ -34,7 +34,7 @@ struct Changed {
 
 #[derive(Debug, Subcommand)]
 enum TopicCommand {
-    /// List the topics with their figures and nodes, and the progress of replicas that are being copied.
+    /// List the topics with their metrics and nodes, and the progress of replicas that are being copied.
     #[command(visible_alias = "ls")]
     List {
         /// name, oldest, waiting, dead, rate or bytes.
@@ -43,7 +43,7 @@ enum TopicCommand {
         #[command(flatten)]
         common: Common,
     },
-    /// Show a topic's settings, figures, channels and replicas.
+    /// Show a topic's settings, metrics, channels and replicas.
     Show {
         /// The topic.
         topic: TopicName,
@@ -126,11 +126,7 @@ async fn set_replicas(Changed { topic, changing }: &Changed, replicas: u8) -> an
         count: Some(replicas.into()),
         ..on_topic(ActionKind::SetReplicas, topic)
     };
-    let nodes = changing.common.nodes()?;
-    let has_more = |found: &Topic| found.name == topic.as_str() && found.group.replicas.len() > replicas.into();
-    if changing.may_ask() && nodes.report().await?.topics.iter().any(has_more) {
-        changing.confirm(&nodes, action.clone(), topic.as_str()).await?;
-    }
+
     let path = format!(
         "{}?topic={}&replicas={replicas}",
         cluster::REPLICAS,

@@ -2,13 +2,17 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::fs::File;
+use std::ops::RangeInclusive;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use nsquorum_cluster_tests::Cluster;
-use nsquorum_node_tests::until;
+use nsquorum_node_tests::{Named, get, until};
 use rustix::process::{Pid, Signal, kill_process_group};
+use serde_json::Value;
+
+use crate::guarantees::must;
 
 /// For hanging, not for slowness.
 const DEADLINE: Duration = Duration::from_secs(120);
@@ -80,4 +84,39 @@ async fn the_commands_of_the_page_do_what_it_says() {
     ] {
         assert!(log.contains(part), "{part} is not in\n{log}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_demo_has_a_billing_day_that_outlives_a_node_and_enters_no_other_cluster() {
+    let mut cluster = Cluster::start_with(3, &["--demo"]).await.unwrap();
+    let http = cluster.nodes().unwrap().remove(1).http;
+    let shows = async |channel: &str, field: &str, count: RangeInclusive<u64>| {
+        let shown =
+            until(&format!("{channel} has {count:?} {field}"), DEADLINE, async || {
+                let list: Value = serde_json::from_str(&get(&http, "/api/v1/channels").await?.text)?;
+                let mut rows = list["items"].as_array().into_iter().flatten();
+                Ok(rows.any(|row| {
+                    row["channel"] == channel && row[field].as_u64().is_some_and(|has| count.contains(&has))
+                }))
+            });
+        shown.await.unwrap();
+    };
+    shows("billing", "dead", 3..=3).await;
+    shows("billing", "parked", 6..=99).await;
+    shows("mail", "deferred", 12..=12).await;
+    assert!(must(&http, "find RE-117").contains("invoices"));
+    let killed = cluster.nodes().unwrap()[0].pid;
+    cluster.kill(0).unwrap();
+    cluster.until_back(0, killed).await.unwrap();
+    must(&http, "status --wait");
+    must(&http, "dead redrive invoices billing");
+    shows("billing", "parked", 0..=0).await;
+    shows("billing", "dead", 0..=0).await;
+
+    cluster.stop().await.unwrap();
+    std::fs::remove_file(cluster.dir().join("demo")).unwrap();
+    let refused = Named::run("nsquorum", cluster.dir(), &["up", "--demo", "--dir=."])
+        .await
+        .unwrap();
+    assert!(refused.log.contains("is no demo"), "{}", refused.log);
 }

@@ -431,3 +431,22 @@ async fn restore_repair_and_recover_print_only_json_when_asked() {
         );
     }
 }
+
+#[tokio::test]
+async fn pub_names_a_duplicate_and_tail_lets_a_message_fail() {
+    let mut shell = Shell::new();
+    let _node = shell.start("").await;
+    shell.must("status --wait");
+    shell.must("topic set orders dedup_key=body");
+    shell.must("channel set orders ledger max_attempts=2");
+    let (first, second) = (shell.run("pub orders one"), shell.run("pub orders one"));
+    assert_eq!((first.code, &*first.err, second.code, &*second.out), (0, "", 0, ""));
+    let id = &shell.lines("peek orders ledger")[0]["id"];
+    assert!(
+        second.err.contains(&format!("duplicate of {}", id.as_str().unwrap())),
+        "{}",
+        second.err
+    );
+    assert_eq!(shell.must("tail orders --channel ledger -n 2 --requeue"), "one\none\n");
+    shell.until_shown("dead list orders ledger", id.as_str().unwrap()).await;
+}

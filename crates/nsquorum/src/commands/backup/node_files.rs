@@ -37,7 +37,7 @@ impl NodeFiles {
             .send_within(time_max, address, Method::POST, BACKUP, Bytes::new())
             .await;
         let answer = answer.with_context(|| address.to_owned())?;
-        let listing = serde_json::from_slice(&answer).context("the node's list of files cannot be read")?;
+        let listing = serde_json::from_slice(&answer.body).context("the node's list of files cannot be read")?;
         Ok(Self {
             link: link.clone(),
             address: address.to_owned(),
@@ -87,7 +87,7 @@ impl NodeFiles {
                 .link
                 .send_within(time_max, &self.address, method.clone(), path, Bytes::new());
             let trouble = match sent.await {
-                Ok(answer) => return Ok(answer),
+                Ok(answer) => return Ok(answer.body),
                 Err(trouble) => trouble,
             };
             match trouble {

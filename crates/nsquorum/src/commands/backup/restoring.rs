@@ -111,7 +111,7 @@ fn restored_from(backup: &Path, choice: Choice, args: &RestoreArgs) -> anyhow::R
     };
     let start = match &new.address {
         Some(address) => format!("with the flags of the node at {address}"),
-        None => "without --cluster-seeds, --cluster-expect and --join".to_owned(),
+        None => "without --cluster-seeds and --cluster-expect".to_owned(),
     };
     args.output.say(&format!(
         "Done: {count} in the new cluster {}. Start its node, {start}:\n  \

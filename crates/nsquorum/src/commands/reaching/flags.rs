@@ -18,23 +18,32 @@ const HEADING: &str = "Reaching the nodes";
 /// Not read by clap, for which it would conflict with the other flags of addresses.
 const SERVER_VARIABLE: &str = "NSQUORUM_SERVER";
 
+/// Hides an empty variable from clap, which would refuse it.
+fn variable(name: &'static str) -> Option<&'static str> {
+    std::env::var_os(name)
+        .is_none_or(|value| !value.is_empty())
+        .then_some(name)
+}
+
 /// What a command shows to nodes, and how long it waits for them.
 #[derive(Debug, Default, Args)]
 pub(crate) struct LinkArgs {
     /// A file with a token of the nodes' --admin-tokens-file, or with a secret for their auth server.
-    #[arg(long, value_name = "FILE", env = "NSQUORUM_TOKEN_FILE", help_heading = HEADING)]
+    #[arg(long, value_name = "FILE", env = variable("NSQUORUM_TOKEN_FILE"), help_heading = HEADING)]
     token_file: Option<PathBuf>,
     /// The authorities that sign the nodes' certificates, in PEM. Without it: those of the system.
-    #[arg(long, value_name = "FILE", env = "NSQUORUM_TLS_CA", help_heading = HEADING)]
+    #[arg(long, value_name = "FILE", env = variable("NSQUORUM_TLS_CA"), help_heading = HEADING)]
     tls_ca: Option<PathBuf>,
     /// A client certificate, in PEM.
-    #[arg(long, value_name = "FILE", env = "NSQUORUM_TLS_CERT", requires = "tls_key", help_heading = HEADING)]
+    #[arg(long, value_name = "FILE", env = variable("NSQUORUM_TLS_CERT"), help_heading = HEADING)]
+    #[arg(requires = "tls_key")]
     tls_cert: Option<PathBuf>,
     /// Its private key, in PEM.
-    #[arg(long, value_name = "FILE", env = "NSQUORUM_TLS_KEY", requires = "tls_cert", help_heading = HEADING)]
+    #[arg(long, value_name = "FILE", env = variable("NSQUORUM_TLS_KEY"), help_heading = HEADING)]
+    #[arg(requires = "tls_cert")]
     tls_key: Option<PathBuf>,
     /// How long a node may take for one answer; 10s if not given.
-    #[arg(long, value_name = "DURATION", env = "NSQUORUM_TIMEOUT", help_heading = HEADING)]
+    #[arg(long, value_name = "DURATION", env = variable("NSQUORUM_TIMEOUT"), help_heading = HEADING)]
     #[arg(value_parser = parse_duration)]
     timeout: Option<Duration>,
 }

@@ -120,8 +120,14 @@ impl Link {
         self.0.timeout
     }
 
-    /// The body of an answer with status 200.
-    pub(crate) async fn send(&self, node: &str, method: Method, path: &str, body: Bytes) -> Result<Bytes, Trouble> {
+    /// An answer with status 200.
+    pub(crate) async fn send(
+        &self,
+        node: &str,
+        method: Method,
+        path: &str,
+        body: Bytes,
+    ) -> Result<ServerAnswer, Trouble> {
         let time_max = self.timeout().unwrap_or(TIMEOUT_DEFAULT);
         self.send_within(time_max, node, method, path, body).await
     }
@@ -134,7 +140,7 @@ impl Link {
         method: Method,
         path: &str,
         body: Bytes,
-    ) -> Result<Bytes, Trouble> {
+    ) -> Result<ServerAnswer, Trouble> {
         // A slow resolver must not use up the node's time. The connections below reuse its answer.
         let resolving = nsquorum_dial::resolve(address::authority(node));
         tokio::time::timeout(self.timeout().unwrap_or(Duration::MAX), resolving)
@@ -173,7 +179,7 @@ impl Link {
         answer.unwrap_or_else(|_| Err(Trouble::Lost(format!("no answer within {time_max:?}"))))
     }
 
-    async fn once(&self, node: &str, method: &Method, path: &str, body: Bytes) -> Result<Bytes, Trouble> {
+    async fn once(&self, node: &str, method: &Method, path: &str, body: Bytes) -> Result<ServerAnswer, Trouble> {
         let (authority, is_tls) = (address::authority(node), address::is_tls(node));
         let request = Request::builder().method(method).uri(path).header(HOST, authority);
         // What a browser says of a request that no page has caused.
@@ -202,7 +208,7 @@ impl Link {
             exchange(stream, request, ANSWER_BYTES_MAX).await
         };
         match answer.map_err(|error| lost(&error))? {
-            ServerAnswer { status, body, .. } if status == StatusCode::OK => Ok(body),
+            answer if answer.status == StatusCode::OK => Ok(answer),
             ServerAnswer { status, body, .. } => Err(Trouble::Refused(Refusal::parse(status, &body))),
         }
     }

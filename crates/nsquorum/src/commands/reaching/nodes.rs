@@ -6,7 +6,7 @@ use nsquorum_api::ErrorCode;
 use nsquorum_api::cluster::{self, Report};
 use nsquorum_api::v1::{Answer, Get, List};
 use nsquorum_display::visible;
-use nsquorum_http::{Method, StatusCode};
+use nsquorum_http::{Method, ServerAnswer, StatusCode};
 use serde::de::DeserializeOwned;
 
 use super::link::Link;
@@ -46,7 +46,7 @@ impl Nodes {
         path: &str,
         body: Bytes,
         repeat: Repeat,
-    ) -> anyhow::Result<(String, Bytes)> {
+    ) -> anyhow::Result<(String, ServerAnswer)> {
         let mut unreached = Unreached::default();
         // What nodes said that answered and could not reach a leader. That is no refusal: a change may happen.
         let mut unavailable = Vec::new();
@@ -83,7 +83,8 @@ impl Nodes {
 
     /// A GET.
     pub(crate) async fn read(&self, path: &str) -> anyhow::Result<(String, Bytes)> {
-        self.ask(Method::GET, path, Bytes::new(), Repeat::Harmless).await
+        let (address, answer) = self.ask(Method::GET, path, Bytes::new(), Repeat::Harmless).await?;
+        Ok((address, answer.body))
     }
 
     /// A POST that does nothing more when it is repeated. `path` has the arguments.

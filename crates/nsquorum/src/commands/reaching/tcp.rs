@@ -48,7 +48,11 @@ impl TcpNodes {
         let (mut addresses, mut unreached) = (Vec::new(), Unreached::default());
         for (node, answer) in nodes.addresses.iter().zip(answers) {
             match answer {
-                Ok(info) => addresses.push(format!("{}:{}", address::host(node), parse::<Info>(info)?.tcp_port)),
+                Ok(info) => addresses.push(format!(
+                    "{}:{}",
+                    address::host(node),
+                    parse::<Info>(info.body)?.tcp_port
+                )),
                 Err(trouble) => unreached.note(node, &trouble),
             }
         }

@@ -5,6 +5,7 @@
 //! good as one that is started here.
 
 mod cluster_file;
+mod demo;
 mod page;
 mod plan;
 mod plan_file;
@@ -18,6 +19,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use futures_util::FutureExt as _;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -41,8 +43,11 @@ pub(crate) struct UpArgs {
     #[arg(long, value_name = "N")]
     nodes: Option<usize>,
     /// Where the data, the logs and cluster.json are.
-    #[arg(long, value_name = "DIR", default_value = DIRECTORY)]
+    #[arg(long, value_name = "DIR", default_value = DIRECTORY, default_value_if("demo", "true", demo::DIRECTORY))]
     dir: PathBuf,
+    /// Fill the cluster with a small billing day, for a look at the console. DIR is then nsquorum-demo by default.
+    #[arg(long)]
+    demo: bool,
     /// The first node's TCP port; its others follow as NSQ's do: HTTP P+1, HTTPS P+2, nsqlookupd's TCP P+10 and HTTP
     /// P+11, peers P+20. Each next node has the same plus 100. As before on this DIR, else 4150.
     #[arg(long, value_name = "P")]
@@ -58,12 +63,9 @@ pub(crate) struct UpArgs {
     serve_flags: Vec<String>,
 }
 
-/// Runs the cluster until a signal.
-pub(crate) async fn run(args: UpArgs) -> anyhow::Result<()> {
-    std::fs::create_dir_all(&args.dir).with_context(|| format!("cannot make {}", args.dir.display()))?;
-    let dir = args.dir.canonicalize()?;
-    let _lock = lock(&dir)?;
-    let left_behind = left_behind(&dir);
+/// The directory's nodes, if they can be started.
+fn prepare(args: &UpArgs, dir: &std::path::Path) -> anyhow::Result<Plan> {
+    let left_behind = left_behind(dir);
     if !left_behind.is_empty() {
         let pids: Vec<String> = left_behind.iter().map(ToString::to_string).collect();
         bail!(
@@ -72,9 +74,21 @@ pub(crate) async fn run(args: UpArgs) -> anyhow::Result<()> {
             pids.join(" ")
         );
     }
-    let plan = Plan::load_or_make(&dir, args.nodes, args.base_port, &args.serve_flags)?;
+    let plan = Plan::load_or_make(dir, args.nodes, args.base_port, &args.serve_flags)?;
     plan.check_ports()?;
-    plan.keep(&dir)?;
+    if args.demo {
+        demo::claim(dir)?;
+    }
+    plan.keep(dir)?;
+    Ok(plan)
+}
+
+/// Runs the cluster until a signal.
+pub(crate) async fn run(args: UpArgs) -> anyhow::Result<()> {
+    std::fs::create_dir_all(&args.dir).with_context(|| format!("cannot make {}", args.dir.display()))?;
+    let dir = args.dir.canonicalize()?;
+    let _lock = lock(&dir)?;
+    let plan = prepare(&args, &dir)?;
     let mut file = ClusterFile::new(&dir, &plan);
     file.remove()?;
 
@@ -99,9 +113,11 @@ pub(crate) async fn run(args: UpArgs) -> anyhow::Result<()> {
     drop(tell);
 
     let mut welcomed = false;
+    let mut demo = Box::pin(demo::run(plan.nodes.clone()).fuse());
     let outcome = loop {
         let happening = tokio::select! {
             () = stops.asked() => break Ok(()),
+            () = &mut demo, if welcomed && args.demo => continue,
             happening = happenings.recv() => happening,
         };
         let Some((node, happening)) = happening else {
@@ -130,10 +146,11 @@ pub(crate) async fn run(args: UpArgs) -> anyhow::Result<()> {
         }
         if !welcomed && file.all_serve() {
             welcomed = true;
-            page::print(&plan, &file, &dir, args.json)?;
+            page::print(&plan, &file, &dir, args.json, args.demo)?;
         }
     };
 
+    drop(demo);
     if outcome.is_ok() {
         complain("stopping the nodes (Ctrl-C again kills them, which loses nothing either)");
     }

@@ -9,9 +9,16 @@ use super::plan::Plan;
 use super::shell;
 
 const WIDTH: usize = 80;
+const DEMO: [(&str, &str); 5] = [
+    ("status", "what needs attention"),
+    ("dead list invoices billing", "three invoices have failed"),
+    ("find RE-117", "one of them"),
+    ("dead redrive invoices billing", "this time they pass"),
+    ("top", "rates and backlogs, live"),
+];
 
 /// Prints the page, or for programs the content of the file.
-pub(super) fn print(plan: &Plan, file: &ClusterFile<'_>, dir: &Path, json: bool) -> anyhow::Result<()> {
+pub(super) fn print(plan: &Plan, file: &ClusterFile<'_>, dir: &Path, json: bool, is_demo: bool) -> anyhow::Result<()> {
     if json {
         return Ok(writeln!(std::io::stdout().lock(), "{}", file.json()?)?);
     }
@@ -21,13 +28,19 @@ pub(super) fn print(plan: &Plan, file: &ClusterFile<'_>, dir: &Path, json: bool)
     let folder = (!shell::finds(path.as_deref(), program))
         .then(|| program.parent())
         .flatten();
-    let text = text(plan, &pids, &shell::path(dir), folder.map(shell::path).as_deref());
+    let text = text(
+        plan,
+        &pids,
+        &shell::path(dir),
+        folder.map(shell::path).as_deref(),
+        is_demo,
+    );
     std::io::stdout().lock().write_all(text.as_bytes())?;
     Ok(())
 }
 
 /// `program_folder` is where the program is, if a shell does not find it.
-fn text(plan: &Plan, pids: &[u32], dir: &str, program_folder: Option<&str>) -> String {
+fn text(plan: &Plan, pids: &[u32], dir: &str, program_folder: Option<&str>, is_demo: bool) -> String {
     let mut text = match plan.nodes.len() {
         1 => "\nnsquorum is running: one node. Any NSQ client can use it as it is.\n".to_owned(),
         nodes => {
@@ -81,7 +94,8 @@ fn text(plan: &Plan, pids: &[u32], dir: &str, program_folder: Option<&str>) -> S
             "see http://127.0.0.1:4171",
         ),
     ];
-    for (command, what) in lines {
+    let of_demo = DEMO.map(|(command, what)| (format!("nsquorum {command}{place}"), what));
+    for (command, what) in if is_demo { of_demo.to_vec() } else { lines.to_vec() } {
         let line = match what {
             "" => format!("  {command}"),
             what => format!("  {command:<47} # {what}"),
@@ -109,7 +123,7 @@ mod tests {
         let pids: Vec<u32> = (0..nodes)
             .map(|node| 4_194_000 + u32::try_from(node).unwrap())
             .collect();
-        text(&plan, &pids, "~/nsquorum/nsquorum-data", program_folder)
+        text(&plan, &pids, "~/nsquorum/nsquorum-data", program_folder, false)
     }
 
     #[test]
