@@ -28,11 +28,14 @@ pub(crate) fn report_expiry_of(tls: ServerTls) {
     TLS.get_or_init(|| tls);
 }
 
-/// The end of the certificate that clients see, which the file may no longer hold. Sets the metric.
-fn measure_certificate_end() -> Option<u64> {
-    let end = TLS.get()?.certificate_end()?;
-    metrics::gauge!("nsquorum_certificate_expiry_timestamp_seconds").set(end as f64);
-    Some(end)
+/// The expiry and the lifetime of the certificate that clients see, which the file may no longer hold. Sets the
+/// metrics.
+fn measure_certificate() -> Option<(u64, u64)> {
+    let validity = TLS.get()?.certificate_validity()?;
+    let lifetime = validity.end.saturating_sub(validity.start);
+    metrics::gauge!("nsquorum_certificate_lifetime_seconds").set(lifetime as f64);
+    metrics::gauge!("nsquorum_certificate_expiry_timestamp_seconds").set(validity.end as f64);
+    Some((validity.end, lifetime))
 }
 
 /// The upper bounds of a histogram's buckets, each with how many values were at most that.
@@ -99,7 +102,7 @@ impl VitalsReader {
     ) -> Self {
         let (process, started) = (metrics_process::Collector::default(), environment.clock.wall());
         process.describe();
-        measure_certificate_end();
+        measure_certificate();
         metrics::gauge!("nsquorum_storage_reserve_bytes").set(reserve_bytes as f64);
         let mut findings = machine::check(&args.data_path, args.memory_budget);
         findings.extend(args.access.findings(args.tls.tls_cert.is_some()));
@@ -176,17 +179,18 @@ impl VitalsReader {
             "one within two days",
             "Lower --scrub-interval.",
         );
-        let certificate = measure_certificate_end().map(|end| {
+        let certificate = measure_certificate().map(|(end, lifetime)| {
             let left = end.saturating_sub(now.as_secs());
             let verdict = (
-                Some(left > 21 * DAY_SECONDS),
+                // As the alert: cert-manager renews before that.
+                Some(left > (14 * DAY_SECONDS).min(lifetime / 4)),
                 if left == 0 { Level::Failure } else { Level::Warning },
             );
             finding(
                 "certificate",
                 verdict,
                 format!("{} left", duration(left as f64)),
-                "more than 21 days",
+                "more than 14 days, or a quarter of its lifetime",
                 "Renew it. If the node does not use the new files, its log says why.",
             )
         });

@@ -76,10 +76,10 @@ impl ServerTls {
         self.0.acceptor.clone()
     }
 
-    /// When the certificate in use ends, in seconds since 1970; `None` if that cannot be read.
-    pub fn certificate_end(&self) -> Option<u64> {
-        let certificate = parse(self.0.in_use.lock().own.cert.first()?).ok()?;
-        Some(certificate.validity.not_after.to_unix_duration().as_secs())
+    /// When the certificate in use is valid, in seconds since 1970; `None` if that cannot be read.
+    pub fn certificate_validity(&self) -> Option<std::ops::Range<u64>> {
+        let validity = parse(self.0.in_use.lock().own.cert.first()?).ok()?.validity;
+        Some(validity.not_before.to_unix_duration().as_secs()..validity.not_after.to_unix_duration().as_secs())
     }
 
     /// The name of the authority that expires first, among the clients' roots and the node's own chain, and when.

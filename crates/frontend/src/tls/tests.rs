@@ -259,7 +259,7 @@ async fn a_renewal_counts_once_certificate_and_key_are_whole_and_fit() {
     let shown = async || {
         (
             server.shake(client.connector().unwrap()).await.unwrap(),
-            server.tls.certificate_end(),
+            server.tls.certificate_validity().map(|validity| validity.end),
         )
     };
     let old = shown().await;

@@ -18,6 +18,7 @@ const PORTS: [&str; 3] = [
 fn issue(directory: &Path, year: i32) {
     let (folder, key) = (directory.join(year.to_string()), rcgen::KeyPair::generate().unwrap());
     let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+    params.not_before = rcgen::date_time_ymd(1970, 1, 2);
     params.not_after = rcgen::date_time_ymd(year, 1, 1);
     std::fs::create_dir(&folder).unwrap();
     std::fs::write(folder.join("cert"), params.self_signed(&key).unwrap().pem()).unwrap();
@@ -63,6 +64,13 @@ async fn clients_and_the_metric_follow_a_renewal() {
         .unwrap();
     };
     until_expiry(4_102_444_800).await;
+    assert!(
+        get(&http, "/metrics")
+            .await
+            .unwrap()
+            .text
+            .contains("nsquorum_certificate_lifetime_seconds 4102358400")
+    );
     hang_up(&mut node).await;
     until_logged(&node, "the certificates are unchanged").await;
 
