@@ -22,8 +22,8 @@ use nsquorum_links::{
     PeerState,
 };
 use nsquorum_storage::{
-    Founding, Identity, Member, NodeDirectory, StoreOptions, has_no_peers, note_start, read_peer_incarnations,
-    write_peer_incarnations,
+    Founding, Identity, Member, NodeDirectory, StoreOptions, has_begun_anew, has_no_peers, note_start,
+    read_peer_incarnations, write_peer_incarnations,
 };
 use tokio::net::TcpListener;
 
@@ -233,7 +233,13 @@ impl PeerSetup {
             .cluster
             .context("a node that is given its peers has found its cluster")?;
         let has_no_peers = has_no_peers(directory, identity);
-        self.beginning.check(identity, &self.address, has_no_peers)?;
+        if self.beginning.seeds.is_empty() && !self.beginning.join.is_empty() && has_begun_anew(directory) {
+            tracing::warn!(
+                "this restored or recovered directory is a new cluster despite --join; other nodes must join it"
+            );
+        } else {
+            self.beginning.check(identity, &self.address, has_no_peers)?;
+        }
         let me = identity.node;
         let mut members = identity.members.clone();
         if members.is_empty() {
@@ -299,7 +305,7 @@ fn identity_of(identity: &Identity) -> PeerIdentity {
 pub(crate) struct Peering {
     links: Arc<GrpcLinks>,
     incarnations: KnownIncarnations,
-    directory: PathBuf,
+    pub(crate) directory: PathBuf,
     has_no_peers: bool,
     /// Whether `--cluster-seeds` names this node alone.
     pub(crate) is_sole_seed: bool,

@@ -11,7 +11,7 @@ use nsquorum_environment::Environment;
 use nsquorum_frontend::Freeze;
 use nsquorum_ids::FEATURE_LEVEL;
 use nsquorum_monitor::Monitor;
-use nsquorum_storage::{Neighbours, NodeStore as _, RocksStore, StorageError, StoreOptions};
+use nsquorum_storage::{Neighbours, NodeStore as _, RocksStore, StorageError, StoreOptions, note_removal};
 
 use crate::beginning::refuse_member;
 use crate::cli::ServeArgs;
@@ -148,9 +148,12 @@ pub(crate) fn was_removed() -> Stopped {
 async fn removed(cluster: &ClusterNode, peering: &Peering) {
     let (node, mut metadata) = (cluster.identity().node, cluster.metadata());
     tokio::select! {
-        // An error: the cluster is stopping.
-        Ok(_) = metadata.wait_for(|metadata| metadata.is_removed(node)) => {}
-        () = peering.removed() => {}
+    // An error: the cluster is stopping.
+    Ok(_) = metadata.wait_for(|metadata| metadata.is_removed(node)) => {}
+    () = peering.removed() => {} }
+    let directory = peering.directory.clone();
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || note_removal(&directory)).await {
+        tracing::warn!(%error, "cannot note the removal, so `serve --check` will not find it");
     }
 }
 

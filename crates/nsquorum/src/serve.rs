@@ -23,10 +23,10 @@ use nsquorum_environment::Environment;
 use nsquorum_frontend::tls::{ClientTls, ServerTls};
 use nsquorum_frontend::{ClientMemory, ConnectionRegistry, FrontendConfig, HttpFrontend, StatsdPusher, TcpServer};
 use nsquorum_http::{CommonRoom, Gate, Port, PortRoom, StopSignal, StopSource, TlsRequired};
-use nsquorum_lookup::{Announcer, Directory, LookupFrontend, LookupServer, ProducerDescription, QuestionTimeouts};
-use nsquorum_storage::{DirectoryLock, refuse_later_release};
+use nsquorum_lookup::{Announcer, Directory, LookupFrontend, LookupServer, QuestionTimeouts};
+use nsquorum_storage::{DirectoryLock, is_removed, refuse_later_release};
 use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
 use crate::backup_guard::refuse_as_data_path;
@@ -75,6 +75,13 @@ pub(crate) fn run(configuration: &Configuration, log_filter: LogFilter) -> Resul
     let runtime = runtime::build(args.worker_threads).context("cannot start")?;
     let ending = runtime.block_on(serve(configuration, shares, log_filter));
     ending.inspect_err(|stopped| DamageNotes::of(args).note_cause(stopped))
+}
+
+/// Looks for what would end every start although its exit code lets a supervisor try again. Changes nothing.
+pub(crate) fn check(args: &ServeArgs) -> anyhow::Result<()> {
+    config(args, &Environment::system())?;
+    anyhow::ensure!(!is_removed(&args.data_path), was_removed().cause);
+    Ok(())
 }
 
 /// A panic is an invariant that does not hold. It would end one task only, and others would wait for that task for
@@ -129,8 +136,8 @@ async fn serve(configuration: &Configuration, shares: DescriptorShares, log_filt
     // Behind the listeners: sockets in the file system are for whom the operator's umask lets in.
     write_for_owner_only();
     let addresses = listeners.addresses()?;
-    addresses.log();
     let prometheus = install_metrics()?;
+    addresses.log();
 
     let (stop, stopped) = StopSource::new();
     let mut servers = JoinSet::new();
@@ -152,6 +159,10 @@ async fn serve(configuration: &Configuration, shares: DescriptorShares, log_filt
     let (lookupd_addresses, announced_at) = watch::channel(args.lookup.lookupd_tcp_address.clone());
     let announcer = Announcer::new(announced_at);
     let known_channels = announcer.channel_source(question_timeouts(args));
+    // At once, as nsqd does. The topics follow when they are recovered.
+    let (recovered, held) = oneshot::channel();
+    let held = async { held.await.ok().flatten() };
+    servers.spawn(announcer.run(held, description.clone().into(), stopped.clone()));
     let settings = NodeSettings::of(args, shares.database_files, known_channels);
     let recovering = Node::open(settings, peers, description.clone(), environment);
     let node = tokio::select! {
@@ -182,16 +193,14 @@ async fn serve(configuration: &Configuration, shares: DescriptorShares, log_filt
     {
         servers.spawn(StatsdPusher::new(&broker, statsd).run(broker.clone(), stopped.clone()));
     }
-    let description = ProducerDescription::from(description);
+
     gates.lookup_http.open(LookupFrontend::of_node(
         directory,
         broker.clone(),
-        description.clone(),
+        description.into(),
         config.access.clone(),
     ));
-    if let Some(held) = broker.hosted_topics() {
-        servers.spawn(announcer.run(held, description, stopped.clone()));
-    }
+    drop(recovered.send(broker.hosted_topics()));
     servers.spawn(TcpServer::new(broker, Arc::clone(&config), registry).serve(tcp, stopped.clone()));
     if let Some(path) = &args.ports_file {
         write_ports_file(path, &addresses)?;

@@ -26,8 +26,8 @@ pub mod rocks;
 pub use directory::{
     ClusterId, DirectoryLock, Founding, IDENTITY_FILE, Identity, Member, Neighbours, NodeDirectory, PeerIncarnations,
     UnusableDirectory, begin_anew, create_folder, delete_former_node, directory_among_neighbours, former_nodes,
-    has_no_peers, mark_unfinished, new_cluster, note_damage, note_start, read_peer_incarnations, refuse_later_release,
-    replace_file, retire, write_peer_incarnations,
+    has_begun_anew, has_no_peers, is_removed, mark_unfinished, new_cluster, note_damage, note_removal, note_start,
+    read_peer_incarnations, refuse_later_release, replace_file, retire, write_peer_incarnations,
 };
 pub use entry::{ENTRY_HEADER_BYTES, Entry, EntryError, EntryHeader, EntryKind};
 pub use error::{ErrorClass, StorageError};

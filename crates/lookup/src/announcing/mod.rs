@@ -69,22 +69,26 @@ impl Announcer {
         })
     }
 
-    /// Keeps the node registered until `stop`. `description` says how consumers reach it.
-    pub fn run(
+    /// Keeps the node registered until `stop`. `description` says how consumers reach it. It has no topics until
+    /// `recovered` resolves.
+    pub fn run<Recovered: Future<Output = Option<HostedTopics>> + Send>(
         &self,
-        mut held: HostedTopics,
+        recovered: Recovered,
         description: ProducerDescription,
         mut stop: StopSignal,
-    ) -> impl Future<Output = ()> + Send + use<> {
+    ) -> impl Future<Output = ()> + Send + use<Recovered> {
         let (announcer, mut addresses) = (self.clone(), self.0.addresses.clone());
         async move {
             let description = Arc::new(description);
-            let (sender, receiver) = watch::channel(Arc::new(held.now()));
+            let (sender, receiver) = watch::channel(Arc::default());
             let mut tasks = Tasks::default();
+            let peer =
+                |address: &str| Peer::new(address, announcer.clone(), Arc::clone(&description), receiver.clone());
+            tasks.follow(&addresses.borrow(), peer);
+            let Some(mut held) = recovered.await else { return };
+            renew(&sender, held.now());
             loop {
-                tasks.follow(&addresses.borrow_and_update(), |address| {
-                    Peer::new(address, announcer.clone(), Arc::clone(&description), receiver.clone())
-                });
+                tasks.follow(&addresses.borrow_and_update(), peer);
                 let is_alone = addresses.borrow().is_empty();
                 tokio::select! {
                     () = stop.stopped() => return,

@@ -134,7 +134,7 @@ fn of_node(node: &NodeStatus, since: Option<Timestamp>, name: &str) -> impl Iter
             .as_ref()
             .map(|node| join_host_port(&node.broadcast_address, node.http_port));
         let address = address.map(|address| format!(" ({address})")).unwrap_or_default();
-        let advice = "Start it again, or mend its network; it catches up by itself.";
+        let advice = "Start it again, or fix its network; it catches up by itself.";
         Problem {
             since,
             ..problem(Code::NodeDown, Degraded, format!("{name}{address} {what}"), advice)

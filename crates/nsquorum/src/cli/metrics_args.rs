@@ -11,7 +11,7 @@ use super::{address, boolean, bytes, duration, heading};
 /// Flags of metrics.
 #[derive(Debug, Args)]
 pub(crate) struct MetricsArgs {
-    /// HOST:PORT of a statsd server to which figures are pushed over UDP; empty for none.
+    /// HOST:PORT of a statsd server to which metrics are pushed over UDP; empty for none.
     #[arg(long, value_name = "HOST:PORT", default_value = "", value_parser = address::of_other_service::<8125>,
         help_heading = heading::STATISTICS)]
     pub(crate) statsd_address: String,
@@ -19,12 +19,12 @@ pub(crate) struct MetricsArgs {
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse,
         help_heading = heading::STATISTICS)]
     pub(crate) statsd_interval: Duration,
-    /// Whether figures about memory are pushed, too.
+    /// Whether metrics about memory are pushed, too.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "true",
         default_missing_value = "true", value_parser = boolean::parse, action = clap::ArgAction::Set,
         help_heading = heading::STATISTICS)]
     pub(crate) statsd_mem_stats: bool,
-    /// What stands before the name of every figure. %s is the broadcast address and the HTTP port, with `_` for dots
+    /// What stands before the name of every metric. %s is the broadcast address and the HTTP port, with `_` for dots
     /// and colons.
     #[arg(long, value_name = "PREFIX", default_value = "nsq.%s", help_heading = heading::STATISTICS)]
     pub(crate) statsd_prefix: String,
@@ -49,7 +49,7 @@ pub(crate) struct MetricsArgs {
 }
 
 impl MetricsArgs {
-    /// Where figures are pushed, if anywhere. The host and port are those that discovery gives to clients.
+    /// Where metrics are pushed, if anywhere. The host and port are those that discovery gives to clients.
     pub(crate) fn statsd(&self, host: &str, http_port: u16) -> Option<StatsdSettings> {
         (!self.statsd_address.is_empty()).then(|| StatsdSettings {
             address: self.statsd_address.clone(),

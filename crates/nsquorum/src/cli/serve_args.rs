@@ -96,8 +96,8 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "HOST:PORT", value_parser = address::to_listen::<{ address::PEER_PORT }>,
         help_heading = heading::CLUSTER)]
     pub(crate) peer_address: Option<String>,
-    /// Where the other nodes reach this one. If not given: the peer address, or the broadcast address if that one names
-    /// no host.
+    /// Where the other nodes reach this one. Defaults to --peer-address, with --broadcast-address in place of a
+    /// wildcard host.
     #[arg(long, value_name = "HOST:PORT", value_parser = address::of_peer, help_heading = heading::CLUSTER)]
     pub(crate) peer_broadcast_address: Option<String>,
     /// A file with the secret that all nodes share, at least 16 bytes: `openssl rand -hex 32`. It must not be

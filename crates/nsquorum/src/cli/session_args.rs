@@ -29,8 +29,8 @@ pub(crate) struct SessionArgs {
         default_missing_value = "true", value_parser = boolean::parse, action = clap::ArgAction::Set,
         help_heading = heading::MESSAGES)]
     pub(crate) snappy: bool,
-    /// Largest output buffer that a client may ask for, in bytes. What is ready is never held back; the value is
-    /// negotiated all the same.
+    /// Largest output buffer that a client may ask for. Such settings are only negotiated: ready output is never held
+    /// back.
     #[arg(long, value_name = "BYTES", default_value_t = 64 * 1024, value_parser = bytes::parse_length,
         help_heading = heading::MESSAGES)]
     pub(crate) max_output_buffer_size: usize,
@@ -70,7 +70,7 @@ pub(crate) struct SessionArgs {
     /// The region of this node, as clients and lookup services are told.
     #[arg(long, value_name = "REGION", default_value = "", help_heading = heading::MESSAGES)]
     pub(crate) topology_region: String,
-    /// The zone of this node, as clients and lookup services are told.
+    /// This node's zone. Replicas are spread over zones, and clients are told it.
     #[arg(long, value_name = "ZONE", default_value = "", help_heading = heading::MESSAGES)]
     pub(crate) topology_zone: String,
     /// Whether consumers that say in IDENTIFY that they are in this node's zone, or else in its region, get messages

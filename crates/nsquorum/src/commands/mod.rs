@@ -72,7 +72,7 @@ enum Command {
     /// Say how the cluster is: nodes, topics, who leads, what is missing.
     #[command(after_help = status::EXIT_CODES)]
     Status(status::StatusArgs),
-    /// End with 0 if one node is ready, for health checks.
+    /// Exit with 0 if one node is ready, for health checks.
     Ready(ready::ReadyArgs),
     /// Show verdict, nodes and channels, live. In a pipe: once.
     Top(output::Common),
@@ -205,6 +205,10 @@ fn serve_node(flags: &ServeFlags) -> Exit {
         Ok(configuration) => configuration,
         Err(mistakes) => return config::refuse(&mistakes),
     };
+    if flags.only_checks() {
+        let checked = serve::check(&configuration.args).inspect_err(|error| complain(&explain(error)));
+        return checked.map_or(Exit::Usage, Exit::from);
+    }
     let log_filter = start_logging(configuration.args.log_level, &configuration.args.log_style);
     match serve::run(&configuration, log_filter) {
         Ok(()) => Exit::Ok,
@@ -329,6 +333,7 @@ mod tests {
             .filter_map(|row| row.split('|').nth(1))
             .flat_map(|cell| cell.split('`'));
         let names = names.filter_map(|name| name.strip_prefix("--")?.split(' ').next());
+        let names = names.chain(section.contains(" [--json]").then_some("json"));
         assert_eq!(&names.collect::<BTreeSet<_>>(), flags, "{heading}");
     }
 

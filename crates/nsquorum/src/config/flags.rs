@@ -1,10 +1,9 @@
 //! The command line of `serve`.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
 
 use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, value_parser};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
 
 use super::file;
 use super::setting::Setting;
@@ -20,14 +19,17 @@ impl Args for ServeFlags {
             .long("config")
             .env("NSQUORUM_CONFIG")
             .value_name("FILE")
-            .value_parser(value_parser!(PathBuf))
+            .value_parser(value_parser!(OsString))
             .help("A TOML file of settings. --msg-timeout beats NSQUORUM_MSG_TIMEOUT, which beats msg_timeout there");
+        let check = Arg::new("check").long("check").action(ArgAction::SetTrue).help(
+            "Start nothing. Exit with 2 if a setting is wrong, a certificate is unreadable or the node was removed",
+        );
         let unchecked = |setting: &Setting| match setting.0.get_value_parser().possible_values() {
             // `--help` lists these.
             Some(_) => setting.0.clone(),
             None => setting.0.clone().value_parser(value_parser!(OsString)),
         };
-        command.arg(config).args(Setting::all().iter().map(unchecked))
+        command.args([config, check]).args(Setting::all().iter().map(unchecked))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -47,13 +49,18 @@ impl FromArgMatches for ServeFlags {
 }
 
 impl ServeFlags {
+    /// `--check`.
+    pub(crate) fn only_checks(&self) -> bool {
+        self.0.get_flag("check")
+    }
+
     /// The flags, the file that they name, and the variables.
     pub(crate) fn with(&self, variables: impl IntoIterator<Item = (OsString, OsString)>) -> Sources {
         let mut sources = Sources::default();
-        if let Some(path) = self.0.get_one::<PathBuf>("config") {
-            file::read(path, &mut sources);
+        if let Some(path) = self.0.get_one::<OsString>("config").filter(|path| !path.is_empty()) {
+            file::read(path.as_ref(), &mut sources);
         }
-        sources.read_variables(variables);
+
         for setting in Setting::all() {
             let id = setting.0.get_id().as_str();
             if self.0.value_source(id) == Some(ValueSource::CommandLine) {
@@ -61,6 +68,7 @@ impl ServeFlags {
                 sources.give(setting, Origin::Flag, values.map(OsString::from).collect());
             }
         }
+        sources.read_variables(variables);
         sources
     }
 }

@@ -17,6 +17,9 @@ const VALUE_BYTES_MAX: usize = 4096;
 /// The Jaro similarity from which a name is suggested for a mistyped one.
 const SIMILARITY_MIN: f64 = 0.8;
 
+/// An empty text closes the peer port. As in nsqd, it does not switch authentication off.
+const EMPTY_IS_A_VALUE: [&str; 2] = ["peer-address", "auth-http-address"];
+
 /// The parser of all settings.
 pub(super) fn parser() -> Command {
     ServeArgs::augment_args(Command::new("serve").no_binary_name(true))
@@ -130,10 +133,9 @@ impl Setting {
         argument
     }
 
-    /// Splits lists into their items, and checks the form of each value.
+    /// Splits lists into their items, and checks the form of each value. An empty text means none.
     pub(super) fn read(&self, mut values: Vec<OsString>) -> Result<Vec<OsString>, String> {
-        // Nodes whose template has left the seeds out would each serve alone.
-        if values.is_empty() && (self.default().is_some() || self.flag() == "cluster-seeds") {
+        if values.is_empty() && self.default().is_some() {
             return Err("it needs a value".to_owned());
         }
         if self.is_list() && !values.is_empty() {
@@ -141,10 +143,13 @@ impl Setting {
                 .iter()
                 .flat_map(|value| items(&value.to_string_lossy()))
                 .collect();
-            // An empty text is often a template's missing variable. The setting's parser decides whether it may be.
+
             if values.is_empty() {
                 values.push(OsString::new());
             }
+        }
+        if values == [""] && self.default().is_none() && !EMPTY_IS_A_VALUE.contains(&self.flag()) {
+            values.clear();
         }
         if values.iter().any(|value| value.len() > VALUE_BYTES_MAX) {
             return Err(format!("the value has more than {VALUE_BYTES_MAX} bytes"));

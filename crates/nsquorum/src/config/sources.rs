@@ -68,14 +68,23 @@ pub(crate) struct Sources {
 impl Sources {
     /// Checks a value, and keeps it unless one of a stronger origin is there.
     pub(crate) fn give(&mut self, setting: &'static Setting, origin: Origin, values: Vec<OsString>) {
-        let values = setting.read(values).inspect_err(|why| {
-            let name = match origin {
-                Origin::File(..) => setting.key(),
-                Origin::Variable => setting.variable(),
-                Origin::Default | Origin::Flag => format!("--{}", setting.flag()),
-            };
-            self.mistakes.add(origin.clone(), &format!("{name}: {why}"));
-        });
+        let name = match origin {
+            Origin::File(..) => setting.key(),
+            Origin::Variable => setting.variable(),
+            Origin::Default | Origin::Flag => format!("--{}", setting.flag()),
+        };
+        let is_blank = values.iter().all(|value| value.is_empty());
+        let values = setting.read(values);
+        let is_none = values.as_ref().is_ok_and(Vec::is_empty);
+        // A template's missing value must not cancel the file's seeds or tokens, nor stand for the default networks.
+        if origin == Origin::Variable && (is_none || is_blank && values.is_err() && !setting.is_list()) {
+            return self.warnings.push(format!("{name} is empty, and counts as not set"));
+        }
+        match &values {
+            Err(why) => self.mistakes.add(origin.clone(), &format!("{name}: {why}")),
+            Ok(_) if is_none => self.warnings.push(format!("{name} is empty, which means none")),
+            Ok(_) => {}
+        }
         if self.values.get(setting.flag()).is_none_or(|(other, _)| *other < origin) {
             self.values.insert(setting.flag(), (origin, values.ok()));
         }
@@ -90,12 +99,15 @@ impl Sources {
         );
     }
 
-    /// Whether the setting with this flag was given.
+    /// Whether the setting with this flag was given a value.
     pub(crate) fn has(&self, flag: &str) -> bool {
-        self.values.contains_key(flag)
+        self.values
+            .get(flag)
+            .is_some_and(|(_, values)| values.as_ref().is_none_or(|values| !values.is_empty()))
     }
 
     /// Takes the variables that name a setting. Others are no mistake: Kubernetes makes some for each Service.
+    /// Give the flags first: a variable that a flag overrides is not checked.
     pub(crate) fn read_variables(&mut self, variables: impl IntoIterator<Item = (OsString, OsString)>) {
         for (name, value) in variables {
             let name = name.to_string_lossy();
@@ -103,6 +115,9 @@ impl Sources {
                 continue;
             };
             if let Some(setting) = Setting::named(&key.to_lowercase()) {
+                if matches!(self.values.get(setting.flag()), Some((Origin::Flag, _))) {
+                    continue;
+                }
                 // A file of variables that was saved with CRLF leaves the CR in each value.
                 let trimmed = value.to_str().map(|text| text.trim().into());
                 self.give(setting, Origin::Variable, vec![trimmed.unwrap_or(value)]);

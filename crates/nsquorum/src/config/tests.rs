@@ -98,10 +98,44 @@ fn all_mistakes_are_named_with_their_lines() {
 }
 
 #[test]
-fn an_empty_list_of_seeds_does_not_make_a_cluster_of_one() {
-    assert!(mistakes(sources("", &[("NSQUORUM_CLUSTER_SEEDS", "")], &[]))[0].starts_with("NSQUORUM_CLUSTER_SEEDS: "));
-    assert!(mistakes(sources("cluster_seeds = []", &[], &[]))[0].contains("needs a value"));
-    assert!(mistakes(sources("", &[], &["--join=,"]))[0].starts_with("--join: "));
+fn an_empty_value_means_none_and_is_a_warning() {
+    let variables = [
+        "NSQUORUM_JOIN",
+        "NSQUORUM_CLUSTER_SEEDS",
+        "NSQUORUM_TLS_CERT",
+        "NSQUORUM_MSG_TIMEOUT",
+    ]
+    .map(|name| (name, ""));
+    for given in [
+        sources("", &variables, &[]),
+        sources("cluster_seeds = []\njoin = ''\ntls_key = ''\nnode_name = ''", &[], &[]),
+        sources(
+            "join = 'a'",
+            &[],
+            &["--join", "", "--cluster-seeds=,", "--cluster-expect=", "--ports-file="],
+        ),
+    ] {
+        let Configuration { args, warnings, .. } = on(64 * GIB, given).unwrap();
+        assert_eq!(format!("{args:?}"), format!("{:?}", ServeArgs::default()));
+        assert_eq!(warnings.len(), 4, "{warnings:?}");
+    }
+    assert!(mistakes(sources("cluster_expect = 3", &[], &["--cluster-seeds="]))[0].contains("--cluster-expect"));
+}
+
+#[test]
+fn an_empty_variable_takes_no_guard_away() {
+    let variables = [("NSQUORUM_CLUSTER_SEEDS", ""), ("NSQUORUM_ADMIN_TOKENS_FILE", "")];
+    let file = "cluster_seeds = 'a,b'\nadmin_tokens_file = 'tokens'";
+    let args = on(64 * GIB, sources(file, &variables, &[])).unwrap().args;
+    assert_eq!(format!("{args:?}"), format!("{:?}", read(file)));
+    assert_eq!(mistakes(sources("", &[("NSQUORUM_ADMIN_NETWORKS", "")], &[])).len(), 1);
+}
+
+#[test]
+fn a_variable_that_a_flag_overrides_is_not_checked() {
+    let variables = [("NSQUORUM_HTTP_ADDRESS", "http://a:4151")];
+    assert_eq!(mistakes(sources("", &variables, &[])).len(), 1);
+    assert!(on(GIB, sources("", &variables, &["--http-address=b:1"])).is_ok());
 }
 
 #[test]

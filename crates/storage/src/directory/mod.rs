@@ -26,6 +26,7 @@ mod lock;
 mod names;
 mod neighbours;
 mod peer_incarnations;
+mod removed;
 
 use std::path::{Path, PathBuf};
 
@@ -41,6 +42,7 @@ pub use neighbours::{Neighbours, directory_among_neighbours};
 pub use nsquorum_ids::ClusterId;
 use nsquorum_ids::NodeIncarnation;
 pub use peer_incarnations::{PeerIncarnations, read_peer_incarnations, write_peer_incarnations};
+pub use removed::{is_removed, note_removal};
 
 pub(crate) use ballast::{free_ballast, make_ballast};
 pub(crate) use former::forget_damage;
@@ -120,6 +122,12 @@ impl DataDirectory {
 /// record of its peers has to tell. A damaged record once had peers.
 pub fn has_no_peers(path: &Path, identity: &Identity) -> bool {
     identity.lists_no_others() && read_peer_incarnations(path).is_ok_and(|peers| peers.is_empty())
+}
+
+/// Whether [`begin_anew`] has made this cluster, and no node has joined it yet. Nothing else writes an empty record of
+/// peers.
+pub fn has_begun_anew(path: &Path) -> bool {
+    path.join(PEER_INCARNATIONS_FILE).exists() && read_peer_incarnations(path).is_ok_and(|peers| peers.is_empty())
 }
 
 /// Refuses a directory in which a later release has written a file. Touches nothing, so call it before anything else.

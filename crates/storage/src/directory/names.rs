@@ -32,3 +32,6 @@ pub(super) const FORMER_FOLDER: &str = "former";
 
 /// File name of the record of other nodes' incarnations.
 pub const PEER_INCARNATIONS_FILE: &str = "peers.json";
+
+/// File name of the note that the node was removed from its cluster.
+pub(super) const REMOVED_FILE: &str = "nsquorum.removed";

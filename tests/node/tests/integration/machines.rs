@@ -3,9 +3,10 @@
 //! Where a start is refused, the test follows the advice of the message to a node that serves.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use std::process::Command;
 use std::time::Duration;
 
-use nsquorum_node_tests::{ExitReason, Named, get, post, until};
+use nsquorum_node_tests::{ExitReason, Named, get, nsquorum_program, post, until};
 use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::net::UnixDatagram;
@@ -278,4 +279,74 @@ async fn config_check_ends_with_2_for_a_mistake() {
         assert_eq!(ended.exit, ExitReason::Code(code));
         assert!((ended.out + &ended.log).contains(said));
     }
+}
+
+#[tokio::test]
+async fn a_restored_node_starts_with_its_usual_join_and_others_join_it() {
+    let machines = Machines::new();
+    let empty = ["NSQUORUM_JOIN", "NSQUORUM_TOKEN_FILE", "NSQUORUM_TIMEOUT"].map(|name| (name, ""));
+    let first = machines.start_with(61, &["--join", ""], &empty);
+    until_among(61, 1).await;
+    for line in [
+        ["backup", "--to=backups", "--server", &http(61)],
+        ["restore", "--from=backups", "--data-path", "data-62"],
+    ] {
+        let mut command = Named::start_with("nsquorum", machines.0.path(), &line, &empty).unwrap();
+        assert_eq!(
+            command.until_ended().await.unwrap(),
+            ExitReason::Code(0),
+            "{}",
+            command.log()
+        );
+    }
+    drop(first);
+    let _nodes = [62, 63].map(|number| machines.start(number, &["--join", &peers(&[61, 62, 63])]));
+    until_among(63, 2).await;
+}
+
+#[tokio::test]
+async fn a_script_on_a_terminal_removes_a_node_which_the_check_then_refuses() {
+    let (machines, first) = (Machines::new(), peers(&[64]));
+    let _first = machines.start(64, &[]);
+    let mut second = machines.start(65, &["--join", &first, "--node-name=second"]);
+    until_among(65, 2).await;
+    assert_eq!(post(&http(64), "/pub?topic=orders", b"x").await.unwrap().text, "OK");
+    let check = async || machines.start(65, &["--check"]).until_ended().await.unwrap();
+    assert_eq!(check().await, ExitReason::Code(0));
+    assert!(
+        machines
+            .refusal(65, &["--check", "--tls-cert=lost", "--tls-key=lost"])
+            .await
+            .contains("lost")
+    );
+
+    for words in ["topic replicas orders 1", "node drain second", "node remove second"] {
+        // `script` gives the command a terminal, on which a question would read the end of input and fail.
+        let mut script = Command::new("script");
+        script.args([
+            "-qec",
+            &format!("\"$PROGRAM\" {words} --server {}", http(64)),
+            "/dev/null",
+        ]);
+        let output = script.env("PROGRAM", nsquorum_program().unwrap()).output().unwrap();
+        assert!(output.status.success(), "{words}: {output:?}");
+    }
+    assert_eq!(second.until_ended().await.unwrap(), ExitReason::Code(75));
+    assert!(machines.refusal(65, &["--check"]).await.contains("was removed"));
+    std::fs::remove_file(machines.0.path().join("data-65/nsquorum.json")).unwrap();
+    assert_eq!(check().await, ExitReason::Code(0), "the note is about one identity");
+}
+
+#[tokio::test]
+async fn seeds_that_wait_register_with_nsqlookupd_and_say_how_their_lists_differ() {
+    let machines = Machines::new();
+    let lookupd = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let flag = format!("--lookupd-tcp-address={}", lookupd.local_addr().unwrap());
+    let _first = machines.start(66, &["--cluster-seeds", &peers(&[66, 67, 68]), &flag]);
+    let second = machines.start(67, &["--cluster-seeds", &peers(&[66, 67])]);
+    tokio::time::timeout(DEADLINE, lookupd.accept()).await.unwrap().unwrap();
+    let said = format!(r#"only there ["{}:9170"]"#, host(68));
+    until(&said, DEADLINE, async || Ok(second.log().contains(&said)))
+        .await
+        .unwrap();
 }

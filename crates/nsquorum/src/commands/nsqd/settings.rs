@@ -28,7 +28,7 @@ impl NsqdOptions {
             return Err("--node-id must be [0,1024)".to_owned());
         }
         let mut sources = Sources::default();
-        sources.read_variables(std::env::vars_os());
+
         for NodeOption { setting, value, .. } in self.node.iter().filter(|option| given.has(option.setting.flag())) {
             let texts = match (setting.flag(), value) {
                 ("max-deflate-level", NodeValue::Integer(..=0 | 10..)) => {
@@ -43,6 +43,7 @@ impl NsqdOptions {
             let origin = if flags.has(setting.flag()) { Origin::Flag } else { file };
             sources.give(setting, origin, texts.into_iter().map(OsString::from).collect());
         }
+        sources.read_variables(std::env::vars_os());
         for experiment in &self.enable_experiment {
             match experiment.as_str() {
                 flag @ "topology-aware-consumption" => sources.default_to(flag, "true"),
