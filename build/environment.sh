@@ -12,6 +12,8 @@ fail() { printf '%s\n' "$*" >&2; exit 1; }
 
 # shellcheck source=build/packages.sh
 . build/packages.sh
+# shellcheck source=build/progress.sh
+. build/progress.sh
 
 # bindgen reads RocksDB's C header through the newest libclang that it finds. libclang-cpp is another library.
 libclang_works() {
@@ -84,38 +86,31 @@ install_missing() {
     [ -z "$packages" ] || fail "These packages are installed and still do not work: $(echo "$packages" | tr '\n' ' ')"
 }
 
-# Builds RocksDB once per machine and lets cargo link it (see build/rocksdb.sh).
+# The shares of a first build's time, in thousandths.
+rocksdb_work=340 crates_work=660
+first_build_gib=2
+
+# prepare_rocksdb quick|full: builds RocksDB once per machine and lets cargo link it (see build/rocksdb.sh).
 prepare_rocksdb() {
-    local version source
+    local version free_gib
     version="$(sed -n '/name = "librocksdb-sys"/{n;s/version = "\(.*\)"/\1/p}' Cargo.lock)"
-    source() { ls -d "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/librocksdb-sys-"$version" 2>/dev/null | head -n1; }
-    if ! ls "$cache"/rocksdb-*/librocksdb.a >/dev/null 2>&1; then
-        announce_first_build
-        # All that the build needs from the network, before the part that takes long.
-        cargo fetch --locked --target "$(rustc --version --verbose | sed -n 's/^host: //p')"
-    fi
-    [ -n "$(source)" ] || cargo fetch --locked --quiet
-    ROCKSDB_LIB_DIR="$(build/rocksdb.sh "$(source)" "$version" "$cache")"
+    ROCKSDB_LIB_DIR="$(build/rocksdb.sh - "$version" "$cache" "$1" where)"
     export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
-}
-
-# What the first build takes, measured on two cores: 4 minutes for RocksDB, 6 for nsquorum.
-first_build_core_minutes=20
-first_build_gib=3
-
-announce_first_build() {
-    local cores free_gib
-    cores="$(nproc)"
-    say "The first build, about $((first_build_core_minutes / cores + 1)) minutes on this machine: RocksDB, then nsquorum. Later ones take seconds."
+    [ ! -f "$ROCKSDB_LIB_DIR/librocksdb.a" ] || return 0
+    say "The first build: downloads, RocksDB, then nsquorum. An estimate for this machine follows."
     free_gib="$(($(df --output=avail -k "$cache" | tail -n1) >> 20))"
     [ "$free_gib" -ge "$first_build_gib" ] ||
         fail "It needs $first_build_gib GiB in $cache, where $free_gib are free. XDG_CACHE_HOME chooses another place."
+    # All that the build needs from the network, before the part that takes long.
+    cargo fetch --locked --quiet --target "$(rustc --version --verbose | sed -n 's/^host: //p')"
+    local sources=("${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/librocksdb-sys-"$version")
+    with_progress RocksDB "$rocksdb_work" "$crates_work" build/rocksdb.sh "${sources[0]}" "$version" "$cache" "$1" build
 }
 
-# prepare for_build|for_package|for_tests
+# prepare for_build|for_tests
 prepare() {
     install_missing "$1"
-    prepare_rocksdb
+    prepare_rocksdb quick
 }
 
 # Without conda-forge, the shell linter is the system's. Debian 12 has this version.
@@ -161,15 +156,24 @@ use_release() {
     export NSQUORUM_FAULTFS="$CARGO_TARGET_DIR/release/nsquorum-faultfs"
 }
 
-# build_server release|dist [-p PACKAGE]...: the server, and what else is named. Sets NSQUORUM_BIN.
-build_server() {
-    cargo build --locked --profile "$1" -p nsquorum "${@:2}"
-    export NSQUORUM_BIN="$CARGO_TARGET_DIR/$1/nsquorum"
+# build_dist for_build|for_package: the server as it is shipped and measured. Sets NSQUORUM_BIN.
+build_dist() {
+    install_missing "$1"
+    prepare_rocksdb full
+    with_progress nsquorum "$crates_work" 0 counting_crates --locked --profile dist -p nsquorum
+    export NSQUORUM_BIN="$CARGO_TARGET_DIR/dist/nsquorum"
     build/strip.sh "$NSQUORUM_BIN"
 }
 
 # Always the same packages, so that their dependencies have the same features and are built once.
+release_build=(--locked --release --config build/quick.toml -p nsquorum -p nsquorum-faults -p nsquorum-simulation)
+
+build_release() {
+    with_progress nsquorum "$crates_work" 0 counting_crates "${release_build[@]}" --bin nsquorum
+    use_release
+}
+
 build_release_for_tests() {
-    build_server release -p nsquorum-faults -p nsquorum-simulation
+    cargo build "${release_build[@]}"
     use_release
 }

@@ -1,15 +1,24 @@
 #!/usr/bin/env bash
-# Builds librocksdb.a once, from the sources inside the librocksdb-sys crate, and prints the folder that holds it.
+# Builds librocksdb.a once, from the sources inside the librocksdb-sys crate. `where` prints the folder that holds it,
+# and `build` its progress as lines "DONE TOTAL". The variant `quick` is optimised less, and lacks what nsquorum never calls.
 #
-# Cargo would compile these 342 C++ files again for every profile and every clean clone (seven minutes on two cores each
-# time). Most of that is header parsing, so the files are concatenated sixteen at a time ("unity build"): eight
-# minutes of one core, once per machine. A group that does not compile as one unit is split in two until it does.
+# Cargo would compile these 342 C++ files again for every profile and every clean clone .
+# Most of that is header parsing, so the files are concatenated sixteen at a time ("unity build").
+# A group that does not compile as one unit is split in two until it does.
 set -euo pipefail
 
-usage="usage: build/rocksdb.sh CRATE_SOURCE_DIR CRATE_VERSION CACHE_DIR"
+usage="usage: build/rocksdb.sh CRATE_SOURCE_DIR CRATE_VERSION CACHE_DIR quick|full where|build"
 crate_dir="${1:?$usage}"
 crate_version="${2:?$usage}"
 cache_dir="${3:?$usage}"
+optimisation=(-O2 -fPIC) unused=()
+if [ "${4:?$usage}" = quick ]; then
+    # The C API names the unused parts. With sections the linker drops those functions, and reports one that we do call.
+    optimisation=(-O1 -fPIE -ffunction-sections -fdata-sections)
+    unused=(tools/ test_util/transaction table/sst_file_dumper utilities/{agg_merge,backup,blob_db,cache_dump,cassandra,debug}
+        utilities/{env_mirror,fault_injection,option_change,persistent_cache,secondary_index,simulator_cache,sorted_run}
+        utilities/transactions/{lock,optimistic,pessimistic,transaction_,write_})
+fi
 
 arch="$(uname -m)"
 case "$arch" in
@@ -17,34 +26,32 @@ case "$arch" in
     aarch64) cpu_flags=(-march=armv8-a+crc+crypto) ;;
     *) cpu_flags=() ;;
 esac
-flags=(-std=c++20 -O2 -fPIC -w -include cstdint -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION -DOS_LINUX
+flags=(-std=c++20 "${optimisation[@]}" -w -include cstdint -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION -DOS_LINUX
     -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX -DROCKSDB_SCHED_GETCPU_PRESENT -DROCKSDB_AUXV_GETAUXVAL_PRESENT
     -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT "${cpu_flags[@]}")
 compiler="${CXX:-g++}"
-key="$(printf '%s\n' "$crate_version" "$("$compiler" -dumpfullversion)" "$arch" "${flags[@]}" | sha256sum | cut -c1-16)"
+key="$(printf '%s\n' "$crate_version" "$("$compiler" -dumpfullversion)" "$arch" "${flags[@]}" "${unused[@]}" | sha256sum | cut -c1-16)"
 out="$cache_dir/rocksdb-$key"
+[ "${5:?$usage}" = build ] || { echo "$out" && exit; }
 mkdir -p "$out"
 # Two builds at once would take twice as long: the second one waits for the first.
 exec 9>"$out/lock"
 flock 9
-if [ -f "$out/librocksdb.a" ]; then
-    echo "$out"
-    exit 0
-fi
+[ ! -f "$out/librocksdb.a" ] || exit 0
 
 work="$(mktemp -d "${TMPDIR:-/tmp}/rocksdb-build.XXXXXX")"
 trap 'rm -rf "$work"' EXIT
 cd "$crate_dir"
 includes=(-I rocksdb/include -I rocksdb -I .)
 
-grep -v '^util/build_version.cc$' rocksdb_lib_sources.txt | tr -d '\r' | sed '/^ *$/d; s#^#rocksdb/#' >"$work/sources"
+grep -vf <(printf '^%s\n' util/build_version.cc "${unused[@]}") rocksdb_lib_sources.txt | tr -d '\r' | sed '/^ *$/d; s#^#rocksdb/#' >"$work/sources"
 echo build_version.cc >>"$work/sources"
 # Neighbours in the list come from one directory; a directory change starts a new group, so that clashes stay rare.
 split -l 16 -d -a 3 "$work/sources" "$work/group."
 
 cat >"$work/compile" <<'SCRIPT'
 #!/usr/bin/env bash
-# Compiles a group of files, then says how far all of them are, and for how long it will go on if they take as long as those before.
+# Compiles a group of files, then says how far all of them are.
 set -euo pipefail
 group="$1"; shift
 compile() { # list-file object-stem; the remaining arguments are the compiler call
@@ -61,22 +68,16 @@ compile() { # list-file object-stem; the remaining arguments are the compiler ca
 compile "$group" "$group.unit" "$@"
 touch "$group.done"
 all=("${group%.*}".???) finished=("${group%.*}".???.done)
-spent=$(($(date +%s) - BEGAN)) left=$((${#all[@]} - ${#finished[@]}))
-minutes=$(((spent * left / ${#finished[@]} + 59) / 60))
-printf "$LINE" "${#finished[@]}" "${#all[@]}" "$minutes" >&2
+echo "${#finished[@]} ${#all[@]}"
 SCRIPT
 chmod +x "$work/compile"
-# A terminal shows one line that changes, a log a line for each part.
-if [ -t 2 ]; then line='\r    RocksDB: %d of %d parts, about %d min left ' end='\n'; else line='    RocksDB: %d of %d parts, about %d min left\n' end=; fi
 # Each compiler takes up to 1.7 GB. The kernel would kill those that do not fit.
 fitting=$(($(sed -n 's/^MemAvailable: *\([0-9]*\) kB/\1/p' /proc/meminfo) / 1700000))
 jobs="$(nproc)"
 [ "$jobs" -le "$fitting" ] || jobs=$((fitting > 0 ? fitting : 1))
-echo "building RocksDB once into $out" >&2
+echo 0 1
 find "$work" -name 'group.???' -print0 |
-    BEGAN="$(date +%s)" LINE="$line" xargs -0 -P "$jobs" -I{} "$work/compile" {} "$compiler" "${flags[@]}" -I "$PWD" "${includes[@]}"
-printf "$end" >&2
+    xargs -0 -P "$jobs" -I{} "$work/compile" {} "$compiler" "${flags[@]}" -I "$PWD" "${includes[@]}"
 ar crs "$work/librocksdb.a" "$work"/*.o
 mv "$work/librocksdb.a" "$out/librocksdb.a.tmp"
 mv "$out/librocksdb.a.tmp" "$out/librocksdb.a" # only a complete library ever has this name
-echo "$out"

@@ -7,7 +7,7 @@ fast_test_stages=(fast-tests doc-tests)
 compiling_stages=(fuzz-parsers fuzz-node dependencies)
 process_stages=(nodes clusters)
 # Without a network namespace these use fixed ports, which other scripts may pick. So they run alone.
-release_stages=(releases-data releases-interface)
+release_stages=(releases-data releases-interface tutorial)
 # These mostly wait, and run two at a time, the long ones first. Each needs ports and folders of its own, and
 # stage_install must install what it uses.
 script_stages=(console interop stock-nsqd interop-nodes stock-tools ledger snippets interop-kills migration nsqjs-suite
@@ -177,6 +177,7 @@ stage_stock_lookup() { tests/stock/lookupd_differential; }
 stage_stock_tools() { tests/stock/tools; }
 stage_s3() { tests/s3/run; }
 stage_invoices() { examples/invoices/run; }
+stage_tutorial() { tests/tutorial/run; }
 stage_snippets() { tests/snippets/run; }
 stage_console() { tests/console/run; }
 stage_monitoring() { tests/monitoring/run; }

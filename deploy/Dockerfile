@@ -12,7 +12,7 @@ COPY . .
 ARG NSQUORUM_COMMIT
 # RocksDB and the dependencies are kept for the next build.
 RUN --mount=type=cache,target=/root/.cache/nsquorum --mount=type=cache,target=/usr/local/cargo/registry \
-    bash -ec '. build/environment.sh; prepare for_build; build_server dist; deploy/rootfs "$NSQUORUM_BIN" /image'
+    bash -ec '. build/environment.sh; build_dist for_build; deploy/rootfs "$NSQUORUM_BIN" /image'
 
 FROM scratch AS symbols
 COPY --from=build /image.debug /nsquorum.debug
