@@ -22,7 +22,7 @@ impl Args for ServeFlags {
             .value_parser(value_parser!(OsString))
             .help("A TOML file of settings. --msg-timeout beats NSQUORUM_MSG_TIMEOUT, which beats msg_timeout there");
         let check = Arg::new("check").long("check").action(ArgAction::SetTrue).help(
-            "Start nothing. Exit with 2 if a setting is wrong, a certificate is unreadable or the node was removed",
+            "Start nothing. Exit with 2 if a value is malformed, a certificate is unreadable or the node was removed",
         );
         let unchecked = |setting: &Setting| match setting.0.get_value_parser().possible_values() {
             // `--help` lists these.
@@ -60,7 +60,6 @@ impl ServeFlags {
         if let Some(path) = self.0.get_one::<OsString>("config").filter(|path| !path.is_empty()) {
             file::read(path.as_ref(), &mut sources);
         }
-
         for setting in Setting::all() {
             let id = setting.0.get_id().as_str();
             if self.0.value_source(id) == Some(ValueSource::CommandLine) {

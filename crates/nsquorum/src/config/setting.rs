@@ -17,8 +17,19 @@ const VALUE_BYTES_MAX: usize = 4096;
 /// The Jaro similarity from which a name is suggested for a mistyped one.
 const SIMILARITY_MIN: f64 = 0.8;
 
-/// An empty text closes the peer port. As in nsqd, it does not switch authentication off.
-const EMPTY_IS_A_VALUE: [&str; 2] = ["peer-address", "auth-http-address"];
+/// A template's missing value must not drop a guard or move the data, so the parsers of these judge an empty text.
+/// For the peer address it closes the port.
+const EMPTY_IS_A_VALUE: [&str; 9] = [
+    "admin-networks",
+    "admin-tokens-file",
+    "audit-topic",
+    "auth-http-address",
+    "cluster-secret-file",
+    "data-path",
+    "peer-address",
+    "tls-required",
+    "tls-root-ca-file",
+];
 
 /// The parser of all settings.
 pub(super) fn parser() -> Command {
@@ -126,6 +137,10 @@ impl Setting {
         is_small || self.holds::<u64>() || self.holds::<usize>() || self.holds::<NonZeroUsize>()
     }
 
+    pub(super) fn may_be_left_empty(&self) -> bool {
+        !EMPTY_IS_A_VALUE.contains(&self.flag())
+    }
+
     /// `--flag=value`.
     pub(super) fn argument(&self, value: &OsString) -> OsString {
         let mut argument = OsString::from(format!("--{}=", self.flag()));
@@ -143,12 +158,11 @@ impl Setting {
                 .iter()
                 .flat_map(|value| items(&value.to_string_lossy()))
                 .collect();
-
             if values.is_empty() {
                 values.push(OsString::new());
             }
         }
-        if values == [""] && self.default().is_none() && !EMPTY_IS_A_VALUE.contains(&self.flag()) {
+        if values == [""] && self.default().is_none() && self.may_be_left_empty() {
             values.clear();
         }
         if values.iter().any(|value| value.len() > VALUE_BYTES_MAX) {

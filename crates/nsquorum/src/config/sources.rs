@@ -76,8 +76,8 @@ impl Sources {
         let is_blank = values.iter().all(|value| value.is_empty());
         let values = setting.read(values);
         let is_none = values.as_ref().is_ok_and(Vec::is_empty);
-        // A template's missing value must not cancel the file's seeds or tokens, nor stand for the default networks.
-        if origin == Origin::Variable && (is_none || is_blank && values.is_err() && !setting.is_list()) {
+        // A template's missing value must not cancel the file's seeds.
+        if origin == Origin::Variable && (is_none || is_blank && values.is_err() && setting.may_be_left_empty()) {
             return self.warnings.push(format!("{name} is empty, and counts as not set"));
         }
         match &values {

@@ -124,11 +124,21 @@ fn an_empty_value_means_none_and_is_a_warning() {
 
 #[test]
 fn an_empty_variable_takes_no_guard_away() {
-    let variables = [("NSQUORUM_CLUSTER_SEEDS", ""), ("NSQUORUM_ADMIN_TOKENS_FILE", "")];
-    let file = "cluster_seeds = 'a,b'\nadmin_tokens_file = 'tokens'";
+    let variables = [("NSQUORUM_CLUSTER_SEEDS", "")];
+    let file = "cluster_seeds = 'a,b'";
     let args = on(64 * GIB, sources(file, &variables, &[])).unwrap().args;
     assert_eq!(format!("{args:?}"), format!("{:?}", read(file)));
-    assert_eq!(mistakes(sources("", &[("NSQUORUM_ADMIN_NETWORKS", "")], &[])).len(), 1);
+    for flag in [
+        "admin-networks",
+        "admin-tokens-file",
+        "cluster-secret-file",
+        "data-path",
+        "tls-required",
+    ] {
+        let variable = Setting::named(flag).unwrap().variable();
+        assert_eq!(mistakes(sources("", &[(&variable, "")], &[])).len(), 1);
+    }
+    assert_eq!(mistakes(sources("", &[], &["--admin-tokens-file="])).len(), 1);
 }
 
 #[test]
