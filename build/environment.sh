@@ -86,8 +86,8 @@ install_missing() {
     [ -z "$packages" ] || fail "These packages are installed and still do not work: $(echo "$packages" | tr '\n' ' ')"
 }
 
-# The shares of a first build's time, in thousandths.
-rocksdb_work=340 crates_work=660
+# The shares of a first build's time, in thousandths. RocksDB's is a little low, because its first parts are its quickest.
+rocksdb_work=300 crates_work=700
 first_build_gib=2
 
 # prepare_rocksdb quick|full: builds RocksDB once per machine and lets cargo link it (see build/rocksdb.sh).

@@ -9,6 +9,7 @@ work_before=0 seconds_before=0
 with_progress() {
     local label=$1 work=$2 later=$3 began=$SECONDS tenth=-1 part total ended left line
     while read -r part total; do
+        [ "$part" != "$total" ] || { tenth=10 && continue; }
         ended=$((work * part / total))
         left=$(((seconds_before + SECONDS - began) * (work - ended + later) / (work_before + ended + 1)))
         line="    $label: $((100 * part / total)) %"
@@ -24,8 +25,8 @@ with_progress() {
     [ ! -t 2 ] || printf '\033[K' >&2
     wait $! || return
     [ "$tenth" != -1 ] || return 0
-    echo "    $label: built in $(((SECONDS - began) / 60)) min $(((SECONDS - began) % 60)) s" >&2
     work_before=$((work_before + work)) seconds_before=$((seconds_before + SECONDS - began))
+    echo "    $label: built, after $((seconds_before / 60)) min $((seconds_before % 60)) s in all" >&2
 }
 
 # counting_crates ARGUMENT...: `cargo build` for with_progress. A crate of ours counts by the size of its source.

@@ -194,6 +194,9 @@ impl Snapshot {
             let zones: Option<BTreeSet<&str>> = group.replicas.iter().map(|replica| zone(replica.node)).collect();
             group.replicas.len() > 1 && zones.is_some_and(|zones| zones.len() == 1)
         };
+        let described = status.nodes.iter().filter_map(|node| node.description.as_ref());
+        let hosts: Vec<&str> = described.map(|node| node.broadcast_address.as_str()).collect();
+        let distinct = BTreeSet::from_iter(&hosts).len();
         let backup = self.last_backup().map(|time| self.sources.now.age_of(time));
         vec![
             finding(
@@ -202,6 +205,13 @@ impl Snapshot {
                 counted(count, "node"),
                 "an odd number, at least 3",
                 "Add a node with `serve --join`.",
+            ),
+            advice(
+                "hosts",
+                distinct == hosts.len(),
+                counted(distinct as u64, "host"),
+                "another broadcast address for each node",
+                "Give each node a machine and a disk of its own.",
             ),
             same("versions", versions.collect(), "Finish the upgrade."),
             same("limits", limits.collect(), "Give all nodes the same flags."),

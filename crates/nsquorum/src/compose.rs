@@ -148,9 +148,10 @@ pub(crate) fn was_removed() -> Stopped {
 async fn removed(cluster: &ClusterNode, peering: &Peering) {
     let (node, mut metadata) = (cluster.identity().node, cluster.metadata());
     tokio::select! {
-    // An error: the cluster is stopping.
-    Ok(_) = metadata.wait_for(|metadata| metadata.is_removed(node)) => {}
-    () = peering.removed() => {} }
+        // An error: the cluster is stopping.
+        Ok(_) = metadata.wait_for(|metadata| metadata.is_removed(node)) => {}
+        () = peering.removed() => {}
+    }
     let directory = peering.directory.clone();
     if let Ok(Err(error)) = tokio::task::spawn_blocking(move || note_removal(&directory)).await {
         tracing::warn!(%error, "cannot note the removal, so `serve --check` will not find it");

@@ -193,7 +193,6 @@ async fn serve(configuration: &Configuration, shares: DescriptorShares, log_filt
     {
         servers.spawn(StatsdPusher::new(&broker, statsd).run(broker.clone(), stopped.clone()));
     }
-
     gates.lookup_http.open(LookupFrontend::of_node(
         directory,
         broker.clone(),

@@ -92,7 +92,7 @@ impl Broker {
         done.await.map(|()| Effect::default()).map_err(unavailable)
     }
 
-    /// Answers when no node hands out prefetched messages any more: one wait for those on their way, one for their stay.
+    /// Answers when no node hands out prefetched messages: one wait for those on their way, one for their stay.
     async fn pause(&self, topic: &TopicName, pause: TopicChange, options: ChangeOptions) -> Result<Effect, Error> {
         let effect = self.change_topic(topic, pause, options).await?;
         // Leaders of earlier releases count no consumers, and neither do answers to repeated requests.

@@ -245,7 +245,11 @@ fn open_letter(context: &Context<'_>, letter: &Message, whole: &MessageDetail) -
         format!("Tried {}", counted(count.into(), "time"))
     });
     let last = letter.death.as_ref().map(|death| {
-        text(message::cause(death)) + death.consumer.as_ref().map(|consumer| text(format!("at {consumer}")))
+        text(message::cause(death))
+            + death
+                .consumer
+                .as_ref()
+                .map(|consumer| text(format!("at consumer {consumer}")))
     });
     let steps = vec![
         step("Published".to_owned(), when(letter.timestamp)),

@@ -42,11 +42,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
             per_second(totals.published_per_second),
             "/s",
         ),
-        figure(
-            legend("ok", "Finished, all channels"),
-            per_second(totals.finished_per_second),
-            "/s",
-        ),
+        figure(legend("ok", "Finished"), per_second(totals.finished_per_second), "/s"),
         figure(text("Waiting"), count(totals.waiting), ""),
         figure(text("Publish time, p99"), seconds(totals.publish_p99_seconds), ""),
     ];

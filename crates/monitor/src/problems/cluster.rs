@@ -191,8 +191,8 @@ fn short_of_replicas(status: &ClusterStatus) -> impl Iterator<Item = Problem> {
     }
     short.into_iter().map(|((in_sync, replicas), names)| {
         let (risk, advice) = match in_sync.saturating_sub(replicas / 2 + 1) {
-            0 => ("none of which may be lost".to_owned(), "Do not restart another node."),
-            spare => (format!("{spare} of which may be lost"), ""),
+            0 => ("none to spare".to_owned(), "Do not restart another node."),
+            spare => (format!("{spare} to spare"), ""),
         };
         let text = format!(
             "{} with {in_sync} of {replicas} replicas in sync, {risk}: {}",

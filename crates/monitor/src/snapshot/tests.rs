@@ -216,7 +216,7 @@ fn a_dead_node_and_what_it_costs_are_named_and_the_others_must_stay() {
         problems[0].starts_with("node 3 is down: connection refused"),
         "{problems:?}"
     );
-    assert!(problems[1].starts_with("1 topic with 2 of 3 replicas in sync, none of which may be lost: orders"));
+    assert!(problems[1].starts_with("1 topic with 2 of 3 replicas in sync, none to spare: orders"));
     let nodes = snapshot(status, Table::default(), Settings::default(), 0).nodes;
     assert_eq!(
         nodes.iter().map(|node| node.must_stay.is_some()).collect::<Vec<_>>(),

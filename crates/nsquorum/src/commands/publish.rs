@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use clap::Args;
-use nsquorum_api::{DUPLICATE_HEADER, MESSAGE_ID_HEADER};
+use nsquorum_api::{DUPLICATE_HEADER, ErrorCode, MESSAGE_ID_HEADER};
 use nsquorum_client::{ClientError, Producer, PublishAck};
 use nsquorum_http::Method;
 use nsquorum_protocol::TopicName;
@@ -81,7 +81,10 @@ pub(crate) async fn run(args: PubArgs) -> anyhow::Result<()> {
     let has_keys = args.key.is_some() || args.order_key.is_some();
     let body = (!args.lines).then(|| args.message()).transpose()?;
     // Only HTTP tells whether a message was a duplicate.
-    if let Some(body) = body.as_ref().filter(|_| has_keys || has_rule) {
+    if let Some(body) = body
+        .as_ref()
+        .filter(|_| has_keys || has_rule && !args.nodes.names_tcp())
+    {
         match over_http(&args, body).await {
             Err(error) if !has_keys && tcp_may_work(&error) => {}
             published => return published.with_context(failed),
@@ -99,12 +102,12 @@ pub(crate) async fn run(args: PubArgs) -> anyhow::Result<()> {
     producer.close().await.context("the connection did not end cleanly")
 }
 
-/// HTTP is unreachable, or its guards or a proxy have refused.
+/// HTTP is unreachable, or its guards or a proxy have refused. For nsqd's refusals, only TCP names the limit.
 fn tcp_may_work(error: &anyhow::Error) -> bool {
     error.is::<Unreached>()
         || error
             .downcast_ref()
-            .is_some_and(|refusal: &Refusal| refusal.word.is_empty() && refusal.status.is_client_error())
+            .is_some_and(|refusal: &Refusal| refusal.code == ErrorCode::Other && refusal.status.is_client_error())
 }
 
 async fn over_http(args: &PubArgs, body: &[u8]) -> anyhow::Result<()> {

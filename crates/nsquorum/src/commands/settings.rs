@@ -88,7 +88,7 @@ pub(super) fn topic_text(answer: &TopicSettings) -> String {
             .iter()
             .map(|(name, settings)| channel_line(name, settings)),
     );
-    if answer.settings.get("dedup_key").is_some_and(Option::is_some) {
+    if answer.settings.get("dedup_key").is_some_and(Option::is_some) && !answer.channels.is_empty() {
         lines.push("A dead letter that is published again is a duplicate: use `nsquorum dead redrive`.".to_owned());
     }
     lines.join("\n")

@@ -1,6 +1,7 @@
 //! `nsquorum tail`.
 
-use std::io::{ErrorKind, Write};
+use std::convert::Infallible;
+use std::io::{ErrorKind, IsTerminal as _, Write};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -23,6 +24,7 @@ const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(10);
 const WITHOUT_NODE_MAX: Duration = Duration::from_secs(60);
 /// After SIGINT, for the messages that are under way.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+const HINT_AFTER: Duration = Duration::from_secs(2);
 /// Between two rounds over all nodes.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -53,7 +55,8 @@ pub(crate) struct TailArgs {
 /// ends after the count or by SIGINT.
 pub(crate) async fn run(args: TailArgs) -> anyhow::Result<()> {
     let http = args.nodes.http()?;
-    announce_creation(&http, &args.topic).await;
+    let known = announce_creation(&http, &args.topic).await;
+    let hint = std::io::stderr().is_terminal().then(|| hint(&args, known));
     let peek_at = match args.channel {
         Some(_) => Nodes::default(),
         None => http,
@@ -73,6 +76,7 @@ pub(crate) async fn run(args: TailArgs) -> anyhow::Result<()> {
         left: args.count.unwrap_or(u64::MAX),
         json: args.json,
         requeues: args.requeue,
+        hint,
         nodes: args.nodes.tcp().await?,
         peek_at,
         consumer: None,
@@ -89,6 +93,25 @@ pub(crate) async fn run(args: TailArgs) -> anyhow::Result<()> {
         Some(consumer) => consumer.close().await.context("the connection did not end cleanly"),
         None => Ok(()),
     }
+}
+
+/// Names the other channels, because a mistyped one is created and stays silent.
+fn hint(args: &TailArgs, known: Option<TopicSettings>) -> String {
+    let others = Vec::from_iter(known.into_iter().flat_map(|topic| topic.channels.into_keys()));
+    let place = match args.channel.as_ref().map(ChannelName::to_string) {
+        Some(name) if others.is_empty() || others.contains(&name) => format!("/{name}"),
+        Some(name) => format!("/{name} (other channels: {})", others.join(", ")),
+        None => String::new(),
+    };
+    format!("waiting for messages on {}{place}; Ctrl-C stops", args.topic)
+}
+
+async fn say_later(hint: &mut Option<String>) -> Infallible {
+    if hint.is_some() {
+        tokio::time::sleep(HINT_AFTER).await;
+        complain(&hint.take().unwrap_or_default());
+    }
+    std::future::pending().await
 }
 
 /// One at a time from a lasting channel: if the output fails, every message that is held loses an attempt.
@@ -137,6 +160,8 @@ struct Tail {
     peek_at: Nodes,
     json: bool,
     requeues: bool,
+    /// Said once, if no message comes.
+    hint: Option<String>,
     consumer: Option<Consumer>,
 }
 
@@ -214,7 +239,11 @@ impl Tail {
     async fn print_until_lost(&mut self, out: &mut impl Write) -> anyhow::Result<Option<ClientError>> {
         let consumer = self.consumer.as_mut().expect("somebody has subscribed");
         while self.left > 0 {
-            match consumer.next().await {
+            let event = tokio::select! {
+                event = consumer.next() => event,
+                never = say_later(&mut self.hint) => match never {},
+            };
+            match event {
                 Ok(Some(Event::Message(message))) => {
                     let json = self.json.then(|| as_json(&message)).transpose()?;
                     if !print_body(json.as_deref().unwrap_or(&message.body), out)? {
@@ -329,6 +358,7 @@ mod tests {
             nodes: TcpNodes::at(addresses, &Link::default()).unwrap(),
             json: false,
             requeues: false,
+            hint: None,
             consumer: None,
             peek_at: Nodes::default(),
         }
@@ -345,6 +375,15 @@ mod tests {
         tail.print(&mut out).await.unwrap();
         assert_eq!(out.text, b"one\ntwo\n");
         assert_eq!(tail.nodes.addresses[0], second.address());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_hint_is_said_only_after_a_silence() {
+        let mut hint = Some("waiting".to_owned());
+        for (silence, is_said) in [(HINT_AFTER / 2, false), (HINT_AFTER * 2, true)] {
+            tokio::time::timeout(silence, say_later(&mut hint)).await.unwrap_err();
+            assert_eq!(hint.is_none(), is_said);
+        }
     }
 
     #[tokio::test]

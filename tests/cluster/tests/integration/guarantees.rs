@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use nsquorum_client::{Connection, Consumer, Event, IdentifyOptions, Message};
-use nsquorum_cluster_tests::{Fleet, Replica, TOPIC_GROUP};
+use nsquorum_cluster_tests::{Cluster, Fleet, Replica, TOPIC_GROUP};
 use nsquorum_node_tests::{Disk, HttpAnswer, Node, NodeFlags, get, nsquorum_program, post, post_with, until};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -12,16 +12,16 @@ use nsquorum_node_tests::{Named, get, until};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 
-use crate::guarantees::must;
+use crate::guarantees::{ask, must};
 
 /// For hanging, not for slowness.
 const DEADLINE: Duration = Duration::from_secs(120);
 
-/// The commands of the page, of which two need programs that need not be here.
+/// The commands of the page, except that of curl, which need not be here.
 fn commands(page: &str) -> Vec<&str> {
     let lines = page.lines().skip_while(|line| !line.starts_with("Try ")).skip(2);
     let commands = lines.take_while(|line| line.starts_with("  ")).map(str::trim);
-    let is_here = |command: &&str| !command.starts_with("curl ") && !command.starts_with("nsqadmin ");
+    let is_here = |command: &&str| !command.starts_with("curl ");
     commands.filter(is_here).collect()
 }
 
@@ -60,7 +60,7 @@ async fn the_commands_of_the_page_do_what_it_says() {
         "going on at 127.0.0.1:",
         "still here\n",
         "\nnode-1 ",
-        "greetings ",
+        "chat ",
     ];
     let all_seen = until("the commands have shown everything", DEADLINE, async || {
         text = std::fs::read_to_string(&seen)?;
@@ -91,8 +91,9 @@ async fn the_demo_has_a_billing_day_that_outlives_a_node_and_enters_no_other_clu
     let mut cluster = Cluster::start_with(3, &["--demo"]).await.unwrap();
     let http = cluster.nodes().unwrap().remove(1).http;
     let shows = async |channel: &str, field: &str, count: RangeInclusive<u64>| {
+        let what = format!("{channel} has {count:?} {field}");
         let shown =
-            until(&format!("{channel} has {count:?} {field}"), DEADLINE, async || {
+            until(&what, DEADLINE, async || {
                 let list: Value = serde_json::from_str(&get(&http, "/api/v1/channels").await?.text)?;
                 let mut rows = list["items"].as_array().into_iter().flatten();
                 Ok(rows.any(|row| {
@@ -105,6 +106,7 @@ async fn the_demo_has_a_billing_day_that_outlives_a_node_and_enters_no_other_clu
     shows("billing", "parked", 6..=99).await;
     shows("mail", "deferred", 12..=12).await;
     assert!(must(&http, "find RE-117").contains("invoices"));
+    assert!(ask(&http, "doctor").1.contains("a disk of its own"));
     let killed = cluster.nodes().unwrap()[0].pid;
     cluster.kill(0).unwrap();
     cluster.until_back(0, killed).await.unwrap();

@@ -439,6 +439,16 @@ async fn pub_names_a_duplicate_and_tail_lets_a_message_fail() {
     shell.must("status --wait");
     shell.must("topic set orders dedup_key=body");
     shell.must("channel set orders ledger max_attempts=2");
+    shell.refused("pub orders late --defer 2h", "3600000");
+    assert_eq!(
+        shell
+            .run(&format!(
+                "pub orders elsewhere --nsqd-tcp-address no-port --server {}",
+                shell.server
+            ))
+            .code,
+        1
+    );
     let (first, second) = (shell.run("pub orders one"), shell.run("pub orders one"));
     assert_eq!((first.code, &*first.err, second.code, &*second.out), (0, "", 0, ""));
     let id = &shell.lines("peek orders ledger")[0]["id"];

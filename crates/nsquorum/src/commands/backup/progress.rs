@@ -81,7 +81,9 @@ impl Progress {
 }
 
 fn mebibytes(bytes: u64) -> String {
-    format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
+    // A small backup must not look empty.
+    let digits = if (1..1 << 20).contains(&bytes) { 3 } else { 1 };
+    format!("{:.digits$} MiB", bytes as f64 / f64::from(1 << 20))
 }
 
 pub(super) fn say(text: &str) {

@@ -111,11 +111,11 @@ fn restored_from(backup: &Path, choice: Choice, args: &RestoreArgs) -> anyhow::R
     };
     let start = match &new.address {
         Some(address) => format!("with the flags of the node at {address}"),
-        None => "without --cluster-seeds and --cluster-expect".to_owned(),
+        None => "without --cluster-seeds and --cluster-expect (--join does not make it join)".to_owned(),
     };
     args.output.say(&format!(
         "Done: {count} in the new cluster {}. Start its node, {start}:\n  \
-         nsquorum serve --data-path {path} …{owner}\n\
+         nsquorum serve --data-path {path} [its other flags]{owner}\n\
          Do not restore on other nodes: each would be a cluster of its own. They join with empty directories.",
         new.cluster
     ));

@@ -28,7 +28,6 @@ impl NsqdOptions {
             return Err("--node-id must be [0,1024)".to_owned());
         }
         let mut sources = Sources::default();
-
         for NodeOption { setting, value, .. } in self.node.iter().filter(|option| given.has(option.setting.flag())) {
             let texts = match (setting.flag(), value) {
                 ("max-deflate-level", NodeValue::Integer(..=0 | 10..)) => {

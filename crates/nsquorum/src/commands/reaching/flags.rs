@@ -134,6 +134,11 @@ pub(crate) struct NodeArgs {
 }
 
 impl NodeArgs {
+    /// Whether `--nsqd-tcp-address` was given.
+    pub(crate) fn names_tcp(&self) -> bool {
+        !self.nsqd_tcp_address.is_empty()
+    }
+
     /// The nodes over HTTP; there are none if only their TCP addresses are known.
     pub(crate) fn http(&self) -> anyhow::Result<Nodes> {
         // The environment may name another cluster than the flag does.

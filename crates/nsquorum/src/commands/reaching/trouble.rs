@@ -107,7 +107,7 @@ impl fmt::Display for Refusal {
             write!(f, " ({})", visible(&self.word))?;
         }
         match (self.code, self.code.advice()) {
-            (ErrorCode::KeysInUse, _) => f.write_str(": --force"),
+            (ErrorCode::KeysInUse, _) => f.write_str(". Use another topic, or add --force"),
             (ErrorCode::WouldDrop, _) => f.write_str(": --drop"),
             (_, "") => Ok(()),
             (_, advice) => write!(f, ". {advice}"),

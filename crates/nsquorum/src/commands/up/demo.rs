@@ -40,10 +40,11 @@ const DAY: Duration = Duration::from_secs(8 * 3600);
 /// Between two invoices, and between two attempts to connect.
 const STEP: Duration = Duration::from_secs(1);
 
-/// Keeps invented invoices out of a cluster that has real ones.
-pub(super) fn claim(dir: &Path) -> anyhow::Result<()> {
+/// Keeps invented invoices out of a cluster that has real ones. Returns whether the demo is new.
+pub(super) fn claim(dir: &Path) -> anyhow::Result<bool> {
     let mark = dir.join(MARK);
-    if !mark.is_file() {
+    let is_new = !mark.is_file();
+    if is_new {
         ensure!(
             PlanFile::read(dir)?.is_none(),
             "{} holds a cluster that is no demo; choose another --dir",
@@ -51,12 +52,13 @@ pub(super) fn claim(dir: &Path) -> anyhow::Result<()> {
         );
         std::fs::write(&mark, "").with_context(|| format!("cannot write {}", mark.display()))?;
     }
-    Ok(())
+    Ok(is_new)
 }
 
-/// Plays the day on nodes that serve.
-pub(super) async fn run(nodes: Vec<NodePlan>) {
-    let (mut failures, mut last_complaint) = (FAILING.map(|number| (number, 0)).into(), String::new());
+/// Plays the day on nodes that serve. Invoices fail only in a new demo.
+pub(super) async fn run(nodes: Vec<NodePlan>, is_new: bool) {
+    let failed = if is_new { 0 } else { MAX_ATTEMPTS };
+    let (mut failures, mut last_complaint) = (FAILING.map(|number| (number, failed)).into(), String::new());
     let day = async {
         while let Err(error) = play(&nodes, &mut failures).await {
             let complaint = format!("the demo's clients try again: {}", explain(&error));

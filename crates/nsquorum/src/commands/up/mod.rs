@@ -76,10 +76,6 @@ fn prepare(args: &UpArgs, dir: &std::path::Path) -> anyhow::Result<Plan> {
     }
     let plan = Plan::load_or_make(dir, args.nodes, args.base_port, &args.serve_flags)?;
     plan.check_ports()?;
-    if args.demo {
-        demo::claim(dir)?;
-    }
-    plan.keep(dir)?;
     Ok(plan)
 }
 
@@ -89,6 +85,8 @@ pub(crate) async fn run(args: UpArgs) -> anyhow::Result<()> {
     let dir = args.dir.canonicalize()?;
     let _lock = lock(&dir)?;
     let plan = prepare(&args, &dir)?;
+    let is_new_demo = args.demo && demo::claim(&dir)?;
+    plan.keep(&dir)?;
     let mut file = ClusterFile::new(&dir, &plan);
     file.remove()?;
 
@@ -113,7 +111,7 @@ pub(crate) async fn run(args: UpArgs) -> anyhow::Result<()> {
     drop(tell);
 
     let mut welcomed = false;
-    let mut demo = Box::pin(demo::run(plan.nodes.clone()).fuse());
+    let mut demo = Box::pin(demo::run(plan.nodes.clone(), is_new_demo).fuse());
     let outcome = loop {
         let happening = tokio::select! {
             () = stops.asked() => break Ok(()),
@@ -229,7 +227,7 @@ fn ended(node: &NodePlan, status: ExitStatus, again_in: Option<Duration>) -> Str
     let meaning = meaning.map_or_else(String::new, |meaning| format!(" ({meaning})"));
     let what_next = match again_in {
         Some(delay) => format!("it starts again in {} s", delay.as_secs()),
-        None => "it stays so".to_owned(),
+        None => "it stays down until you press Ctrl-C and start the cluster again".to_owned(),
     };
     // Who ended by a signal was killed and has logged nothing about it.
     let log = match status.code() {

@@ -55,7 +55,7 @@ fn text(plan: &Plan, pids: &[u32], dir: &str, program_folder: Option<&str>, is_d
             )
         }
     };
-    text.push_str("\n          process  nsqd TCP         nsqd HTTP        nsqlookupd HTTP\n");
+    text.push_str("\n          process  TCP              HTTP             lookup (HTTP)\n");
     for (node, pid) in plan.nodes.iter().zip(pids) {
         // Writing to a String does not fail; so below.
         _ = writeln!(
@@ -77,22 +77,15 @@ fn text(plan: &Plan, pids: &[u32], dir: &str, program_folder: Option<&str>, is_d
     let first = &plan.nodes[0];
     let pid = pids.first().copied().unwrap_or_default();
     let lines = [
+        (format!("nsquorum tail chat --channel me{place} &"), "prints what comes"),
+        (format!("nsquorum pub chat hello{place}"), ""),
         (
-            format!("nsquorum tail greetings --channel me{place} &"),
-            "prints what comes",
-        ),
-        (format!("nsquorum pub greetings hello{place}"), ""),
-        (
-            format!("curl -d 'hello again' 'http://{}/pub?topic=greetings'", first.http),
+            format!("curl -d 'hello again' 'http://{}/pub?topic=chat'", first.http),
             "",
         ),
-        (format!("kill -9 {pid}"), "node-1 dies and starts again"),
-        (format!("nsquorum pub greetings 'still here'{place}"), ""),
+        (format!("kill -9 {pid}"), "kills node-1"),
+        (format!("nsquorum pub chat 'still here'{place}"), ""),
         (format!("nsquorum status{place}"), "nodes, topics, who leads"),
-        (
-            format!("nsqadmin --lookupd-http-address={}", first.lookup_http),
-            "see http://127.0.0.1:4171",
-        ),
     ];
     let of_demo = DEMO.map(|(command, what)| (format!("nsquorum {command}{place}"), what));
     for (command, what) in if is_demo { of_demo.to_vec() } else { lines.to_vec() } {
@@ -140,15 +133,15 @@ mod tests {
     fn commands_are_as_short_as_they_can_be() {
         let text = page(3, 4150, None);
         assert!(
-            text.contains("\n  nsquorum pub greetings hello\n") && !text.contains("PATH="),
+            text.contains("\n  nsquorum pub chat hello\n") && !text.contains("PATH="),
             "{text}"
         );
-        assert!(text.contains("--lookupd-http-address=127.0.0.1:4161 "), "{text}");
+        assert!(text.contains(" 127.0.0.1:4161\n"), "{text}");
         assert!(text.contains(" http://127.0.0.1:4151/console/\n"), "{text}");
         let elsewhere = page(3, 24_150, Some("/opt/queue"));
         assert!(elsewhere.contains("\n  PATH=/opt/queue:$PATH\n"), "{elsewhere}");
         assert!(
-            elsewhere.contains("pub greetings hello --dir ~/nsquorum/nsquorum-data\n"),
+            elsewhere.contains("pub chat hello --dir ~/nsquorum/nsquorum-data\n"),
             "{elsewhere}"
         );
     }

@@ -195,7 +195,8 @@ impl Plan {
                 .find(|address| TcpStream::connect(address).is_ok())
             {
                 bail!(
-                    "{taken} is in use, and {} needs it; stop what listens there, or run a new cluster on other ports with --dir and --base-port",
+                    "{taken} is in use, and {} needs it; if another `nsquorum up` runs, stop it with Ctrl-C; \
+                     or run a new cluster on other ports with --dir and --base-port",
                     node.name
                 );
             }
