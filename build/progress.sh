@@ -7,8 +7,10 @@ work_before=0 seconds_before=0
 # with_progress LABEL WORK LATER-WORK COMMAND...: the command prints lines "DONE TOTAL", or none if all is built.
 # A terminal shows one line that changes, a log a line for each tenth.
 with_progress() {
-    local label=$1 work=$2 later=$3 began=$SECONDS tenth=-1 part total ended left line
+    local label=$1 work=$2 later=$3 began=$SECONDS tenth=-1 part total ended left line status=1
     while read -r part total; do
+        # Through the pipe, because `wait` for a process substitution sometimes fails in bash 5.2.
+        [ "$part" != status ] || { status=$total && continue; }
         [ "$part" != "$total" ] || { tenth=10 && continue; }
         ended=$((work * part / total))
         left=$(((seconds_before + SECONDS - began) * (work - ended + later) / (work_before + ended + 1)))
@@ -21,9 +23,9 @@ with_progress() {
             echo "$line" >&2
         fi
         tenth=$((10 * part / total))
-    done < <("${@:4}")
+    done < <("${@:4}" && echo status 0 || echo status $?)
     [ ! -t 2 ] || printf '\033[K' >&2
-    wait $! || return
+    [ "$status" = 0 ] || return "$status"
     [ "$tenth" != -1 ] || return 0
     work_before=$((work_before + work)) seconds_before=$((seconds_before + SECONDS - began))
     echo "    $label: built, after $((seconds_before / 60)) min $((seconds_before % 60)) s in all" >&2
@@ -39,7 +41,7 @@ counting_crates() {
             weights[$crate]="$(du -sk --apparent-size "${BASH_REMATCH[1]}/src" | cut -f1)"
         fi
         total=$((total + ${weights[$crate]}))
-    done < <(cargo tree --quiet --locked -p nsquorum -e normal,build --prefix none |
+    done < <(cargo tree --color never --quiet --locked -p nsquorum -e normal,build --prefix none |
         sed 's/ (\*)$//; s/ v/ /' | sort -u)
     cargo build --quiet --message-format json-render-diagnostics "$@" | while read -r message; do
         [[ "$message" == *'"compiler-artifact"'* && "$message" != *'"custom-build"'* ]] || continue

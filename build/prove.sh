@@ -52,7 +52,7 @@ previous_release() (
 
 # Where a line's log and result are: the name says what it ran on.
 place() {
-    local inputs=(Cargo.toml Cargo.lock .cargo clippy.toml dev build/environment.sh build/packages.sh build/libclang.c build/rocksdb.sh build/quick.toml build/bench.sh crates tests)
+    local inputs=(Cargo.toml Cargo.lock .cargo clippy.toml dev build/environment.sh build/packages.sh build/libclang.c build/rocksdb.sh build/quick.toml build/bench.sh crates proto tests)
     inputs+=(.config build/runner.sh build/stages.sh)
     [ "$1" != check ] || inputs+=(build/lint)
     case "$1" in invoices | ledger) inputs+=(examples) ;; esac

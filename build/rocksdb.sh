@@ -2,7 +2,7 @@
 # Builds librocksdb.a once, from the sources inside the librocksdb-sys crate. `where` prints the folder that holds it,
 # and `build` its progress as lines "DONE TOTAL". The variant `quick` is optimised less, and lacks what nsquorum never calls.
 #
-# Cargo would compile these 342 C++ files again for every profile and every clean clone .
+# Cargo would compile these 342 C++ files again for every profile and every clean clone.
 # Most of that is header parsing, so the files are concatenated sixteen at a time ("unity build").
 # A group that does not compile as one unit is split in two until it does.
 set -euo pipefail

@@ -204,6 +204,7 @@ stage_migration() {
 stage_script_tests() {
     (cd tests/interop && python3 -m unittest --quiet)
     (cd examples/ledger/tests && python3 -m unittest --quiet)
+    (cd build && python3 -B -m unittest --quiet)
     (cd bench/compare && python3 -B -m unittest --quiet)
     (cd bench/compare/load && GOTOOLCHAIN=local GOFLAGS="-mod=readonly -buildvcs=false" go test .)
     use_clients
