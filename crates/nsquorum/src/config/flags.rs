@@ -1,6 +1,7 @@
 //! The command line of `serve`.
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
@@ -19,7 +20,7 @@ impl Args for ServeFlags {
             .long("config")
             .env("NSQUORUM_CONFIG")
             .value_name("FILE")
-            .value_parser(value_parser!(OsString))
+            .value_parser(value_parser!(PathBuf))
             .help("A TOML file of settings. --msg-timeout beats NSQUORUM_MSG_TIMEOUT, which beats msg_timeout there");
         let check = Arg::new("check").long("check").action(ArgAction::SetTrue).help(
             "Start nothing. Exit with 2 if a value is malformed, a certificate is unreadable or the node was removed",
@@ -57,8 +58,8 @@ impl ServeFlags {
     /// The flags, the file that they name, and the variables.
     pub(crate) fn with(&self, variables: impl IntoIterator<Item = (OsString, OsString)>) -> Sources {
         let mut sources = Sources::default();
-        if let Some(path) = self.0.get_one::<OsString>("config").filter(|path| !path.is_empty()) {
-            file::read(path.as_ref(), &mut sources);
+        if let Some(path) = self.0.get_one::<PathBuf>("config") {
+            file::read(path, &mut sources);
         }
         for setting in Setting::all() {
             let id = setting.0.get_id().as_str();

@@ -139,6 +139,8 @@ fn an_empty_variable_takes_no_guard_away() {
         assert_eq!(mistakes(sources("", &[(&variable, "")], &[])).len(), 1);
     }
     assert_eq!(mistakes(sources("", &[], &["--admin-tokens-file="])).len(), 1);
+    let serve = ServeFlags::augment_args(Command::new("serve"));
+    assert!(serve.try_get_matches_from(["serve", "--config", ""]).is_err());
 }
 
 #[test]
