@@ -77,7 +77,7 @@ pub(crate) fn run(configuration: &Configuration, log_filter: LogFilter) -> Resul
     ending.inspect_err(|stopped| DamageNotes::of(args).note_cause(stopped))
 }
 
-/// Looks for what would end every start although its exit code lets a supervisor try again. Changes nothing.
+/// `serve --check`: finds an unreadable certificate or a removed node, which a supervisor would restart for ever.
 pub(crate) fn check(args: &ServeArgs) -> anyhow::Result<()> {
     config(args, &Environment::system())?;
     anyhow::ensure!(!is_removed(&args.data_path), was_removed().cause);

@@ -182,7 +182,7 @@ impl VitalsReader {
         let certificate = measure_certificate().map(|(end, lifetime)| {
             let left = end.saturating_sub(now.as_secs());
             let verdict = (
-                // As the alert: cert-manager renews before that.
+                // The same threshold as the alert's. cert-manager renews earlier.
                 Some(left > (14 * DAY_SECONDS).min(lifetime / 4)),
                 if left == 0 { Level::Failure } else { Level::Warning },
             );

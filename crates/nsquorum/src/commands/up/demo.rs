@@ -30,7 +30,7 @@ const SET_UP: [&str; 7] = [
     "/channel/create?topic=payments&channel=ledger",
     "/channel/create?topic=reminders&channel=mail",
 ];
-/// How many invoices are there at once.
+/// How many invoices are published at the start.
 const MORNING: u64 = 240;
 /// These invoices fail until they are dead letters, and pass when they are redriven.
 const FAILING: [&str; 3] = ["RE-117", "RE-150", "RE-188"];
@@ -116,7 +116,7 @@ async fn shop(producer: &Producer) -> anyhow::Result<()> {
         .mpub(&invoices, &Vec::from_iter((1..=MORNING).map(invoice)))
         .await?;
     for number in 1..=12 {
-        // As a shop does that has missed an answer.
+        // A duplicate, as after a lost answer.
         producer.publish(&invoices, &invoice(number)).await?;
         producer.dpub(&reminders, number * 5 * 60_000, &invoice(number)).await?;
     }
