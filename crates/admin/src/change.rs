@@ -34,7 +34,9 @@ impl Admin {
             .check_described(request, Action::Administer, described, !options.dry_run)
             .await?;
         let result = match (self.broker.change(change.clone(), options).await, change) {
-            (Err(error), Change::Topic(topic, change)) if error.code == ErrorCode::UpgradeNotFinished => {
+            (Err(error), Change::Topic(topic, change))
+                if error.code == ErrorCode::UpgradeNotFinished && !self.broker.has_dry_runs() =>
+            {
                 Box::pin(self.change_during_upgrade(topic, change.clone(), options)).await
             }
             (result, _) => result,

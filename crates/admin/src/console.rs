@@ -1,8 +1,10 @@
 //! GET /console/…: the pages, made from answers of `/api/v1` with the rights of the caller.
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use hyper::header::ACCEPT;
+use nsquorum_api::ErrorCode;
 use nsquorum_api::v1::{Action, Failure, Route};
 use nsquorum_console::Source;
 use nsquorum_http::{Method, Request, Response, StatusCode};
@@ -46,6 +48,19 @@ impl Source for Caller<'_> {
     }
 }
 
+/// Answers everything with what the node waits for.
+struct Starting<'a>(&'a str);
+
+impl Source for Starting<'_> {
+    fn get(&self, _: String) -> BoxFuture<'_, Result<Bytes, Failure>> {
+        Box::pin(async { Err(ErrorCode::Recovering.because(format!("This node is {}", self.0)).into()) })
+    }
+
+    fn preview(&self, _: Action) -> BoxFuture<'_, Result<Bytes, Failure>> {
+        self.get(String::new())
+    }
+}
+
 impl Admin {
     /// Whether it asks for the console. Only a browser is led there from `/`. Other clients get nsqd's 404.
     pub fn is_console(request: &Request) -> bool {
@@ -56,12 +71,21 @@ impl Admin {
 
     /// Answers such a request.
     pub async fn console(&self, request: &Request) -> Response {
-        let Some(name) = request.uri().path().strip_prefix(HOME) else {
-            return guarded(StatusCode::FOUND, &[("location", HOME)], Bytes::new());
-        };
-        let caller = Caller { admin: self, request };
-        let page = nsquorum_console::page(name, request.uri().query().unwrap_or_default(), &caller).await;
-        let status = StatusCode::from_u16(page.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        guarded(status, &[("content-type", page.content_type)], page.body)
+        page(request, &Caller { admin: self, request }).await
     }
+
+    /// The console of a node that cannot serve yet, if the request asks for the console.
+    pub fn console_while_starting(request: &Request, why: &str) -> Option<Response> {
+        Self::is_console(request).then(|| page(request, &Starting(why)).now_or_never())?
+    }
+}
+
+async fn page(request: &Request, source: &dyn Source) -> Response {
+    let Some(name) = request.uri().path().strip_prefix(HOME) else {
+        return guarded(StatusCode::FOUND, &[("location", HOME)], Bytes::new());
+    };
+
+    let page = nsquorum_console::page(name, request.uri().query().unwrap_or_default(), source).await;
+    let status = StatusCode::from_u16(page.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    guarded(status, &[("content-type", page.content_type)], page.body)
 }

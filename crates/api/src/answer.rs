@@ -85,11 +85,20 @@ as_word!(MessageState);
 /// How the last attempt of a dead letter ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Death {
-    /// `requeue`, `timeout` or `disconnect`.
+    /// `requeue`, `timeout`, `disconnect` or `buried`.
     pub cause: String,
     /// The `client_id` of the consumer, if it is known.
     pub consumer: Option<String>,
     /// When.
+    pub time: Timestamp,
+}
+
+/// Why a message has failed, in its consumer's words.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct FailureReason {
+    /// At most 255 bytes. Untrusted.
+    pub reason: String,
+    /// When it was given.
     pub time: Timestamp,
 }
 
@@ -118,6 +127,15 @@ pub struct Message {
     /// Of a dead letter on an ordered channel: how many messages of its key wait behind it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parked: Option<u64>,
+    /// When it is due, if it waits for a retry or its producer has deferred it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub due: Option<Timestamp>,
+    /// The newest reason that a consumer of the channel has given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<FailureReason>,
+    /// Whether an administrator has finished it, so that a seek of the channel skips it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub withdrawn: bool,
     /// Bytes of the whole body.
     pub size: u64,
     /// The body, in base64; only its beginning if it is too long for an answer.
@@ -138,7 +156,7 @@ impl Message {
     }
 }
 
-fn to_base64<S: Serializer>(body: &[u8], out: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn to_base64<S: Serializer>(body: &[u8], out: S) -> Result<S::Ok, S::Error> {
     out.serialize_str(&STANDARD.encode(body))
 }
 

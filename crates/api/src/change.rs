@@ -86,6 +86,8 @@ pub enum TopicChange {
         to: Position,
         /// Whether unfinished messages before that may be dropped.
         may_drop: bool,
+        /// Whether withdrawn messages come again.
+        with_withdrawn: bool,
     },
     /// Finishes a message that no consumer holds.
     Finish(ChannelName, Id),
@@ -93,10 +95,15 @@ pub enum TopicChange {
     Redrive(ChannelName, Selection),
     /// Finishes dead letters.
     Discard(ChannelName, Selection),
+    /// Makes all waiting retries due, or that of one message.
+    Retry(ChannelName, Option<Id>),
 }
 
+/// The most ids of one [`Selection`].
+pub const IDS_MAX: usize = 1000;
+
 /// Which dead letters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Selection {
     /// All that no consumer of the view holds.
     All,
@@ -104,6 +111,8 @@ pub enum Selection {
     First(u64),
     /// This one.
     One(Id),
+    /// Those among these messages. Never empty.
+    Among(Vec<Id>),
 }
 
 /// How a [`Change`] is carried out.
@@ -152,6 +161,9 @@ pub struct Effect {
     /// Unfinished messages that a seek drops.
     #[serde(skip_serializing_if = "is_default")]
     pub dropped: u64,
+    /// Withdrawn messages that a seek skips, or brings back if it was asked to.
+    #[serde(skip_serializing_if = "is_default")]
+    pub withdrawn: u64,
     /// At most so many messages of the kept log are lost.
     #[serde(skip_serializing_if = "is_default")]
     pub kept: u64,
@@ -221,6 +233,7 @@ impl TopicChange {
             | Self::DeleteChannel(channel)
             | Self::Seek { channel, .. }
             | Self::Finish(channel, _)
+            | Self::Retry(channel, _)
             | Self::Redrive(channel, _)
             | Self::Discard(channel, _) => Some(channel),
         }
@@ -236,6 +249,7 @@ impl TopicChange {
                 | Self::PauseChannel(_)
                 | Self::UnpauseChannel(_)
                 | Self::Configure { channel: Some(_), .. }
+                | Self::Retry(..)
         )
     }
 
@@ -267,9 +281,10 @@ impl Selection {
         }
     }
 
-    /// Those fields.
-    pub const fn id_and_count(self) -> (Option<Id>, Option<u64>) {
-        match self {
+    /// Those fields. They cannot hold several ids, and then select nothing.
+    pub const fn id_and_count(&self) -> (Option<Id>, Option<u64>) {
+        match *self {
+            Self::Among(_) => (None, Some(0)),
             Self::All => (None, None),
             Self::First(count) => (None, Some(count)),
             Self::One(id) => (Some(id), None),

@@ -49,7 +49,7 @@ pub enum ErrorCode {
     ChannelNotFound,
     /// There is no such message, or not in the state that the request needs.
     MessageNotFound,
-    /// Some node runs a release without settings.
+    /// Some node runs a release without this feature.
     UpgradeNotFinished,
     /// The topic has `protect=on`.
     Protected,
@@ -123,6 +123,16 @@ pub enum ErrorCode {
     AuditTopic,
     /// The audit trail cannot be written, so nothing was done.
     AuditUnavailable,
+    /// The topic has reached its `max_bytes`.
+    TopicFull,
+    /// The marks of withdrawn messages are at their bound.
+    TooManyWithdrawn,
+    /// The channel lacks `http_receive=on`.
+    HttpReceiveOff,
+    /// A receipt is damaged, or of another topic or channel.
+    InvalidReceipt,
+    /// The body of the request is too long.
+    BodyTooBig,
     /// Any other code: of a later release, or one of nsqd.
     #[serde(other)]
     Other,
@@ -140,6 +150,7 @@ impl ErrorCode {
             | Self::InvalidSetting
             | Self::Ephemeral
             | Self::InvalidKey
+            | Self::InvalidReceipt
             | Self::KeyMissing
             | Self::KeyTooLong
             | Self::KeyNotExpected
@@ -160,7 +171,8 @@ impl ErrorCode {
             | Self::InFlight
             | Self::TopicHasSettings => 409,
             Self::KeyReused => 422,
-            Self::Unavailable => 503,
+            Self::BodyTooBig => 413,
+            Self::Unavailable | Self::TopicFull => 503,
             Self::LastNode | Self::ReplicaNotThere | Self::OldReplicaThere => 400,
             Self::ForeignHost
             | Self::NotInAdminNetworks
@@ -171,7 +183,7 @@ impl ErrorCode {
             | Self::RoleTooLow => 401,
             Self::ForeignPage | Self::TlsRequired => 403,
             Self::NotFound | Self::NodeNotFound | Self::BackupNotFound | Self::AuditOff => 404,
-            Self::Changed | Self::AuditTopic => 409,
+            Self::Changed | Self::AuditTopic | Self::TooManyWithdrawn | Self::HttpReceiveOff => 409,
             Self::BackupFailed | Self::Other => 500,
             Self::Recovering | Self::BackupRunning | Self::DiskFull | Self::AuthFailed | Self::AuditUnavailable => 503,
         }
@@ -217,7 +229,9 @@ impl ErrorCode {
             Self::UnknownToken => "`nsquorum token new` makes an entry.",
             Self::RoleTooLow => "Show another token: sign in, or give --token-file.",
             Self::AuditOff => "Start all nodes with --audit-topic NAME.",
-            Self::AuditUnavailable => "unaudited=true, or --unaudited, goes on without a record.",
+            Self::AuditUnavailable => {
+                "For an operator, a change, `peek` and `dead list` go on without a record: --unaudited, unaudited=true."
+            }
             _ => "",
         }
     }
@@ -235,7 +249,7 @@ impl ErrorCode {
 as_word!(ErrorCode);
 
 /// The body of a refusal.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, thiserror::Error)]
 #[error("{detail} ({code})")]
 pub struct Error {
     /// In the field in which nsqd has its codes.

@@ -9,12 +9,15 @@ mod error;
 mod position;
 mod problem;
 mod query;
+pub mod receiving;
 mod request;
 pub mod v1;
 mod word;
 
-pub use answer::{ChannelSettings, Count, Death, Message, MessageState, SettingValues, Sought, TopicSettings};
-pub use change::{Bound, Change, ChangeOptions, Effect, REPLICAS_MAX, Selection, TopicChange};
+pub use answer::{
+    ChannelSettings, Count, Death, FailureReason, Message, MessageState, SettingValues, Sought, TopicSettings,
+};
+pub use change::{Bound, Change, ChangeOptions, Effect, IDS_MAX, REPLICAS_MAX, Selection, TopicChange};
 pub use error::{Error, ErrorCode};
 pub use position::{Id, InvalidPosition, Position, Timestamp};
 pub use problem::{Problem, ProblemCode, Severity, State, Subject};

@@ -78,6 +78,14 @@ pub enum ProblemCode {
     NodeSetup,
     /// A member could found a cluster alone. This is advice, and changes no exit code.
     SoleSeed,
+    /// Publishes to a topic were refused in the last five minutes.
+    ProducerRefused,
+    /// The deliveries of a channel fail, and none is finished.
+    Failing,
+    /// A topic has 80% of its `max_bytes`, or more.
+    TopicFull,
+    /// A deferred message is due after its dedup key expires.
+    KeyExpires,
     /// A kind of a later release.
     #[serde(other)]
     Other,
@@ -110,6 +118,25 @@ pub struct Problem {
     pub text: String,
     /// What follows from it and what to do, in whole sentences. A command stands between backticks.
     pub advice: String,
+}
+
+impl Problem {
+    /// What these problems mean for messages, for the first line of a page.
+    pub fn of_messages(problems: &[Self]) -> Option<&'static str> {
+        use ProblemCode::{
+            DeadLetters, Failing, KeysFull, Late, NoChannel, NoConsumer, ProducerRefused, RefusesPublishes, Stuck,
+        };
+        let has = |codes: &[ProblemCode]| problems.iter().any(|problem| codes.contains(&problem.code));
+        match (
+            has(&[ProducerRefused, RefusesPublishes]),
+            has(&[Failing, Stuck, Late, NoConsumer, NoChannel, KeysFull, DeadLetters]),
+        ) {
+            (true, true) => Some("publishes are refused, and messages do not get finished"),
+            (true, false) => Some("publishes are refused"),
+            (false, true) => Some("some messages do not get finished"),
+            (false, false) => None,
+        }
+    }
 }
 
 impl State {

@@ -3,7 +3,7 @@
 use std::fmt::{self, Write as _};
 use std::str::FromStr;
 
-use nsquorum_protocol::{ChannelName, Query};
+use nsquorum_protocol::{ChannelName, Query, TopicName};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 
 use crate::change::Selection;
@@ -15,7 +15,7 @@ pub struct QueryText(pub String);
 
 impl QueryText {
     /// Adds `id` or `count`.
-    pub fn selection(&mut self, selection: Selection) {
+    pub fn selection(&mut self, selection: &Selection) {
         let (id, count) = selection.id_and_count();
         self.text("id", id);
         self.text("count", count);
@@ -89,6 +89,11 @@ impl<'a> Parameters<'a> {
             Some(b"true" | b"1") => Ok(true),
             Some(_) => Err(invalid(format!("{name} is true or false"))),
         }
+    }
+
+    pub(crate) fn topic(&mut self) -> Result<TopicName, Error> {
+        let topic = self.value("topic", ErrorCode::InvalidArgTopic)?;
+        topic.ok_or_else(|| ErrorCode::MissingArgTopic.because("topic is missing"))
     }
 
     /// Takes `channel`.

@@ -1,4 +1,4 @@
-//! The routes for settings, messages and dead letters. They are frozen: `/api/v1/actions` takes further changes.
+//! The routes for settings, messages and dead letters. `/api/v1/actions` takes these changes and all others.
 
 use std::str::FromStr;
 
@@ -34,10 +34,12 @@ pub enum Route {
     Seek,
     /// Answers a [`Count`](crate::Count).
     Finish,
+    /// Answers a [`Count`](crate::Count).
+    Retry,
 }
 
 impl Route {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 9] = [
         Self::ShowSettings,
         Self::ConfigureTopic,
         Self::ConfigureChannel,
@@ -46,6 +48,7 @@ impl Route {
         Self::Discard,
         Self::Seek,
         Self::Finish,
+        Self::Retry,
     ];
 
     /// Its path.
@@ -59,6 +62,7 @@ impl Route {
             Self::Discard => "/channel/discard",
             Self::Seek => "/channel/seek",
             Self::Finish => "/channel/finish",
+            Self::Retry => "/channel/retry",
         }
     }
 
@@ -132,8 +136,7 @@ impl Request {
         let mut given = Parameters::of(&query);
         // These two are for the audit trail.
         _ = (given.take("reason"), given.take("unaudited"));
-        let topic = given.value("topic", ErrorCode::InvalidArgTopic)?;
-        let topic = topic.ok_or_else(|| ErrorCode::MissingArgTopic.because("topic is missing"))?;
+        let topic = given.topic()?;
         let operation = match route {
             Route::ShowSettings => Operation::Read(Read::Settings),
             Route::Messages => Operation::Read(Read::Messages(peek(&mut given)?)),
@@ -150,7 +153,9 @@ impl Request {
                 channel: given.channel()?,
                 to: given.required("to")?,
                 may_drop: given.flag("drop")?,
+                with_withdrawn: given.flag("with_withdrawn")?,
             }),
+            Route::Retry => Operation::Change(TopicChange::Retry(given.channel()?, given.optional("id")?)),
             Route::Finish => Operation::Change(TopicChange::Finish(given.channel()?, given.required("id")?)),
         };
         given.end().map(|()| Self { topic, operation })
@@ -180,16 +185,22 @@ impl Request {
                 }
             }
             TopicChange::Redrive(_, selection) => {
-                query.selection(*selection);
+                query.selection(selection);
                 Route::Redrive
             }
             TopicChange::Discard(_, selection) => {
-                query.selection(*selection);
+                query.selection(selection);
                 Route::Discard
             }
-            TopicChange::Seek { to, may_drop, .. } => {
+            TopicChange::Seek {
+                to,
+                may_drop,
+                with_withdrawn,
+                ..
+            } => {
                 query.text("to", Some(to));
                 query.text("drop", may_drop.then_some(true));
+                query.text("with_withdrawn", with_withdrawn.then_some(true));
                 Route::Seek
             }
             TopicChange::Finish(_, id) => {

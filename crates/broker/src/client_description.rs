@@ -23,6 +23,8 @@ pub struct ClientDescription {
     pub topology_zone: String,
     /// IDENTIFY `topology_region`.
     pub topology_region: String,
+    /// Whether it is a request to `/receive`, and no connection.
+    pub is_poll: bool,
 }
 
 /// The bytes of a `client_id` that a leader gets, and a dead letter keeps.
@@ -39,6 +41,7 @@ impl ClientDescription {
         Self {
             client_id: self.name().to_owned(),
             sample_rate: self.sample_rate,
+            is_poll: self.is_poll,
             ..Self::default()
         }
     }

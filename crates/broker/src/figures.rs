@@ -58,6 +58,18 @@ pub struct ChannelFigures {
     pub dead: u64,
     /// Messages that wait behind a dead letter of their key.
     pub parked: u64,
+    /// Whether unread messages may be parked too.
+    pub may_have_more_parked: bool,
+    /// Unfinished messages that have failed, and are not dead. Earlier releases do not say.
+    pub retrying: Option<u64>,
+    /// The oldest of them, with the time at which it was first due.
+    pub oldest_failed: Oldest,
+    /// Whether it has a retry schedule.
+    pub has_schedule: bool,
+    /// Whether messages wait because of `rate` or `max_in_flight`.
+    pub is_limited: bool,
+    /// Kept messages that a seek would skip.
+    pub withdrawn: u64,
     /// Whether too many messages wait behind their keys for reading to go on.
     pub is_full: bool,
     /// Consumers on all nodes.
@@ -66,7 +78,7 @@ pub struct ChannelFigures {
     pub consumer: Option<String>,
     /// Messages ever finished.
     pub finishes: u64,
-    /// REQs and timeouts so far.
+    /// Failed deliveries so far.
     pub returns: u64,
     /// See [`Oldest`].
     pub oldest: Oldest,
@@ -96,6 +108,10 @@ pub struct TopicFigures {
     pub next_id: u64,
     /// About how long the log is.
     pub bytes: u64,
+    /// Its `max_bytes`, with which `bytes` is what counts for that.
+    pub max_bytes: Option<u64>,
+    /// Whether a deferred message is due after its dedup key expires.
+    pub outlives_key: bool,
     /// Its entries.
     pub entries: u64,
     /// With a key rule: messages that were not stored again, in this term.
@@ -104,6 +120,16 @@ pub struct TopicFigures {
     pub ignored_conflicts: u64,
     /// By name.
     pub channels: Vec<ChannelFigures>,
+}
+
+impl TopicFigures {
+    /// Every oldest message that it names.
+    pub fn oldest_mut(&mut self) -> impl Iterator<Item = &mut Oldest> {
+        let channels = self.channels.iter_mut();
+        channels
+            .flat_map(|channel| [&mut channel.oldest, &mut channel.oldest_failed])
+            .chain([&mut self.oldest])
+    }
 }
 
 /// The last post of each topic: its group, and its figures unless this node leads it no more.

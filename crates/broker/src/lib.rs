@@ -37,6 +37,7 @@ mod peers;
 mod publish;
 mod read_cache;
 mod refusals;
+mod refused;
 mod repeated_actions;
 mod shared_budget;
 mod stats;
@@ -54,7 +55,10 @@ pub use hosted_topics::HostedTopics;
 pub use known_channels::ChannelSource;
 pub use late_finishes::LateChannel;
 pub use latency::{LatencyPercentile, LatencySettings, LatencySummary, Quantile};
-pub use leases::{Delivery, DeliveryToken, Emptied, LeaseEvent, LeaseOutcome, LeaseTable, NotHeld, OrphanedLeases};
+pub use leases::{
+    Delivery, DeliveryToken, Emptied, LeaseEvent, LeaseOutcome, LeaseStep, LeaseTable, NotHeld, OrphanedLeases,
+    Settlement,
+};
 pub use nsquorum_api::{Error, ErrorCode, TopicChange};
 pub use nsquorum_consensus::{
     ClockError, ClusterStatus, GroupStatus, LeaderLocation, Liveness, NodeDescription, NodeIdentity, NodeStatus,
@@ -64,12 +68,13 @@ pub use nsquorum_consensus::{
 #[cfg(any(test, fuzzing))]
 pub use wire::hostile;
 
-pub use broker::{Broker, BrokerConfig, CreateError, Health, OtherNode};
+pub use broker::{Broker, BrokerConfig, CreateError, Health, OtherNode, Poll, Polled};
 pub use client_description::ClientDescription;
 pub use nearness::{DeliveriesByNearness, Nearness, Topology};
 pub use nsquorum_ids::NodeId;
 pub use outages::Outages;
 pub use publish::{MANY_MESSAGES, PublishError, PublishTicket, Receipt};
+pub use refused::{Refusals, RefusedPublishes};
 pub use stats::{ChannelStats, KeyCounts, SubscriptionStats, TopicStats};
 pub use subscription::{
     DeliveryReceiver, PREFETCH_WAIT_MAX, SubscribeError, SubscriptionEvent, SubscriptionId, SubscriptionOptions,

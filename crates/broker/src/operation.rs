@@ -1,16 +1,29 @@
-//! What administrators ask of a topic's leader, and its answers.
+//! What administrators and consumers over HTTP ask of a topic's leader, and its answers.
 
-use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode, Message, Read, SettingValues, TopicChange, TopicSettings};
+use nsquorum_api::{
+    ChangeOptions, Effect, Error, ErrorCode, Id, Message, Read, Selection, SettingValues, TopicChange, TopicSettings,
+};
+use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::{ChannelName, TopicName};
-use nsquorum_topic::Setting;
+use nsquorum_topic::{Event, Setting};
+
+use crate::leases::{LeaseStep, Settlement};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
     /// Does nothing. Its answer travels behind all earlier deliveries.
     Barrier,
     Read(Read),
-    /// It has an id only if the cluster has [`Event::REQUESTS_LEVEL`](nsquorum_topic::Event::REQUESTS_LEVEL).
+    /// It has an id only if the cluster has [`Event::REQUESTS_LEVEL`].
     Change(TopicChange, ChangeOptions),
+    Consume(ChannelName, Consumption),
+}
+
+/// What a consumer says over HTTP. It is answered by [`Answer::Settled`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Consumption {
+    Settle(Vec<Settlement>),
+    NoteFailure(Id, String),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,16 +32,42 @@ pub(crate) enum Answer {
     Settings(TopicSettings),
     Messages(Vec<Message>),
     Effect(Box<Effect>),
+    /// Whether each item is done.
+    Settled(Vec<bool>),
 }
 
 pub(crate) type OperationResult = Result<Answer, Error>;
 
+impl Consumption {
+    pub(crate) fn items(&self) -> usize {
+        match self {
+            Self::Settle(items) => items.len().max(1),
+            Self::NoteFailure(..) => 1,
+        }
+    }
+
+    /// Whether it is only about leases, which are not in the log.
+    pub(crate) fn writes_nothing(&self) -> bool {
+        matches!(self, Self::Settle(items) if !items.iter().any(|item| matches!(item.step, LeaseStep::End(_))))
+    }
+}
+
 impl Operation {
+    /// The level that its node has seen the cluster at, before it asks.
+    pub(crate) fn feature_level(&self) -> FeatureLevel {
+        match self {
+            Self::Barrier | Self::Read(_) => FeatureLevel::FIRST,
+            Self::Change(change, _) if self.has_id() => level_of(change).max(Event::REQUESTS_LEVEL),
+            Self::Change(change, _) => level_of(change),
+            Self::Consume(..) => Event::FAILURES_LEVEL,
+        }
+    }
+
     pub(crate) const fn has_effect(&self) -> bool {
         matches!(self, Self::Change(_, options) if !options.dry_run)
     }
 
-    pub(crate) const fn has_id(&self) -> bool {
+    const fn has_id(&self) -> bool {
         matches!(self, Self::Change(_, options) if options.request.is_some())
     }
 
@@ -40,6 +79,22 @@ impl Operation {
             }
             _ => true,
         }
+    }
+}
+
+/// From this level on every leader can carry the change out.
+pub(crate) fn level_of(change: &TopicChange) -> FeatureLevel {
+    let is_later = |(name, _): &(String, String)| Setting::parse(name, "").is_ok_and(|set| !set.is_of_first_settings());
+    match change {
+        TopicChange::Configure { settings, .. } if settings.iter().any(is_later) => Event::FAILURES_LEVEL,
+        TopicChange::Retry(..)
+        | TopicChange::Seek {
+            with_withdrawn: true, ..
+        }
+        | TopicChange::Redrive(_, Selection::Among(_))
+        | TopicChange::Discard(_, Selection::Among(_)) => Event::FAILURES_LEVEL,
+        _ if change.is_of_nsqd() => FeatureLevel::FIRST,
+        _ => Event::SETTINGS_LEVEL,
     }
 }
 
@@ -63,7 +118,7 @@ pub(crate) fn parse_settings(
     for (name, value) in settings {
         let change = Setting::parse(name, value).map_err(|why| ErrorCode::InvalidSetting.because(why))?;
         let why = if channel.is_some() && !change.is_of_channel() {
-            "a setting of the topic; a channel has max_attempts and order"
+            "a setting of the topic, which a channel cannot have"
         } else if changes.iter().any(|earlier| earlier.name() == change.name()) {
             "given twice"
         } else {

@@ -18,6 +18,7 @@ use nsquorum_protocol::TopicName;
 use parking_lot::Mutex;
 
 use crate::publish::PublishError;
+use crate::refused::Refusals;
 
 /// How long the answer waits that a topic does not exist and may not be created. Without it a client with a wrong name
 /// would come back at once, for ever.
@@ -41,6 +42,7 @@ struct Shared {
     /// How many topics fail: nearly always none, and then a stored publish takes no lock.
     count: AtomicUsize,
     topics: Mutex<BTreeMap<TopicName, Outage>>,
+    refusals: Refusals,
 }
 
 /// The topics of this node whose publishes fail; clones share it.
@@ -48,6 +50,11 @@ struct Shared {
 pub struct Outages(Arc<Shared>);
 
 impl Outages {
+    /// What operators are told of refused publishes.
+    pub fn refusals(&self) -> &Refusals {
+        &self.0.refusals
+    }
+
     /// A publish has failed. Returns how long to hold its answer back: zero if the topic is being deleted, the node is
     /// stopping, or the failure is no outage.
     pub fn failed(&self, topic: &TopicName, error: PublishError, now: Monotonic) -> Duration {
@@ -58,6 +65,7 @@ impl Outages {
             | PublishError::Key(_)
             | PublishError::KeyReused(_)
             | PublishError::KeyReusedWithin
+            | PublishError::DeferTooLong
             | PublishError::TopicHasSettings
             | PublishError::TopicPaused => return Duration::ZERO,
             // Not remembered: there are as many such names as somebody can think of.
@@ -71,6 +79,7 @@ impl Outages {
             }
             PublishError::DiskFull
             | PublishError::TooManyDeferred
+            | PublishError::TopicFull
             | PublishError::TimedOut
             | PublishError::Quarantined => {}
         }

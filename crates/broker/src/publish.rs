@@ -72,6 +72,12 @@ pub enum PublishError {
     /// Only nodes publish to the audit topic.
     #[error("clients cannot publish to the audit topic")]
     AuditTopic,
+    /// The topic has reached its `max_bytes`; nothing was stored.
+    #[error("the topic has reached max_bytes; consuming frees nothing within keep or dedup_window")]
+    TopicFull,
+    /// The delay is beyond the topic's `max_defer`; nothing was stored.
+    #[error("the delay is longer than the topic's max_defer")]
+    DeferTooLong,
 }
 
 /// What is known of a publish that is safe.
@@ -97,9 +103,17 @@ impl PublishError {
         !matches!(self, Self::Quarantined | Self::TopicHasSettings) && !self.is_of_message()
     }
 
+    /// Whether the producer was turned away. The others mean that a node or the topic is going or gone.
+    pub fn is_refusal(self) -> bool {
+        !matches!(self, Self::TimedOut | Self::EndedHere | Self::TopicDeleted)
+    }
+
     /// Whether the cause lies in a message, and not in the topic or the cluster.
     pub fn is_of_message(self) -> bool {
-        matches!(self, Self::Key(_) | Self::KeyReused(_) | Self::KeyReusedWithin)
+        matches!(
+            self,
+            Self::Key(_) | Self::KeyReused(_) | Self::KeyReusedWithin | Self::DeferTooLong
+        )
     }
 }
 

@@ -22,6 +22,11 @@ pub const PREFETCH_WAIT_MAX: Duration = Duration::from_millis(100);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SubscriptionId(pub u64);
 
+impl SubscriptionId {
+    /// Holds what was received over HTTP.
+    pub(crate) const POLLED: Self = Self(u64::MAX);
+}
+
 /// What a leader has to know of a new consumer.
 #[derive(Clone, Debug)]
 pub struct SubscriptionOptions {

@@ -330,7 +330,8 @@ document.addEventListener("click", (event) => {
   else if (button.dataset.preview) {
     // The dialog returns the focus to where it was, and the items of a closed menu cannot take it.
     if (button.closest("#menu")) byId("menu").hidePopover();
-    preview(button.dataset.preview, true);
+    const ticked = Array.from(main.querySelectorAll(".pick:checked"), keyOf);
+    preview(button.dataset.preview.replace(/&pick=ticked$/, `$&&ids=${ticked.join(",")}`), true);
   } else if (button.dataset.copy) copy(button);
   else if (button.hasAttribute("popovertarget")) placeMenu(button);
   else if (button.id === "cancel") dialog.close();

@@ -4,6 +4,7 @@
 
 mod context;
 mod frame;
+mod letters;
 mod preview;
 mod source;
 mod views;

@@ -1,16 +1,20 @@
 //! The content of the dialog that shows what an action would do.
 
 use askama::Template;
-use nsquorum_api::v1::{Action, ActionKind as Kind, Failure, GetChannel, GetNodes, GetTopic, Outcome};
-use nsquorum_api::{ErrorCode, SettingValues};
-use nsquorum_display::visible;
+use nsquorum_api::v1::{Action, ActionKind as Kind, Failure, GetChannel, GetNodes, GetOverview, GetTopic, Outcome};
+use nsquorum_api::{ErrorCode, SettingValues, State};
+use nsquorum_display::{shortened, visible};
 
 use crate::context::{Query, href};
+use crate::letters::{self, FILTER};
 use crate::source::{Source, decode, fetch};
 use crate::views::parts::failure_text;
 use crate::views::settings::SETTINGS;
 use crate::widgets::form::Field;
 use crate::widgets::inline::{Line, button, code, copy, dim, prose};
+
+/// A command may name a thousand messages. The button copies all of it.
+const COMMAND_CHARS_MAX: usize = 400;
 
 #[derive(Default, Template)]
 #[template(path = "preview.html", whitespace = "minimize")]
@@ -45,6 +49,8 @@ pub(crate) async fn dialog(query: &Query, source: &dyn Source) -> Dialog {
         to: query.get("to"),
         force: query.text("force") == "true",
         reason: query.get("reason"),
+        with_withdrawn: query.text("with_withdrawn") == "true",
+        unaudited: query.text("unaudited") == "true",
         dry_run: true,
         ..Action::new(kind)
     };
@@ -63,6 +69,14 @@ pub(crate) async fn dialog(query: &Query, source: &dyn Source) -> Dialog {
         }
     };
     dialog.add_common_fields(query, &action);
+    let overview = fetch(source, GetOverview {}).await.map(|overview| overview.content);
+    if action.unaudited || overview.is_ok_and(|overview| overview.audit_topic.is_some() && overview.state != State::Ok)
+    {
+        let label = "Go on even if the audit trail cannot be written";
+        dialog
+            .fields
+            .push(Field::checkbox("unaudited", label, query.text("unaudited")));
+    }
     match outcome {
         Some(Ok(outcome)) => dialog.offer(action, outcome.content),
         Some(Err(failure)) => dialog.refuse(&action, &failure),
@@ -86,13 +100,21 @@ impl Dialog {
             };
             self.fields.push(Field::checkbox("force", label, query.text("force")));
         }
+        if action.kind == Kind::Seek {
+            let label = "Also deliver cancelled and discarded messages";
+            self.fields
+                .push(Field::checkbox("with_withdrawn", label, query.text("with_withdrawn")));
+        }
         self.fields.push(Field::text(
             "reason",
             "Reason",
             "For the audit trail",
             query.text("reason"),
         ));
-        for name in ["kind", "topic", "channel", "node", "id"] {
+        for name in ["kind", "topic", "channel", "node", "id", "pick", "ids"]
+            .into_iter()
+            .chain(FILTER)
+        {
             if self.fields.iter().all(|field| field.name() != name) {
                 self.fields.push(Field::hidden(name, query.text(name)));
             }
@@ -105,7 +127,8 @@ impl Dialog {
         self.label = visible(&outcome.label).into_owned();
         self.question = format!("{}?", self.label);
         self.effect = prose(&outcome.effect);
-        self.command = code(&outcome.command) + copy("Copy", &outcome.command).class("flat");
+        self.command =
+            code(shortened(&outcome.command, COMMAND_CHARS_MAX)) + copy("Copy", &outcome.command).class("flat");
         self.confirm = outcome.confirm.map(|name| visible(&name).into_owned());
     }
 
@@ -129,6 +152,7 @@ fn missing_input(query: &Query, action: &Action) -> Option<&'static str> {
             "Change a value. An empty value removes the setting."
         }
         Kind::SetReplicas if action.count.is_none() => "Say how many replicas the topic should have.",
+        _ if action.ids.as_ref().is_some_and(Vec::is_empty) => "No dead letter is selected.",
         // A mistyped count must not mean all dead letters.
         _ if action.count.is_none() && !query.text("count").is_empty() => "The count must be a whole number.",
         _ => return None,
@@ -148,6 +172,19 @@ async fn inputs(query: &Query, source: &dyn Source, action: &mut Action) -> Resu
             "begin, end, an id, or a time such as 2026-12-01T00:00:00Z",
         ),
         Kind::SetReplicas => field("count", "Replicas", "3"),
+        Kind::Redrive | Kind::Discard if !query.text("pick").is_empty() => {
+            action.ids = Some(match query.text("pick") {
+                "filter" => {
+                    let found = letters::find(query, source).await?.messages.into_iter();
+                    found
+                        .filter(|letter| letters::is_chosen(query, letter))
+                        .map(|letter| letter.id)
+                        .collect()
+                }
+                _ => query.text("ids").split(',').filter_map(|id| id.parse().ok()).collect(),
+            });
+            Vec::new()
+        }
         Kind::Redrive | Kind::Discard if action.id.is_none() => field("count", "Only the oldest", "A number"),
         Kind::MoveReplica => {
             let nodes = fetch(source, GetNodes {})

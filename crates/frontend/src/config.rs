@@ -66,6 +66,12 @@ pub struct FrontendConfig {
 }
 
 impl FrontendConfig {
+    pub(crate) fn report(&self, corruption: &Corruption) {
+        let (topic, channel, seq) = (&corruption.topic, &corruption.channel, corruption.seq.get());
+        tracing::error!(%topic, %channel, seq, "a stored message does not match its checksum and is not delivered");
+        (self.on_corruption)(corruption);
+    }
+
     /// What IDENTIFY offers to a new connection.
     pub(crate) fn offered(&self) -> ServerFeatures {
         ServerFeatures {

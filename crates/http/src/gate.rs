@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use nsquorum_api::ErrorCode;
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SetOnce};
 
-use crate::{HttpError, Query, Reply, Request, Response, Service, StatusCode};
+use crate::{Query, Reply, Request, Response, Service, StatusCode};
 
 /// How long a request waits for the service. Longer than a usual start takes, and shorter than the five seconds after
 /// which NSQ's tools give up: they get to read why.
@@ -20,6 +22,7 @@ const WAITING_MAX: usize = 1024;
 pub struct Gate<S> {
     service: SetOnce<S>,
     places: Semaphore,
+    why: Mutex<Option<String>>,
 }
 
 impl<S> Gate<S> {
@@ -28,12 +31,18 @@ impl<S> Gate<S> {
         Self {
             service: SetOnce::const_new(),
             places: Semaphore::const_new(WAITING_MAX),
+            why: Mutex::new(None),
         }
     }
 
     /// From now on `service` answers. A gate opens once; later calls change nothing.
     pub fn open(&self, service: S) {
         drop(self.service.set(service));
+    }
+
+    /// Says what the node waits for.
+    pub fn explain(&self, why: &str) {
+        *self.why.lock() = Some(why.to_owned());
     }
 
     /// The service; `None` if it is not there in time, or too many wait for it.
@@ -54,6 +63,12 @@ impl<S> Default for Gate<S> {
 
 impl<S: Service> Service for Gate<S> {
     async fn handle(&self, request: &mut Request) -> Response {
+        let why = || self.why.lock().clone();
+        if !self.service.initialized()
+            && let Some(response) = why().and_then(|why| S::while_starting(request, &why))
+        {
+            return response;
+        }
         let query = Query::parse(request.uri().query()).unwrap_or_default();
         let service = match query.boolean("wait") {
             Some(false) => self.service.get(),
@@ -66,7 +81,14 @@ impl<S: Service> Service for Gate<S> {
                 "NOK - the node is recovering".to_owned(),
             )
             .into_response(),
-            None => HttpError::unavailable("RECOVERING").into_response(),
+            None => {
+                let refusal = ErrorCode::Recovering.because(why().as_deref().unwrap_or("the node is starting"));
+                Reply::Refusal(
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    serde_json::to_vec(&refusal).unwrap_or_default(),
+                )
+                .into_response()
+            }
         }
     }
 }

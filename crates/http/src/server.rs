@@ -20,6 +20,7 @@ use crate::expectations::{answered_by_go, still_waits};
 use crate::handshake::{RenewableAcceptor, log_failed_handshake};
 use crate::remote::Connection;
 use crate::requests::{BUFFER_BYTES_MAX, Requests};
+use crate::stop::StopSource;
 use crate::{HttpError, Place, Port, Request, Response, StopSignal};
 
 /// How long requests in progress may take once the server stops.
@@ -38,6 +39,25 @@ pub trait Service: Send + Sync + 'static {
     /// What it leaves of the body unread is read and dropped afterwards: a client that goes on using the connection
     /// finds it alive, and one that was refused in the middle of a big body gets to see the refusal.
     fn handle(&self, request: &mut Request) -> impl Future<Output = Response> + Send;
+
+    /// Its own answer while a [`Gate`](crate::Gate) stands in for it and knows why.
+    fn while_starting(_request: &Request, _why: &str) -> Option<Response> {
+        None
+    }
+}
+
+/// Resolves when the request's client has closed its side of the connection, or the server stops.
+pub fn abandoned(request: &Request) -> impl Future<Output = ()> + use<> {
+    let signal = request
+        .extensions()
+        .get::<Arc<StopSource>>()
+        .map(|source| source.signal());
+    async {
+        match signal {
+            Some(mut signal) => signal.stopped().await,
+            None => std::future::pending().await,
+        }
+    }
 }
 
 /// Serves connections until `stop`, then lets requests in progress end (up to 5 s).
@@ -105,6 +125,7 @@ async fn serve_connection<S: Service>(
 ) {
     let client = Arc::new(stream.client());
     let requests = Requests::new(stream, Arc::clone(&place));
+    let hangup = &Arc::clone(&requests.hangup);
     let service = service_fn(move |request| {
         let (service, client, place) = (Arc::clone(&service), Arc::clone(&client), Arc::clone(&place));
         async move {
@@ -115,6 +136,7 @@ async fn serve_connection<S: Service>(
             }
             place.set_idle(false);
             request.extensions_mut().insert(place.client());
+            request.extensions_mut().insert(Arc::clone(hangup));
             let mut response = answer(&*service, &mut request).await;
             if still_waits(&request) || !drain(request.body_mut()).await {
                 response
@@ -135,6 +157,7 @@ async fn serve_connection<S: Service>(
     let result = tokio::select! {
         result = connection.as_mut() => result,
         () = stop.stopped() => {
+            hangup.stop();
             connection.as_mut().graceful_shutdown();
             connection.await
         }

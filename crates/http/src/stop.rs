@@ -3,7 +3,7 @@
 use tokio::sync::watch;
 
 /// The one who says stop. Dropping it says it too.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct StopSource(watch::Sender<bool>);
 
 /// Hears the stop; clones hear the same one.
@@ -15,6 +15,16 @@ impl StopSource {
     pub fn new() -> (Self, StopSignal) {
         let (sender, receiver) = watch::channel(false);
         (Self(sender), StopSignal(receiver))
+    }
+
+    /// One more that hears it.
+    pub(crate) fn signal(&self) -> StopSignal {
+        StopSignal(self.0.subscribe())
+    }
+
+    /// Whether somebody waits for a stop that has not been said.
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.0.receiver_count() > 0 && !*self.0.borrow()
     }
 
     /// Says stop, once and for all.

@@ -13,6 +13,9 @@ use crate::wire::Observed;
 /// A channel whose oldest message is younger keeps up.
 const BEHIND_SECONDS: f64 = 5.0;
 
+/// Fewer failed messages than this, or failed deliveries in a row, are no problem by themselves.
+const MANY_FAILURES: u64 = 10;
+
 /// A topic, with all that is known of it.
 pub(crate) struct Known<'a> {
     pub(crate) name: &'a str,
@@ -45,6 +48,24 @@ pub(crate) fn age(oldest: Oldest, at: Now) -> Option<f64> {
         .or((oldest == Oldest::Nothing).then_some(0.0))
 }
 
+/// The oldest message that is due, or has failed.
+pub(crate) fn oldest_of(figures: &ChannelFigures) -> Oldest {
+    match (figures.oldest, figures.oldest_failed) {
+        (due @ Oldest::Since(_, since), Oldest::Since(_, failed)) if since <= failed => due,
+        (Oldest::Nothing, failed) | (_, failed @ Oldest::Since(..)) => failed,
+        (due, _) => due,
+    }
+}
+
+/// The message by which a channel is judged. A few retries within their schedule age only once they are due.
+pub(crate) fn judged_by(figures: &ChannelFigures) -> Oldest {
+    if figures.has_schedule && figures.retrying < Some(MANY_FAILURES) {
+        figures.oldest
+    } else {
+        oldest_of(figures)
+    }
+}
+
 /// Since when nothing was finished although there were consumers and a due message.
 pub(crate) fn idle_since(figures: &ChannelFigures, observed: &Observed) -> Option<Timestamp> {
     let since = time_of(figures.oldest)?.max(observed.consumers_changed);
@@ -60,8 +81,19 @@ impl Known<'_> {
             || self.settings.never_late.iter().any(fits)
     }
 
-    pub(crate) fn is_late(&self, row: &Channel) -> bool {
-        row.oldest_seconds > Some(self.settings.late_after.as_secs_f64()) && !self.may_be_late(&row.channel)
+    pub(crate) fn is_late(&self, figures: &ChannelFigures) -> bool {
+        self.age(judged_by(figures)) > Some(self.settings.late_after.as_secs_f64()) && !self.may_be_late(&figures.name)
+    }
+
+    fn is_too_long_ago(&self, since: Timestamp) -> bool {
+        self.now.age_of(since) > 2.0 * self.settings.message_timeout.as_secs_f64()
+    }
+
+    /// Since when all deliveries fail, and how many did, if that is a problem.
+    pub(crate) fn failing(&self, observed: &Observed) -> Option<(Timestamp, u64)> {
+        observed
+            .failing
+            .filter(|(since, count)| *count >= MANY_FAILURES && self.is_too_long_ago(*since))
     }
 
     /// A busy topic's oldest message of two seconds ago is finished by now, so ages are those of the report.
@@ -96,6 +128,9 @@ impl Known<'_> {
             in_flight: None,
             deferred: None,
             dead: None,
+            retrying: None,
+            withdrawn: None,
+            limited: false,
             parked: None,
             consumers: None,
             finished_per_second: None,
@@ -113,13 +148,16 @@ impl Known<'_> {
     pub(crate) fn channel(&self, figures: &ChannelFigures, observed: &Observed, samples: &ChannelSamples) -> Channel {
         let mut row = Channel {
             paused: figures.paused,
-            oldest_seconds: self.age(figures.oldest),
-            oldest_id: id_of(figures.oldest),
+            oldest_seconds: self.age(oldest_of(figures)),
+            oldest_id: id_of(oldest_of(figures)),
+            retrying: figures.retrying,
+            withdrawn: Some(figures.withdrawn),
+            limited: figures.is_limited,
             waiting: Some(figures.waiting),
             in_flight: Some(figures.in_flight),
             deferred: Some(figures.deferred),
             dead: Some(figures.dead),
-            parked: Some(figures.parked),
+            parked: Some(figures.parked).filter(|parked| *parked > 0 || !figures.may_have_more_parked),
             consumers: Some(figures.consumers),
             finished_per_second: samples.finishes.rate(self.now.at).filter(|_| self.is_current),
             last_finish: observed.last_finish,
@@ -129,20 +167,22 @@ impl Known<'_> {
         if !self.is_current {
             return row;
         }
-        let is_behind = figures.oldest != Oldest::Nothing && row.oldest_seconds.is_none_or(|age| age > BEHIND_SECONDS);
+        let is_behind = self.age(judged_by(figures)).is_none_or(|age| age > BEHIND_SECONDS);
         let shrinks = samples
             .waiting
             .slope(self.now.at)
             .filter(|slope| *slope < 0.0 && is_behind);
         row.done_in_seconds = shrinks.map(|slope| (figures.waiting as f64 / -slope).round());
-        let idle = idle_since(figures, observed).map(|since| self.now.age_of(since));
+        // A slow rate leaves consumers idle.
+        let is_idle = !(figures.is_limited && figures.in_flight == 0)
+            && idle_since(figures, observed).is_some_and(|since| self.is_too_long_ago(since));
         row.state = if figures.paused || self.entry.is_some_and(|entry| entry.row.figures.paused) {
             ChannelState::Paused
         } else if figures.consumers == 0 && figures.waiting > figures.parked {
             ChannelState::NoConsumer
-        } else if figures.consumers > 0 && idle > Some(2.0 * self.settings.message_timeout.as_secs_f64()) {
+        } else if figures.consumers > 0 && is_idle || self.failing(observed).is_some() {
             ChannelState::Stuck
-        } else if self.is_late(&row) {
+        } else if self.is_late(figures) {
             ChannelState::Late
         } else if figures.parked > 0 {
             ChannelState::Parked
@@ -201,6 +241,7 @@ impl Known<'_> {
                 .filter(|_| self.is_current)
                 .and_then(|entry| entry.published.rate(self.now.at)),
             bytes: figures.map(|figures| figures.bytes),
+            max_bytes: figures.and_then(|figures| figures.max_bytes),
             measured_at: self.measured_at,
             current: self.is_current,
         }

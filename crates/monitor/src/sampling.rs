@@ -5,7 +5,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use nsquorum_api::Timestamp;
-use nsquorum_broker::{Oldest, Posts, TopicFigures};
+use nsquorum_broker::{Oldest, Posts};
 use nsquorum_environment::run_long;
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_links::LinkEpoch;
@@ -14,7 +14,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::history::{STEP_SECONDS, Subject, Values};
 use crate::monitor::{Monitor, seconds};
-use crate::rows::age;
+use crate::rows::{age, oldest_of};
 use crate::table::{Entry, Now, Table};
 use crate::wire::{Message, Report, TopicRow, Vitals};
 
@@ -51,6 +51,8 @@ impl Monitor {
             let report = Report {
                 vitals,
                 unheard: self.follow_nodes(now),
+                refused: self.0.broker.outages().refusals().recent(now.at),
+                replaced_at: self.0.replaced_at.get().copied(),
                 ..Report::default()
             };
             self.0.table.lock().take_report(me, report.clone(), now);
@@ -72,10 +74,11 @@ impl Monitor {
                 }
                 continue;
             };
-            if self
-                .post(&topic, group, figures)
-                .is_some_and(|row| has_unread(&row.figures))
-            {
+            if self.post(&topic, group, figures).is_some_and(|mut row| {
+                row.figures
+                    .oldest_mut()
+                    .any(|oldest| matches!(oldest, Oldest::Unread(_)))
+            }) {
                 unread.insert(topic);
             }
         }
@@ -176,15 +179,6 @@ impl Monitor {
     }
 }
 
-fn has_unread(figures: &TopicFigures) -> bool {
-    let mut all = figures
-        .channels
-        .iter()
-        .map(|channel| channel.oldest)
-        .chain([figures.oldest]);
-    all.any(|oldest| matches!(oldest, Oldest::Unread(_)))
-}
-
 fn value(figure: Option<f64>) -> f32 {
     figure.map_or(f32::NAN, |figure| figure as f32)
 }
@@ -219,7 +213,7 @@ fn values_of(table: &Table, topics: &[TopicName], now: Now) -> Vec<(Subject, Val
                 finished,
                 returned,
                 channel.waiting as f32,
-                value(age(channel.oldest, at)),
+                value(age(oldest_of(channel), at)),
             ];
             add(&mut topic, values);
             values[0] = published;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_api::Timestamp;
-use nsquorum_broker::{ChannelFigures, Oldest, TopicFigures};
+use nsquorum_broker::{ChannelFigures, Oldest, RefusedPublishes, TopicFigures};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
 
@@ -104,6 +104,8 @@ impl Entry {
 pub(crate) struct NodeEntry {
     pub(crate) vitals: Arc<Vitals>,
     pub(crate) unheard: Vec<u64>,
+    pub(crate) refused: Vec<RefusedPublishes>,
+    pub(crate) replaced_at: Option<Timestamp>,
     pub(crate) received: Now,
 }
 
@@ -147,6 +149,8 @@ impl Table {
             NodeEntry {
                 vitals,
                 unheard,
+                refused: report.refused,
+                replaced_at: report.replaced_at,
                 received: now,
             },
         );
@@ -187,10 +191,9 @@ impl Table {
         if let Some(old) = self.topics.get(topic).filter(|old| old.row.group == group) {
             keep_time(&mut figures.oldest, Some(old.row.figures.oldest));
             for channel in &mut figures.channels {
-                let before = old
-                    .place_of(channel)
-                    .map(|place| old.row.figures.channels[place].oldest);
-                keep_time(&mut channel.oldest, before);
+                let before = old.place_of(channel).map(|place| &old.row.figures.channels[place]);
+                keep_time(&mut channel.oldest, before.map(|before| before.oldest));
+                keep_time(&mut channel.oldest_failed, before.map(|before| before.oldest_failed));
             }
         }
         figures
@@ -210,11 +213,16 @@ impl Table {
                 last_finish: None,
                 last_consumer: None,
                 consumers_changed: now.wall,
+                failing: None,
             };
             let mut observed = before.map_or(first, |(_, observed)| observed.clone());
             if before.is_some_and(|(before, _)| before.finishes < channel.finishes) {
-                observed.last_finish = Some(now.wall);
+                (observed.last_finish, observed.failing) = (Some(now.wall), None);
+            } else if let Some(more @ 1..) = before.and_then(|(before, _)| channel.returns.checked_sub(before.returns))
+            {
+                observed.failing.get_or_insert((now.wall, 0)).1 += more;
             }
+            observed.failing.take_if(|_| channel.oldest_failed == Oldest::Nothing);
             if before.is_some_and(|(before, _)| (before.consumers == 0) != (channel.consumers == 0)) {
                 observed.consumers_changed = now.wall;
             }

@@ -2,7 +2,7 @@
 
 use nsquorum_api::Timestamp;
 use nsquorum_api::v1::{Client, Finding, GetClients};
-use nsquorum_broker::TopicFigures;
+use nsquorum_broker::{RefusedPublishes, TopicFigures};
 use serde::{Deserialize, Serialize};
 
 /// What a node says of itself.
@@ -56,6 +56,9 @@ pub(crate) struct Observed {
     pub(crate) last_consumer: Option<String>,
     /// Since when it has had consumers, or has had none.
     pub(crate) consumers_changed: Timestamp,
+    /// The failed deliveries since the last finish: when the first was seen, and how many there are.
+    #[serde(default)]
+    pub(crate) failing: Option<(Timestamp, u64)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,6 +80,9 @@ pub(crate) struct Report {
     pub(crate) unheard: Vec<u64>,
     pub(crate) last_backup: Option<Timestamp>,
     pub(crate) rows: Vec<TopicRow>,
+    pub(crate) refused: Vec<RefusedPublishes>,
+    /// When it joined as a new node, if it did so at its start.
+    pub(crate) replaced_at: Option<Timestamp>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -52,6 +52,8 @@ pub(crate) struct PeerSetup {
     strangers_max: usize,
     listener: std::net::TcpListener,
     pub(crate) environment: Environment,
+    /// Tells HTTP clients what the node waits for.
+    pub(crate) explain: Box<dyn Fn(&str) + Send + Sync>,
 }
 
 impl PeerSetup {
@@ -61,6 +63,7 @@ impl PeerSetup {
         shares: DescriptorShares,
         listener: Option<TcpListener>,
         environment: Environment,
+        explain: impl Fn(&str) + Send + Sync + 'static,
     ) -> Result<Option<Self>, Stopped> {
         let Some(listener) = listener else {
             return Ok(None);
@@ -79,6 +82,7 @@ impl PeerSetup {
             strangers_max: shares.unproven_peers,
             listener,
             environment,
+            explain: Box::new(explain),
         }))
     }
 
@@ -165,7 +169,9 @@ impl PeerSetup {
         let awaited = addresses.iter().filter(|address| **address != self.address);
         let awaited: Vec<&str> = awaited.map(String::as_str).collect();
         if !awaited.is_empty() {
-            systemd::started(&format!("waiting for {}", awaited.join(", ")));
+            let status = format!("waiting for {}", awaited.join(", "));
+            (self.explain)(&status);
+            systemd::started(&status);
         }
         let is_founder = self.is_founder(&identity).await?;
         let links = self.links_to(&identity, &addresses);
@@ -357,8 +363,8 @@ impl Peering {
         }
     }
 
-    /// Says in the log, and to systemd, which nodes this one does not reach.
-    pub(crate) async fn say_who_is_awaited(&self, cluster: &ClusterNode) -> Infallible {
+    /// Says in the log, to HTTP clients and to systemd which nodes this one does not reach.
+    pub(crate) async fn say_who_is_awaited(&self, cluster: &ClusterNode, setup: &PeerSetup) -> Infallible {
         tokio::time::sleep(WAITING_AFTER).await;
         loop {
             let (metadata, peers) = (cluster.metadata().borrow().clone(), self.links.peers().borrow().clone());
@@ -371,11 +377,16 @@ impl Peering {
                 let is_linked = peers.get(node).is_some_and(|peer| peer.epoch().is_some());
                 !is_linked && *node != cluster.identity().node && !metadata.is_removed(*node)
             });
-            let status = match Vec::from_iter(missing.into_values()).join(", ").as_str() {
+            let named = missing.into_iter().map(|(node, address)| match metadata.node(node) {
+                Some(described) => format!("{address} ({})", nsquorum_display::visible(&described.hostname)),
+                None => address.to_owned(),
+            });
+            let status = match Vec::from_iter(named).join(", ").as_str() {
                 "" => "waiting for the cluster's metadata; all known nodes are linked".to_owned(),
                 missing => format!("waiting for a majority of the nodes; no link to {missing}"),
             };
             tracing::info!("{status}");
+            (setup.explain)(&status);
             systemd::started(&status);
             tokio::time::sleep(SAY_WAITING_EVERY).await;
         }

@@ -167,8 +167,9 @@ impl Node {
         environment: Environment,
     ) -> Result<Self, Stopped> {
         let mut options = settings.store_options(environment.clone());
+        let mut has_rejoined = false;
         if let Some(peers) = &peers {
-            rejoin_as_new_node(peers, options.directory.clone(), settings.replace_after).await?;
+            has_rejoined = rejoin_as_new_node(peers, options.directory.clone(), settings.replace_after).await?;
             peers.find_cluster(&mut options).await?;
         }
         let reserve_bytes = options.refuse_publishes_below_bytes;
@@ -180,6 +181,9 @@ impl Node {
         };
         let broker = settings.broker(&store, &environment);
         let monitor = Monitor::new(broker.clone(), settings.monitor.clone());
+        if has_rejoined {
+            monitor.note_replacement();
+        }
         let consensus = ConsensusOptions {
             store: Arc::new(store.clone()),
             environment: environment.clone(),
@@ -190,7 +194,7 @@ impl Node {
             busy_from_topics: nsquorum_consensus::BUSY_FROM_TOPICS,
         };
         let host = Arc::new(broker.clone());
-        let (cluster, peering) = match peers {
+        let (cluster, peering) = match &peers {
             None => {
                 refuse_member(store.identity())?;
                 let cluster = ClusterNode::start(consensus, host).await?;
@@ -217,12 +221,12 @@ impl Node {
             }
         };
         broker.connect(Arc::clone(&cluster) as Arc<dyn nsquorum_consensus::Cluster>);
-        if let Some(peering) = &peering {
+        if let Some((peering, setup)) = peering.as_ref().zip(peers) {
             peering.start();
             tokio::select! {
                 announced = cluster.announce(description) => announced?,
                 () = removed(&cluster, peering) => return Err(was_removed()),
-                never = peering.say_who_is_awaited(&cluster) => match never {},
+                never = peering.say_who_is_awaited(&cluster, &setup) => match never {},
             }
             peering.confirm(&cluster, environment.spawn.as_ref()).await;
         }
@@ -254,6 +258,10 @@ impl Node {
             monitor,
             reserve_bytes,
         })
+    }
+
+    pub(crate) fn cluster_id(&self) -> Option<nsquorum_ids::ClusterId> {
+        self.store.identity().cluster
     }
 
     /// The node's place among others, if there are any.

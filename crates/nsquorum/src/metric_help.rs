@@ -20,6 +20,10 @@ const COUNTERS: &[(&str, &str)] = &[
     ("nsquorum_frontend_deliveries_total", "Messages whose first byte was written to a socket."),
     ("nsquorum_frontend_finishes_total", "FINs accepted."),
     ("nsquorum_redeliveries_total", "Messages that returned to their channel."),
+    ("nsquorum_lone_attempts_total", "Last attempts that went to a consumer that held nothing else."),
+    ("nsquorum_failure_reasons_total", "Failure reasons that consumers gave."),
+    ("nsquorum_http_received_total", "Messages handed out by /receive."),
+    ("nsquorum_http_settled_total", "Items answered by /settle."),
     ("nsquorum_requeues_unrecorded_total", "Requeues beyond the node's limit, which only the leader remembers."),
     ("nsquorum_ephemeral_messages_dropped_total", "Messages that ephemeral channels dropped beyond --mem-queue-size."),
     ("nsquorum_subscriptions_closed_total", "Consumers that this node disconnected."),
@@ -137,6 +141,7 @@ const WATCHED: &[&str] = &[
 const WATCHED_BY_LABEL: &[(&str, &str, &[&str])] = &[
     ("nsquorum_state_comparisons_total", "outcome", &["confirmed", "incomplete", "diverged", "disputed"]),
     ("nsquorum_contradictions_total", "in", &["topics", "metadata"]),
+    ("nsquorum_http_settled_total", "result", &["done", "lost"]),
     ("nsquorum_campaigns_total", "why", &["gone", "silent"]),
     ("nsquorum_topics_refused_total", "why", &["cluster", "client", "memory", "off"]),
     ("nsquorum_channels_refused_total", "limit", &["topic", "node", "client"]),

@@ -68,27 +68,27 @@ impl DamageNotes {
 
 /// Makes the directory that of a new node, if its data are damaged, or if it was retired half of `replace_after` ago:
 /// after `replace_after` the cluster may have removed the node. Changes nothing if the cluster does not let the new
-/// node in, or if `replace_after` is zero.
+/// node in, or if `replace_after` is zero. Returns whether it has joined.
 pub(crate) async fn rejoin_as_new_node(
     peers: &PeerSetup,
     directory: PathBuf,
     replace_after: Duration,
-) -> Result<(), Stopped> {
+) -> Result<bool, Stopped> {
     let known = peers.named_addresses();
     let knows_nobody = known.is_empty() && Identity::read(&directory).is_ok_and(|identity| identity.lists_no_others());
     if replace_after.is_zero() || knows_nobody {
-        return Ok(());
+        return Ok(false);
     }
     let environment = peers.environment.clone();
     let take = move || UnusableDirectory::take_if_unusable(&directory, replace_after / 2, &environment);
     let taken = tokio::task::spawn_blocking(take).await;
     let unusable = match taken.context("reading the directory failed")? {
         Ok(Some(unusable)) => unusable,
-        Ok(None) => return Ok(()),
+        Ok(None) => return Ok(false),
         Err(error @ StorageError::InUse { .. }) => return Err(error.into()),
         Err(error) => {
             tracing::warn!(%error, "damaged data cannot be put aside: trying to start with them");
-            return Ok(());
+            return Ok(false);
         }
     };
     let former = FormerNode {
@@ -107,7 +107,7 @@ pub(crate) async fn rejoin_as_new_node(
         ..Newcomer::new(peers.address.clone(), FEATURE_LEVEL)
     };
     let joining = join_cluster(Arc::clone(&links) as Arc<dyn Links>, || links.start(listener), newcomer);
-    match tokio::time::timeout(ASKED_FOR, joining).await {
+    let has_joined = match tokio::time::timeout(ASKED_FOR, joining).await {
         Ok(joined) if joined.cluster == former.cluster => {
             let node = unusable.new_identity().node;
             let written = tokio::task::spawn_blocking(move || unusable.become_new_node(joined.others)).await;
@@ -117,6 +117,7 @@ pub(crate) async fn rejoin_as_new_node(
                 %node,
                 "joined the cluster as a new node; the folder former/ keeps the old data until the old id is removed"
             );
+            true
         }
         // Timed out, or the answer came from another cluster.
         Ok(_) | Err(_) => {
@@ -126,10 +127,11 @@ pub(crate) async fn rejoin_as_new_node(
                 "the cluster did not let this node in as a new one within {} s: trying to start with the old data",
                 ASKED_FOR.as_secs()
             );
+            false
         }
-    }
+    };
     links.stop();
-    Ok(())
+    Ok(has_joined)
 }
 
 /// Deletes what the directory has of the nodes that it was before, as soon as the cluster does without them.

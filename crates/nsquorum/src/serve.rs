@@ -154,7 +154,9 @@ async fn serve(configuration: &Configuration, shares: DescriptorShares, log_filt
     }
     let gates = open_http(&mut servers, web, &config, args.tls.requirement(), &stopped)?;
 
-    let peers = PeerSetup::new(args, shares, peer, environment.clone())?;
+    let gate = Arc::downgrade(&gates.http);
+    let explain = move |why: &str| gate.upgrade().into_iter().for_each(|gate| gate.explain(why));
+    let peers = PeerSetup::new(args, shares, peer, environment.clone(), explain)?;
     let description = description(args, &config, &addresses);
     let (lookupd_addresses, announced_at) = watch::channel(args.lookup.lookupd_tcp_address.clone());
     let announcer = Announcer::new(announced_at);
@@ -186,7 +188,9 @@ async fn serve(configuration: &Configuration, shares: DescriptorShares, log_filt
     );
     operators::watch(&mut servers, (args, &config, &node), prometheus, stopped.clone());
     let http = http.with_backups(node.freeze()).with_monitor(node.monitor());
-    gates.http.open(http.with_console(args.console.console));
+    gates
+        .http
+        .open(http.with_console(args.console.console).with_cluster(node.cluster_id()));
     if let Some(statsd) = args
         .metrics
         .statsd(&description.broadcast_address, description.http_port)

@@ -12,6 +12,13 @@ use crate::name::{ChannelName, TopicName};
 /// What is left to the executor is what depends on the node: authorisation, whether a message is in flight, storing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
+    /// The line of a DPUB whose delay only its topic can allow. The whole command follows.
+    LongDelay {
+        /// The topic.
+        topic: TopicName,
+        /// The delay.
+        defer_ms: u64,
+    },
     /// IDENTIFY with its JSON, not yet parsed (see [`IdentifyRequest::parse`](crate::IdentifyRequest::parse)).
     Identify(Bytes),
     /// AUTH with its secret.

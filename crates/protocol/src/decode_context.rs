@@ -14,6 +14,9 @@ pub struct DecodeContext<'a> {
     pub heartbeats_enabled: bool,
     /// Whether the node requires TLS and this connection does not have it: then only IDENTIFY is legal.
     pub tls_missing: bool,
+    /// Whether a DPUB beyond `max_req_timeout_ms` is announced by [`LongDelay`](crate::Command::LongDelay), and not
+    /// refused.
+    pub announces_long_delays: bool,
 }
 
 impl<'a> DecodeContext<'a> {
@@ -24,6 +27,7 @@ impl<'a> DecodeContext<'a> {
             limits,
             heartbeats_enabled: true,
             tls_missing: false,
+            announces_long_delays: false,
         }
     }
 }

@@ -90,6 +90,12 @@ impl Decoder {
         self.wanted = 0;
         loop {
             let progress = std::mem::take(&mut self.progress);
+            let is_in_publish = matches!(
+                progress,
+                Progress::BodySize(Head::Pub { .. } | Head::Dpub { .. })
+                    | Progress::MpubSize(_)
+                    | Progress::MpubItems { .. }
+            );
             match self.step(progress, buf, context) {
                 Ok(Step::Next(progress)) => self.progress = progress,
                 Ok(Step::Missing(progress, wanted)) => {
@@ -100,10 +106,16 @@ impl Decoder {
                 Ok(Step::Complete(command)) => return Ok(Some(command)),
                 Err(error) => {
                     self.progress = Progress::Refused(error.clone());
+                    self.last_topic.take_if(|_| !is_in_publish);
                     return Err(error);
                 }
             }
         }
+    }
+
+    /// After an error: the topic, if it was about the body of a publish.
+    pub const fn refused_topic(&self) -> Option<&TopicName> {
+        self.last_topic.as_ref()
     }
 
     /// How many bytes the command most likely still lacks, at least 1: what the caller may reserve in its buffer.
@@ -152,6 +164,11 @@ impl Decoder {
                 buf.advance(end + 1);
                 match line {
                     Line::Complete(command) => Step::Complete(command),
+                    Line::Body(Head::Dpub { target, defer_ms }) if defer_ms > context.limits.max_req_timeout_ms => {
+                        let topic = target.topic.clone();
+                        self.progress = Progress::BodySize(Head::Dpub { target, defer_ms });
+                        Step::Complete(Command::LongDelay { topic, defer_ms })
+                    }
                     Line::Body(head) => Step::Next(Progress::BodySize(head)),
                     Line::Mpub(target) => Step::Next(Progress::MpubSize(target)),
                 }

@@ -182,6 +182,14 @@ impl ProtocolError {
         Self::new(ErrorCode::MpubFailed, format!("MPUB failed {cause}"))
     }
 
+    /// A DPUB with too long a delay.
+    pub fn delay_out_of_range(delay_ms: u64, max_ms: u64) -> Self {
+        Self::new(
+            ErrorCode::Invalid,
+            format!("DPUB timeout {delay_ms} out of range 0-{max_ms}"),
+        )
+    }
+
     /// A DPUB that was not stored, or of which nobody can say so.
     pub fn dpub_failed(cause: impl fmt::Display) -> Self {
         Self::new(ErrorCode::DpubFailed, format!("DPUB failed {cause}"))

@@ -80,7 +80,7 @@ pub(crate) fn parse_line(
         Verb::Dpub => {
             let (name, delay) = first.zip(second).ok_or_else(|| insufficient(verb))?;
             let target = target(verb, name, words.next(), last_topic)?;
-            let defer_ms = dpub_delay(delay, limits)?;
+            let defer_ms = dpub_delay(delay, context)?;
             return Ok(Line::Body(Head::Dpub { target, defer_ms }));
         }
         Verb::Sub => {
@@ -233,7 +233,7 @@ fn req_timeout(word: &[u8], limits: &Limits) -> Result<u64, ProtocolError> {
     }
 }
 
-fn dpub_delay(word: &[u8], limits: &Limits) -> Result<u64, ProtocolError> {
+fn dpub_delay(word: &[u8], context: &DecodeContext<'_>) -> Result<u64, ProtocolError> {
     let Number::Value(delay_ms) = Number::parse(word) else {
         return Err(ProtocolError::echoing(
             ErrorCode::Invalid,
@@ -241,9 +241,9 @@ fn dpub_delay(word: &[u8], limits: &Limits) -> Result<u64, ProtocolError> {
             word,
         ));
     };
-    let max = limits.max_req_timeout_ms;
-    if delay_ms > max {
-        return Err(invalid(format!("DPUB timeout {delay_ms} out of range 0-{max}")));
+    let max = context.limits.max_req_timeout_ms;
+    if delay_ms > max && !context.announces_long_delays {
+        return Err(ProtocolError::delay_out_of_range(delay_ms, max));
     }
     Ok(delay_ms)
 }

@@ -11,6 +11,7 @@ use nsquorum_protocol::ChannelName;
 
 use crate::batch::read_name;
 use crate::dead_letters::DeadLetters;
+use crate::failure::{Failure, read_reason, write_reason};
 use crate::format::{FormatError, Reader};
 use crate::seq_set::SeqSet;
 use crate::settings::{ChannelRules, ChannelSettings, Setting};
@@ -25,6 +26,8 @@ pub struct Exception {
     pub not_before: Option<LogTime>,
     /// The topic's next number when it came back: as in NSQ it queues behind all messages below that.
     pub behind: Seq,
+    /// Whether it came back by a timeout or a disconnect, and so may have crashed its consumer.
+    pub is_suspect: bool,
 }
 
 /// How often clients try a failing message unless they are told otherwise: go-nsq and pynsq finish it, unseen by their
@@ -64,6 +67,10 @@ pub struct Channel {
     pub(crate) view: Option<ChannelIncarnation>,
     /// What it shows, if it is such a view. A view has no cursor: its floor lies behind every number.
     pub(crate) dead: Option<Box<DeadLetters>>,
+    /// Kept messages that an administrator has finished.
+    pub(crate) withdrawn: SeqSet,
+    /// Of unfinished messages.
+    pub(crate) failures: BTreeMap<Seq, Failure>,
 }
 
 /// The floor of a view.
@@ -94,6 +101,8 @@ impl Channel {
             rules: ChannelRules::default(),
             view: None,
             dead: None,
+            withdrawn: SeqSet::default(),
+            failures: BTreeMap::new(),
         }
     }
 
@@ -113,10 +122,50 @@ impl Channel {
             settings: self.settings,
             rules: self.rules,
             view: self.view,
+            withdrawn: self.withdrawn.clone(),
+            failures: self.failures.clone(),
             ..Self::new(self.name.clone(), incarnation, begin)
         };
         channel.empty(target, dead);
+        channel.failures.retain(|seq, _| dead.contains(*seq));
+        for range in self.withdrawn.ranges() {
+            channel.drop_range(range);
+        }
         channel
+    }
+
+    /// Kept messages that an administrator has finished. A seek skips them.
+    pub const fn withdrawn(&self) -> &SeqSet {
+        &self.withdrawn
+    }
+
+    /// How many of them there are from `first` on.
+    pub fn withdrawn_from(&self, first: Seq) -> u64 {
+        SeqRange::new(first, BEHIND_ALL).map_or(0, |range| self.withdrawn.count_in(range))
+    }
+
+    /// Why an unfinished message has failed, if a consumer has said so.
+    pub fn failure(&self, seq: Seq) -> Option<&Failure> {
+        self.failures.get(&seq)
+    }
+
+    /// Whether a message, after so many deliveries, must go to a consumer that holds nothing else.
+    pub fn goes_alone(&self, seq: Seq, attempts: Attempts) -> bool {
+        self.rules.max_attempts == Some(attempts.next())
+            && !self.rules.shares_last_attempt
+            && self.exception(seq).is_some_and(|exception| exception.is_suspect)
+    }
+
+    /// The messages of a range that came back and are not due at `now`.
+    pub fn waiting_retries(&self, range: SeqRange, now: LogTime) -> impl Iterator<Item = Seq> + '_ {
+        let came_back = self.exceptions.range(range.first()..=range.last());
+        came_back.filter_map(move |(seq, exception)| (exception.not_before > Some(now)).then_some(*seq))
+    }
+
+    pub(crate) fn retry_now(&mut self, range: SeqRange, now: LogTime) {
+        for (_, exception) in self.exceptions.range_mut(range.first()..=range.last()) {
+            exception.not_before = exception.not_before.min(Some(now));
+        }
     }
 
     /// What holds for it.
@@ -324,6 +373,9 @@ impl Channel {
         self.exceptions
             .extract_if(range.first()..=range.last(), |_, _| true)
             .for_each(drop);
+        self.failures
+            .extract_if(range.first()..=range.last(), |_, _| true)
+            .for_each(drop);
         if range.first() > self.floor {
             return self.finished.insert(range);
         }
@@ -350,32 +402,23 @@ impl Channel {
         }
         if end > self.floor {
             self.exceptions.extract_if(..end, |_, _| true).for_each(drop);
+            self.failures.extract_if(..end, |_, _| true).for_each(drop);
             self.finished.remove_below(end);
             self.floor = self.finished.remove_run(end);
         }
     }
 
     /// A delivered message comes back. Does nothing, and returns `None`, if it is finished.
-    pub(crate) fn requeue(
-        &mut self,
-        seq: Seq,
-        attempts: Attempts,
-        not_before: Option<LogTime>,
-        behind: Seq,
-        cause: RequeueCause,
-    ) -> Option<Exception> {
+    pub(crate) fn requeue(&mut self, seq: Seq, mut exception: Exception, cause: RequeueCause) -> Option<Exception> {
         if self.is_finished(seq) {
             return None;
         }
-        let attempts = self.exception(seq).map_or(attempts, |old| old.attempts.max(attempts));
-        let exception = Exception {
-            attempts,
-            not_before,
-            behind,
-        };
+        if let Some(old) = self.exception(seq) {
+            exception.attempts = exception.attempts.max(old.attempts);
+        }
         self.exceptions.insert(seq, exception);
         let counter = match cause {
-            RequeueCause::Requeue => &mut self.counters.requeued,
+            RequeueCause::Requeue | RequeueCause::Buried => &mut self.counters.requeued,
             RequeueCause::Timeout => &mut self.counters.timed_out,
             RequeueCause::Disconnect => &mut self.counters.disconnected,
         };
@@ -390,8 +433,9 @@ impl Channel {
 
     /// What a state of version 4 has behind each channel: `settings, u64 incarnation of its view (0 if none), u8 1 if
     /// it is a view, then its dead letters`.
-    pub(crate) fn encode_settings(&self, out: &mut Vec<u8>) {
-        Setting::encode_all(&self.settings.all(), out);
+    pub(crate) fn encode_settings(&self, has_failures: bool, out: &mut Vec<u8>) {
+        let defaults = ChannelSettings::default().all();
+        Setting::encode_in_state(&self.settings.all(), has_failures.then_some(&defaults), out);
         out.put_u64_le(self.view.map_or(0, ChannelIncarnation::get));
         out.put_u8(u8::from(self.dead.is_some()));
         if let Some(dead) = &self.dead {
@@ -413,6 +457,32 @@ impl Channel {
         }
         if self.takes_settings() {
             self.rules = self.settings.over(defaults);
+        }
+        Ok(())
+    }
+
+    /// What version 6 has behind that: `u8 for each exception, 1 if it is suspect; number set of withdrawn; u32
+    /// failures, each u64 number, u64 wall time, u8 bytes of the reason, the reason`.
+    pub(crate) fn encode_failures(&self, out: &mut Vec<u8>) {
+        out.extend(self.exceptions.values().map(|exception| u8::from(exception.is_suspect)));
+        self.withdrawn.encode(out);
+        out.put_u32_le(self.failures.len() as u32);
+        for (seq, failure) in &self.failures {
+            out.put_u64_le(seq.get());
+            out.put_u64_le(failure.at.get());
+            write_reason(&failure.reason, out);
+        }
+    }
+
+    pub(crate) fn decode_failures(&mut self, reader: &mut Reader<'_>) -> Result<(), FormatError> {
+        for exception in self.exceptions.values_mut() {
+            exception.is_suspect = reader.flag("exception")?;
+        }
+        self.withdrawn = SeqSet::decode(reader)?;
+        for _ in 0..reader.u32("failures")? {
+            let (seq, at) = (Seq::new(reader.u64("failure")?), LogTime::new(reader.u64("failure")?));
+            let reason = read_reason(reader)?;
+            self.failures.insert(seq, Failure { reason, at });
         }
         Ok(())
     }
@@ -493,6 +563,7 @@ impl Channel {
                     attempts,
                     not_before: is_set.then_some(time),
                     behind,
+                    is_suspect: false,
                 },
             );
         }
@@ -518,9 +589,12 @@ impl Channel {
             }
             && self.finished.first().is_none_or(|first| first > self.floor)
             && self.finished.last().is_none_or(|last| last < next_seq)
+            && self.withdrawn.last().is_none_or(|last| last < next_seq)
+            && self.unfinished_among(&self.withdrawn) == 0
             && self
                 .exceptions
                 .keys()
+                .chain(self.failures.keys())
                 .all(|seq| *seq < next_seq && !self.is_finished(*seq))
     }
 }

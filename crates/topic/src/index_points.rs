@@ -39,6 +39,8 @@ struct Point {
     term: Term,
     /// The highest timestamp from here to the next point. Timestamps come from many nodes and do not rise with numbers.
     latest: LogTime,
+    /// What `total_bytes` was before it.
+    bytes_before: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -47,6 +49,8 @@ pub(crate) struct IndexPoints {
     points: BTreeMap<Seq, Point>,
     /// Bytes of batch entries since the last point, that point's own included.
     bytes_since: u64,
+    /// Bytes of all entries with new messages; from version 6 of the state on.
+    total_bytes: Option<u64>,
 }
 
 impl IndexPoints {
@@ -62,12 +66,54 @@ impl IndexPoints {
                 Some(mut last) => last.get_mut().latest = last.get().latest.max(latest),
                 None => {
                     let EntryPosition { index, term, .. } = at;
-                    self.points.insert(first_seq, Point { index, term, latest });
+                    let bytes_before = self.total_bytes.unwrap_or(0);
+                    self.points.insert(
+                        first_seq,
+                        Point {
+                            index,
+                            term,
+                            latest,
+                            bytes_before,
+                        },
+                    );
                     self.bytes_since = 0;
                 }
             }
+            self.total_bytes = self
+                .total_bytes
+                .map(|total| total.saturating_add(at.encoded_bytes.into()));
         }
         self.bytes_since = self.bytes_since.saturating_add(u64::from(at.encoded_bytes));
+    }
+
+    /// Counts bytes from now on. Each message before `next_seq` is taken to have `message_bytes`.
+    pub(crate) fn begin_counting(&mut self, next_seq: Seq, message_bytes: u64) {
+        let first = self.points.keys().next().copied().unwrap_or(next_seq);
+        let before = |seq: Seq| (seq.get() - first.get()).saturating_mul(message_bytes);
+        for (seq, point) in &mut self.points {
+            point.bytes_before = before(*seq);
+        }
+        self.total_bytes = Some(before(next_seq));
+    }
+
+    pub(crate) fn bytes_from(&self, point: Seq) -> Option<u64> {
+        Some(self.total_bytes?.saturating_sub(self.points.get(&point)?.bytes_before))
+    }
+
+    /// `u64 total bytes, and for each point u64 bytes before it`.
+    pub(crate) fn encode_bytes(&self, out: &mut Vec<u8>) {
+        out.put_u64_le(self.total_bytes.unwrap_or(0));
+        self.points
+            .values()
+            .for_each(|point| out.put_u64_le(point.bytes_before));
+    }
+
+    pub(crate) fn decode_bytes(&mut self, reader: &mut Reader<'_>) -> Result<(), FormatError> {
+        self.total_bytes = Some(reader.u64("bytes of log")?);
+        for point in self.points.values_mut() {
+            point.bytes_before = reader.u64("bytes of log")?;
+        }
+        Ok(())
     }
 
     /// Keeps the bound. The newest half stays. Of the older points one stays in each stretch of a power of two entries,
@@ -170,9 +216,21 @@ impl IndexPoints {
                 true => LogTime::new(reader.u64("index point")?),
                 false => UNKNOWN_TIME,
             };
-            points.insert(next_seq, Point { index, term, latest });
+            points.insert(
+                next_seq,
+                Point {
+                    index,
+                    term,
+                    latest,
+                    bytes_before: 0,
+                },
+            );
         }
-        Ok(Self { points, bytes_since })
+        Ok(Self {
+            points,
+            bytes_since,
+            total_bytes: None,
+        })
     }
 }
 

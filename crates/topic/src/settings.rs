@@ -3,11 +3,14 @@
 use std::time::Duration;
 
 use bytes::BufMut;
+use bytesize::ByteSize;
 use nsquorum_keys::{Key, KeyError, KeyRule, Keys};
 use nsquorum_protocol::GivenKeys;
 
 use crate::Attempts;
 use crate::format::{FormatError, Reader};
+use crate::pacing::{Rate, RetrySchedule, parse_count};
+use crate::spans::{DAY, parse_span, span_text};
 
 const ATTEMPTS_MAX: u16 = 1000;
 
@@ -37,6 +40,20 @@ pub enum Setting {
     IgnoreConflict(Option<bool>),
     /// Whether deleting, emptying, seeking and configuring are refused.
     Protect(Option<bool>),
+    /// How long failed messages wait; `Some(None)` is `off`, also in the next two.
+    Retry(Option<Option<RetrySchedule>>),
+    /// How fast a channel delivers at most.
+    Rate(Option<Option<Rate>>),
+    /// How many messages of a channel may be in flight.
+    MaxInFlight(Option<Option<u32>>),
+    /// Whether a last attempt after a timeout may go to a consumer that holds other messages.
+    ShareLastAttempt(Option<bool>),
+    /// Whether a channel can be consumed over HTTP.
+    HttpReceive(Option<bool>),
+    /// With so much log the topic refuses new messages.
+    MaxBytes(Option<u64>),
+    /// The longest delay of a deferred publish.
+    MaxDefer(Option<Duration>),
 }
 
 /// A name or value that is no setting, in words for whoever typed it.
@@ -49,6 +66,7 @@ type Words = [&'static str; 2];
 
 const SWITCH: Words = ["off", "on"];
 const MISSING_KEY: Words = ["refuse", "accept"];
+const LAST_ATTEMPT: Words = ["alone", "shared"];
 const CONFLICT: Words = ["refuse", "ignore"];
 
 impl Setting {
@@ -56,7 +74,14 @@ impl Setting {
     pub fn parse(name: &str, value: &str) -> Result<Self, InvalidSetting> {
         let value = Some(value.trim()).filter(|value| !value.is_empty());
         let choice = |words| value.map(|value| parse_choice(value, words)).transpose();
-        let span = || value.map(parse_span).transpose();
+        let span = || {
+            read(
+                value,
+                |text| parse_span(text, SPAN_MAX),
+                "a duration in whole seconds up to 100 years, such as 90m, 720h or 30d",
+            )
+        };
+        let unless_off = value.filter(|value| *value != "off");
         let rule = || {
             value
                 .map(str::parse::<KeyRule>)
@@ -64,7 +89,25 @@ impl Setting {
                 .map_err(|why| why.to_string())
         };
         let setting = match name {
-            "max_attempts" => value.map(parse_attempts).transpose().map(Self::MaxAttempts),
+            "max_attempts" => read_or_off(value, parse_attempts, "a number from 1 to 1000").map(Self::MaxAttempts),
+            "retry" => read_or_off(
+                value,
+                RetrySchedule::parse,
+                "up to 16 steps from 1s to 30d, such as 10s,1m,1h",
+            )
+            .map(Self::Retry),
+            "rate" => read_or_off(value, Rate::parse, "1 to 1000000 with /s, /m or /h").map(Self::Rate),
+            "max_in_flight" => read_or_off(value, parse_count, "a number from 1 to 1000000").map(Self::MaxInFlight),
+            "last_attempt" => choice(LAST_ATTEMPT).map(Self::ShareLastAttempt),
+            "http_receive" => choice(SWITCH).map(Self::HttpReceive),
+            "max_bytes" => read(unless_off, parse_bytes, "a size from 1MiB on, such as 50GiB").map(Self::MaxBytes),
+            // A delay is stored as milliseconds in 32 bits.
+            "max_defer" => read(
+                unless_off,
+                |text| parse_span(text, 49 * DAY),
+                "a duration from 1s to 49d",
+            )
+            .map(Self::MaxDefer),
             "order" => choice(SWITCH).map(Self::Order),
             "keep" => span().map(Self::Keep),
             "dedup_key" => rule().map(Self::DedupKey),
@@ -93,6 +136,13 @@ impl Setting {
             Self::DedupWindow(_) => "dedup_window",
             Self::IgnoreConflict(_) => "dedup_conflict",
             Self::Protect(_) => "protect",
+            Self::Retry(_) => "retry",
+            Self::Rate(_) => "rate",
+            Self::MaxInFlight(_) => "max_in_flight",
+            Self::ShareLastAttempt(_) => "last_attempt",
+            Self::HttpReceive(_) => "http_receive",
+            Self::MaxBytes(_) => "max_bytes",
+            Self::MaxDefer(_) => "max_defer",
         }
     }
 
@@ -100,18 +150,43 @@ impl Setting {
     pub fn value(&self) -> Option<String> {
         let word = |choice: &Option<bool>, words: Words| choice.map(|choice| words[usize::from(choice)].to_owned());
         match self {
-            Self::MaxAttempts(limit) => limit.map(|limit| limit.map_or("off".to_owned(), |count| count.to_string())),
-            Self::Order(choice) | Self::Protect(choice) => word(choice, SWITCH),
+            Self::MaxAttempts(limit) => limit.map(text_or_off),
+            Self::Retry(schedule) => schedule.map(text_or_off),
+            Self::Rate(rate) => rate.map(text_or_off),
+            Self::MaxInFlight(count) => count.map(text_or_off),
+            Self::MaxBytes(bytes) => bytes.map(bytes_text),
+            Self::ShareLastAttempt(choice) => word(choice, LAST_ATTEMPT),
+            Self::Order(choice) | Self::Protect(choice) | Self::HttpReceive(choice) => word(choice, SWITCH),
             Self::AcceptMissingKey(choice) => word(choice, MISSING_KEY),
             Self::IgnoreConflict(choice) => word(choice, CONFLICT),
-            Self::Keep(span) | Self::DedupWindow(span) => span.map(span_text),
+            Self::Keep(span) | Self::DedupWindow(span) | Self::MaxDefer(span) => span.map(span_text),
             Self::DedupKey(rule) | Self::OrderKey(rule) => rule.as_ref().map(ToString::to_string),
         }
     }
 
     /// Whether a channel can have it.
-    pub const fn is_of_channel(&self) -> bool {
-        matches!(self, Self::MaxAttempts(_) | Self::Order(_))
+    pub fn is_of_channel(&self) -> bool {
+        ChannelSettings::default().set(self)
+    }
+
+    /// Whether releases below feature level 10 know it.
+    pub const fn is_of_first_settings(&self) -> bool {
+        !matches!(
+            self,
+            Self::Retry(_)
+                | Self::Rate(_)
+                | Self::MaxInFlight(_)
+                | Self::ShareLastAttempt(_)
+                | Self::HttpReceive(_)
+                | Self::MaxBytes(_)
+                | Self::MaxDefer(_)
+        )
+    }
+
+    /// From version 6 on a state holds the settings that differ from `defaults`. Earlier ones hold all that they know.
+    pub(crate) fn encode_in_state(settings: &[Self], defaults: Option<&[Self]>, out: &mut Vec<u8>) {
+        let is_held = |setting: &&Self| defaults.map_or(setting.is_of_first_settings(), |all| !all.contains(setting));
+        Self::encode_all(&settings.iter().filter(is_held).cloned().collect::<Vec<_>>(), out);
     }
 
     /// `u8 settings, each u8 bytes of the name, name, u16 bytes of the value, value`.
@@ -146,26 +221,57 @@ fn parse_choice(value: &str, words: Words) -> Result<bool, String> {
         .ok_or_else(|| format!("is {} or {}", words[1], words[0]))
 }
 
-fn parse_attempts(value: &str) -> Result<Option<Attempts>, String> {
-    match value.parse() {
-        Ok(count @ 1..=ATTEMPTS_MAX) => Ok(Some(Attempts::new(count))),
-        _ if value == "off" => Ok(None),
-        _ => Err(format!("is a number from 1 to {ATTEMPTS_MAX}, or off")),
-    }
+fn read<T>(value: Option<&str>, parse: impl Fn(&str) -> Option<T>, wanted: &str) -> Result<Option<T>, String> {
+    value
+        .map(|value| parse(value).ok_or_else(|| format!("is {wanted}")))
+        .transpose()
 }
 
-fn parse_span(value: &str) -> Result<Duration, String> {
-    let span = humantime::parse_duration(value).ok();
-    span.filter(|span| !span.is_zero() && span.subsec_nanos() == 0 && *span <= SPAN_MAX)
-        .ok_or_else(|| "is a duration in whole seconds up to 100 years, such as 90m, 720h or 30d".to_owned())
+fn read_or_off<T>(
+    value: Option<&str>,
+    parse: fn(&str) -> Option<T>,
+    wanted: &str,
+) -> Result<Option<Option<T>>, String> {
+    let parse = |text: &str| {
+        if text == "off" {
+            Some(None)
+        } else {
+            parse(text).map(Some)
+        }
+    };
+    read(value, parse, &format!("{wanted}, or off"))
 }
 
-fn span_text(span: Duration) -> String {
-    match span.as_secs() {
-        seconds if seconds % 3600 == 0 => format!("{}h", seconds / 3600),
-        seconds if seconds % 60 == 0 => format!("{}m", seconds / 60),
-        seconds => format!("{seconds}s"),
-    }
+fn text_or_off(value: Option<impl ToString>) -> String {
+    value.map_or("off".to_owned(), |value| value.to_string())
+}
+
+fn parse_attempts(value: &str) -> Option<Attempts> {
+    value
+        .parse()
+        .ok()
+        .filter(|count| (1..=ATTEMPTS_MAX).contains(count))
+        .map(Attempts::new)
+}
+
+/// The library computes in floating point, which is exact below 2^53.
+fn parse_bytes(value: &str) -> Option<u64> {
+    Some(value.parse::<ByteSize>().ok()?.as_u64()).filter(|bytes| (1 << 20..1 << 53).contains(bytes))
+}
+
+fn bytes_text(bytes: u64) -> String {
+    let units = [
+        (1 << 40, "TiB"),
+        (1 << 30, "GiB"),
+        (1_000_000_000, "GB"),
+        (1 << 20, "MiB"),
+        (1_000_000, "MB"),
+    ];
+    let (size, unit) = units
+        .into_iter()
+        .find(|(size, _)| bytes.is_multiple_of(*size))
+        .unwrap_or((1, ""));
+    format!("{}{unit}", bytes / size)
 }
 
 /// What is set for a channel, or as the default for all channels of a topic.
@@ -173,6 +279,11 @@ fn span_text(span: Duration) -> String {
 pub struct ChannelSettings {
     max_attempts: Option<Option<Attempts>>,
     order: Option<bool>,
+    retry: Option<Option<RetrySchedule>>,
+    rate: Option<Option<Rate>>,
+    max_in_flight: Option<Option<u32>>,
+    shares_last_attempt: Option<bool>,
+    http_receive: Option<bool>,
 }
 
 /// What holds for a channel, by its own settings and the topic's defaults.
@@ -182,37 +293,74 @@ pub struct ChannelRules {
     pub max_attempts: Option<Attempts>,
     /// Whether a message is sent only when all earlier ones of its key are finished.
     pub is_ordered: bool,
+    /// See [`Setting::Retry`].
+    pub retry: Option<RetrySchedule>,
+    /// See [`Setting::Rate`].
+    pub rate: Option<Rate>,
+    /// See [`Setting::MaxInFlight`].
+    pub max_in_flight: Option<u32>,
+    /// See [`Setting::ShareLastAttempt`].
+    pub shares_last_attempt: bool,
+    /// See [`Setting::HttpReceive`].
+    pub http_receive: bool,
 }
 
 impl ChannelRules {
     /// The same as settings.
-    pub const fn shown(self) -> [Setting; 2] {
+    pub const fn shown(self) -> [Setting; 7] {
         [
             Setting::MaxAttempts(Some(self.max_attempts)),
             Setting::Order(Some(self.is_ordered)),
+            Setting::Retry(Some(self.retry)),
+            Setting::Rate(Some(self.rate)),
+            Setting::MaxInFlight(Some(self.max_in_flight)),
+            Setting::ShareLastAttempt(Some(self.shares_last_attempt)),
+            Setting::HttpReceive(Some(self.http_receive)),
         ]
     }
 }
 
 impl ChannelSettings {
-    /// Takes a setting; one that no channel has is passed over.
-    pub(crate) fn set(&mut self, setting: &Setting) {
+    /// Takes a setting. Returns false for one that no channel has.
+    pub(crate) fn set(&mut self, setting: &Setting) -> bool {
         match setting {
             Setting::MaxAttempts(limit) => self.max_attempts = *limit,
             Setting::Order(order) => self.order = *order,
-            _ => {}
+            Setting::Retry(schedule) => self.retry = *schedule,
+            Setting::Rate(rate) => self.rate = *rate,
+            Setting::MaxInFlight(count) => self.max_in_flight = *count,
+            Setting::ShareLastAttempt(choice) => self.shares_last_attempt = *choice,
+            Setting::HttpReceive(choice) => self.http_receive = *choice,
+            _ => return false,
         }
+        true
     }
 
     pub(crate) fn over(self, defaults: Self) -> ChannelRules {
         ChannelRules {
             max_attempts: self.max_attempts.or(defaults.max_attempts).flatten(),
             is_ordered: self.order.or(defaults.order).unwrap_or(false),
+            retry: self.retry.or(defaults.retry).flatten(),
+            rate: self.rate.or(defaults.rate).flatten(),
+            max_in_flight: self.max_in_flight.or(defaults.max_in_flight).flatten(),
+            shares_last_attempt: self
+                .shares_last_attempt
+                .or(defaults.shares_last_attempt)
+                .unwrap_or(false),
+            http_receive: self.http_receive.or(defaults.http_receive).unwrap_or(false),
         }
     }
 
-    pub(crate) const fn all(self) -> [Setting; 2] {
-        [Setting::MaxAttempts(self.max_attempts), Setting::Order(self.order)]
+    pub(crate) const fn all(self) -> [Setting; 7] {
+        [
+            Setting::MaxAttempts(self.max_attempts),
+            Setting::Order(self.order),
+            Setting::Retry(self.retry),
+            Setting::Rate(self.rate),
+            Setting::MaxInFlight(self.max_in_flight),
+            Setting::ShareLastAttempt(self.shares_last_attempt),
+            Setting::HttpReceive(self.http_receive),
+        ]
     }
 }
 
@@ -227,12 +375,13 @@ pub struct Settings {
     dedup_window: Option<Duration>,
     ignores_conflicts: bool,
     is_protected: bool,
+    max_bytes: Option<u64>,
+    max_defer: Option<Duration>,
 }
 
 impl Settings {
     pub(crate) fn set(&mut self, setting: &Setting) {
         match setting {
-            Setting::MaxAttempts(_) | Setting::Order(_) => self.of_channels.set(setting),
             Setting::Keep(span) => self.keep = *span,
             Setting::DedupKey(rule) => self.dedup_key.clone_from(rule),
             Setting::OrderKey(rule) => self.order_key.clone_from(rule),
@@ -240,12 +389,23 @@ impl Settings {
             Setting::DedupWindow(span) => self.dedup_window = span.filter(|span| *span != DEDUP_WINDOW_DEFAULT),
             Setting::IgnoreConflict(choice) => self.ignores_conflicts = choice.unwrap_or(false),
             Setting::Protect(choice) => self.is_protected = choice.unwrap_or(false),
+            Setting::MaxBytes(bytes) => self.max_bytes = *bytes,
+            Setting::MaxDefer(span) => self.max_defer = *span,
+            of_channel => _ = self.of_channels.set(of_channel),
         }
     }
 
     /// Every setting with the value that holds, defaults included.
-    pub fn all(&self) -> [Setting; 9] {
-        let [max_attempts, order] = ChannelSettings::default().over(self.of_channels).shown();
+    pub fn all(&self) -> [Setting; 16] {
+        let [
+            max_attempts,
+            order,
+            retry,
+            rate,
+            max_in_flight,
+            last_attempt,
+            http_receive,
+        ] = ChannelSettings::default().over(self.of_channels).shown();
         [
             Setting::DedupKey(self.dedup_key.clone()),
             Setting::DedupWindow(Some(self.dedup_window())),
@@ -256,7 +416,24 @@ impl Settings {
             max_attempts,
             order,
             Setting::Protect(Some(self.is_protected)),
+            retry,
+            rate,
+            max_in_flight,
+            last_attempt,
+            http_receive,
+            Setting::MaxBytes(self.max_bytes),
+            Setting::MaxDefer(self.max_defer),
         ]
+    }
+
+    /// See [`Setting::MaxBytes`].
+    pub const fn max_bytes(&self) -> Option<u64> {
+        self.max_bytes
+    }
+
+    /// See [`Setting::MaxDefer`].
+    pub const fn max_defer(&self) -> Option<Duration> {
+        self.max_defer
     }
 
     /// Where dedup keys come from.
@@ -325,9 +502,10 @@ impl Settings {
 
     /// `off` as a default is no default: one value has one encoding.
     pub(crate) fn normalized(mut self) -> Self {
-        let ChannelSettings { max_attempts, order } = &mut self.of_channels;
-        max_attempts.take_if(|limit| limit.is_none());
-        order.take_if(|is_ordered| !*is_ordered);
+        let (given, defaults) = (std::mem::take(&mut self.of_channels), ChannelRules::default().shown());
+        for setting in given.all().iter().filter(|setting| !defaults.contains(setting)) {
+            self.of_channels.set(setting);
+        }
         self
     }
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use nsquorum_api::v1::{self, About, Action, ActionKind as Kind, ActionQuery, Outcome, Route, Scope};
-use nsquorum_api::{Change, ChangeOptions, Error, ErrorCode, REPLICAS_MAX, Selection, TopicChange};
+use nsquorum_api::{Change, ChangeOptions, Error, ErrorCode, IDS_MAX, REPLICAS_MAX, Selection, TopicChange};
 use nsquorum_http::{Described, Query, Request};
 use nsquorum_ids::NodeId;
 use sha2::{Digest as _, Sha256};
@@ -25,6 +25,8 @@ fn refuse_rest(rest: &Action) -> Result<(), Error> {
         ("channel", rest.channel.is_some()),
         ("node", rest.node.is_some()),
         ("id", rest.id.is_some()),
+        ("ids", rest.ids.is_some()),
+        ("with_withdrawn", rest.with_withdrawn),
         ("count", rest.count.is_some()),
         ("to", rest.to.is_some()),
         ("settings", !rest.settings.is_empty()),
@@ -149,16 +151,23 @@ impl Admin {
             Kind::EmptyChannel => Change::Topic(topic()?, TopicChange::DropWaiting(channel()?)),
             Kind::DeleteChannel => Change::Topic(topic()?, TopicChange::DeleteChannel(channel()?)),
             Kind::Finish => Change::Topic(topic()?, TopicChange::Finish(channel()?, take(&mut action.id, "id")?)),
+            Kind::Retry => Change::Topic(topic()?, TopicChange::Retry(channel()?, action.id.take())),
             Kind::Redrive | Kind::Discard => {
                 let sweep = if action.kind == Kind::Redrive {
                     TopicChange::Redrive
                 } else {
                     TopicChange::Discard
                 };
-                Change::Topic(
-                    topic()?,
-                    sweep(channel()?, Selection::of(action.id.take(), action.count.take())?),
-                )
+                let selection = match (Selection::of(action.id.take(), action.count.take())?, action.ids.take()) {
+                    (selection, None) => selection,
+                    (Selection::All, Some(ids)) if (1..=IDS_MAX).contains(&ids.len()) => Selection::Among(ids),
+                    _ => {
+                        return Err(invalid(format!(
+                            "ids names 1 to {IDS_MAX} messages, and excludes id and count"
+                        )));
+                    }
+                };
+                Change::Topic(topic()?, sweep(channel()?, selection))
             }
             Kind::ConfigureTopic | Kind::ConfigureChannel => Change::Topic(
                 topic()?,
@@ -174,6 +183,7 @@ impl Admin {
                     channel: channel()?,
                     to: take(&mut action.to, "to")?.trim().parse().map_err(invalid)?,
                     may_drop: action.force,
+                    with_withdrawn: std::mem::take(&mut action.with_withdrawn),
                 },
             ),
             Kind::SetReplicas => match u8::try_from(take(&mut action.count, "count")?) {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use nsquorum_api::v1::{
     Found, FoundBy, GetBody, GetFound, GetMessage, GetMessages, Hit, MessageDetail, Messages, Whereabouts,
 };
-use nsquorum_api::{Error, ErrorCode, Id, MESSAGES_MAX, Message, Peek, Position};
+use nsquorum_api::{Error, ErrorCode, Id, MESSAGES_MAX, Message, MessageState, Peek, Position};
 use nsquorum_monitor::limit_of;
 use nsquorum_protocol::{ChannelName, TopicName};
 use serde_json::value::RawValue;
@@ -53,13 +53,17 @@ fn field(body: &[u8], pointer: &str) -> Option<String> {
     Some(serde_json::from_str(value.get()).unwrap_or_else(|_| value.get().to_owned()))
 }
 
-/// `wanted` is text in the body or a key, or `/pointer=value`.
+/// `wanted` is text in the body, a key or the failure reason, or `/pointer=value`.
 fn matches(message: &Message, wanted: &str) -> bool {
     let by_field = wanted.split_once('=').filter(|(pointer, _)| pointer.starts_with('/'));
     let mut keys = message.dedup_key.iter().chain(&message.order_key);
     by_field.is_some_and(|(pointer, value)| field(&message.body, pointer).as_deref() == Some(value))
         || String::from_utf8_lossy(&message.body).contains(wanted)
         || keys.any(|key| key.contains(wanted))
+        || message
+            .failure
+            .as_ref()
+            .is_some_and(|failure| failure.reason.contains(wanted))
 }
 
 /// What is left of the bounds of one request.
@@ -230,6 +234,11 @@ impl Admin {
                     attempts: there.and_then(|there| there.attempts),
                     death: there.and_then(|there| there.death.clone()),
                     parked: there.and_then(|there| there.parked),
+                    due: there
+                        .filter(|there| there.state == Some(MessageState::Deferred))
+                        .and_then(|there| there.due),
+                    failure: there.and_then(|there| there.failure.clone()),
+                    withdrawn: there.is_some_and(|there| there.withdrawn),
                 });
             }
         }

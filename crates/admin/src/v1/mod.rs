@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 use crate::admin::Admin;
 use crate::change::status_of;
 
-const BODY_BYTES_MAX: usize = 16 << 10;
+const BODY_BYTES_MAX: usize = 32 << 10;
 const JSON: (&str, &str) = ("content-type", "application/json; charset=utf-8");
 const GUARDS: [(&str, &str); 4] = [
     ("x-content-type-options", "nosniff"),

@@ -15,7 +15,7 @@ pub(super) fn described(action: &Action, effect: &Effect) -> (String, String, Op
     };
     let (label, words) = words(action, effect);
     let estimate = " Until all nodes are upgraded this may count too little, and the action may still be refused.";
-    let words = words + &losses(effect) + if effect.estimated { estimate } else { "" };
+    let words = words + &losses(action, effect) + if effect.estimated { estimate } else { "" };
     (label, words, confirm.map(text))
 }
 
@@ -34,13 +34,19 @@ fn fewer(effect: &Effect) -> String {
 }
 
 /// What is lost beside the messages that the action counts.
-fn losses(effect: &Effect) -> String {
+fn losses(action: &Action, effect: &Effect) -> String {
     let sentence = |count, noun, before, after| match count {
         0 => String::new(),
         _ => format!(" It {before} {}{after}.", counted(count, noun)),
     };
     [
         sentence(effect.dropped, "unfinished message", "drops", " before that place"),
+        sentence(
+            effect.withdrawn,
+            "cancelled or discarded message",
+            if action.with_withdrawn { "brings back" } else { "skips" },
+            "",
+        ),
         sentence(
             effect.kept,
             "message",
@@ -140,6 +146,10 @@ fn words(action: &Action, effect: &Effect) -> (String, String) {
             format!("Finish {messages}"),
             format!("{both} will not deliver it. This cannot be undone."),
         ),
+        Kind::Retry => (
+            format!("Retry {messages} now"),
+            format!("They wait for a retry in {both}, and keep their attempts. Deferred publishes stay."),
+        ),
         Kind::Redrive => (
             format!("Redrive {messages}"),
             format!("They go back to {both}, with their ids and all their attempts."),
@@ -148,6 +158,12 @@ fn words(action: &Action, effect: &Effect) -> (String, String) {
             format!("Discard {messages}"),
             format!("{both} will never deliver them. This cannot be undone."),
         ),
+        Kind::DrainNode | Kind::UndrainNode | Kind::RemoveNode => of_node(action.kind, &node, effect),
+    }
+}
+
+fn of_node(kind: Kind, node: &str, effect: &Effect) -> (String, String) {
+    match kind {
         Kind::DrainNode => (
             format!("Drain {node}"),
             format!(
@@ -159,7 +175,7 @@ fn words(action: &Action, effect: &Effect) -> (String, String) {
             format!("Undrain {node}"),
             "It may keep topics again, and stays in the cluster.".to_owned(),
         ),
-        Kind::RemoveNode => (
+        _ => (
             format!("Remove {node}"),
             format!(
                 "It is drained, and can come back with an empty directory only.{}",

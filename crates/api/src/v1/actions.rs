@@ -45,10 +45,12 @@ pub enum ActionKind {
     Seek,
     /// Needs `id`.
     Finish,
-    /// Delivers dead letters again: `id`, the oldest `count`, or all.
+    /// Delivers dead letters again: `id`, `ids`, the oldest `count`, or all.
     Redrive,
     /// Drops dead letters, chosen likewise.
     Discard,
+    /// Makes waiting retries due now: that of `id`, or all.
+    Retry,
     /// Needs `node`, as the next two do.
     DrainNode,
     /// Takes a drain or a removal back.
@@ -72,6 +74,9 @@ pub struct Action {
     pub node: Option<String>,
     /// One message.
     pub id: Option<Id>,
+    /// 1 to 1,000 dead letters. Those that are dead no more are passed over.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ids: Option<Vec<Id>>,
     /// How many dead letters or replicas.
     pub count: Option<u64>,
     /// Where a channel begins, or the node that gets a replica.
@@ -82,6 +87,9 @@ pub struct Action {
     /// Lets a seek drop unfinished messages, or a setting change although keys are in use.
     #[serde(default)]
     pub force: bool,
+    /// Lets a seek bring cancelled and discarded messages back.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub with_withdrawn: bool,
     /// For the audit trail.
     pub reason: Option<String>,
     /// Only answers what would happen.
@@ -142,6 +150,8 @@ impl Action {
             to: None,
             settings: std::collections::BTreeMap::new(),
             force: false,
+            ids: None,
+            with_withdrawn: false,
             reason: None,
             dry_run: false,
             as_of: None,
@@ -160,10 +170,18 @@ impl Action {
             Kind::SetReplicas => names.extend(count),
             Kind::MoveReplica => flags.extend(self.node.iter().map(|node| format!("--from={}", shell_word(node)))),
             Kind::DrainNode | Kind::RemoveNode | Kind::UndrainNode => names.extend(self.node.clone()),
-            Kind::Discard if self.id.is_none() && count.is_none() => flags.push("--all".to_owned()),
+            Kind::Discard | Kind::Retry if self.id.is_none() && self.ids.is_none() && count.is_none() => {
+                flags.push("--all".to_owned())
+            }
             _ => flags.extend(count.map(|count| format!("--count={count}"))),
         }
-        flags.extend(self.id.map(|id| format!("--id={id}")));
+        flags.extend(
+            self.id
+                .iter()
+                .chain(self.ids.iter().flatten())
+                .map(|id| format!("--id={id}")),
+        );
+        flags.extend(self.with_withdrawn.then(|| "--with-withdrawn".to_owned()));
         flags.extend(self.to.iter().map(|to| format!("--to={}", shell_word(to))));
         flags.extend(self.as_of.iter().map(|as_of| format!("--as-of={}", shell_word(as_of))));
         let force = if self.kind == Kind::Seek { "--drop" } else { "--force" };
@@ -203,6 +221,7 @@ impl ActionKind {
             Self::ConfigureChannel => "channel set",
             Self::Seek => "channel seek",
             Self::Finish => "channel finish",
+            Self::Retry => "channel retry",
             Self::Redrive => "dead redrive",
             Self::Discard => "dead discard",
             Self::DrainNode => "node drain",

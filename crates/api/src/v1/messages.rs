@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::FailureReason;
 use crate::answer::{Death, Message, MessageState};
 use crate::change::Effect;
 use crate::position::{Id, Timestamp};
@@ -32,6 +33,13 @@ pub struct Whereabouts {
     pub death: Option<Death>,
     /// Of a dead letter: how many messages wait behind it.
     pub parked: Option<u64>,
+    /// When it is due, while it is deferred.
+    pub due: Option<Timestamp>,
+    /// The newest reason that a consumer has given.
+    pub failure: Option<FailureReason>,
+    /// Whether an administrator has finished it.
+    #[serde(default)]
+    pub withdrawn: bool,
 }
 
 /// A message, and its state on each channel.

@@ -14,7 +14,9 @@ use super::nodes::{Finding, History, Job, Node, Overview, Range};
 use super::queries::{self, Sort};
 use super::routes::{Failure, List, Origin, Route, with_queries};
 use super::topics::{Channel, ChannelDetail, Client, Topic, TopicDetail};
+use crate::error::Error;
 use crate::problem::Problem;
+use crate::receiving::{ChannelQuery, FAILURE, FailureQuery, RECEIVE, ReceiveQuery, Received, SETTLE, Settle, Settled};
 
 #[derive(Default)]
 struct Description {
@@ -44,17 +46,55 @@ impl Description {
         self.add(route, json!({"requestBody": body}), content);
     }
 
+    /// These need the right to subscribe and no role, and refuse in nsqd's form.
+    fn of_consumers(&mut self) {
+        let (place, text) = (
+            || Some(ParameterIn::Query),
+            json!({"text/plain": {"schema": {"type": "string"}}}),
+        );
+        let [received, settle, settled, error] = [
+            self.named::<Received>(),
+            self.named::<Settle>(),
+            self.named::<Settled>(),
+            self.named::<Error>(),
+        ]
+        .map(|schema| json!({"application/json": {"schema": schema}}));
+        for (name, path, further, body, answer) in [
+            ("Receive", RECEIVE, ReceiveQuery::into_params(place), None, received),
+            ("Settle", SETTLE, Vec::new(), Some(settle), settled),
+            (
+                "Failure",
+                FAILURE,
+                FailureQuery::into_params(place),
+                Some(text.clone()),
+                text,
+            ),
+        ] {
+            let parameters = [ChannelQuery::into_params(place), further].concat();
+            let mut operation = json!({"operationId": name, "parameters": parameters});
+            operation["responses"] = responses(&answer, &error);
+            if let Some(body) = body {
+                operation["requestBody"] = json!({"required": true, "content": body});
+            }
+            self.paths.insert(path, json!({"post": operation}));
+        }
+    }
+
     fn add(&mut self, route: Route, mut operation: Value, content: &Value) {
         let failure = json!({"application/json": {"schema": self.named::<Failure>()}});
         operation["operationId"] = json!(format!("{route:?}"));
         operation["x-role"] = json!(route.role());
-        operation["responses"] = json!({
-            "200": {"description": "Done.", "content": content},
-            "default": {"description": "Refused, or not done in time.", "content": failure},
-        });
+        operation["responses"] = responses(content, &failure);
         let method = if route.is_post() { "post" } else { "get" };
         self.paths.insert(route.path(), json!({method: operation}));
     }
+}
+
+fn responses(done: &Value, refused: &Value) -> Value {
+    json!({
+        "200": {"description": "Done.", "content": done},
+        "default": {"description": "Refused, or not done in time.", "content": refused},
+    })
 }
 
 /// The text of `/api/v1/openapi.json`.
@@ -82,6 +122,7 @@ pub fn openapi() -> String {
     api.paths.entry(Route::Actions.path()).or_default()["post"]["parameters"] = json!(parameters);
     api.post::<SignIn>(Route::SignIn, &json!({}));
     api.add(Route::SignOut, json!({}), &json!({}));
+    api.of_consumers();
     let whole = json!({
         "openapi": "3.1.0",
         "info": {

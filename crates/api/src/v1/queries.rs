@@ -170,7 +170,7 @@ pub struct GetMessages {
     pub state: Option<MessageState>,
     /// `begin` (the default), an id, a time, or `end` for the newest messages.
     pub from: Option<String>,
-    /// Text in the body or a key, or `/pointer=value` for a field of JSON.
+    /// Text in the body, a key or the failure reason, or `/pointer=value` for a field of JSON.
     #[serde(rename = "match")]
     pub matching: Option<String>,
     /// Only those with this order key.

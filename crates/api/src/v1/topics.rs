@@ -21,7 +21,7 @@ pub enum ChannelState {
     Paused,
     /// Messages wait, and no consumer is connected.
     NoConsumer,
-    /// Messages are due, and none was finished for two message timeouts.
+    /// Messages are due, and none was finished for two message timeouts; or all deliveries fail.
     Stuck,
     /// A message is older than `--late-after`.
     Late,
@@ -67,7 +67,7 @@ pub struct Channel {
     /// Whether the channel itself is paused.
     pub paused: bool,
     /// The age of its oldest unfinished message; 0 if there is none. Deferred messages age from their due time. Dead
-    /// letters and parked messages do not count.
+    /// letters and parked messages do not count. A failed message keeps its age.
     pub oldest_seconds: Option<f64>,
     /// That message.
     pub oldest_id: Option<Id>,
@@ -77,6 +77,13 @@ pub struct Channel {
     pub in_flight: Option<u64>,
     /// Messages that wait for their time.
     pub deferred: Option<u64>,
+    /// Unfinished messages that have failed before, and are not dead.
+    pub retrying: Option<u64>,
+    /// Kept messages that a seek would skip.
+    pub withdrawn: Option<u64>,
+    /// Whether messages wait because of `rate` or `max_in_flight`.
+    #[serde(default)]
+    pub limited: bool,
     /// Dead letters.
     pub dead: Option<u64>,
     /// Messages that wait behind a dead letter of their order key.
@@ -133,6 +140,8 @@ pub struct Topic {
     pub published_per_second: Option<f64>,
     /// About how long its log is on each replica.
     pub bytes: Option<u64>,
+    /// With so many `bytes` it refuses new messages.
+    pub max_bytes: Option<u64>,
     /// When the figures were true.
     pub measured_at: Option<Timestamp>,
     /// False if the figures are old or unknown.

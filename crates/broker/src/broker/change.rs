@@ -9,11 +9,11 @@ use nsquorum_api::{
 use nsquorum_consensus::{Cluster, NodeChange};
 use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::TopicName;
-use nsquorum_topic::{Event, MessageIds, Seq, TopicState};
+use nsquorum_topic::{Event, MessageIds, Seq, Setting, TopicState};
 use tokio::sync::oneshot;
 
 use super::{ADMIN_TIMEOUT, Broker};
-use crate::operation::{Answer, Operation, OperationResult, parse_settings, values};
+use crate::operation::{Answer, Operation, OperationResult, level_of, parse_settings, values};
 use crate::refusals::{explained, no_topic, unavailable};
 use crate::subscription::PREFETCH_WAIT_MAX;
 use crate::topic_input::{ClientRequest, TopicInput};
@@ -28,7 +28,7 @@ impl Broker {
         if let Change::Topic(_, change) = &change {
             options.as_of = options.as_of.filter(|_| change.takes_bound());
             if !change.is_of_nsqd() || *change == TopicChange::EmptyTopic && options.as_of.is_some() {
-                self.await_settings_level().await?;
+                self.await_level(level_of(change).max(Event::SETTINGS_LEVEL)).await?;
             }
         }
         let id = || options.request.unwrap_or_else(|| self.environment().random.next());
@@ -61,16 +61,31 @@ impl Broker {
 
     /// The settings of a topic and its channels.
     pub async fn settings(&self, topic: &TopicName) -> Result<TopicSettings, Error> {
-        self.await_settings_level().await?;
+        self.await_level(Event::SETTINGS_LEVEL).await?;
         match self.ask(topic, Operation::Read(Read::Settings)).await? {
             Answer::Settings(settings) => Ok(settings),
             _ => Err(misunderstood()),
         }
     }
 
+    /// The `max_defer` of a topic, if it exists and has one.
+    pub async fn max_defer(&self, topic: &TopicName) -> Result<Option<Duration>, Error> {
+        if !self.has_level(Event::FAILURES_LEVEL) {
+            return Ok(None);
+        }
+        let value = match self.settings(topic).await {
+            Err(error) if error.code == ErrorCode::TopicNotFound => None,
+            all => all?.settings.remove("max_defer").flatten(),
+        };
+        match Setting::parse("max_defer", &value.unwrap_or_default()) {
+            Ok(Setting::MaxDefer(span)) => Ok(span),
+            _ => Err(misunderstood()),
+        }
+    }
+
     /// Messages of a topic, which stay as they are.
     pub async fn peek(&self, topic: &TopicName, peek: Peek) -> Result<Vec<Message>, Error> {
-        self.await_settings_level().await?;
+        self.await_level(Event::SETTINGS_LEVEL).await?;
         match self.ask(topic, Operation::Read(Read::Messages(peek))).await? {
             Answer::Messages(messages) => Ok(messages),
             _ => Err(misunderstood()),
@@ -118,6 +133,14 @@ impl Broker {
                 force,
             } => {
                 let changes = parse_settings(topic, channel.as_ref(), &settings)?;
+                let limits_bytes = changes
+                    .iter()
+                    .any(|change| matches!(change, Setting::MaxBytes(Some(_))));
+                if limits_bytes && self.0.audit_topic.get() == Some(topic) {
+                    return Err(
+                        ErrorCode::InvalidSetting.because("max_bytes: a full audit topic would stop all changes")
+                    );
+                }
                 match self.ask(topic, operation.clone()).await {
                     Err(error) if error.code == ErrorCode::TopicNotFound => {
                         // First, so that a mistake creates no topic.
@@ -153,7 +176,7 @@ impl Broker {
         }
     }
 
-    async fn ask(&self, topic: &TopicName, operation: Operation) -> OperationResult {
+    pub(super) async fn ask(&self, topic: &TopicName, operation: Operation) -> OperationResult {
         let outcome = if operation.has_effect() {
             "; it may still happen"
         } else {
@@ -210,15 +233,20 @@ impl Broker {
         self.0.cluster.get().ok_or_else(|| unavailable("the node is starting"))
     }
 
+    /// Whether every leader can make a dry run of every change.
+    pub fn has_dry_runs(&self) -> bool {
+        self.has_level(Event::REQUESTS_LEVEL)
+    }
+
     /// Whether every node knows this feature level.
     pub(super) fn has_level(&self, level: FeatureLevel) -> bool {
         let cluster = self.0.cluster.get();
         cluster.is_some_and(|cluster| cluster.metadata().borrow().feature_level() >= level)
     }
 
-    async fn await_settings_level(&self) -> Result<(), Error> {
+    pub(super) async fn await_level(&self, level: FeatureLevel) -> Result<(), Error> {
         let mut metadata = self.started_cluster()?.metadata();
-        let reached = metadata.wait_for(|state| state.feature_level() >= Event::SETTINGS_LEVEL);
+        let reached = metadata.wait_for(|state| state.feature_level() >= level);
         if tokio::time::timeout(LEVEL_AWAITED_MAX, reached)
             .await
             .is_ok_and(|reached| reached.is_ok())
@@ -227,13 +255,13 @@ impl Broker {
         }
         // A node that is cut off cannot tell.
         self.catch_up().await?;
-        let why = "some node runs a release without settings, or has not started since: upgrade or remove it";
-        self.has_level(Event::SETTINGS_LEVEL)
+        let why = "some node runs an earlier release, or has not started since: upgrade or remove it";
+        self.has_level(level)
             .then_some(())
             .ok_or_else(|| ErrorCode::UpgradeNotFinished.because(why))
     }
 }
 
-fn misunderstood() -> Error {
+pub(super) fn misunderstood() -> Error {
     unavailable("the topic's leader has answered another question")
 }

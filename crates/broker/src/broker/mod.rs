@@ -1,7 +1,7 @@
 //! The broker of a node: from a topic's name to its task on this node.
 //!
 //! [`routes`] finds the topic's task, or creates the topic; [`hosting`] starts and ends the tasks; [`change`] is
-//! what people change, and [`overview`] what they see.
+//! what people change, and [`overview`] what they see. [`receiving`] serves consumers without a connection.
 
 mod change;
 mod deletion;
@@ -9,6 +9,7 @@ mod hosting;
 
 mod overview;
 mod placement;
+mod receiving;
 mod routes;
 
 use std::net::IpAddr;
@@ -27,6 +28,7 @@ use parking_lot::RwLock;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 pub use overview::{Health, OtherNode};
+pub use receiving::{Poll, Polled};
 pub use routes::CreateError;
 
 use crate::admission::{Admission, Admitted};
@@ -43,7 +45,7 @@ use crate::shared_budget::SharedBudget;
 use crate::subscription::{DeliveryReceiver, SubscribeError, SubscriptionId, SubscriptionOptions};
 use crate::subscription_handle::{Subscription, SubscriptionHandle};
 use crate::topic_context::RUNS_MAX;
-use crate::topic_input::{ClientRequest, Publish, Subscribe};
+use crate::topic_input::{ClientRequest, Publish, Subscribe, TopicInput};
 use crate::topic_task::WindowBudget;
 use routes::Routes;
 
@@ -271,6 +273,7 @@ impl Broker {
         let id = SubscriptionId(self.0.subscriptions.fetch_add(1, Ordering::Relaxed));
         let (deliveries, receiver) = mpsc::unbounded_channel();
         let (answer, answered) = oneshot::channel();
+        let is_poll = options.client.is_poll;
         let subscribe = Subscribe {
             id,
             channel: channel.clone(),
@@ -278,7 +281,15 @@ impl Broker {
             deliveries,
             answer,
         };
-        let task = self.send(topic, ClientRequest::Subscribe(subscribe));
+        let request = ClientRequest::Subscribe(subscribe);
+        let task = if is_poll {
+            // A poll creates no topic.
+            let task = self.task_of_latest(topic).ok_or(SubscribeError::Deleted)?;
+            drop(task.send(TopicInput::Client(request)));
+            task
+        } else {
+            self.send(topic, request)
+        };
         match answered.await {
             Ok(Ok(())) => Ok(Subscription {
                 deliveries: DeliveryReceiver(receiver),

@@ -235,7 +235,7 @@ impl LeaderProxy {
                 subscription,
                 mut delivery,
             } => {
-                delivery.allows_prefetch = self.context.feature_level >= nsquorum_topic::batch::Event::SETTINGS_LEVEL;
+                delivery.allows_prefetch &= self.context.feature_level >= nsquorum_topic::batch::Event::SETTINGS_LEVEL;
                 let (token, bytes) = (delivery.token, delivery.weight_bytes());
                 let is_there = self.consumers.get_mut(&subscription).is_some_and(|consumer| {
                     consumer.unwritten_bytes = consumer.unwritten_bytes.map(|unwritten| unwritten + bytes);

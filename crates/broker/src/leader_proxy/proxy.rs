@@ -168,7 +168,7 @@ impl LeaderProxy {
                     feature_level,
                     ..
                 } = &self.context;
-                let may_be_earlier = *feature_level < Event::REQUESTS_LEVEL && !operation.has_id();
+                let may_be_earlier = operation.feature_level().max(*feature_level) < Event::REQUESTS_LEVEL;
                 match may_be_earlier
                     .then(|| earlier::Question::of(&operation, &settings.name, *group))
                     .transpose()

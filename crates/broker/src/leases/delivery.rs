@@ -34,7 +34,7 @@ pub struct Delivery {
     /// never gives up by itself. Such a message is not sampled away either.
     pub attempts_max: Option<Attempts>,
     /// Whether it has come from a leader on another node, which answers a
-    /// [`round_trip`](crate::SubscriptionHandle::round_trip).
+    /// [`round_trip`](crate::SubscriptionHandle::round_trip), and its channel has no limits.
     pub allows_prefetch: bool,
 }
 
@@ -64,6 +64,13 @@ pub enum LeaseOutcome {
         /// Milliseconds until it may be delivered again.
         delay_ms: u32,
     },
+    /// A requeue whose delay the retry schedule does not replace.
+    Delayed {
+        /// Milliseconds until it may be delivered again.
+        delay_ms: u32,
+    },
+    /// The consumer has made it a dead letter.
+    Buried,
     /// The consumer took too long.
     TimedOut,
     /// The consumer's connection had ended, and the message's timeout has passed.

@@ -6,7 +6,9 @@
 //! subscription; time is an argument, so the table is a step machine.
 
 mod delivery;
+mod settlement;
 mod table;
 
 pub use delivery::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome};
+pub use settlement::{LeaseStep, Settlement};
 pub use table::{Emptied, LeaseTable, NotHeld, OrphanedLeases};

@@ -25,7 +25,7 @@ struct Lease {
 }
 
 /// Messages that one consumer holds. Bounded by the ready count, which the topic leader enforces.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct LeaseTable {
     msg_timeout: Duration,
     max_msg_timeout: Duration,
@@ -46,12 +46,15 @@ impl LeaseTable {
 
     /// The message is being written to the socket: its lease begins.
     pub fn delivered(&mut self, delivery: &Delivery, now: Monotonic) {
-        let seq = delivery.token.seq;
-        let deadline = now + self.msg_timeout;
+        self.begin(delivery.token, now + self.msg_timeout, now + self.max_msg_timeout);
+    }
+
+    pub(crate) fn begin(&mut self, token: DeliveryToken, deadline: Monotonic, deadline_max: Monotonic) {
+        let seq = token.seq;
         let lease = Lease {
-            token: delivery.token,
+            token,
             deadline,
-            deadline_max: now + self.max_msg_timeout,
+            deadline_max,
         };
         // A redelivery to the same consumer replaces the lease of the earlier one: nsqd accepts the late FIN then, too.
         if let Some(earlier) = self.leases.insert(seq, lease) {
@@ -73,9 +76,13 @@ impl LeaseTable {
     /// TOUCH: the lease runs for a full `msg_timeout` from now, silently capped at the delivery time +
     /// `max_msg_timeout`.
     pub fn touch(&mut self, seq: Seq, now: Monotonic) -> Result<(), NotHeld> {
+        self.extend(seq, now + self.msg_timeout)
+    }
+
+    pub(crate) fn extend(&mut self, seq: Seq, deadline: Monotonic) -> Result<(), NotHeld> {
         let lease = self.leases.get_mut(&seq).ok_or(NotHeld)?;
         self.deadlines.remove(&(lease.deadline, seq));
-        lease.deadline = (now + self.msg_timeout).min(lease.deadline_max);
+        lease.deadline = deadline.min(lease.deadline_max);
         self.deadlines.insert((lease.deadline, seq));
         Ok(())
     }

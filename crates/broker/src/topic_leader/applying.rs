@@ -6,7 +6,8 @@ use std::ops::ControlFlow;
 use nsquorum_protocol::ChannelName;
 use nsquorum_storage::Entry;
 use nsquorum_topic::{
-    Accepted, Applied, BatchView, ChannelIncarnation, Effect, EntryPosition, Event, MessageIds, Seq, SeqRange, SeqSet,
+    Accepted, Applied, BatchView, ChannelIncarnation, Decision, Effect, EntryPosition, Event, MessageIds, Seq,
+    SeqRange, SeqSet,
 };
 
 use super::leader::{LeaderOutput, LeadershipEnd, TopicLeader};
@@ -250,12 +251,15 @@ impl TopicLeader {
                     return ControlFlow::Break(LeadershipEnd::TopicDeleted);
                 }
                 Effect::ChannelUnpaused(channel) => _ = changed.insert(*channel),
-                Effect::ChannelRefused { .. } | Effect::Died { .. } | Effect::Redriven { .. } => {
+                Effect::Decided(_)
+                | Effect::RetriesDue { .. }
+                | Effect::ChannelRefused { .. }
+                | Effect::Died { .. }
+                | Effect::Redriven { .. } => {
                     changed.extend(self.effect_of_settings(effect));
                 }
                 // See above for the deferred ones, and for order.
                 Effect::Deferred { .. }
-                | Effect::Decided(_)
                 | Effect::OrderSwitched(_)
                 | Effect::ChannelPaused { .. }
                 | Effect::TopicPaused
@@ -270,6 +274,13 @@ impl TopicLeader {
         let ServedTopic { state, channels, .. } = &mut self.topic;
         match effect {
             Effect::ChannelRefused { name, why } => self.refuse_waiting(name, why),
+            // A limit may have been lifted.
+            Effect::Decided(Ok(Decision::Configured)) => self.unfinished_bursts.extend(channels.with_room()),
+            Effect::RetriesDue { channel, ranges } => {
+                channels.get_mut(*channel)?.queue.retry_now(ranges, state.time());
+                channels.renew_alarm(*channel);
+                return Some(*channel);
+            }
             Effect::Died { view, seq } => {
                 channels.get_mut(*view)?.add_dead_letter(*seq, state);
                 return Some(*view);

@@ -98,6 +98,8 @@ pub(super) enum Stored {
     Events(EventsMark),
     /// All that had been put into the pipeline before its flush.
     Flush,
+    /// The events of the consumer's request with this number.
+    Settled(u64),
 }
 
 /// All events of a node's proxy up to this number have been put into the pipeline.
@@ -112,6 +114,7 @@ pub(super) struct EventsMark {
 pub(super) enum Mark {
     Node(EventsMark),
     Flush,
+    Settled(u64),
 }
 
 impl From<Mark> for Stored {
@@ -119,6 +122,7 @@ impl From<Mark> for Stored {
         match mark {
             Mark::Node(mark) => Self::Events(mark),
             Mark::Flush => Self::Flush,
+            Mark::Settled(number) => Self::Settled(number),
         }
     }
 }
@@ -128,6 +132,7 @@ impl From<Mark> for Stored {
 pub(super) struct BatchContent {
     pub(super) requests: Vec<Request>,
     pub(super) finishes: BTreeMap<ChannelIncarnation, Vec<Seq>>,
+    /// With the failure reasons.
     pub(super) requeues: Vec<Event>,
     /// With this batch, all events up to these are in the log.
     pub(super) marks: Vec<Mark>,
@@ -173,10 +178,11 @@ impl BatchContent {
                 let outcome = match cause {
                     RequeueCause::Requeue => LeaseOutcome::Requeued {
                         delay_ms: not_before.map_or(0, |not_before| {
-                            let delay_ms = not_before.get().saturating_sub(now.get()) / 1_000_000;
+                            let delay_ms = not_before.get().saturating_sub(now.get()).div_ceil(1_000_000);
                             u32::try_from(delay_ms).unwrap_or(u32::MAX)
                         }),
                     },
+                    RequeueCause::Buried => LeaseOutcome::Buried,
                     RequeueCause::Timeout => LeaseOutcome::TimedOut,
                     RequeueCause::Disconnect => LeaseOutcome::Disconnected,
                 };

@@ -19,7 +19,7 @@ pub(super) struct Channels {
     of_consumers: BTreeMap<ConsumerId, ChannelIncarnation>,
     /// Those with consumers that have room, and maybe others.
     awake: BTreeSet<ChannelIncarnation>,
-    /// When messages that came back are due: never too late, and maybe too early.
+    /// When messages that came back are due, or a rate allows the next: never too late, and maybe too early.
     alarms: Schedule<LogTime>,
     /// The ephemeral ones: which number of the topic may be more than they can keep.
     overflows: Schedule<Seq>,
@@ -55,6 +55,7 @@ impl Channels {
         let id = channel.incarnation();
         self.channels.insert(id, Box::new(ServedChannel::new(channel, state)));
         self.renew_alarm(id);
+        self.awake.insert(id);
         if channel.name().is_ephemeral() {
             self.overflows.set(id, Some(channel.begin()));
         }
@@ -110,11 +111,10 @@ impl Channels {
 
     // === who has something to do ===
 
-    /// The channels with consumers that have room.
+    /// The channels that have something to do if there are messages.
     pub(super) fn with_room(&mut self) -> Vec<ChannelIncarnation> {
         let channels = &mut self.channels;
-        let has_room =
-            |id: &ChannelIncarnation| channels.get_mut(id).is_some_and(|served| served.consumers.have_room());
+        let has_room = |id: &ChannelIncarnation| channels.get_mut(id).is_some_and(|served| served.may_go_on());
         self.awake.retain(has_room);
         self.awake.iter().copied().collect()
     }
@@ -122,8 +122,10 @@ impl Channels {
     /// A message came back and waits for its time, or some were released.
     pub(super) fn renew_alarm(&mut self, channel: ChannelIncarnation) {
         let served = self.channels.get(&channel);
-        self.alarms
-            .set(channel, served.and_then(|served| served.queue.next_due()));
+        let times = served
+            .into_iter()
+            .flat_map(|served| [served.queue.next_due(), served.pace.resumes_at]);
+        self.alarms.set(channel, times.flatten().min());
     }
 
     /// When the next message that came back may be due.

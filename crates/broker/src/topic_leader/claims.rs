@@ -186,6 +186,13 @@ impl TopicLeader {
     }
 
     pub(super) fn begin_to_deliver(&mut self) {
+        for (id, served) in self.topic.channels.iter_mut() {
+            self.topic
+                .state
+                .channel(id)
+                .into_iter()
+                .for_each(|channel| served.resume_isolation(channel));
+        }
         self.delete_unused_ephemeral_channels();
         self.dispatch_all();
     }
@@ -211,6 +218,8 @@ fn claim_delivery(topic: &mut ServedTopic, consumer: ConsumerId, token: &Deliver
             true
         }
         Some(_) => false,
+        // An earlier leader does not hear when a lease that it has kept is settled.
+        None if consumer.subscription == SubscriptionId::POLLED && is_requeued(&topic.state, token) => false,
         // What the log says of this message is about another delivery, perhaps with as many attempts. An earlier leader
         // that does not know of its end may deliver a message again that a later one took back from a dead node. And a
         // delivery that came back is not held.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_protocol::{ChannelName, LOOKING_CHANNEL_PREFIX};
-use nsquorum_topic::{Channel, ChannelIncarnation, ChannelRules, Event, LogTime, Refusal, RequeueCause, TopicState};
+use nsquorum_topic::{Channel, ChannelIncarnation, Event, LogTime, Refusal, RequeueCause, TopicState};
 
 use super::leader::{Attaching, Orphans, TopicLeader};
 use super::new_channels::{ended_view_refusal, limit_refusal, protection_refusal};
@@ -15,6 +15,7 @@ use crate::allowances::share_of_rest;
 use crate::latency::LatencyWindow;
 use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome, OrphanedLeases};
 use crate::subscription::{SubscribeError, SubscriptionId};
+use crate::topic_context::TopicContext;
 use crate::topic_input::LocalConsumer;
 use crate::wire::{FromLeader, Subscriber};
 
@@ -28,6 +29,14 @@ impl TopicLeader {
         if options.client.sample_rate > 0 && !allows_sampling(name, &topic.state) {
             let why = "sample_rate drops messages, and this channel has dead letters or order";
             return self.refuse(consumer, SubscribeError::Unavailable(why.to_owned()));
+        }
+        if options.client.is_poll
+            && !topic
+                .state
+                .channel_by_name(name)
+                .is_some_and(|found| found.rules().http_receive)
+        {
+            return self.refuse(consumer, SubscribeError::Unavailable("http_receive is off".to_owned()));
         }
         let existing = topic.state.channel_by_name(name).map(|channel| channel.incarnation());
         // An ephemeral channel that is being deleted would take the consumer with it. Create the next one instead.
@@ -214,6 +223,10 @@ impl TopicLeader {
         let Some(served) = topic.channels.get_mut(token.channel) else {
             return;
         };
+        let holder = match event.outcome {
+            LeaseOutcome::Finished | LeaseOutcome::Returned => Box::default(),
+            _ => served.holder_name(token.seq).into(),
+        };
         let released = served.release(&token, event.outcome);
         // A FIN counts while the message is unfinished, whoever holds it now; everything else only from the holder.
         if released.is_none() && event.outcome != LeaseOutcome::Finished {
@@ -229,8 +242,7 @@ impl TopicLeader {
             let window = served.latency.get_or_insert_with(|| LatencyWindow::new(settings, now));
             window.record(latency, now);
         }
-        let holder = released.map(|held| held.consumer);
-        match event.outcome {
+        let (cause, label, delay_ms) = match event.outcome {
             LeaseOutcome::Finished => {
                 if let Some(channel) = topic
                     .state
@@ -243,52 +255,47 @@ impl TopicLeader {
                         self.pipeline.hurry();
                     }
                 }
+                return;
             }
-            LeaseOutcome::Requeued { delay_ms } => {
-                count_redeliveries("requeue", 1);
-                let not_before = (delay_ms > 0).then(|| clock.plus_ms(delay_ms));
-                self.requeue(&token, holder, not_before, RequeueCause::Requeue);
+            LeaseOutcome::Requeued { delay_ms } | LeaseOutcome::Delayed { delay_ms } => {
+                (RequeueCause::Requeue, "requeue", delay_ms)
             }
-            LeaseOutcome::TimedOut => {
-                count_redeliveries("timeout", 1);
-                self.requeue(&token, holder, None, RequeueCause::Timeout);
-            }
-            LeaseOutcome::Disconnected => {
-                count_redeliveries("disconnect", 1);
-                self.requeue(&token, holder, None, RequeueCause::Disconnect);
-            }
-            LeaseOutcome::Returned => {}
-        }
+            LeaseOutcome::Buried => (RequeueCause::Buried, "requeue", 0),
+            LeaseOutcome::TimedOut => (RequeueCause::Timeout, "timeout", 0),
+            LeaseOutcome::Disconnected => (RequeueCause::Disconnect, "disconnect", 0),
+            LeaseOutcome::Returned => return,
+        };
+        count_redeliveries(label, 1);
+        let schedule = topic
+            .state
+            .channel(token.channel)
+            .and_then(|channel| channel.rules().retry);
+        let schedule = schedule.filter(|_| !matches!(event.outcome, LeaseOutcome::Delayed { .. }));
+        // Fibonacci hashing spreads neighbouring deliveries, and repeats from a seed.
+        let jitter = (token.delivery.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as u32;
+        let delay_ms = schedule.map_or(delay_ms, |schedule| schedule.delay_ms(token.attempts, jitter));
+        self.requeue(&token, holder, (delay_ms > 0).then(|| clock.plus_ms(delay_ms)), cause);
     }
 
     /// A message goes back into its channel by way of the log. If the state has no room to remember more of them, only
     /// this leader knows of it: the next one delivers the message at once, as if it had never been delivered. A last
     /// attempt is always written. What comes back to a view never is.
-    fn requeue(
-        &mut self,
-        token: &DeliveryToken,
-        holder: Option<ConsumerId>,
-        not_before: Option<LogTime>,
-        cause: RequeueCause,
-    ) {
+    fn requeue(&mut self, token: &DeliveryToken, holder: Box<str>, not_before: Option<LogTime>, cause: RequeueCause) {
         let ServedTopic { state, channels, .. } = &mut self.topic;
         let channel = state.channel(token.channel);
         let is_remembered = channel.is_some_and(|channel| channel.exception(token.seq).is_some());
-        let limits = &self.context.settings.limits;
-        let has_room =
-            state.usage().exceptions < limits.requeued_max && self.context.node_set_aside < limits.node_set_aside_max;
+        let has_room = has_room_for_requeue(state, &self.context);
         let limit = channel.and_then(|channel| channel.rules().max_attempts);
-        let is_last = limit.is_some_and(|limit| token.attempts >= limit);
+        let is_last = limit.is_some_and(|limit| token.attempts >= limit || cause == RequeueCause::Buried);
         let is_view = channel.and_then(Channel::as_view).is_some();
         if !is_view && (is_remembered || has_room || is_last) {
-            let holder = channels.get(token.channel).zip(holder).filter(|_| is_last);
             self.pipeline.requeue(Event::Requeue {
                 channel: token.channel,
                 seq: token.seq,
                 attempts: token.attempts,
                 not_before,
                 cause,
-                consumer: holder.map_or("", |(served, id)| served.consumers.name_of(id)).into(),
+                consumer: if is_last { holder } else { Box::default() },
             });
         } else if let Some(served) = channels.get_mut(token.channel) {
             metrics::counter!("nsquorum_requeues_unrecorded_total").increment(u64::from(!is_view));
@@ -325,10 +332,13 @@ impl TopicLeader {
                 Attaching::Local(_) => true,
             });
         }
-        if let Some((channel, left)) = self.topic.channels.detach(id)
-            && left.is_unused_ephemeral()
-        {
+        let Some((channel, left)) = self.topic.channels.detach(id) else {
+            return;
+        };
+        if left.is_unused_ephemeral() {
             self.pipeline.command(Event::DeleteChannel { channel }, None);
+        } else if left.consumers.reserved_name().is_some() {
+            self.dispatch(channel);
         }
     }
 
@@ -349,7 +359,14 @@ impl TopicLeader {
 /// `sample_rate` finishes what it skips.
 fn allows_sampling(name: &ChannelName, state: &TopicState) -> bool {
     let is_view = state.channel_by_name(name).and_then(Channel::as_view).is_some();
-    !is_view && state.rules_for(name) == ChannelRules::default()
+    let rules = state.rules_for(name);
+    !is_view && rules.max_attempts.is_none() && !rules.is_ordered
+}
+
+/// Whether the state can remember one more message that came back.
+pub(super) fn has_room_for_requeue(state: &TopicState, context: &TopicContext) -> bool {
+    let limits = &context.settings.limits;
+    state.usage().exceptions < limits.requeued_max && context.node_set_aside < limits.node_set_aside_max
 }
 
 pub(super) fn count_redeliveries(cause: &'static str, count: u64) {

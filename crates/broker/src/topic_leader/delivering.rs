@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_topic::{Attempts, CLIENTS_ATTEMPTS_MAX, Channel, ChannelIncarnation, Event, RequeueCause};
+use nsquorum_ids::NodeId;
+use nsquorum_topic::{Attempts, CLIENTS_ATTEMPTS_MAX, Channel, ChannelIncarnation, Event, MessageView, RequeueCause};
 
 use super::leader::{LeaderOutput, TopicLeader};
 use super::reader::{FetchRequest, ReadRequest, Reader, ReaderJob};
-use super::served_channel::{InFlight, Next, Recipient, Room};
+use super::served_channel::{ConsumerId, InFlight, Next, Recipient, Room, ServedChannel};
 use super::served_topic::ServedTopic;
 use crate::leases::{Delivery, DeliveryToken};
 use crate::subscription::SubscriptionEvent;
@@ -31,6 +32,7 @@ impl TopicLeader {
             let tail = topic.state.next_seq();
             if let Some(served) = topic.channels.get_mut(channel) {
                 served.queue.release_due(clock, tail, DUE_PER_STEP);
+                served.pace.resumes_at = None;
             }
             topic.channels.renew_alarm(channel);
             self.dispatch(channel);
@@ -45,107 +47,101 @@ impl TopicLeader {
         }
     }
 
-    /// Delivers a channel's messages while a consumer has room, within the burst limit and the in-flight budget.
+    /// Delivers what a channel can. One with a rate waits for the next step, because only a step knows the time.
     pub(super) fn dispatch(&mut self, channel: ChannelIncarnation) {
-        let Some(served) = self.topic.channels.get_mut(channel) else {
-            return;
-        };
-        let allowed = served.report_in_flight(&self.context.in_flight_budget);
-        self.deliver(channel, allowed);
+        match self.topic.state.channel(channel).and_then(|found| found.rules().rate) {
+            Some(_) => _ = self.unfinished_bursts.insert(channel),
+            None => self.deliver(channel),
+        }
     }
 
-    /// Stops at the latest when `allowed` messages of the channel are in flight.
-    fn deliver(&mut self, channel: ChannelIncarnation, allowed: u64) {
-        let topic = &mut self.topic;
-        if self.awaited.is_some() || !self.is_confirmed {
-            return;
-        }
-        let Some(found) = topic.state.channel(channel).filter(|found| !found.is_paused()) else {
+    /// Delivers while a consumer has room, within the channel's limits, the burst limit and the in-flight budget.
+    pub(super) fn deliver(&mut self, channel: ChannelIncarnation) {
+        let (topic, context) = (&mut self.topic, &self.context);
+        let (Some(found), clock) = (topic.state.channel(channel), topic.clock(self.stepped_at)) else {
             return;
         };
         // Beyond this bound no new messages are delivered. Those that came back are, because finishing them makes the
         // state smaller.
-        let has_room = topic.has_room(found, self.context.settings.limits.state_bytes_max);
-        self.is_short_of_room |= !has_room;
         let room = Room {
-            in_state: has_room,
-            for_blocked: &self.context.blocked_budget,
+            in_state: topic.has_room(found, context.settings.limits.state_bytes_max),
+            for_blocked: &context.blocked_budget,
         };
-        let (limit, attempts_max) = (found.rules().max_attempts, shown_attempts_max(found));
         let Some(served) = topic.channels.get_mut(channel) else {
             return;
         };
-        let reader = Reader::Queue(channel, served.renewals);
-        let (mut burst, mut stop) = (0, Next::Nothing);
+        let budget = served.report_in_flight(&context.in_flight_budget);
+        if self.awaited.is_some() || !self.is_confirmed || found.is_paused() {
+            return;
+        }
+        self.is_short_of_room |= !room.in_state;
+        let (rules, reader) = (found.rules(), Reader::Queue(channel, served.renewals));
+        let allowed = rules.max_in_flight.map_or(budget, |max| budget.min(max.into()));
+        let (mut burst, mut stop, mut alone) = (0, Next::Nothing, served.isolate(found));
         while (served.in_flight.len() as u64) < allowed
-            && let Some(consumer) = served.consumers.next()
+            && (alone.is_some() || served.consumers.have_room())
+            && rules.rate.is_none_or(|rate| served.pace.allows(rate, clock))
         {
-            let next = match burst < self.context.settings.limits.burst_max {
-                true => served.queue.next(&topic.state, &topic.window, &topic.deferrals, room),
-                false => Next::More,
+            let next = match alone {
+                _ if burst >= context.settings.limits.burst_max => Next::More,
+                Some(_) => served.queue.next_lone(found, &topic.state, &topic.window),
+                None => served.queue.next(&topic.state, &topic.window, &topic.deferrals, room),
             };
             let Next::Message { message, attempts } = next else {
                 stop = next;
                 break;
             };
             burst += 1;
-            if limit.is_some_and(|limit| attempts >= limit) {
+            let seq = message.seq;
+            if rules.max_attempts.is_some_and(|limit| attempts >= limit) {
                 // The limit was lowered. Apply makes it a dead letter.
-                let (seq, cause, consumer) = (message.seq, RequeueCause::Requeue, Box::default());
                 self.pipeline.requeue(Event::Requeue {
                     channel,
                     seq,
                     attempts,
                     not_before: None,
-                    cause,
-                    consumer,
+                    cause: RequeueCause::Requeue,
+                    consumer: Box::default(),
                 });
-                continue;
-            }
-            topic.deliveries += 1;
-            let token = DeliveryToken {
-                channel,
-                seq: message.seq,
-                attempts: attempts.next(),
-                term: topic.term,
-                delivery: topic.deliveries,
-            };
-            let published_at = message.published_at;
-            let sent = Delivery {
-                token,
-                published_at,
-                body: message.body,
-                crc32c: message.crc32c,
-                attempts_max,
-                allows_prefetch: false,
-            };
-            let weight_bytes = sent.weight_bytes();
-            match consumer.recipient() {
-                Recipient::Connection(deliveries) => {
-                    if deliveries.send(SubscriptionEvent::Deliver(sent)).is_err() {
-                        served.queue.give_back(token.seq, attempts);
-                        consumer.disconnect();
-                        continue;
-                    }
-                }
-                Recipient::Node(node) => {
-                    let frame = FromLeader::Deliver {
-                        subscription: consumer.id.subscription,
-                        delivery: sent,
-                    };
-                    let association = self.associations.get_mut(node);
-                    let frame = association.and_then(|association| association.frame(frame));
-                    let to = *node;
+            } else if alone.is_none() && found.goes_alone(seq, attempts) {
+                served.queue.keep_for_lone_attempt(seq, attempts);
+                alone = served.isolate(found);
+            } else {
+                topic.deliveries += 1;
+                let token = DeliveryToken {
+                    channel,
+                    seq,
+                    attempts: attempts.next(),
+                    term: topic.term,
+                    delivery: topic.deliveries,
+                };
+                if let Some((to, frame)) = hand_out(served, found, alone.take(), token, message) {
+                    let frame = self
+                        .associations
+                        .get_mut(&to)
+                        .and_then(|association| association.frame(frame));
                     self.outputs.extend(frame.map(|frame| LeaderOutput::Send { to, frame }));
                 }
             }
-            let held = InFlight::delivered(consumer.id, &token, published_at);
-            served.in_flight.insert(token.seq, held);
-            consumer.delivered(weight_bytes);
         }
-        served.report_in_flight(&self.context.in_flight_budget);
-        if served.in_flight.len() as u64 >= allowed && served.consumers.have_room() {
+        served.report_in_flight(&context.in_flight_budget);
+        if served.in_flight.len() as u64 >= budget && (alone.is_some() || served.consumers.have_room()) {
             stop = Next::Full;
+        }
+        served.looks_ahead = rules.is_ordered
+            && !served.queue.has_returned()
+            && topic
+                .state
+                .dead_letters(found)
+                .is_some_and(|dead| !dead.numbers().is_empty());
+        if served.looks_ahead && served.consumers.is_empty() {
+            stop = served.queue.next(&topic.state, &topic.window, &topic.deferrals, room);
+            if let Next::Message { message, attempts } = &stop {
+                served.queue.give_back(message.seq, *attempts);
+            }
+        }
+        if rules.rate.is_some() {
+            topic.channels.renew_alarm(channel);
         }
         self.go_on(stop, channel, reader);
     }
@@ -186,6 +182,52 @@ impl TopicLeader {
         let ServedTopic { window, channels, .. } = &mut self.topic;
         window.trim(self.context.window_bytes_max, |end| channels.need_below(end));
     }
+}
+
+/// Gives a message to the consumer whose turn it is, or to `alone`. Returns the frame for a consumer at another node.
+fn hand_out(
+    served: &mut ServedChannel,
+    channel: &Channel,
+    alone: Option<ConsumerId>,
+    token: DeliveryToken,
+    message: MessageView,
+) -> Option<(NodeId, FromLeader)> {
+    let consumer = match alone {
+        Some(id) => served.consumers.out_of_turn(id),
+        None => served.consumers.next(),
+    };
+    let (consumer, rules) = (consumer.expect("a consumer has room"), channel.rules());
+    let held = InFlight::delivered(consumer.id, &token, message.published_at, message.defer_ms);
+    let delivery = Delivery {
+        token,
+        published_at: message.published_at,
+        body: message.body,
+        crc32c: message.crc32c,
+        attempts_max: shown_attempts_max(channel),
+        allows_prefetch: consumer.id.node.is_some() && rules.rate.is_none() && rules.max_in_flight.is_none(),
+    };
+    let (weight_bytes, subscription) = (delivery.weight_bytes(), consumer.id.subscription);
+    let frame = match consumer.recipient() {
+        Recipient::Node(node) => Some((*node, FromLeader::Deliver { subscription, delivery })),
+        Recipient::Connection(deliveries) => {
+            if deliveries.send(SubscriptionEvent::Deliver(delivery)).is_err() {
+                served.queue.give_back(token.seq, held.attempts_before());
+                consumer.disconnect();
+                return None;
+            }
+            None
+        }
+    };
+    consumer.delivered(weight_bytes);
+    served.in_flight.insert(token.seq, held);
+    if let Some(rate) = rules.rate {
+        served.pace.take(rate);
+    }
+    if alone.is_some() {
+        served.is_trying_alone = true;
+        metrics::counter!("nsquorum_lone_attempts_total").increment(1);
+    }
+    frame
 }
 
 /// See [`Delivery::attempts_max`].

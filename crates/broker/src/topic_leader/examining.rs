@@ -30,7 +30,7 @@ impl Examination {
     /// Whether it needs neither the disk nor much time.
     pub(super) fn is_quick(&self) -> bool {
         let bytes = self.publishes.iter().flat_map(|(_, bodies)| bodies).map(Bytes::len);
-        self.settings.dedup_key().is_none() && bytes.sum::<usize>() <= INLINE_BYTES_MAX
+        !self.settings.has_key_rule() || self.settings.dedup_key().is_none() && bytes.sum::<usize>() <= INLINE_BYTES_MAX
     }
 
     /// A lookup that fails ends it: its key must never be taken for new. An error is about the first publish; a later

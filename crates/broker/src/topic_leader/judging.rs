@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use nsquorum_api::Id;
 use nsquorum_storage::KeyRow;
+use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
 use nsquorum_topic::{Key, MessageIds, Seq, SessionVerdict, TopicState};
 
 use super::batch_content::Verdict;
@@ -104,7 +105,7 @@ impl Judging {
     }
 
     /// Judges the first publish that waits in the pipeline.
-    pub(super) fn judge(&mut self, examined: ExaminedPublish, pipeline: &mut Pipeline, known: &Known<'_>) {
+    pub(super) fn judge(&mut self, examined: ExaminedPublish, pipeline: &mut Pipeline, known: &mut Known<'_>) {
         let Some(publish) = pipeline.to_judge().next() else {
             return;
         };
@@ -122,10 +123,10 @@ impl Judging {
     }
 
     /// New messages begin at `begin`.
-    fn verdict(&mut self, publish: &Publish, examined: Vec<Examined>, begin: Seq, known: &Known<'_>) -> Verdict {
+    fn verdict(&mut self, publish: &Publish, examined: Vec<Examined>, begin: Seq, known: &mut Known<'_>) -> Verdict {
         let settings = known.state.settings();
         let (mut keys, mut new) = (Vec::with_capacity(examined.len()), BTreeMap::new());
-        let (mut next, mut first) = (begin, None);
+        let (mut next, mut first, mut bytes) = (begin, None, 0);
         let (mut counts, mut is_checked) = (self.counts, true);
         for (message, examined) in publish.messages.iter().zip(examined) {
             let body = (message.body.len(), message.crc32c);
@@ -136,6 +137,16 @@ impl Judging {
             first.get_or_insert(holder.map_or(next, |holder| holder.seq));
             is_checked &= examined.keys.dedup.is_some();
             let Some(holder) = holder else {
+                if settings
+                    .max_defer()
+                    .is_some_and(|max| u128::from(message.defer_ms) > max.as_millis())
+                {
+                    return Verdict::only(Err(PublishError::DeferTooLong));
+                }
+                if known.room_bytes == 0 {
+                    return Verdict::only(Err(PublishError::TopicFull));
+                }
+                bytes += (message.body.len() + MESSAGE_ROW_BYTES) as u64;
                 counts.without_key += u64::from(settings.misses_a_key(&examined.keys));
                 new.extend(examined.keys.dedup.clone().map(|key| (key, Holder { seq: next, body })));
                 keys.push(Some(examined.keys));
@@ -154,6 +165,7 @@ impl Judging {
         }
         let duplicates = u32::try_from(counts.duplicates - self.counts.duplicates).unwrap_or(u32::MAX);
         self.counts = counts;
+        known.room_bytes = known.room_bytes.saturating_sub(bytes);
         self.remember(new);
         let checked = |first| Receipt::Checked {
             id: known.id(first),
@@ -178,6 +190,8 @@ pub(super) struct Known<'a> {
     pub(super) ids: &'a MessageIds,
     /// Of the kept log, now.
     pub(super) age: std::time::Duration,
+    /// What is left of `max_bytes`. The publish that uses it up may have more.
+    pub(super) room_bytes: u64,
 }
 
 impl Known<'_> {

@@ -21,7 +21,8 @@ use super::reader::{Found, Reader, ReaderDone, ReaderJob};
 use super::releasing::Releasing;
 use super::served_channel::{ConsumerId, Recipient};
 use super::served_topic::ServedTopic;
-use crate::leases::OrphanedLeases;
+use super::settlements::Settlements;
+use crate::leases::{LeaseOutcome, OrphanedLeases};
 use crate::publish::PublishError;
 use crate::topic_context::{Replicas, TopicContext};
 use crate::topic_input::{ClientRequest, ClientState, LocalConsumer};
@@ -99,6 +100,7 @@ pub(crate) struct TopicLeader {
     releasing: Releasing,
     pub(super) judging: Judging,
     pub(super) operations: Operations,
+    pub(super) settlements: Settlements,
     /// Consumers whose channel is being created.
     pub(super) attaching: BTreeMap<ChannelName, Vec<Attaching>>,
     pub(super) orphans: Vec<Orphans>,
@@ -110,7 +112,7 @@ pub(crate) struct TopicLeader {
     pub(super) stepped_at: Monotonic,
     clocks_compared_at: Monotonic,
     pub(super) outputs: Vec<LeaderOutput>,
-    /// Channels that stopped at their burst bound and go on at the next step.
+    /// Channels that have a rate, or stopped at their burst bound, and go on at the next step.
     pub(super) unfinished_bursts: BTreeSet<ChannelIncarnation>,
     /// More messages are due than one step releases.
     pub(super) has_more_due: bool,
@@ -148,6 +150,7 @@ impl TopicLeader {
             releasing: Releasing::default(),
             judging: Judging::default(),
             operations: Operations::default(),
+            settlements: Settlements::default(),
             attaching: BTreeMap::new(),
             orphans: Vec::new(),
             is_confirmed: true,
@@ -180,7 +183,18 @@ impl TopicLeader {
     /// nodes still have theirs.
     pub(crate) fn hand_over(mut self, now: Monotonic) -> (TopicContext, ClientState, Vec<LeaderOutput>) {
         self.context.next.proposal = self.pipeline.next_ticket();
-        let (publishes, events) = self.pipeline.hand_over(self.topic.term, self.topic.clock(now));
+        let (publishes, mut events) = self.pipeline.hand_over(self.topic.term, self.topic.clock(now));
+        for event in &mut events {
+            let schedule = self
+                .topic
+                .state
+                .channel(event.token.channel)
+                .and_then(|channel| channel.rules().retry);
+            // Its delay is decided, and the next leader must not replace it.
+            if let (LeaseOutcome::Requeued { delay_ms }, Some(_)) = (event.outcome, schedule) {
+                event.outcome = LeaseOutcome::Delayed { delay_ms };
+            }
+        }
         let mut clients = ClientState {
             publishes,
             events,
@@ -191,6 +205,9 @@ impl TopicLeader {
             clients
                 .held
                 .extend(local.map(|(seq, held)| (held.consumer.subscription, held.token(channel, *seq))));
+            clients
+                .orphans
+                .extend(Some(served.polled.table.disconnect()).filter(|leases| !leases.is_empty()));
             for (id, consumer) in served.consumers.into_iter() {
                 let (ready, unwritten_bytes) = (consumer.ready(), consumer.unwritten_bytes());
                 if let Recipient::Connection(deliveries) = consumer.recipient {
@@ -212,7 +229,9 @@ impl TopicLeader {
                 clients.consumers.push(consumer);
             }
         }
-        clients.orphans = self.orphans.into_iter().map(|orphans| orphans.leases).collect();
+        clients
+            .orphans
+            .extend(self.orphans.into_iter().map(|orphans| orphans.leases));
         (self.context, clients, self.outputs)
     }
 
@@ -399,13 +418,14 @@ impl TopicLeader {
         self.stepped_at = now;
         self.expire_nodes(now);
         self.expire_orphans(now);
+        self.step_settlements(now);
         self.release_due(now);
         self.compare_clocks(now);
         if self.budget_recheck_at.take_if(|at| *at <= now).is_some() {
             self.unfinished_bursts.append(&mut self.held_back);
         }
         for channel in std::mem::take(&mut self.unfinished_bursts) {
-            self.dispatch(channel);
+            self.deliver(channel);
         }
         self.retain(now);
         self.releasing.step(&self.topic, &mut self.pipeline, now);
@@ -463,6 +483,7 @@ impl TopicLeader {
             nodes,
             claims,
             confirmation,
+            self.settlements.deadlines.first(),
             self.budget_recheck_at,
             self.compares_clocks_at(),
             self.retaining.next_look(),

@@ -59,11 +59,19 @@ impl LogSizes {
                 sizes.add(index, first, LogBytes { all, messages: 0 });
             }
             first = first.max(point.next_seq);
-            let (all, messages) = (INDEX_POINT_BYTES, INDEX_POINT_BYTES);
-            sizes.add(point.index, first, LogBytes { all, messages });
+            let behind = state
+                .index_point_after(point.next_seq)
+                .and_then(|next| state.bytes_from(next));
+            let all = state
+                .bytes_from(point)
+                .map_or(INDEX_POINT_BYTES, |bytes| bytes.saturating_sub(behind.unwrap_or(0)));
+            sizes.add(point.index, first, LogBytes { all, messages: all });
         }
         for (index, all) in again {
             sizes.add(index, state.next_seq(), LogBytes { all, messages: 0 });
+        }
+        if let Some((index, _)) = state.applied() {
+            sizes.add(index.next(), state.next_seq(), LogBytes::default());
         }
         sizes
     }

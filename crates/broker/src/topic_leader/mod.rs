@@ -10,7 +10,7 @@
 //! - [`judging`]: which messages are new, by the keys that [`examining`] finds and looks up;
 //! - [`applying`]: the effects of applied batches; [`channel_bootstrap`]: which channels a topic has before its first
 //!   message;
-//! - [`consumers`]: subscribing, lease events, disconnecting;
+//! - [`consumers`]: subscribing, lease events, disconnecting; [`settling`]: the same over HTTP;
 //! - [`channels`], each a [`served_channel`]: which message is the next, and which consumer gets it; [`delivering`]:
 //!   how it gets there; [`published_deferrals`]: which messages are not due; [`schedule`]: which channels have work;
 //! - [`associations`] with the other nodes; [`claims`]: what consumers hold when a leadership begins, or a link is
@@ -55,6 +55,8 @@ mod schedule;
 mod served_channel;
 mod served_topic;
 mod sessions;
+mod settlements;
+mod settling;
 mod spared;
 mod statistics;
 mod window;

@@ -118,7 +118,7 @@ impl Retaining {
     }
 
     pub(super) fn new(state: &TopicState, limits: &LeaderLimits) -> Self {
-        let bytes_min = limits.retain_bytes_min;
+        let bytes_min = bytes_min(state, limits);
         Self {
             sizes: LogSizes::new(state, (bytes_min / 32).max(1)),
             bytes_min,
@@ -129,6 +129,13 @@ impl Retaining {
             run: None,
             superfluous: None,
             has_failed: false,
+        }
+    }
+
+    /// Begins anew if a change of `max_bytes` needs other bounds.
+    pub(super) fn follow_settings(&mut self, state: &TopicState, limits: &LeaderLimits) {
+        if self.run.is_none() && self.bytes_min != bytes_min(state, limits) {
+            *self = Self::new(state, limits);
         }
     }
 
@@ -176,7 +183,13 @@ impl Retaining {
                 let without_backlog = backlog_begin(state)
                     .map(|begin| begin.max(from))
                     .filter(|end| *end < newest);
-                let mut ends = without_backlog.into_iter().chain([newest]);
+                // A topic that is filling up cannot wait for its newest part to grow old.
+                let is_filling = state
+                    .settings()
+                    .max_bytes()
+                    .is_some_and(|max| state.needed_bytes() >= max / 2);
+                let whole = is_filling.then(|| state.retainable_end());
+                let mut ends = without_backlog.into_iter().chain([newest]).chain(whole);
                 ends.find_map(|end| self.worth_writing(end, 0, state))
             }
         };
@@ -220,6 +233,13 @@ impl Retaining {
             .is_mostly_finished(original, again)
             .then_some((range, wanted, old_log.bytes))
     }
+}
+
+/// How long a log must be for a run. One old message must not keep a topic at its `max_bytes`.
+fn bytes_min(state: &TopicState, limits: &LeaderLimits) -> u64 {
+    limits
+        .retain_bytes_min
+        .min(state.settings().max_bytes().unwrap_or(u64::MAX) / 4)
 }
 
 /// The first message after everything that the slowest channel has finished.

@@ -241,6 +241,16 @@ impl Pipeline {
         self.admitted_end
     }
 
+    /// Bytes of the publishes that are admitted to be stored, and not applied.
+    pub(super) fn admitted_bytes(&self) -> u64 {
+        let proposed = self.under_way.iter().flat_map(|proposed| &proposed.content.requests);
+        let bytes = proposed.chain(&self.requests).map(|request| match request {
+            Request::Publish { bytes, .. } if request.message_count() > 0 => *bytes as u64,
+            _ => 0,
+        });
+        bytes.sum()
+    }
+
     /// Gives back the publishes that wait. None of them is in the log, or will be.
     pub(super) fn take_publishes(&mut self) -> Vec<Publish> {
         // What is proposed again after a refusal has lower numbers, and is taken then.
@@ -488,7 +498,11 @@ impl Pipeline {
                 Request::Command { event, .. } => (
                     if matches!(
                         event,
-                        Event::Retain { .. } | Event::Redrive { .. } | Event::Finish { .. }
+                        Event::Retain { .. }
+                            | Event::Redrive { .. }
+                            | Event::Finish { .. }
+                            | Event::Withdraw { .. }
+                            | Event::RetryNow { .. }
                     ) {
                         event.encoded_len()
                     } else {

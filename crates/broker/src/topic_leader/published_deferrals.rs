@@ -21,7 +21,7 @@ pub(super) struct PublishedDeferrals {
     waiting: SeqSet,
     by_due: BTreeSet<(LogTime, Seq)>,
     /// The last ones that became due, in that order.
-    recent: VecDeque<Seq>,
+    recent: VecDeque<(LogTime, Seq)>,
     /// How many had become due before those.
     before: u64,
 }
@@ -60,9 +60,9 @@ impl PublishedDeferrals {
             if self.next_due().is_none_or(|due| due > clock) {
                 return count > 0;
             }
-            if let Some((_, seq)) = self.by_due.pop_first() {
+            if let Some((due, seq)) = self.by_due.pop_first() {
                 self.waiting.remove(seq);
-                self.recent.push_back(seq);
+                self.recent.push_back((due, seq));
             }
             if self.recent.len() > RECENT_MAX {
                 self.recent.pop_front();
@@ -70,6 +70,11 @@ impl PublishedDeferrals {
             }
         }
         count_max > 0
+    }
+
+    /// When a message became due, if it is among the last ones.
+    pub(super) fn became_due(&self, seq: Seq) -> Option<LogTime> {
+        self.recent.iter().rfind(|(_, of)| *of == seq).map(|(due, _)| *due)
     }
 
     /// How many have become due so far.
@@ -80,7 +85,7 @@ impl PublishedDeferrals {
     /// Those that became due when `count` others had; `None` if that is too long ago.
     pub(super) fn due_since(&self, count: u64) -> Option<impl Iterator<Item = Seq> + '_> {
         let place = usize::try_from(count.checked_sub(self.before)?).ok()?;
-        Some(self.recent.iter().skip(place).copied())
+        Some(self.recent.iter().skip(place).map(|(_, seq)| *seq))
     }
 
     /// Forgets messages that no channel needs any more, if they have become many. They would be kept until they are

@@ -23,9 +23,11 @@ impl TopicLeader {
         let Some(publish) = self.place_in_session(publish) else {
             return;
         };
-        let has_keys = self.topic.state.settings().has_key_rule() || publish.given.has_parameter();
+        let settings = self.topic.state.settings();
+        let has_limits = settings.max_bytes().is_some() || settings.max_defer().is_some();
+        let needs_verdict = has_limits || settings.has_key_rule() || publish.given.has_parameter();
         match self.publish_refusal(&publish) {
-            None if has_keys => self.pipeline.publish_unjudged(publish),
+            None if needs_verdict => self.pipeline.publish_unjudged(publish),
             None => self.pipeline.publish(publish),
             Some(why @ (PublishError::DiskFull | PublishError::TooManyDeferred)) => {
                 self.answer_publish(publish.answer, Err(why))
@@ -55,13 +57,18 @@ impl TopicLeader {
         };
         let (state, clock) = (&self.topic.state, self.topic.clock(self.stepped_at));
         let age = state.kept().map(|kept| kept.age_at(clock)).unwrap_or_default();
-        let known = Known {
+        let room = |max: u64| {
+            max.saturating_sub(state.needed_bytes())
+                .saturating_sub(self.pipeline.admitted_bytes())
+        };
+        let mut known = Known {
             state,
             ids: &self.context.ids,
             age,
+            room_bytes: state.settings().max_bytes().map_or(u64::MAX, room),
         };
         for examined in examined {
-            self.judging.judge(examined, &mut self.pipeline, &known);
+            self.judging.judge(examined, &mut self.pipeline, &mut known);
         }
         ControlFlow::Continue(())
     }

@@ -2,13 +2,14 @@
 
 use nsquorum_environment::Monotonic;
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Event, Seq, SessionId};
+use nsquorum_topic::{Seq, SessionId};
 
 use super::batch_content::{EventsMark, Mark, Stored};
 use super::leader::{LeaderOutput, TopicLeader};
 use super::operations::{Asker, Leader};
 use super::served_channel::ConsumerId;
 use crate::operation::Operation;
+use crate::refusals::unavailable;
 use crate::wire::{Asked, FromLeader, Question, Reply};
 
 impl TopicLeader {
@@ -47,13 +48,15 @@ impl TopicLeader {
         names
     }
 
-    /// Takes an administrator's request. Its node has seen that all nodes know the feature level that it needs.
+    /// Takes a request. Its node has seen that all nodes know the feature level that it needs.
     pub(super) fn operate(&mut self, operation: Operation, asker: Asker, now: Monotonic) {
-        let level = &mut self.context.feature_level;
-        if operation.has_id() {
-            *level = Event::REQUESTS_LEVEL.max(*level);
-        } else if matches!(&operation, Operation::Change(change, _) if !change.is_of_nsqd()) {
-            *level = Event::SETTINGS_LEVEL.max(*level);
+        self.context.feature_level = self.context.feature_level.max(operation.feature_level());
+        if let Operation::Consume(channel, said) = operation {
+            if let Some(asker) = self.settlements.add(channel, said, asker) {
+                self.operations
+                    .answer(asker, Err(unavailable("too many requests wait for this topic")));
+            }
+            return;
         }
         self.operations
             .add(operation, asker, self.context.settings.session.node, now);
@@ -92,6 +95,7 @@ impl TopicLeader {
                 Stored::Events(mark) => {
                     self.send_to_incarnation(mark.proxy, FromLeader::EventsStored { last: mark.last })
                 }
+                Stored::Settled(number) => self.settlements.stored(number),
                 Stored::Flush => self.is_flushed = true,
             }
         }

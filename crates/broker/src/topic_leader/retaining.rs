@@ -19,6 +19,8 @@ impl TopicLeader {
         if self.context.feature_level < Event::RETAIN_LEVEL || self.context.space == SpaceState::RefuseAll {
             return self.retaining.put_off(now);
         }
+        self.retaining
+            .follow_settings(&topic.state, &self.context.settings.limits);
         if self.retaining.next_look().is_some_and(|at| at <= now) {
             self.retaining.look(&topic.state, &self.context.node_runs, now);
         }

@@ -78,7 +78,7 @@ impl TopicLeader {
                 late_finish_count: channel.late_finishes().count,
                 deliveries: served.consumers.deliveries(),
                 paused: channel.is_paused(),
-                consumer_count: served.consumers.len() as u64,
+                consumer_count: (served.consumers.len() + served.polled.holder_count()) as u64,
                 clients: served
                     .consumers
                     .iter()

@@ -37,6 +37,7 @@ impl Framed<FromLeader> {
                     token: Some(token_to_wire(&delivery.token)),
                     published_at: delivery.published_at.get(),
                     crc32c: delivery.crc32c,
+                    forbids_prefetch: !delivery.allows_prefetch,
                     attempts_max: delivery.attempts_max.map(|max| max.get().into()),
                 });
                 return frame(self.header, content, std::iter::once(&delivery.body));
@@ -75,7 +76,7 @@ impl FromLeader {
                     attempts_max: deliver
                         .attempts_max
                         .map(|max| Attempts::new(max.try_into().unwrap_or(u16::MAX))),
-                    allows_prefetch: false,
+                    allows_prefetch: !deliver.forbids_prefetch,
                 },
             },
             Content::Emptied(messages::Subscription { subscription }) => Self::Emptied {

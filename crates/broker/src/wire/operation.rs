@@ -1,9 +1,12 @@
 //! Administrators' requests and their answers.
 
+use std::time::Duration;
+
 use nsquorum_api::{
-    Bound, ChangeOptions, Death, Effect, Error, ErrorCode, Id, MESSAGES_MAX, Message, MessageState, Peek, Position,
-    Read, Selection, SettingValues, Timestamp, TopicChange, TopicSettings,
+    Bound, ChangeOptions, Death, Effect, Error, ErrorCode, FailureReason, Id, MESSAGES_MAX, Message, MessageState,
+    Peek, Position, Read, Selection, SettingValues, Timestamp, TopicChange, TopicSettings,
 };
+use nsquorum_ids::GroupId;
 
 use super::WireError;
 use super::messages::change::Kind;
@@ -11,12 +14,24 @@ use super::messages::position::Place;
 use super::messages::question::Asked;
 use super::messages::reply::Reply;
 use super::messages::{self, Nothing};
-use super::parts::channel_name;
-use crate::operation::{Answer, Operation, OperationResult};
+use super::parts::{channel_name, event_from_wire, event_to_wire};
+use crate::leases::{LeaseEvent, LeaseOutcome, LeaseStep, Settlement};
+use crate::operation::{Answer, Consumption, Operation, OperationResult};
 
 pub(super) fn operation_to_wire(operation: &Operation) -> Asked {
     match operation {
         Operation::Barrier => Asked::Barrier(Nothing {}),
+        Operation::Consume(channel, Consumption::Settle(items)) => Asked::Settle(messages::Settle {
+            channel: channel.to_string(),
+            items: items.iter().map(settlement_to_wire).collect(),
+        }),
+        Operation::Consume(channel, Consumption::NoteFailure(id, reason)) => {
+            Asked::NoteFailure(messages::NoteFailure {
+                channel: channel.to_string(),
+                id: id.0,
+                reason: reason.clone(),
+            })
+        }
         Operation::Read(Read::Settings) => Asked::Settings(Nothing {}),
         Operation::Read(Read::Messages(peek)) => Asked::Peek(messages::Peek {
             channel: peek.channel.as_ref().map(ToString::to_string),
@@ -37,10 +52,59 @@ pub(super) fn operation_to_wire(operation: &Operation) -> Asked {
     }
 }
 
+fn settlement_to_wire(item: &Settlement) -> messages::Settlement {
+    let (outcome, lease, lease_max) = match item.step {
+        LeaseStep::Begin { lease, lease_max } => (LeaseOutcome::Returned, Some(lease), Some(lease_max)),
+        LeaseStep::Extend(lease) => (LeaseOutcome::Returned, Some(lease), None),
+        LeaseStep::End(outcome) => (outcome, None, None),
+    };
+    let [lease_ms, lease_max_ms] = [lease, lease_max].map(|time| Some(time?.as_millis() as u64));
+    messages::Settlement {
+        group: item.group.get(),
+        event: Some(event_to_wire(&LeaseEvent {
+            token: item.token,
+            outcome,
+        })),
+        lease_ms,
+        lease_max_ms,
+        reason: item.reason.clone(),
+    }
+}
+
+pub(super) fn settle_from_wire(settle: messages::Settle) -> Result<Operation, WireError> {
+    let items = settle.items.into_iter().map(|item| {
+        let LeaseEvent { token, outcome } = event_from_wire(item.event.ok_or(WireError::Missing("event"))?)?;
+        let step = match [item.lease_ms, item.lease_max_ms].map(|ms| ms.map(Duration::from_millis)) {
+            [Some(lease), Some(lease_max)] => LeaseStep::Begin { lease, lease_max },
+            [Some(lease), None] => LeaseStep::Extend(lease),
+            [None, _] => LeaseStep::End(outcome),
+        };
+        Ok(Settlement {
+            group: GroupId::new(item.group),
+            token,
+            step,
+            reason: item.reason,
+        })
+    });
+    let items = items.collect::<Result<_, WireError>>()?;
+    Ok(Operation::Consume(
+        channel_name(&settle.channel)?,
+        Consumption::Settle(items),
+    ))
+}
+
 fn kind_to_wire(change: TopicChange) -> Kind {
-    let selected = |(id, count): (Option<Id>, _)| messages::Selection {
-        id: id.map(|id| id.0),
-        count,
+    let selected = |selection: Selection| {
+        let (id, count) = selection.id_and_count();
+        let ids = match selection {
+            Selection::Among(ids) => ids.iter().map(|id| id.0).collect(),
+            _ => Vec::new(),
+        };
+        messages::Selection {
+            id: id.map(|id| id.0),
+            count,
+            ids,
+        }
     };
     match change {
         TopicChange::CreateChannel(_) => Kind::Create(Nothing {}),
@@ -54,19 +118,28 @@ fn kind_to_wire(change: TopicChange) -> Kind {
             let settings = values_to_wire(settings.into_iter().map(|(name, value)| (name, Some(value))));
             Kind::Configure(messages::Configure { settings, force })
         }
-        TopicChange::Seek { to, may_drop, .. } => Kind::Seek(messages::Seek {
+        TopicChange::Seek {
+            to,
+            may_drop,
+            with_withdrawn,
+            ..
+        } => Kind::Seek(messages::Seek {
             to: Some(position_to_wire(to)),
             may_drop,
+            with_withdrawn,
         }),
         TopicChange::Finish(_, id) => Kind::Finish(id.0),
-        TopicChange::Redrive(_, selection) => Kind::Redrive(selected(selection.id_and_count())),
-        TopicChange::Discard(_, selection) => Kind::Discard(selected(selection.id_and_count())),
+        TopicChange::Retry(_, id) => Kind::Retry(selected(id.map_or(Selection::All, Selection::One))),
+        TopicChange::Redrive(_, selection) => Kind::Redrive(selected(selection)),
+        TopicChange::Discard(_, selection) => Kind::Discard(selected(selection)),
     }
 }
 
 pub(super) fn change_from_wire(wire: messages::Change) -> Result<Operation, WireError> {
-    let selection =
-        |of: messages::Selection| Selection::of(of.id.map(Id), of.count).map_err(|_| WireError::Value("selection"));
+    let selection = |of: messages::Selection| match of.ids.is_empty() {
+        true => Selection::of(of.id.map(Id), of.count).map_err(|_| WireError::Value("selection")),
+        false => Ok(Selection::Among(of.ids.into_iter().map(Id).collect())),
+    };
     let channel = wire.channel.as_deref().map(channel_name).transpose()?;
     let change = match (wire.kind.ok_or(WireError::Missing("change"))?, channel) {
         (Kind::Pause(true), channel) => channel.map_or(TopicChange::PauseTopic, TopicChange::PauseChannel),
@@ -92,7 +165,9 @@ pub(super) fn change_from_wire(wire: messages::Change) -> Result<Operation, Wire
             channel,
             to: position_from_wire(seek.to),
             may_drop: seek.may_drop,
+            with_withdrawn: seek.with_withdrawn,
         },
+        (Kind::Retry(selected), Some(channel)) => TopicChange::Retry(channel, selected.id.map(Id)),
         (Kind::Finish(id), Some(channel)) => TopicChange::Finish(channel, Id(id)),
         (Kind::Redrive(selected), Some(channel)) => TopicChange::Redrive(channel, selection(selected)?),
         (Kind::Discard(selected), Some(channel)) => TopicChange::Discard(channel, selection(selected)?),
@@ -119,6 +194,7 @@ pub(super) fn peek_from_wire(peek: messages::Peek) -> Result<Peek, WireError> {
 
 pub(super) fn result_to_wire(result: OperationResult) -> Reply {
     match result {
+        Ok(Answer::Settled(done)) => Reply::Settled(messages::Settled { done }),
         Ok(Answer::Barrier) => Reply::Barrier(Nothing {}),
         Ok(Answer::Settings(settings)) => Reply::Settings(settings_to_wire(settings)),
         Ok(Answer::Messages(found)) => Reply::Messages(messages::PeekedMessages {
@@ -129,6 +205,7 @@ pub(super) fn result_to_wire(result: OperationResult) -> Reply {
             first_id: effect.first_id.map(|id| id.0),
             last_id: effect.last_id.map(|id| id.0),
             dropped: effect.dropped,
+            withdrawn: effect.withdrawn,
             kept: effect.kept,
             keys: effect.keys,
             consumers: effect.consumers,
@@ -149,6 +226,7 @@ pub(super) fn result_to_wire(result: OperationResult) -> Reply {
 
 pub(super) fn result_from_wire(reply: Reply) -> Result<OperationResult, WireError> {
     Ok(match reply {
+        Reply::Settled(settled) => Ok(Answer::Settled(settled.done)),
         Reply::Barrier(_) => Ok(Answer::Barrier),
         Reply::Settings(settings) => Ok(Answer::Settings(settings_from_wire(settings))),
         Reply::Messages(found) => Ok(Answer::Messages(
@@ -163,6 +241,7 @@ pub(super) fn result_from_wire(reply: Reply) -> Result<OperationResult, WireErro
             first_id: effect.first_id.map(Id),
             last_id: effect.last_id.map(Id),
             dropped: effect.dropped,
+            withdrawn: effect.withdrawn,
             kept: effect.kept,
             keys: effect.keys,
             consumers: effect.consumers,
@@ -265,6 +344,10 @@ fn settings_from_wire(all: messages::TopicSettings) -> TopicSettings {
 fn message_to_wire(message: Message) -> messages::PeekedMessage {
     messages::PeekedMessage {
         id: message.id.0,
+        due: message.due.map(|due| due.0),
+        failure_time: message.failure.as_ref().map_or(0, |failure| failure.time.0),
+        failure: message.failure.map(|failure| failure.reason),
+        withdrawn: message.withdrawn,
         timestamp: message.timestamp.0,
         dedup_key: message.dedup_key,
         order_key: message.order_key,
@@ -284,6 +367,12 @@ fn message_to_wire(message: Message) -> messages::PeekedMessage {
 fn message_from_wire(message: messages::PeekedMessage) -> Result<Message, WireError> {
     Ok(Message {
         id: Id(message.id),
+        due: message.due.map(Timestamp),
+        failure: message.failure.map(|reason| FailureReason {
+            reason,
+            time: Timestamp(message.failure_time),
+        }),
+        withdrawn: message.withdrawn,
         timestamp: Timestamp(message.timestamp),
         dedup_key: message.dedup_key,
         order_key: message.order_key,

@@ -56,6 +56,8 @@ pub(super) const fn event_to_wire(event: &LeaseEvent) -> messages::LeaseEvent {
     let (outcome, delay_ms) = match event.outcome {
         LeaseOutcome::Finished => (messages::Outcome::Finished, 0),
         LeaseOutcome::Requeued { delay_ms } => (messages::Outcome::Requeued, delay_ms),
+        LeaseOutcome::Delayed { delay_ms } => (messages::Outcome::Delayed, delay_ms),
+        LeaseOutcome::Buried => (messages::Outcome::Buried, 0),
         LeaseOutcome::TimedOut => (messages::Outcome::TimedOut, 0),
         LeaseOutcome::Disconnected => (messages::Outcome::Disconnected, 0),
         LeaseOutcome::Returned => (messages::Outcome::Returned, 0),
@@ -73,6 +75,10 @@ pub(super) fn event_from_wire(event: messages::LeaseEvent) -> Result<LeaseEvent,
         Ok(messages::Outcome::Requeued) => LeaseOutcome::Requeued {
             delay_ms: event.delay_ms,
         },
+        Ok(messages::Outcome::Delayed) => LeaseOutcome::Delayed {
+            delay_ms: event.delay_ms,
+        },
+        Ok(messages::Outcome::Buried) => LeaseOutcome::Buried,
         Ok(messages::Outcome::TimedOut) => LeaseOutcome::TimedOut,
         Ok(messages::Outcome::Disconnected) => LeaseOutcome::Disconnected,
         Ok(messages::Outcome::Returned) => LeaseOutcome::Returned,
@@ -128,6 +134,7 @@ pub(super) fn client_to_wire(client: &ClientDescription) -> messages::Client {
         sample_rate: client.sample_rate.into(),
         topology_zone: client.topology_zone.clone(),
         topology_region: client.topology_region.clone(),
+        is_poll: client.is_poll,
     }
 }
 
@@ -142,11 +149,14 @@ pub(super) fn client_from_wire(client: Option<messages::Client>) -> Result<Arc<C
         sample_rate: u8::try_from(client.sample_rate).map_err(|_| WireError::Value("sample rate"))?,
         topology_zone: client.topology_zone,
         topology_region: client.topology_region,
+        is_poll: client.is_poll,
     }))
 }
 
 /// Errors that carry nothing, and how they travel.
-const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 18] = [
+const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 20] = [
+    (PublishError::TopicFull, messages::PublishResult::TopicFull),
+    (PublishError::DeferTooLong, messages::PublishResult::DeferTooLong),
     (PublishError::TopicDeleted, messages::PublishResult::TopicDeleted),
     (PublishError::DiskFull, messages::PublishResult::DiskFull),
     (PublishError::TooManyDeferred, messages::PublishResult::TooManyDeferred),

@@ -1,7 +1,7 @@
 //! Frames from a proxy to the leader.
 
 use bytes::Bytes;
-use nsquorum_api::Read;
+use nsquorum_api::{Id, Read};
 use nsquorum_links::Frame;
 use nsquorum_protocol::GivenKeys;
 use nsquorum_topic::{ChannelIncarnation, LogTime, NewMessage, Seq};
@@ -9,13 +9,13 @@ use nsquorum_topic::{ChannelIncarnation, LogTime, NewMessage, Seq};
 use super::head::frame;
 use super::messages::head::Content;
 use super::messages::{self, question};
-use super::operation::{change_from_wire, operation_to_wire, peek_from_wire};
+use super::operation::{change_from_wire, operation_to_wire, peek_from_wire, settle_from_wire};
 use super::parts::{
     channel_name, event_from_wire, event_to_wire, options_from_wire, options_to_wire, split_body, token_from_wire,
     token_to_wire,
 };
 use super::{Asked, Claim, Framed, PublishFrame, Question, Subscriber, ToLeader, WireError, earlier};
-use crate::operation::Operation;
+use crate::operation::{Consumption, Operation};
 use crate::subscription::SubscriptionId;
 
 impl Framed<ToLeader> {
@@ -210,6 +210,11 @@ fn question_to_wire(question: &Question) -> messages::Question {
 fn question_from_wire(question: messages::Question) -> Result<Question, WireError> {
     let asked = match question.asked.ok_or(WireError::Missing("question"))? {
         question::Asked::Change(change) => Asked::Operation(change_from_wire(change)?),
+        question::Asked::Settle(settle) => Asked::Operation(settle_from_wire(settle)?),
+        question::Asked::NoteFailure(note) => Asked::Operation(Operation::Consume(
+            channel_name(&note.channel)?,
+            Consumption::NoteFailure(Id(note.id), note.reason),
+        )),
         question::Asked::Settings(_) => Asked::Operation(Operation::Read(Read::Settings)),
         question::Asked::Peek(peek) => Asked::Operation(Operation::Read(Read::Messages(peek_from_wire(peek)?))),
         question::Asked::Barrier(_) => Asked::Operation(Operation::Barrier),

@@ -23,6 +23,7 @@ pub(super) fn sign_in(context: &Context<'_>) -> View {
 pub(crate) fn refused(failure: &Failure, may_sign_in: bool) -> View {
     let is_refusal = is_refusal(failure);
     let name = match failure.code {
+        ErrorCode::Recovering => "This node takes no publishes and delivers nothing",
         ErrorCode::AuditOff => "There is no audit trail",
         code if code.status() == 404 => "Not found",
         _ if is_refusal => "Your role may not see this",

@@ -91,6 +91,13 @@ fn progress(context: &Context<'_>, channel: &Channel) -> Block {
     let finish = channel
         .last_finish
         .map(|time| text(context.moment(time)) + small(format!("{} ago", context.age(time))));
+    let retries = (channel.retrying > Some(0)).then(|| {
+        let [topic, name] = [("topic", channel.topic.as_str()), ("channel", &channel.channel)];
+        link(href("topic", &[topic, name, ("tab", "scheduled")]), text("Due times")).class("btn flat accent")
+            + context
+                .action("Retry now…", Kind::Retry, &[topic, name])
+                .class("flat accent")
+    });
     let facts = vec![
         ("Oldest message", oldest.unwrap_or_else(none)),
         ("Last finish", finish.unwrap_or_else(|| dim("none seen"))),
@@ -98,7 +105,9 @@ fn progress(context: &Context<'_>, channel: &Channel) -> Block {
             "Last consumer",
             channel.last_consumer.as_ref().map_or_else(|| dim("none seen"), text),
         ),
+        ("Retrying", count(channel.retrying) + retries),
         ("Parked", count(channel.parked)),
+        ("Withdrawn", count(channel.withdrawn)),
         ("In sync", parts::in_sync(channel.in_sync, channel.replicas)),
     ];
     let audit = parts::more(channel_href("audit", &channel.topic, &channel.channel), "Audit");

@@ -35,7 +35,7 @@ pub(super) fn state(context: &Context<'_>, channel: &Channel) -> Line {
         State::Behind => tag("accent", "Behind"),
         State::KeepsUp => dim("Keeps up"),
     };
-    state + as_of(context, channel.current, channel.measured_at)
+    state + channel.limited.then(|| small("at its limit")) + as_of(context, channel.current, channel.measured_at)
 }
 
 const fn is_late(channel: &Channel) -> bool {

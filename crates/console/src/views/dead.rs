@@ -1,9 +1,11 @@
 //! Dead letters, and the messages that are parked behind them.
 
+use std::collections::BTreeMap;
+
 use futures_util::future::{OptionFuture, join, join3};
 use nsquorum_api::v1::{
     ActionKind as Kind, Channel, Failure, GetAudit, GetChannel, GetChannels, GetMessage, GetMessages, MessageDetail,
-    Sort,
+    Messages, Sort,
 };
 use nsquorum_api::{Message, MessageState};
 use nsquorum_display::{counted, number, shell_word};
@@ -11,11 +13,14 @@ use nsquorum_display::{counted, number, shell_word};
 use super::parts::{self, channel_href, channel_name, count, message_id, row_class};
 use super::{audit, channels, message, messages};
 use crate::context::{Context, href};
+use crate::letters::{self, FILTER, cause};
 use crate::widgets::block::{Block, View};
 use crate::widgets::form::Field;
-use crate::widgets::inline::{Line, bold, code, dim, link, nav_link, small, tag, text, wrapped};
+use crate::widgets::inline::{Line, bold, code, dim, link, nav_link, pick, small, tag, text, wrapped};
 use crate::widgets::table::Table;
 
+const LETTERS_SHOWN: usize = 50;
+const REASONS_SHOWN: usize = 8;
 const PARKED_SHOWN: u64 = 5;
 const AUDIT_RECORDS_SHOWN: u64 = 5;
 
@@ -68,12 +73,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         channel: Some(name.to_owned()),
         ..GetMessages::default()
     };
-    let letters = context.get(GetMessages {
-        state: Some(MessageState::Dead),
-        from: query.get("from"),
-        matching: query.get("match"),
-        ..of_channel.clone()
-    });
+    let letters = letters::find(query, context.source);
     let detail = context.get(GetChannel {
         topic: topic.to_owned(),
         channel: name.to_owned(),
@@ -85,7 +85,12 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         before: None,
     });
     let (letters, detail, trail) = join3(letters, detail, trail).await;
-    let (letters, channel) = (letters?, detail?.channel);
+    let (mut letters, channel) = (letters?, detail?.channel);
+    let reasons = reasons(context, &letters);
+    letters.messages.retain(|letter| letters::is_chosen(query, letter));
+    let actions = selection_actions(context, letters.messages.len());
+    letters.next = letters.messages.get(LETTERS_SHOWN).map(|next| next.id).or(letters.next);
+    letters.messages.truncate(LETTERS_SHOWN);
     let wanted = letters
         .messages
         .iter()
@@ -99,7 +104,12 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     let mut list = vec![Block::Filter(vec![
         Field::hidden("topic", topic),
         Field::hidden("channel", name),
-        Field::text("match", "Contains", "Text, a key or /field=value", query.text("match")),
+        Field::text(
+            "match",
+            "Contains",
+            "Text, a key, a reason or /field=value",
+            query.text("match"),
+        ),
     ])];
     let rows = letters.messages.iter().map(|letter| {
         let is_open = open.is_some_and(|open| open.id == letter.id);
@@ -117,6 +127,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
             &command,
         ),
     });
+    list.extend(actions);
     list.push(messages::pager(context, &letters));
     let mut cards = vec![Block::Group("card open", list)];
     cards.extend(open.zip(whole).map(|(letter, whole)| match whole {
@@ -129,7 +140,10 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     );
     let all = small("last requests about this channel") + parts::more(channel_href("audit", topic, name), "All");
     let layout = if open.is_some() { "mail" } else { "" };
-    let blocks = vec![Block::Group(layout, cards), Block::Card("Audit", all, vec![trail])];
+    let blocks = reasons
+        .into_iter()
+        .chain([Block::Group(layout, cards), Block::Card("Audit", all, vec![trail])])
+        .collect();
 
     let discard = channel.dead.filter(|dead| *dead > 0).map(|dead| {
         let label = format!("Discard {}…", number(dead));
@@ -149,10 +163,63 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     })
 }
 
+/// The most frequent reasons, each a filter.
+fn reasons(context: &Context<'_>, letters: &Messages) -> Option<Block> {
+    let mut counts = BTreeMap::<&str, u64>::new();
+    letters
+        .messages
+        .iter()
+        .for_each(|letter| *counts.entry(letters::why(letter)).or_default() += 1);
+    let mut counts = Vec::from_iter(counts);
+    counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+    let choice = |why: &str, label: &str, count| {
+        nav_link(
+            context.query.with("why", why),
+            context.query.text("why") == why,
+            text(label).class("free") + bold(number(count)),
+        )
+        .class("reason")
+    };
+    let all = letters.messages.len() as u64;
+    let shown = counts
+        .iter()
+        .take(REASONS_SHOWN)
+        .map(|(why, count)| choice(&letters::digest(why), why, *count));
+    let rest = (counts.len() > REASONS_SHOWN).then(|| small(format!("and {} more", counts.len() - REASONS_SHOWN)));
+    let is_part = letters.next.is_some() || !context.query.text("from").is_empty();
+    let note = is_part.then(|| small(format!("of the next {} from this page on", number(all))));
+    let row = Block::Row("reasons row", choice("", "All", all) + shown.collect::<Line>() + rest);
+    (all > 0).then(|| Block::Card("Reasons", note.unwrap_or_default(), vec![row]))
+}
+
+/// For the ticked letters, and for the `fitting` ones of a filter.
+fn selection_actions(context: &Context<'_>, fitting: usize) -> Vec<Block> {
+    let query = &context.query;
+    let row = |pick, which: &str| {
+        let named = ["topic", "channel"]
+            .into_iter()
+            .chain(FILTER)
+            .map(|name| (name, query.text(name)));
+        let fields: Vec<_> = named.chain([("pick", pick)]).collect();
+        let action = |verb, kind| context.action(&format!("{verb} {which}…"), kind, &fields);
+        Block::Row(
+            "bar row",
+            action("Discard", Kind::Discard).class("bad") + action("Redrive", Kind::Redrive),
+        )
+    };
+    let is_filtered = !(query.text("match").is_empty() && query.text("why").is_empty());
+    let of_filter = is_filtered.then(|| row("filter", &format!("these {}", number(fitting as u64))));
+    [row("ticked", "selected")]
+        .into_iter()
+        .chain(of_filter)
+        .filter(|_| fitting > 0)
+        .collect()
+}
+
 fn lead(channel: &Channel) -> Line {
     let dead = channel
         .dead
-        .map(|dead| format!("{} used up all attempts.", counted(dead, "message")));
+        .map(|dead| format!("{} failed for good.", counted(dead, "message")));
     let parked = channel.parked.filter(|parked| *parked > 0).map(|parked| {
         text(format!(
             "Parked behind them, in order: {}. All other keys go on.",
@@ -212,11 +279,15 @@ fn letter_rows(context: &Context<'_>, letter: &Message, parked: Option<&Vec<Mess
         .order_key
         .as_ref()
         .map(|key| wrapped("group row", parts::key(key).class("b") + behind));
-    let cause = tag("bad", letter.death.as_ref().map_or("Failed", message::cause));
+    let cause = tag("bad", letter.death.as_ref().map_or("Failed", cause));
     let own = nav_link(
         context.query.with("id", &letter.id.to_string()),
         parked.is_some(),
-        cells(letter, cause),
+        cells(letter, cause)
+            + letter
+                .failure
+                .as_ref()
+                .map(|failure| small(&failure.reason).class("clip why")),
     );
     let followers = parked.into_iter().flatten().map(|message| {
         let target = href(
@@ -232,7 +303,7 @@ fn letter_rows(context: &Context<'_>, letter: &Message, parked: Option<&Vec<Mess
         .filter(|rest| *rest > 0)
         .map(|rest| small(format!("and {} more", number(rest))));
     key.unwrap_or_default()
-        + own.class("letter")
+        + wrapped("pickable", pick(letter.id.to_string()) + own.class("letter"))
         + followers.collect::<Line>()
         + unlisted.map(|rest| rest.class("rest"))
 }
@@ -245,7 +316,7 @@ fn open_letter(context: &Context<'_>, letter: &Message, whole: &MessageDetail) -
         format!("Tried {}", counted(count.into(), "time"))
     });
     let last = letter.death.as_ref().map(|death| {
-        text(message::cause(death))
+        text(cause(death))
             + death
                 .consumer
                 .as_ref()
@@ -273,6 +344,12 @@ fn open_letter(context: &Context<'_>, letter: &Message, whole: &MessageDetail) -
     let others: Line = others.collect();
     let title = parts::message_link(&whole.topic, letter.id).class("title") + tag("bad", "Dead letter");
     let mut blocks = vec![Block::Row("head row", title), Block::Group("steps", steps)];
+    blocks.extend(
+        letter
+            .failure
+            .iter()
+            .map(|failure| Block::Row("bar row", small("Reason") + text(&failure.reason).class("free"))),
+    );
     blocks.extend((!others.is_empty()).then(|| Block::Row("bar row", small("Other channels") + others)));
     blocks.extend(message::body(context, &whole.topic, &whole.message));
     let action = |label, kind| {

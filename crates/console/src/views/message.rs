@@ -1,11 +1,12 @@
 //! One message: its body, and its state on each channel.
 
 use nsquorum_api::v1::{self, ActionKind as Kind, Failure, GetBody, GetMessage, MessageDetail, Route, Whereabouts};
-use nsquorum_api::{Death, Message, MessageState as State};
+use nsquorum_api::{FailureReason, Message, MessageState as State, Timestamp};
 use nsquorum_display::{Body, BodyForm, TokenKind, bytes, counted};
 
 use super::parts::{self, channel_href, message_id, topic_href};
 use crate::context::Context;
+use crate::letters::cause;
 use crate::widgets::block::{Block, View};
 use crate::widgets::inline::{Line, bold, copy, dim, joined, link, small, styled, tag, text, wrapped};
 use crate::widgets::table::Table;
@@ -30,13 +31,10 @@ pub(super) fn state_tag(state: Option<State>) -> Line {
     tag(colour, words)
 }
 
-pub(super) fn cause(death: &Death) -> &str {
-    match death.cause.as_str() {
-        "requeue" => "Failed",
-        "timeout" => "Timed out",
-        "disconnect" => "Disconnected",
-        other => other,
-    }
+/// When a message is due, and why it has failed.
+pub(super) fn outlook(context: &Context<'_>, due: Option<Timestamp>, failure: Option<&FailureReason>) -> Line {
+    let due = due.map(|due| small(format!("due {}", context.moment(due))).class("block"));
+    due.unwrap_or_default() + failure.map(|failure| small(&failure.reason).class("free warn"))
 }
 
 /// The choice of form, and the body in that form.
@@ -84,6 +82,9 @@ fn channel_row(context: &Context<'_>, detail: &MessageDetail, place: &Whereabout
     };
     let actions = match place.state {
         Some(State::Dead) => action("Redrive…", Kind::Redrive) + action("Discard…", Kind::Discard).class("bad"),
+        Some(State::Deferred) if place.attempts > Some(0) => {
+            action("Retry now…", Kind::Retry) + action("Finish…", Kind::Finish)
+        }
         Some(State::Waiting | State::Deferred) => action("Finish…", Kind::Finish),
         _ => Line::default(),
     };
@@ -97,7 +98,9 @@ fn channel_row(context: &Context<'_>, detail: &MessageDetail, place: &Whereabout
             channel_href("channel", &detail.topic, &place.channel),
             bold(&place.channel),
         ),
-        state_tag(place.state),
+        state_tag(place.state)
+            + place.withdrawn.then(|| tag("warn", "withdrawn"))
+            + outlook(context, place.due, place.failure.as_ref()),
         place
             .attempts
             .map(|attempts| text(attempts.to_string()))

@@ -4,7 +4,7 @@ use nsquorum_api::v1::{Failure, GetMessages, Messages, TopicDetail};
 use nsquorum_api::{Message, MessageState};
 use nsquorum_display::{Body, BodyForm, bytes, counted, shell_word, shortened};
 
-use super::message::state_tag;
+use super::message::{outlook, state_tag};
 use super::parts::{self, message_link};
 use crate::context::Context;
 use crate::widgets::block::Block;
@@ -37,7 +37,9 @@ fn table(context: &Context<'_>, topic: &str, messages: &[Message]) -> Table {
     let mut table = Table::new("Messages", "Message|~Published|~Keys|Body|>~Size");
     for message in messages {
         let cells = vec![
-            message_link(topic, message.id) + message.state.map(|state| state_tag(Some(state))),
+            message_link(topic, message.id)
+                + message.state.map(|state| state_tag(Some(state)))
+                + outlook(context, message.due, message.failure.as_ref()),
             dim(context.moment(message.timestamp)),
             keys(message),
             excerpt(message),
@@ -132,7 +134,7 @@ pub(super) async fn scheduled(context: &Context<'_>, detail: &TopicDetail) -> Re
         filter,
         Block::Row(
             "bar",
-            small("Messages that were published with a delay, or requeued with one."),
+            small("Messages that were published with a delay, or wait for a retry."),
         ),
         Block::table_or_empty(table(context, topic, &list.messages), nothing, &command),
         pager(context, &list),

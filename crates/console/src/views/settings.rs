@@ -11,7 +11,22 @@ use crate::widgets::inline::{Line, bold, code, dim, prose, small};
 use crate::widgets::table::Table;
 
 /// Name, examples of values, and meaning.
-pub(crate) const SETTINGS: [(&str, &str, &str); 9] = [
+pub(crate) const SETTINGS: [(&str, &str, &str); 16] = [
+    ("retry", "10s,1m,1h, or off", "The wait after each failed attempt"),
+    (
+        "last_attempt",
+        "alone or shared",
+        "Whether a last attempt after a timeout is made alone",
+    ),
+    ("rate", "25/s, or off", "The most deliveries, to all consumers together"),
+    (
+        "max_in_flight",
+        "10, or off",
+        "The most messages that all consumers hold",
+    ),
+    ("http_receive", "on or off", "Whether workers may consume over HTTP"),
+    ("max_bytes", "50GiB", "With so much log new messages are refused"),
+    ("max_defer", "45d", "The longest delay of a deferred publish"),
     ("dedup_key", "json:/invoice_id, or given", "Where dedup keys come from"),
     ("dedup_window", "7d", "How long a dedup key is remembered"),
     (
@@ -81,7 +96,10 @@ pub(super) fn table(settings: Option<&SettingValues>) -> Block {
 pub(super) fn tab(context: &Context<'_>, detail: &TopicDetail) -> Vec<Block> {
     let topic = detail.topic.topic.as_str();
     let change = context.action("Change…", ActionKind::ConfigureTopic, &[("topic", topic)]);
-    let mut channels = Table::new("Settings of channels", "Channel|Attempts|Order|>Actions");
+    let mut channels = Table::new(
+        "Settings of channels",
+        "Channel|Attempts|Order|~Retry|~Rate|~In flight|>Actions",
+    );
     for (channel, settings) in &detail.channel_settings {
         let shown = |name| code(value(settings, name).unwrap_or("off"));
         let change = context.action(
@@ -92,7 +110,15 @@ pub(super) fn tab(context: &Context<'_>, detail: &TopicDetail) -> Vec<Block> {
         channels.row(
             channel,
             "",
-            vec![bold(channel), shown("max_attempts"), shown("order"), change],
+            vec![
+                bold(channel),
+                shown("max_attempts"),
+                shown("order"),
+                shown("retry"),
+                shown("rate"),
+                shown("max_in_flight"),
+                change,
+            ],
         );
     }
     let mut cards = vec![Block::Card(

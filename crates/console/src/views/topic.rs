@@ -48,7 +48,11 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     let flow = topic.published_per_second.zip(topic.channels);
     let flow =
         flow.map(|(flow, channels)| format!("{} messages a second to {}.", rate(flow), counted(channels, "channel")));
-    let size = topic.bytes.map(|size| text(format!("Keeps {}.", bytes(size))));
+    let limit = topic
+        .max_bytes
+        .map(|max| format!(" of at most {}", bytes(max)))
+        .unwrap_or_default();
+    let size = topic.bytes.map(|size| text(format!("Keeps {}{limit}.", bytes(size))));
     let is_plain = topic.state == TopicState::Ok && topic.current;
     let protected = topic.protected.then(|| tag("dim", "Protected"));
     Ok(View {

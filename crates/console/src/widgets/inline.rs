@@ -57,6 +57,8 @@ enum Shape {
     Button(Text, String, Option<String>),
     /// The label, and the text for the clipboard.
     Copy(&'static str, String),
+    /// A checkbox for the message with this id.
+    Pick(String),
     SignOut,
     Menu(Line),
     Icon(&'static str),
@@ -205,6 +207,10 @@ pub(crate) fn button(label: &str, preview: String, refusal: Option<String>) -> L
 /// A button that copies the text as it is shown.
 pub(crate) fn copy(label: &'static str, copied: &str) -> Line {
     Line::of("btn", Shape::Copy(label, visible(copied).into_owned()))
+}
+
+pub(crate) fn pick(id: String) -> Line {
+    Line::of("pick", Shape::Pick(id))
 }
 
 pub(crate) fn sign_out() -> Line {

@@ -50,6 +50,9 @@ impl Machine {
                     true => publish.kind.refused(cause),
                     false => self.failures.told(publish.kind.failed(cause)),
                 };
+                if cause.is_refusal() {
+                    self.note_refusal(&publish.topic, cause, now);
+                }
                 let delay = self.outages.failed(&publish.topic, cause, now);
                 if !delay.is_zero() {
                     let tell_at = now + delay;

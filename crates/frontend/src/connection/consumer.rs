@@ -199,7 +199,7 @@ impl Consumer {
 
     pub(crate) fn arrived(&mut self, delivery: Delivery, now: Monotonic) {
         self.allows_prefetch = delivery.allows_prefetch;
-        if self.prefetch.is_on() {
+        if self.prefetch.is_on() && self.allows_prefetch {
             self.prefetch = Prefetch::On(now);
         }
         self.arrived_bytes += delivery.weight_bytes();

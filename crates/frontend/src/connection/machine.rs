@@ -104,6 +104,10 @@ pub(crate) struct Machine {
     admitting: Option<PendingPublish>,
     /// A SUB that waits for the broker, and until when.
     pub(super) subscribing: Option<(TopicName, ChannelName, Monotonic)>,
+    /// The topic and the delay of a DPUB that waits for the topic's limit.
+    pub(super) long_delay: Option<(TopicName, u64)>,
+    /// The last such limit in milliseconds, and until when it is used.
+    pub(super) defer_limit: Option<(TopicName, u64, Monotonic)>,
     pub(super) replies: Replies,
     pub(super) failures: Failures,
     pub(super) output: Output,
@@ -143,6 +147,8 @@ impl Machine {
             held: None,
             admitting: None,
             subscribing: None,
+            long_delay: None,
+            defer_limit: None,
             replies: Replies::default(),
             failures: Failures::AsNsqd,
             output: Output::default(),
@@ -223,6 +229,7 @@ impl Machine {
             && self.subscribing.is_none()
             && self.layers.next().is_none()
             && self.asking.is_none()
+            && self.long_delay.is_none()
             && self.replies.has_room(self.config.read_ahead_bytes_max())
     }
 
@@ -238,7 +245,7 @@ impl Machine {
             Command::Pub { .. } | Command::Mpub { .. } | Command::Dpub { .. } => {
                 has_room && !matches!(self.replies.front(), Some(Reply::Failed { .. }))
             }
-            Command::Cls => has_room,
+            Command::Cls | Command::LongDelay { .. } => has_room,
             Command::Fin(_) | Command::Req { .. } | Command::Touch(_) => {
                 self.output.waiting_bytes() <= ERRORS_BYTES_MAX
             }
@@ -268,6 +275,7 @@ impl Machine {
         let context = DecodeContext {
             heartbeats_enabled: self.settings.heartbeat_interval_ms.is_some(),
             tls_missing: self.config.tls_required && !self.layers.has_tls(),
+            announces_long_delays: true,
             ..DecodeContext::new(self.state, &self.config.limits)
         };
         match self.decoder.decode(input, &context) {
@@ -286,6 +294,9 @@ impl Machine {
                 None
             }
             Err(error) => {
+                if let Some(topic) = self.decoder.refused_topic() {
+                    self.note_refusal(topic, &error, now);
+                }
                 self.refuse(error, now);
                 None
             }
@@ -295,6 +306,7 @@ impl Machine {
     fn execute(&mut self, command: Command, now: Now) -> Option<Request> {
         match command {
             Command::Nop => {}
+            Command::LongDelay { topic, defer_ms } => return self.check_long_delay(topic, defer_ms, now.monotonic),
             Command::Pub { topic, keys, body } => {
                 return Some(self.publish(PublishKind::Pub, (topic, keys), PublishBodies::One(body), 0, now));
             }
@@ -307,7 +319,7 @@ impl Machine {
                 defer_ms,
                 body,
             } => {
-                // The decoder bounds the delay by max_req_timeout, which is bounded by what fits.
+                // Both max_req_timeout and max_defer are bounded by what fits.
                 let defer_ms = u32::try_from(defer_ms).unwrap_or(u32::MAX);
                 return Some(self.publish(
                     PublishKind::Dpub,

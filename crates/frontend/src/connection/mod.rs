@@ -12,6 +12,7 @@ mod consumer;
 mod deadlines;
 mod input;
 mod layers;
+mod long_delays;
 mod machine;
 mod output;
 mod prefetch;

@@ -156,6 +156,7 @@ struct Shell {
     /// This consumer's.
     seat: Option<Seat>,
     authenticating: Option<Waiting<Result<Grants, AuthError>>>,
+    max_defer: Option<Waiting<Result<Option<Duration>, nsquorum_api::Error>>>,
     remote_ip: String,
     common_name: Option<String>,
     deliveries: Option<DeliveryReceiver>,
@@ -222,6 +223,7 @@ impl Shell {
             busy,
             seat: None,
             authenticating: None,
+            max_defer: None,
             remote_ip,
             common_name: None,
             deliveries: None,
@@ -367,6 +369,7 @@ impl Shell {
         let mut progress = self.poll_admission(cx, now);
         progress |= self.poll_subscribing(cx, now);
         progress |= self.poll_authenticating(cx, now);
+        progress |= self.poll_max_defer(cx, now);
         let had_begun = self.machine.has_begun();
         while let Some(request) = self.machine.next(self.input.bytes(), self.input_ended, now) {
             progress = true;
@@ -395,6 +398,11 @@ impl Shell {
                         async move { broker.subscribe(&topic, &channel, options).await },
                     ));
                     self.poll_subscribing(cx, now);
+                }
+                Request::MaxDefer(topic) => {
+                    let broker = self.broker.clone();
+                    self.max_defer = Some(Box::pin(async move { broker.max_defer(&topic).await }));
+                    self.poll_max_defer(cx, now);
                 }
                 Request::Authenticate { secret } => {
                     self.authenticating = Some(self.ask(secret));
@@ -436,6 +444,15 @@ impl Shell {
             let settings = config.auth.as_ref().expect("only a node with auth servers asks them");
             auth::ask(settings, &credentials, &*random).await
         })
+    }
+
+    fn poll_max_defer(&mut self, cx: &mut Context<'_>, now: Now) -> bool {
+        let Some(Poll::Ready(max)) = self.max_defer.as_mut().map(|asked| asked.as_mut().poll(cx)) else {
+            return false;
+        };
+        self.max_defer = None;
+        self.machine.max_defer_known(max, now.monotonic);
+        true
     }
 
     fn poll_authenticating(&mut self, cx: &mut Context<'_>, now: Now) -> bool {
@@ -524,9 +541,7 @@ impl Shell {
     /// Ends the connection at a damaged message.
     fn intact(&mut self, taken: Result<(), Corruption>, now: Now) {
         if let Err(corruption) = taken {
-            let (topic, channel, seq) = (&corruption.topic, &corruption.channel, corruption.seq.get());
-            tracing::error!(%topic, %channel, seq, "a stored message does not match its checksum and is not delivered");
-            (self.config.on_corruption)(&corruption);
+            self.config.report(&corruption);
             self.machine.finish(End::Linger, now.monotonic);
         }
     }

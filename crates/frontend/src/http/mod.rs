@@ -8,13 +8,15 @@ mod go_format;
 mod info;
 pub(crate) mod memory;
 mod publish;
+mod receipt;
+mod receiving;
 mod routes;
 mod stats;
 mod stats_json;
 mod stats_text;
 mod topic_metrics;
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,11 +24,12 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use nsquorum_admin::{Admin, Backups, Freeze, channel_argument, nsqd_refusal, query, refusal, topic_argument};
 use nsquorum_api::Effect;
 use nsquorum_api::v1::Route;
-use nsquorum_broker::{Broker, Health, NodeDescription};
+use nsquorum_broker::{Broker, ClientDescription, Health, NodeDescription};
 use nsquorum_http::{
     Described, HttpError, Method, Refusal, RemoteClient, Reply, Request, Resolution, Response, RoutedReply, Service,
     StatusCode,
 };
+use nsquorum_ids::ClusterId;
 use nsquorum_monitor::Monitor;
 use tokio::sync::Semaphore;
 
@@ -59,6 +62,7 @@ pub struct HttpFrontend {
     backups: Option<Backups>,
     admin: Admin,
     has_console: bool,
+    cluster: ClusterId,
 }
 
 impl HttpFrontend {
@@ -86,6 +90,7 @@ impl HttpFrontend {
             reports: Semaphore::new(REPORTS_MAX),
             backups: None,
             has_console: true,
+            cluster: ClusterId::new([0; 16]),
         };
         frontend.with_monitor(monitor)
     }
@@ -124,6 +129,25 @@ impl HttpFrontend {
         self
     }
 
+    /// Receipts of other clusters than this settle nothing.
+    pub fn with_cluster(mut self, cluster: Option<ClusterId>) -> Self {
+        self.cluster = cluster.unwrap_or(self.cluster);
+        self
+    }
+
+    /// Of an HTTP client only the address is known.
+    fn client_of(&self, request: &Request) -> ClientDescription {
+        let address = address_of(request);
+        ClientDescription {
+            client_id: address.to_string(),
+            hostname: address.to_string(),
+            user_agent: "HTTP".to_owned(),
+            remote_address: SocketAddr::new(address, 0).to_string(),
+            connected_at: self.broker.environment().clock.wall(),
+            ..ClientDescription::default()
+        }
+    }
+
     /// Whether it serves the pages of the console.
     pub fn with_console(mut self, has_console: bool) -> Self {
         self.has_console = has_console;
@@ -137,6 +161,7 @@ impl HttpFrontend {
             Endpoint::Stats | Endpoint::Metrics | Endpoint::ClusterStatus => self.reports.acquire().await.ok(),
             _ => None,
         };
+        let with_detail = |error| Ok(refusal(&error));
         match endpoint {
             Endpoint::Ping => Ok(self.ping()),
             Endpoint::Ready => Ok(self.ready().await),
@@ -144,14 +169,19 @@ impl HttpFrontend {
             Endpoint::Stats => self.stats(&query(request)?).await,
             Endpoint::Metrics => self.metrics_text().await,
             Endpoint::ClusterStatus => self.admin.cluster_status().await,
-            Endpoint::Pub => self.publish_one(request).await,
-            Endpoint::Mpub => self.publish_many(request).await,
-            Endpoint::ChannelMpub => self.publish_to_channel(request).await,
-            Endpoint::Read(route) => self
-                .admin
-                .read_by(route, request)
+            Endpoint::Pub => self
+                .publish_one(request)
                 .await
-                .or_else(|error| Ok(refusal(&error))),
+                .inspect_err(|error| self.note_malformed(request, error)),
+            Endpoint::Mpub => self
+                .publish_many(request)
+                .await
+                .inspect_err(|error| self.note_malformed(request, error)),
+            Endpoint::ChannelMpub => self.publish_to_channel(request).await,
+            Endpoint::Read(route) => self.admin.read_by(route, request).await.or_else(with_detail),
+            Endpoint::Receive => Box::pin(self.receive(request)).await.or_else(with_detail),
+            Endpoint::Settle => Box::pin(self.settle(request)).await.or_else(with_detail),
+            Endpoint::Failure => Box::pin(self.note_failure(request)).await.or_else(with_detail),
             Endpoint::Setting(SettingAction::Show) => self.show_setting(parameter),
             Endpoint::Setting(SettingAction::Change) => self.change_setting(parameter, request).await,
             Endpoint::SetBlockRate => Ok(debugging::set_block_rate(&query(request)?)),
@@ -205,6 +235,10 @@ impl HttpFrontend {
 }
 
 impl Service for HttpFrontend {
+    fn while_starting(request: &Request, why: &str) -> Option<Response> {
+        Admin::console_while_starting(request, why)
+    }
+
     async fn handle(&self, request: &mut Request) -> Response {
         self.metrics.http_requests.increment(1);
         let (endpoint, parameter) = match ROUTER.resolve(request.method(), request.uri().path()) {
@@ -257,7 +291,12 @@ impl Service for HttpFrontend {
 
 /// The broker for whoever sends the request: topics that it creates by publishing are taken off its allowance.
 fn for_client(broker: &Broker, request: &Request) -> Broker {
+    broker.for_client(address_of(request))
+}
+
+fn address_of(request: &Request) -> IpAddr {
     let client = request.extensions().get::<Arc<RemoteClient>>();
-    let address = client.and_then(|client| client.ip);
-    broker.for_client(address.unwrap_or(Ipv4Addr::UNSPECIFIED.into()))
+    client
+        .and_then(|client| client.ip)
+        .unwrap_or(Ipv4Addr::UNSPECIFIED.into())
 }

@@ -38,8 +38,9 @@ impl HttpFrontend {
             (Ok(keys), Some(header)) => keys.with_header(header.as_bytes()),
             (Err(why), _) => return Ok(refusal(&ErrorCode::InvalidKey.because(why))),
         };
-        let defer_ms = match self.defer_argument(&arguments) {
+        let defer_ms = match self.defer_argument(&arguments, &topic).await {
             Ok(defer_ms) => defer_ms,
+            Err(error) if error.status.is_server_error() => return Err(error),
             Err(error) => {
                 // nsqd creates the topic before it looks at the delay.
                 self.create(request, &topic).await?;
@@ -164,17 +165,38 @@ impl HttpFrontend {
         }
     }
 
-    fn defer_argument(&self, arguments: &Query) -> Result<u32, HttpError> {
+    /// Tells operators of a publish that was refused for its size or its delay.
+    pub(super) fn note_malformed(&self, request: &Request, error: &HttpError) {
+        if matches!(error.status, StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE)
+            && let Ok(topic) = query(request).and_then(|query| topic_argument(&query, ""))
+        {
+            self.note_refusal(request, &topic, error);
+        }
+    }
+
+    fn note_refusal(&self, request: &Request, topic: &TopicName, cause: impl std::fmt::Display) {
+        let now = self.broker.environment().clock.now();
+        self.broker
+            .outages()
+            .refusals()
+            .note(topic, cause, &self.client_of(request), now);
+    }
+
+    async fn defer_argument(&self, arguments: &Query, topic: &TopicName) -> Result<u32, HttpError> {
         let Some(text) = arguments.get("defer") else {
             return Ok(0);
         };
         let parsed = std::str::from_utf8(text).ok().and_then(|text| text.parse::<i64>().ok());
-        let in_range = parsed
-            .and_then(|ms| u64::try_from(ms).ok())
-            .filter(|ms| *ms <= self.config.limits.max_req_timeout_ms);
-        in_range
-            .and_then(|ms| u32::try_from(ms).ok())
-            .ok_or(HttpError::bad_request("INVALID_DEFER"))
+        let invalid = HttpError::bad_request("INVALID_DEFER");
+        let delay_ms = parsed.and_then(|ms| u32::try_from(ms).ok()).ok_or(invalid)?;
+        if u64::from(delay_ms) > self.config.limits.max_req_timeout_ms {
+            let max = Box::pin(self.broker.max_defer(topic))
+                .await
+                .map_err(|_| HttpError::unavailable("TIMED_OUT"))?;
+            max.filter(|max| u128::from(delay_ms) <= max.as_millis())
+                .ok_or(invalid)?;
+        }
+        Ok(delay_ms)
     }
 
     async fn publish(
@@ -217,6 +239,10 @@ impl HttpFrontend {
             }
             Err(error) => {
                 self.metrics.publishes_failed.increment(1);
+                // A delay is noted by its status.
+                if error.is_refusal() && error != PublishError::DeferTooLong {
+                    self.note_refusal(request, topic, error);
+                }
                 tokio::time::sleep(self.broker.outages().failed(topic, error, clock.now())).await;
                 Err(error)
             }
@@ -245,6 +271,8 @@ fn publish_error(error: PublishError) -> HttpResult {
         PublishError::AuditTopic => return refused(ErrorCode::AuditTopic),
         PublishError::ChannelNotFound => return Err(HttpError::not_found("CHANNEL_NOT_FOUND")),
         PublishError::TopicNotFound => return Err(HttpError::not_found("TOPIC_NOT_FOUND")),
+        PublishError::TopicFull => return refused(ErrorCode::TopicFull),
+        PublishError::DeferTooLong => return Err(HttpError::bad_request("INVALID_DEFER")),
         PublishError::TooManyTopics => "TOO_MANY_TOPICS",
         PublishError::TooManyNewTopics => "TOO_MANY_NEW_TOPICS",
         PublishError::NoMemoryForTopic => "NO_MEMORY_FOR_TOPIC",

@@ -1,7 +1,7 @@
 //! The table of endpoints.
 
 use nsquorum_admin::ChangeRoute;
-use nsquorum_api::{Change, Route, TopicChange, cluster};
+use nsquorum_api::{Change, Route, TopicChange, cluster, receiving};
 use nsquorum_http::{Action, Method, Router, Scope};
 
 /// Where a route leads.
@@ -25,6 +25,9 @@ pub(super) enum Endpoint {
     Mpub,
     /// For one channel: nsqd has no such thing.
     ChannelMpub,
+    Receive,
+    Settle,
+    Failure,
     Read(Route),
     /// /config/…
     Setting(SettingAction),
@@ -47,6 +50,7 @@ impl Endpoint {
             | Self::Setting(SettingAction::Show) => (Action::Read, Scope::Cluster),
             Self::Read(_) => (Action::Inspect, Scope::Channel),
             Self::Pub | Self::Mpub => (Action::Publish, Scope::Topic),
+            Self::Receive | Self::Settle | Self::Failure => (Action::Publish, Scope::Channel),
             Self::ChannelMpub => (Action::Administer, Scope::TopicAndChannel),
             Self::Setting(SettingAction::Change) | Self::SetBlockRate | Self::FreeMemory | Self::Backup(_) => {
                 (Action::Administer, Scope::Cluster)
@@ -90,7 +94,7 @@ const fn operation(route: Route) -> Row {
 
 pub(super) static ROUTER: Router<Target> = Router::new(&ROUTES);
 
-static ROUTES: [Row; 40] = [
+static ROUTES: [Row; 44] = [
     other(Method::GET, "/ping", Endpoint::Ping),
     other(Method::GET, "/ready", Endpoint::Ready),
     other(Method::GET, "/info", Endpoint::Info),
@@ -135,6 +139,10 @@ static ROUTES: [Row; 40] = [
     operation(Route::Discard),
     operation(Route::Seek),
     operation(Route::Finish),
+    operation(Route::Retry),
+    other(Method::POST, receiving::RECEIVE, Endpoint::Receive),
+    other(Method::POST, receiving::SETTLE, Endpoint::Settle),
+    other(Method::POST, receiving::FAILURE, Endpoint::Failure),
     other(Method::GET, "/config/:opt", Endpoint::Setting(SettingAction::Show)),
     other(Method::PUT, "/config/:opt", Endpoint::Setting(SettingAction::Change)),
     other(Method::PUT, "/debug/setblockrate", Endpoint::SetBlockRate),

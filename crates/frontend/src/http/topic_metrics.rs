@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Display, Write as _};
 
-use nsquorum_broker::{ChannelStats, KeyCounts, TopicStats};
+use nsquorum_broker::{ChannelFigures, ChannelStats, KeyCounts, TopicStats};
 use nsquorum_monitor::Snapshot;
 
 /// Topics and channels that are shown, by name; beyond it they are counted. Those with problems are always shown.
@@ -136,6 +136,28 @@ const OF_CHANNELS: [Metric<ChannelStats>; 11] = [
     ),
 ];
 
+const OF_FIGURES: [Metric<ChannelFigures>; 5] = [
+    counter("nsquorum_channel_finishes_total", "Messages finished.", |channel| {
+        channel.finishes
+    }),
+    gauge("nsquorum_channel_dead", "Dead letters.", |channel| channel.dead),
+    gauge(
+        "nsquorum_channel_retrying",
+        "Unfinished messages that have failed, and are not dead.",
+        |channel| channel.retrying.unwrap_or(0),
+    ),
+    gauge(
+        "nsquorum_channel_withdrawn",
+        "Kept messages that a seek would skip.",
+        |channel| channel.withdrawn,
+    ),
+    gauge(
+        "nsquorum_channel_limited",
+        "1 while messages wait because of rate or max_in_flight.",
+        |channel| channel.is_limited.into(),
+    ),
+];
+
 /// The lines for these topics, which this node leads. Without a snapshot nothing is known of ages and problems.
 pub(super) fn text(topics: &[TopicStats], snapshot: Option<&Snapshot>) -> String {
     let subjects = snapshot
@@ -192,15 +214,17 @@ pub(super) fn text(topics: &[TopicStats], snapshot: Option<&Snapshot>) -> String
             "Age of the oldest unfinished message.",
             ages,
         );
-        let finishes = figures().map(|(labels, (_, figures))| (labels, figures.finishes));
+        write(&mut text, &OF_FIGURES, || {
+            figures().map(|(labels, (_, figures))| (figures, labels))
+        });
+        let limits =
+            of_topics().filter_map(|(topic, labels)| Some((labels, snapshot.figures(topic.name.as_str())?.max_bytes?)));
         family(
             &mut text,
-            ("nsquorum_channel_finishes_total", "counter"),
-            "Messages finished.",
-            finishes,
+            ("nsquorum_topic_max_bytes", "gauge"),
+            "With so many bytes the topic refuses new messages.",
+            limits,
         );
-        let dead = figures().map(|(labels, (_, figures))| (labels, figures.dead));
-        family(&mut text, ("nsquorum_channel_dead", "gauge"), "Dead letters.", dead);
         of_cluster(&mut text, snapshot);
     }
     let help = "Topics and channels that are not shown.";

@@ -40,7 +40,7 @@ pub enum Action {
     View,
     /// Shows bodies and keys.
     Inspect,
-    /// Publishes messages to the topic that the query names.
+    /// Does what a TCP client can: publishes to the topic, or consumes the channel, that the query names.
     Publish,
     /// Changes topics, channels, settings, or what the lookup service says.
     Administer,
@@ -192,8 +192,12 @@ impl Access {
             .filter(|_| action != Action::Publish)
             .map(|(holder, _)| holder);
         described.identity = holder.as_ref().map(|holder| holder.name.clone());
-        // Only a change may go on while the trail is down.
-        described.unaudited &= action == Action::Administer;
+        // Only who may change things may go on while the trail is down.
+        described.unaudited = described.unaudited
+            && self
+                .judge(request, holder.as_ref(), Action::Administer, &mut described)
+                .await
+                .is_ok();
         let judged = self.judge(request, holder.as_ref(), action, &mut described).await;
         let auditor = self
             .0

@@ -22,6 +22,7 @@ use std::task::{Context, Poll};
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use crate::stop::StopSource;
 use crate::{Place, SESSION_COOKIE};
 use arrival::{Arrival, Departure};
 
@@ -52,6 +53,8 @@ pub(crate) struct Requests<S> {
     arrival: Arrival,
     departure: Departure,
     place: Arc<Place>,
+    /// Tells a long poll that its client has hung up.
+    pub(crate) hangup: Arc<StopSource>,
 }
 
 impl<S> Requests<S> {
@@ -63,6 +66,7 @@ impl<S> Requests<S> {
             arrival: Arrival::default(),
             departure: Departure::default(),
             place,
+            hangup: Arc::default(),
         }
     }
 
@@ -107,7 +111,24 @@ impl<S: AsyncRead + Unpin> AsyncRead for Requests<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Requests<S> {
+impl<S: AsyncRead + Unpin> Requests<S> {
+    /// hyper does not read while a request is being answered, but it flushes each time that it is polled.
+    fn watch_for_hangup(&mut self, cx: &mut Context<'_>) {
+        while self.ready.is_empty() && self.hangup.is_awaited() {
+            let mut bytes = [0; 256];
+            let mut buffer = ReadBuf::new(&mut bytes);
+            match Pin::new(&mut self.stream).poll_read(cx, &mut buffer) {
+                Poll::Pending => return,
+                Poll::Ready(Ok(())) if !buffer.filled().is_empty() => {
+                    self.filter.filter(buffer.filled(), &mut self.ready)
+                }
+                Poll::Ready(_) => self.hangup.stop(),
+            }
+        }
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Requests<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
         self.departure.check(cx, written)
@@ -127,6 +148,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Requests<S> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.watch_for_hangup(cx);
         // hyper flushes when it has nothing left to write.
         let flushed = Pin::new(&mut self.stream).poll_flush(cx);
         if flushed.is_ready() {

@@ -125,8 +125,7 @@ impl Monitor {
 
     /// Reads the times of the oldest messages that are in the log only.
     pub(crate) async fn read_times(&self, topic: &TopicName, figures: &mut TopicFigures) {
-        let channels = figures.channels.iter_mut().map(|channel| &mut channel.oldest);
-        for oldest in channels.chain([&mut figures.oldest]) {
+        for oldest in figures.oldest_mut() {
             let Oldest::Unread(id) = *oldest else { continue };
             *oldest = self.read_time(topic, id).await.unwrap_or(Oldest::Unknown);
         }
@@ -138,7 +137,7 @@ impl Monitor {
             ..Peek::default()
         };
         let message = self.0.broker.peek(topic, peek).await.ok()?.pop()?;
-        Some(Oldest::Since(id, message.timestamp))
+        Some(Oldest::Since(id, message.due.unwrap_or(message.timestamp)))
     }
 
     async fn fresh_row(&self, topic: &str) -> Option<TopicRow> {

@@ -67,6 +67,7 @@ pub(crate) struct Shared {
     pub(crate) links: OnceLock<Arc<dyn Links>>,
     /// Topics of this node whose rows have changed since its last report.
     pub(crate) news: Mutex<BTreeSet<String>>,
+    pub(crate) replaced_at: OnceLock<Timestamp>,
     settings: Arc<Settings>,
     clients: OnceLock<ClientSource>,
     own_warnings: OnceLock<OwnWarnings>,
@@ -90,6 +91,7 @@ impl Monitor {
             history: Mutex::default(),
             links: OnceLock::new(),
             news: Mutex::default(),
+            replaced_at: OnceLock::new(),
             settings: Arc::new(settings),
             clients: OnceLock::new(),
             own_warnings: OnceLock::new(),
@@ -128,6 +130,11 @@ impl Monitor {
             at,
             wall: Timestamp(self.0.broker.wall_time().as_nanos()),
         }
+    }
+
+    /// This node has just joined as a new one, because its data could not be used.
+    pub fn note_replacement(&self) {
+        _ = self.0.replaced_at.set(self.now().wall);
     }
 
     /// A whole backup is on stable storage.

@@ -63,6 +63,21 @@ pub(crate) fn of_cluster(
     problems
 }
 
+pub(crate) fn of_replacement(node: NodeId, since: Timestamp, name: Naming<'_>) -> Problem {
+    let text = format!(
+        "{} has joined as a new node, because its data were damaged or outdated",
+        name(node)
+    );
+    let advice = "Its log says what was wrong. Check its disk. This warning ends after an hour.";
+    about(
+        node,
+        Problem {
+            since: Some(since),
+            ..problem(Code::Damaged, Warning, text, advice)
+        },
+    )
+}
+
 fn about(node: NodeId, problem: Problem) -> Problem {
     let subject = Subject {
         node: Some(node.to_string()),

@@ -3,8 +3,8 @@
 mod cluster;
 mod queues;
 
-pub(crate) use cluster::of_cluster;
-pub(crate) use queues::{of_late_finishes, of_topic};
+pub(crate) use cluster::{of_cluster, of_replacement};
+pub(crate) use queues::{of_late_finishes, of_refusals, of_topic};
 
 use nsquorum_api::{Problem, ProblemCode, Severity, Subject};
 

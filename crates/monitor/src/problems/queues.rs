@@ -1,12 +1,14 @@
 //! Problems of topics and channels. All are warnings.
 
+use std::collections::BTreeMap;
+
 use nsquorum_api::v1::{Channel, ChannelState};
 use nsquorum_api::{Problem, ProblemCode as Code, Severity, Subject, Timestamp};
-use nsquorum_broker::{ChannelFigures, LateChannel};
-use nsquorum_display::{counted, duration, number, visible};
+use nsquorum_broker::{ChannelFigures, LateChannel, RefusedPublishes, TopicFigures};
+use nsquorum_display::{bytes, counted, duration, number, visible};
 
 use super::{listed, problem};
-use crate::rows::{Known, idle_since, time_of};
+use crate::rows::{Known, idle_since, judged_by, time_of};
 use crate::wire::Observed;
 
 /// So long messages may wait for a consumer or a channel: a deployment restarts them within this time.
@@ -61,6 +63,7 @@ pub(crate) fn of_topic(known: &Known<'_>, channels: &[Channel]) -> Vec<Problem> 
             problems.push(warning(Code::Late, (topic, None), Some(since), text, advice));
         }
     }
+    problems.extend(of_limits(topic, figures));
     if figures.ignored_conflicts > 0 {
         let count = figures.ignored_conflicts;
         let text = format!("topic {topic} has dropped {count} messages whose key was stored with another body");
@@ -98,16 +101,74 @@ pub(crate) fn of_topic(known: &Known<'_>, channels: &[Channel]) -> Vec<Problem> 
     problems
 }
 
+fn of_limits(topic: &str, figures: &TopicFigures) -> impl Iterator<Item = Problem> {
+    let full = figures.max_bytes.filter(|max| figures.bytes >= max / 5 * 4).map(|max| {
+        let text = format!(
+            "topic {topic} has {} of its max_bytes of {}",
+            bytes(figures.bytes),
+            bytes(max)
+        );
+        let advice = "When it is full it refuses new messages. Consume some, shorten keep, or raise the limit.";
+        warning(Code::TopicFull, (topic, None), None, text, advice.to_owned())
+    });
+    let expires = figures.outlives_key.then(|| {
+        let text = format!("topic {topic} has a message that is deferred beyond its dedup_window");
+        let advice = "It could be stored again while it waits. Raise dedup_window, and set max_defer.";
+        warning(Code::KeyExpires, (topic, None), None, text, advice.to_owned())
+    });
+    full.into_iter().chain(expires)
+}
+
+/// One problem for each topic, from the refusals of all nodes.
+pub(crate) fn of_refusals<'a>(all: impl Iterator<Item = &'a RefusedPublishes>) -> Vec<Problem> {
+    let mut topics = BTreeMap::new();
+    for refused in all {
+        let (count, last) = topics.entry(refused.topic.as_str()).or_insert((0, refused));
+        *count += refused.count;
+        *last = std::cmp::min_by_key(*last, refused, |refused| refused.age_seconds);
+    }
+    let problems = topics.into_iter().map(|(topic, (count, last))| {
+        let text = format!(
+            "publishes to {topic} are refused ({}), the last from {}: {}",
+            number(count),
+            visible(&last.producer),
+            visible(&last.cause)
+        );
+        let advice = format!(
+            "That was {} s ago. They are not stored: fix the cause, and publish them again.",
+            last.age_seconds
+        );
+        warning(Code::ProducerRefused, (topic, None), None, text, advice)
+    });
+    problems.collect()
+}
+
 /// The first reason for which a channel's messages grow old.
 fn lateness(known: &Known<'_>, row: &Channel, figures: &ChannelFigures, observed: &Observed) -> Option<Problem> {
-    let (topic, channel, oldest) = (known.name, row.channel.as_str(), time_of(figures.oldest));
-    if figures.waiting + figures.in_flight == 0 || known.may_be_late(channel) {
+    let (topic, channel, oldest) = (known.name, row.channel.as_str(), time_of(judged_by(figures)));
+    let retrying = figures.retrying.unwrap_or(0);
+    if figures.waiting + figures.in_flight + retrying == 0 || known.may_be_late(channel) {
         return None;
     }
-    let unread_since = oldest.max(Some(observed.consumers_changed))?;
+    // A worker over HTTP is no consumer between its requests.
+    let unread_since = time_of(figures.oldest)
+        .max(Some(observed.consumers_changed))
+        .max(observed.last_finish)?;
     let (names, wait) = ((topic, Some(channel)), waiting(figures.waiting));
     let time = |since| duration(known.now.age_of(since));
     let look = format!("`nsquorum channel show {topic} {channel}` shows what each consumer holds.");
+    let failed = format!(
+        "{} failed and will be tried again. `nsquorum peek {topic} {channel}` shows when, and the reasons.",
+        counted(retrying, "message")
+    );
+    if let Some((since, count)) = known.failing(observed).filter(|_| row.state == ChannelState::Stuck) {
+        let text = format!(
+            "all {} deliveries of {topic} / {channel} have failed for {}",
+            number(count),
+            time(since)
+        );
+        return Some(warning(Code::Failing, names, Some(since), text, failed));
+    }
     match row.state {
         ChannelState::NoConsumer if known.now.age_of(unread_since) > GRACE_SECONDS => {
             let text = format!("nobody has read {topic} / {channel} for {}", time(unread_since));
@@ -125,11 +186,16 @@ fn lateness(known: &Known<'_>, row: &Channel, figures: &ChannelFigures, observed
             );
             warning(Code::Stuck, names, Some(since), text, format!("{wait}. {look}"))
         }),
-        state => oldest.filter(|_| known.is_late(row)).map(|since| {
+        state => oldest.filter(|_| known.is_late(figures)).map(|since| {
             let text = format!("{topic} / {channel} is {} late", time(since));
             let advice = match (state, row.done_in_seconds) {
                 (ChannelState::Paused, _) => "It is paused; unpause it.".to_owned(),
+                (ChannelState::NoConsumer, _) => "Start a consumer.".to_owned(),
+                _ if judged_by(figures) == figures.oldest_failed => {
+                    return warning(Code::Late, names, Some(since), text, failed);
+                }
                 (_, Some(seconds)) => format!("It catches up in {}.", duration(seconds)),
+                (_, None) if figures.is_limited => "Its rate or max_in_flight holds them back.".to_owned(),
                 (_, None) => format!("Add consumers. {look}"),
             };
             warning(Code::Late, names, Some(since), text, format!("{wait}. {advice}"))

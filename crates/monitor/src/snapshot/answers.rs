@@ -72,6 +72,8 @@ impl Snapshot {
                 first.map_or("", |first| &first.advice),
             ),
         };
+        let of_messages = Problem::of_messages(&self.problems).filter(|_| self.state() != State::Unavailable);
+        let verdict = of_messages.map_or(verdict, |words| words[..1].to_uppercase() + &words[1..]);
         let (topics, nodes) = (&self.topics, &self.nodes);
         let totals = self.totals.get_or_init(|| Totals {
             topics: topics.len() as u64,

@@ -15,13 +15,16 @@ use nsquorum_broker::{ClusterStatus, Health, LateChannel};
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::ChannelName;
 
-use crate::problems::{line, of_cluster, of_late_finishes, of_topic, problem};
+use crate::problems::{line, of_cluster, of_late_finishes, of_refusals, of_replacement, of_topic, problem};
 use crate::rows::Known;
 use crate::settings::Settings;
 use crate::table::{Now, Table};
 
 /// Problems of topics and channels that `/cluster/status` names.
 const LISTED_MAX: usize = 20;
+
+/// A node may be replaced between two scrapes of the metrics, so that stays a problem for this long.
+const REPLACEMENT_SHOWN_SECONDS: f64 = 3600.0;
 
 /// What a snapshot is made from.
 pub(crate) struct Sources {
@@ -91,6 +94,8 @@ impl Snapshot {
         });
         let names: BTreeMap<NodeId, NodeName> = names.collect();
         let (mut topics, mut channels, mut of_queues) = (Vec::new(), Vec::new(), Vec::new());
+        let reports = table.nodes.keys().filter_map(|node| table.current_node(*node, *now));
+        let refusals = of_refusals(reports.flat_map(|report| &report.refused));
         for (name, group) in &status.topics {
             let entry = table
                 .topics
@@ -119,10 +124,14 @@ impl Snapshot {
             }
             let problems = of_topic(&known, &channels[first..]);
             let leader = group.leader.map(|leader| name_in(&names, leader.node));
-            topics.push(known.topic(&channels[first..], leader, !problems.is_empty()));
+            let refuses = refusals
+                .iter()
+                .any(|refusal| refusal.subject.topic.as_deref() == Some(known.name));
+            topics.push(known.topic(&channels[first..], leader, refuses || !problems.is_empty()));
             of_queues.extend(problems);
         }
         of_queues.sort_by_key(|problem| (problem.since.is_none(), problem.since));
+        of_queues.splice(..0, refusals);
         let mut snapshot = Self {
             sources,
             names,
@@ -151,6 +160,12 @@ impl Snapshot {
             ..
         } = &self.sources;
         let mut problems = of_cluster(status, health, &table.down, name);
+        let replaced = table
+            .nodes
+            .iter()
+            .filter_map(|(node, report)| Some((*node, report.replaced_at?)));
+        let replaced = replaced.filter(|(_, at)| self.sources.now.age_of(*at) < REPLACEMENT_SHOWN_SECONDS);
+        problems.extend(replaced.map(|(node, at)| of_replacement(node, at, name)));
         problems.extend(of_late_finishes(late));
         problems.extend(own_warnings.iter().map(|(text, advice)| {
             let text = format!("{} {text}", name(status.asked.node));

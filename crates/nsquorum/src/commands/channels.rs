@@ -1,9 +1,10 @@
 //! `nsquorum channel`.
 
 use anyhow::Context as _;
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use nsquorum_api::v1::{Action, ActionKind, GetChannel, GetChannels, Sort};
 use nsquorum_api::{ErrorCode, Id, Operation, Position, Read, Request, Sought, TopicChange, TopicSettings};
+use nsquorum_display::counted;
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::changing::{Changing, on_channel};
@@ -82,6 +83,21 @@ enum ChannelCommand {
         /// Drop unfinished messages before that place. Without it the command is refused if there are any.
         #[arg(long)]
         drop: bool,
+        /// Also deliver the messages that were cancelled with `channel finish`, or discarded as dead letters.
+        #[arg(long)]
+        with_withdrawn: bool,
+    },
+    /// Make waiting retries due now. They keep their attempts, and deferred publishes stay as they are.
+    #[command(group(ArgGroup::new("retried").required(true).args(["id", "all"])))]
+    Retry {
+        #[command(flatten)]
+        named: Named,
+        /// Only this message.
+        #[arg(long)]
+        id: Option<Id>,
+        /// All of them.
+        #[arg(long)]
+        all: bool,
     },
     /// Finish a message that no consumer holds: cancel a deferred one, or skip a stuck one.
     Finish {
@@ -121,7 +137,22 @@ pub(crate) async fn run(commands: ChannelCommands) -> anyhow::Result<()> {
             let change = settings::set(&named.changing, action(ActionKind::ConfigureChannel, &named), settings);
             telling_if_new(&named, change).await
         }
-        ChannelCommand::Seek { named, to, drop } => telling_if_new(&named, seek(&named, to, drop)).await,
+        ChannelCommand::Seek {
+            named,
+            to,
+            drop,
+            with_withdrawn,
+        } => telling_if_new(&named, seek(&named, to, drop, with_withdrawn)).await,
+        ChannelCommand::Retry { named, id, all: _ } => {
+            let action = Action {
+                id,
+                ..action(ActionKind::Retry, &named)
+            };
+            named
+                .changing
+                .count(action, |count| format!("{} due now", counted(count, "message")))
+                .await
+        }
         ChannelCommand::Finish { named, id } => {
             let action = Action {
                 id: Some(id),
@@ -135,7 +166,7 @@ pub(crate) async fn run(commands: ChannelCommands) -> anyhow::Result<()> {
     }
 }
 
-async fn seek(named: &Named, to: Position, may_drop: bool) -> anyhow::Result<()> {
+async fn seek(named: &Named, to: Position, may_drop: bool, with_withdrawn: bool) -> anyhow::Result<()> {
     let say = |sought: Sought| {
         named
             .changing
@@ -143,7 +174,12 @@ async fn seek(named: &Named, to: Position, may_drop: bool) -> anyhow::Result<()>
             .say(&format!("{} begins at {}", named.channel, sought.id), &sought)
     };
     let (topic, channel) = (named.topic.clone(), named.channel.clone());
-    let operation = Operation::Change(TopicChange::Seek { channel, to, may_drop });
+    let operation = Operation::Change(TopicChange::Seek {
+        channel,
+        to,
+        may_drop,
+        with_withdrawn,
+    });
     // Nodes of earlier releases name the true first id of a seek only at the older route.
     if let Some(answer) = named.changing.by_older_route(&Request { topic, operation }).await? {
         return say(parse(answer)?);
@@ -151,6 +187,7 @@ async fn seek(named: &Named, to: Position, may_drop: bool) -> anyhow::Result<()>
     let action = Action {
         to: Some(to.to_string()),
         force: may_drop,
+        with_withdrawn,
         ..on_channel(ActionKind::Seek, &named.topic, &named.channel)
     };
     let Some(outcome) = named.changing.change(action).await? else {

@@ -33,9 +33,9 @@ struct Shown {
 
 #[derive(Debug, Args)]
 struct Which {
-    /// Only this one.
+    /// Only this one. Give it several times for a selection.
     #[arg(long, conflicts_with = "count")]
-    id: Option<Id>,
+    id: Vec<Id>,
     /// Only the oldest so many.
     #[arg(long, short = 'n', value_name = "COUNT")]
     count: Option<u64>,
@@ -52,6 +52,9 @@ enum DeadCommand {
         #[arg(long, short = 'n', value_name = "COUNT", default_value_t = 100)]
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         count: u64,
+        /// Go on although the audit trail cannot be written. That needs the role operator.
+        #[arg(long)]
+        unaudited: bool,
     },
     /// Show one dead letter with its body, and how it died.
     Show {
@@ -84,9 +87,20 @@ enum DeadCommand {
 /// Carries the command out.
 pub(crate) async fn run(commands: DeadCommands) -> anyhow::Result<()> {
     let (named, Which { id, count }, kind, done) = match commands.command {
-        DeadCommand::List { shown, count } => {
+        DeadCommand::List {
+            shown,
+            count,
+            unaudited,
+        } => {
             let form = if shown.common.json { Form::Json } else { Form::Line };
-            return peek::print(&shown.common, &shown.topic, dead_letters(&shown, count), form).await;
+            return peek::print(
+                &shown.common,
+                &shown.topic,
+                dead_letters(&shown, count),
+                form,
+                unaudited,
+            )
+            .await;
         }
         DeadCommand::Show { shown, id } => return show(&shown, id).await,
         DeadCommand::Redrive { named, which } => (named, which, ActionKind::Redrive, "redriven"),
@@ -94,7 +108,8 @@ pub(crate) async fn run(commands: DeadCommands) -> anyhow::Result<()> {
     };
     let words = |count| format!("{count} dead {} {done}", if count == 1 { "letter" } else { "letters" });
     let action = Action {
-        id,
+        id: id.first().copied().filter(|_| id.len() == 1),
+        ids: (id.len() > 1).then_some(id),
         count,
         ..on_channel(kind, &named.topic, &named.channel)
     };
@@ -116,7 +131,7 @@ async fn show(shown: &Shown, id: Option<Id>) -> anyhow::Result<()> {
         id,
         ..dead_letters(shown, 1)
     };
-    let found = peek::next_page(&nodes, &shown.topic, &mut wanted).await?;
+    let found = peek::next_page(&nodes, &shown.topic, &mut wanted, false).await?;
     let dead = found
         .first()
         .with_context(|| format!("{} has no such dead letter", shown.channel))?;

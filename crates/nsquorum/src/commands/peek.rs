@@ -10,7 +10,6 @@ use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::output::Common;
 use super::reaching::{Nodes, parse};
-use super::reading::ask;
 use crate::complaint::complain;
 
 /// Characters of a body in a line for people.
@@ -42,6 +41,9 @@ pub(crate) struct PeekArgs {
     /// Print only the bodies, byte for byte, with a newline between two.
     #[arg(long, conflicts_with = "json")]
     raw: bool,
+    /// Go on although the audit trail cannot be written. That needs the role operator.
+    #[arg(long)]
+    unaudited: bool,
     #[command(flatten)]
     common: Common,
 }
@@ -69,16 +71,22 @@ pub(crate) async fn run(args: PeekArgs) -> anyhow::Result<()> {
         (false, true) => Form::Json,
         (false, false) => Form::Line,
     };
-    print(&args.common, &args.topic, wanted, form).await
+    print(&args.common, &args.topic, wanted, form, args.unaudited).await
 }
 
 /// The next messages that are wanted, as many as one answer holds. Moves `wanted` on behind them.
-pub(super) async fn next_page(nodes: &Nodes, topic: &TopicName, wanted: &mut Peek) -> anyhow::Result<Vec<Message>> {
+pub(super) async fn next_page(
+    nodes: &Nodes,
+    topic: &TopicName,
+    wanted: &mut Peek,
+    unaudited: bool,
+) -> anyhow::Result<Vec<Message>> {
     let asked = Peek {
         count: wanted.count.min(MESSAGES_MAX),
         ..wanted.clone()
     };
-    let text = ask(nodes, topic, Read::Messages(asked)).await?;
+    let path = Read::Messages(asked).path(topic) + if unaudited { "&unaudited=true" } else { "" };
+    let (_, text) = nodes.read(&path).await?;
     let messages: Vec<Message> = String::from_utf8_lossy(&text)
         .lines()
         .map(parse)
@@ -102,11 +110,17 @@ pub(super) fn whole_body(message: &Message) -> anyhow::Result<&[u8]> {
     Ok(&message.body)
 }
 
-pub(super) async fn print(common: &Common, topic: &TopicName, mut wanted: Peek, form: Form) -> anyhow::Result<()> {
+pub(super) async fn print(
+    common: &Common,
+    topic: &TopicName,
+    mut wanted: Peek,
+    form: Form,
+    unaudited: bool,
+) -> anyhow::Result<()> {
     let nodes = common.nodes()?;
     let (is_one, mut is_first) = (wanted.id.is_some() || wanted.dedup_key.is_some(), true);
     while wanted.count > 0 {
-        let messages = next_page(&nodes, topic, &mut wanted).await?;
+        let messages = next_page(&nodes, topic, &mut wanted, unaudited).await?;
         for message in &messages {
             let bytes = match form {
                 Form::Line => format!("{}\n", line(message)).into_bytes(),
@@ -128,7 +142,7 @@ pub(super) async fn print(common: &Common, topic: &TopicName, mut wanted: Peek, 
         }
     }
     let next = Peek { count: 1, ..wanted };
-    if form == Form::Line && !next_page(&nodes, topic, &mut next.clone()).await?.is_empty() {
+    if form == Form::Line && !next_page(&nodes, topic, &mut next.clone(), unaudited).await?.is_empty() {
         complain("there are more; --count shows them");
     }
     Ok(())
@@ -146,6 +160,14 @@ fn line(message: &Message) -> String {
     }
     words.extend(message.dedup_key.as_ref().map(|key| format!("dedup_key={key:?}")));
     words.extend(message.order_key.as_ref().map(|key| format!("order_key={key:?}")));
+    words.extend(message.due.map(|due| format!("due={:.19}Z", due.to_string())));
+    words.extend(
+        message
+            .failure
+            .as_ref()
+            .map(|failure| format!("reason={:?}", failure.reason)),
+    );
+    words.extend(message.withdrawn.then(|| "withdrawn=true".to_owned()));
     let text = String::from_utf8_lossy(&message.body);
     let printable = |character: char| match character {
         '"' | '\'' | '\\' => character.to_string(),

@@ -20,6 +20,11 @@ use crate::complaint::complain;
 /// Lines that are read ahead, and as many that await their answer.
 const LINES_AHEAD_MAX: usize = 256;
 
+/// Go's durations have no days, and those of `max_defer` do.
+fn parse_delay(text: &str) -> Result<Duration, String> {
+    parse_duration(text).or_else(|why| humantime::parse_duration(text).map_err(|_| why))
+}
+
 /// Flags of `pub`.
 #[derive(Debug, Args)]
 pub(crate) struct PubArgs {
@@ -40,7 +45,7 @@ pub(crate) struct PubArgs {
     #[arg(long, value_name = "KEY")]
     order_key: Option<String>,
     /// Deliver it only after this time.
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_delay)]
     defer: Option<Duration>,
     #[command(flatten)]
     nodes: NodeArgs,

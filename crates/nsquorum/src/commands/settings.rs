@@ -17,7 +17,9 @@ Settings (NAME= removes one):
   order_key=RULE           which messages ordered channels deliver one after the other
   missing_key=refuse       a message without a key: refuse, or accept it
   keep=720h                keep finished messages, to replay them
-  max_attempts=8, order=on for all channels, as in `channel set`
+  max_bytes=50GiB          refuse new messages while the topic needs so much log
+  max_defer=45d            the longest delay of a deferred publish, up to 49d
+  max_attempts=8, order=on for all channels, as every other setting of `channel set`
   protect=on               refuse to delete, empty, seek, finish and configure
 
 A RULE is `given`, `body`, `json:/seller,json:/number` or `xml:/*/ID`.";
@@ -25,8 +27,13 @@ A RULE is `given`, `body`, `json:/seller,json:/number` or `xml:/*/ID`.";
 /// The same for a channel.
 pub(super) const CHANNEL_SETTINGS: &str = "\
 Settings (NAME= goes back to the topic's):
-  max_attempts=8   after so many deliveries a message is a dead letter: 1 to 1000, or off
-  order=on         send a message only when all earlier ones of its order key are finished";
+  max_attempts=8       after so many deliveries a message is a dead letter: 1 to 1000, or off
+  retry=10s,1m,1h      the wait after the first, second and each further failure; needs max_attempts
+  last_attempt=alone   after a timeout, give the last attempt to a consumer that holds nothing else; or shared
+  order=on             send a message only when all earlier ones of its order key are finished
+  rate=25/s            send no faster, to all consumers together: /s, /m or /h
+  max_in_flight=10     send nothing while all consumers together hold so many
+  http_receive=on      let workers use /receive and /settle";
 
 /// Reads `NAME=VALUE`.
 pub(super) fn parse_setting(text: &str) -> Result<(String, String), &'static str> {

@@ -143,6 +143,9 @@ fn as_json(delivered: &nsquorum_client::Message) -> anyhow::Result<Vec<u8>> {
         attempts: Some(delivered.attempts),
         death: None,
         parked: None,
+        due: None,
+        failure: None,
+        withdrawn: false,
         size: delivered.body.len() as u64,
         body: delivered.body.to_vec(),
     };
@@ -216,7 +219,7 @@ impl Tail {
             ..Peek::default()
         };
         while wanted.count > 0 {
-            let messages = next_page(&self.peek_at, &self.topic, &mut wanted).await?;
+            let messages = next_page(&self.peek_at, &self.topic, &mut wanted, false).await?;
             for message in &messages {
                 let body = whole_body(message)?;
                 let json = self.json.then(|| serde_json::to_vec(message)).transpose()?;

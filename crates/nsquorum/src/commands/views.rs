@@ -121,7 +121,12 @@ pub(super) fn problems(problems: &[Problem]) -> String {
 /// ` NAME=VALUE` for each setting that has a value.
 pub(super) fn settings(settings: &SettingValues) -> String {
     let pair = |(name, value): (&String, &Option<String>)| Some(format!(" {name}={}", value.as_ref()?));
-    visible(&settings.iter().filter_map(pair).collect::<String>()).into_owned()
+    // Of the many settings that most channels leave alone, only these are shown at their defaults.
+    let is_shown = |(name, value): &(&String, &Option<String>)| {
+        ["max_attempts", "order", "protect"].contains(&name.as_str())
+            || !matches!(value.as_deref(), Some("off" | "alone"))
+    };
+    visible(&settings.iter().filter(is_shown).filter_map(pair).collect::<String>()).into_owned()
 }
 
 pub(super) fn channel(detail: &ChannelDetail) -> String {
@@ -148,6 +153,9 @@ pub(super) fn channel(detail: &ChannelDetail) -> String {
     figures.extend(channel.done_in_seconds.map(|seconds| ("done in", duration(seconds))));
     figures.extend(channel.last_finish.map(|finish| ("last finish", time(finish))));
     figures.extend(channel.last_consumer.clone().map(|name| ("last consumer", name)));
+    for (name, count) in [("retrying", channel.retrying), ("withdrawn", channel.withdrawn)] {
+        figures.extend(count.filter(|count| *count > 0).map(|count| (name, number(count))));
+    }
     let title = format!("channel {}/{}: {}", channel.topic, channel.channel, channel.state);
     paragraphs([
         visible(&title).into_owned(),
@@ -199,10 +207,28 @@ pub(super) fn message(detail: &MessageDetail) -> String {
             or_dash(death.map(|death| &death.cause)),
             or_dash(death.and_then(|death| death.consumer.as_ref())),
             or_dash(place.parked),
+            or_dash(place.due.map(time)),
+            or_dash(
+                place
+                    .failure
+                    .as_ref()
+                    .map(|failure| failure.reason.as_str())
+                    .or(place.withdrawn.then_some("(withdrawn)")),
+            ),
         ]
     });
     let places = table(
-        ["CHANNEL", "STATE", ">ATTEMPTS", "DIED", "CAUSE", "CONSUMER", ">PARKED"],
+        [
+            "CHANNEL",
+            "STATE",
+            ">ATTEMPTS",
+            "DIED",
+            "CAUSE",
+            "CONSUMER",
+            ">PARKED",
+            "DUE",
+            "REASON",
+        ],
         rows,
     );
     let lines = Body::formatted(&message.body).lines.into_iter();

@@ -3,6 +3,7 @@
 use bytes::{BufMut, Bytes};
 use nsquorum_protocol::ChannelName;
 
+use crate::failure::{read_reason, write_reason};
 use crate::format::{FormatError, Reader};
 use crate::requests::RequestMark;
 use crate::settings::Setting;
@@ -116,6 +117,8 @@ pub enum Event {
         target: SeekTarget,
         /// Whether unfinished messages before that are dropped. Otherwise the event is refused if there are any.
         may_drop: bool,
+        /// Whether withdrawn messages come again.
+        with_withdrawn: bool,
     },
     /// Messages are no longer kept for their age. Also saves the age, and so may release nothing.
     Release {
@@ -124,6 +127,29 @@ pub enum Event {
     },
     /// The next event is an administrator's. If it is not refused, the state remembers the request and what it did.
     Request(RequestMark),
+    /// An administrator finishes messages, and later seeks of their channel skip them.
+    Withdraw {
+        /// The channel, or the view of its dead letters.
+        channel: ChannelIncarnation,
+        /// The numbers; at least one range. Those that are finished stay as they are.
+        ranges: Vec<SeqRange>,
+    },
+    /// Messages that wait for a retry are due, and keep their attempts.
+    RetryNow {
+        /// The channel.
+        channel: ChannelIncarnation,
+        /// The numbers; at least one range.
+        ranges: Vec<SeqRange>,
+    },
+    /// A consumer says why an unfinished message has failed.
+    NoteFailure {
+        /// The channel.
+        channel: ChannelIncarnation,
+        /// The message.
+        seq: Seq,
+        /// At most 255 bytes.
+        reason: Box<str>,
+    },
 }
 
 /// Where a channel begins after a seek.
@@ -164,6 +190,8 @@ pub enum RequeueCause {
     Timeout,
     /// The consumer's connection ended.
     Disconnect,
+    /// The consumer has given it up: it is a dead letter whatever attempts it has left.
+    Buried,
 }
 
 impl RequeueCause {
@@ -172,6 +200,7 @@ impl RequeueCause {
             Self::Requeue => 0,
             Self::Timeout => 1,
             Self::Disconnect => 2,
+            Self::Buried => 3,
         }
     }
 
@@ -180,6 +209,7 @@ impl RequeueCause {
             0 => Ok(Self::Requeue),
             1 => Ok(Self::Timeout),
             2 => Ok(Self::Disconnect),
+            3 => Ok(Self::Buried),
             _ => Err(FormatError::Value { what: "requeue cause" }),
         }
     }
@@ -206,6 +236,10 @@ mod kind {
     pub(super) const SEEK: u8 = 18;
     pub(super) const RELEASE: u8 = 19;
     pub(super) const REQUEST: u8 = 20;
+    pub(super) const WITHDRAW: u8 = 21;
+    pub(super) const RETRY_NOW: u8 = 22;
+    pub(super) const NOTE_FAILURE: u8 = 23;
+    pub(super) const SEEK_WITH_WITHDRAWN: u8 = 24;
 }
 
 const RANGE_BYTES: usize = 16;
@@ -220,10 +254,26 @@ impl Event {
     /// The level that the cluster must have for [`Event::Request`].
     pub const REQUESTS_LEVEL: FeatureLevel = FeatureLevel::new(9);
 
+    /// The level that the cluster must have for retries, limits, withdrawals and failure reasons.
+    pub const FAILURES_LEVEL: FeatureLevel = FeatureLevel::new(10);
+
     /// The level that the cluster must have before a leader puts this into a batch: a replica that does not know the
     /// event could not read the batch.
-    pub const fn feature_level(&self) -> FeatureLevel {
+    pub fn feature_level(&self) -> FeatureLevel {
         match self {
+            Self::Configure { changes, .. } if !changes.iter().all(Setting::is_of_first_settings) => {
+                Self::FAILURES_LEVEL
+            }
+            Self::Withdraw { .. }
+            | Self::RetryNow { .. }
+            | Self::NoteFailure { .. }
+            | Self::Seek {
+                with_withdrawn: true, ..
+            }
+            | Self::Requeue {
+                cause: RequeueCause::Buried,
+                ..
+            } => Self::FAILURES_LEVEL,
             Self::CreateChannel { .. }
             | Self::DeleteChannel { .. }
             | Self::EmptyChannel { .. }
@@ -264,7 +314,13 @@ impl Event {
             Self::Retain { .. } => kind::RETAIN,
             Self::Configure { .. } => kind::CONFIGURE,
             Self::Redrive { .. } => kind::REDRIVE,
+            Self::Seek {
+                with_withdrawn: true, ..
+            } => kind::SEEK_WITH_WITHDRAWN,
             Self::Seek { .. } => kind::SEEK,
+            Self::Withdraw { .. } => kind::WITHDRAW,
+            Self::RetryNow { .. } => kind::RETRY_NOW,
+            Self::NoteFailure { .. } => kind::NOTE_FAILURE,
             Self::Release { .. } => kind::RELEASE,
             Self::Request(_) => kind::REQUEST,
         }
@@ -280,8 +336,12 @@ impl Event {
             | Self::SetClocks { .. }
             | Self::Release { .. } => 8,
             Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic => 0,
-            Self::Finish { ranges, .. } | Self::Redrive { ranges, .. } => 8 + ranges.len() * RANGE_BYTES,
+            Self::Finish { ranges, .. }
+            | Self::Redrive { ranges, .. }
+            | Self::Withdraw { ranges, .. }
+            | Self::RetryNow { ranges, .. } => 8 + ranges.len() * RANGE_BYTES,
             Self::Requeue { .. } => 28,
+            Self::NoteFailure { reason, .. } => 17 + reason.len(),
             Self::EndSession { .. } => 16,
             Self::Retain { messages, .. } => RANGE_BYTES + RetainedMessage::encoded_len(messages),
             Self::Seek { name, .. } => 9 + name.as_str().len(),
@@ -325,7 +385,10 @@ impl Event {
             | Self::PauseChannel { channel }
             | Self::UnpauseChannel { channel } => out.put_u64_le(channel.get()),
             Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic => {}
-            Self::Finish { channel, ranges } | Self::Redrive { channel, ranges } => {
+            Self::Finish { channel, ranges }
+            | Self::Redrive { channel, ranges }
+            | Self::Withdraw { channel, ranges }
+            | Self::RetryNow { channel, ranges } => {
                 assert!(!ranges.is_empty(), "the event names at least one range");
                 out.put_u64_le(channel.get());
                 for range in ranges {
@@ -370,7 +433,14 @@ impl Event {
                 Setting::encode_all(changes, out);
                 out.put_slice(channel.as_ref().map_or("", ChannelName::as_str).as_bytes());
             }
-            Self::Seek { name, target, may_drop } => {
+            Self::NoteFailure { channel, seq, reason } => {
+                out.put_u64_le(channel.get());
+                out.put_u64_le(seq.get());
+                write_reason(reason, out);
+            }
+            Self::Seek {
+                name, target, may_drop, ..
+            } => {
                 out.put_u64_le(target.number());
                 out.put_u8(u8::from(*may_drop));
                 out.put_slice(name.as_str().as_bytes());
@@ -452,7 +522,21 @@ impl Event {
                 channel: read_channel(content)?,
                 ranges: read_ranges(content)?,
             },
-            kind::SEEK => Self::Seek {
+            kind::WITHDRAW => Self::Withdraw {
+                channel: read_channel(content)?,
+                ranges: read_ranges(content)?,
+            },
+            kind::RETRY_NOW => Self::RetryNow {
+                channel: read_channel(content)?,
+                ranges: read_ranges(content)?,
+            },
+            kind::NOTE_FAILURE => Self::NoteFailure {
+                channel: read_channel(content)?,
+                seq: Seq::new(content.u64("failed number")?),
+                reason: read_reason(content)?,
+            },
+            kind::SEEK | kind::SEEK_WITH_WITHDRAWN => Self::Seek {
+                with_withdrawn: kind == kind::SEEK_WITH_WITHDRAWN,
                 target: SeekTarget::from_number(content.u64("target of a seek")?),
                 may_drop: content.flag("drop")?,
                 name: read_name(content, content.remaining())?,

@@ -1,11 +1,11 @@
 //! Folding entries into the state.
 
 use super::channels::Channels;
-use super::encoding::{VERSION_REQUESTS, VERSION_RETAINED};
+use super::encoding::{VERSION_FAILURES, VERSION_REQUESTS, VERSION_RETAINED};
 use super::{Accepted, Applied, Effect, Impossible, TopicState};
 use crate::acceptance::Acceptance;
 use crate::batch::{BatchHeader, BatchView, Event, LeaderStart};
-use crate::channel::Channel;
+use crate::channel::{Channel, Exception};
 use crate::dead_letters::Death;
 use crate::index_points::UNKNOWN_TIME;
 use crate::session::SessionVerdict;
@@ -97,7 +97,10 @@ impl TopicState {
     fn is_possible(&self, event: &Event) -> bool {
         let exists = |seq: Seq| seq.get() > 0 && seq < self.next_seq();
         match event {
-            Event::Finish { ranges, .. } => ranges.iter().all(|range| exists(range.first()) && exists(range.last())),
+            _ if self.version < VERSION_FAILURES && event.feature_level() >= Event::FAILURES_LEVEL => false,
+            Event::Finish { ranges, .. } | Event::Withdraw { ranges, .. } => {
+                ranges.iter().all(|range| exists(range.first()) && exists(range.last()))
+            }
             Event::Requeue { seq, .. } => exists(*seq),
             Event::Retain { range, messages } => self.may_retain(*range, messages),
             _ => true,
@@ -109,6 +112,9 @@ impl TopicState {
         self.clock.advance(header.time);
         if header.feature_level >= Event::RETAIN_LEVEL {
             self.version = self.version.max(VERSION_RETAINED);
+        }
+        if header.feature_level >= Event::FAILURES_LEVEL {
+            self.move_to_failures_version();
         }
         let mut effects = Vec::new();
         let mut contradictions = 0;
@@ -223,7 +229,16 @@ impl TopicState {
                 cause,
                 consumer,
             } => self.requeue((channel, seq), attempts, not_before, (cause, consumer), effects),
-            Event::Request(_) => self.version = VERSION_REQUESTS,
+            Event::Request(_) => self.version = self.version.max(VERSION_REQUESTS),
+            Event::Withdraw { channel, ranges } => self.withdraw(channel, &ranges, effects),
+            Event::NoteFailure { channel, seq, reason } => self.note_failure(channel, seq, reason),
+            Event::RetryNow { channel, ranges } => {
+                let now = self.clock.time;
+                self.channels.change(channel, |found| {
+                    ranges.iter().for_each(|range| found.retry_now(*range, now))
+                });
+                effects.push(Effect::RetriesDue { channel, ranges });
+            }
             Event::Release { below } => self.release_kept(below),
             Event::Configure {
                 channel,
@@ -240,8 +255,13 @@ impl TopicState {
                 let decision = self.redrive(channel, &ranges, effects);
                 effects.push(Effect::Decided(decision));
             }
-            Event::Seek { name, target, may_drop } => {
-                let decision = self.seek(name, target, may_drop, effects);
+            Event::Seek {
+                name,
+                target,
+                may_drop,
+                with_withdrawn,
+            } => {
+                let decision = self.seek(name, target, (may_drop, with_withdrawn), effects);
                 effects.push(Effect::Decided(decision));
             }
         }
@@ -263,7 +283,15 @@ impl TopicState {
         if seq >= end || self.dead_numbers(channel).is_some_and(|dead| dead.contains(seq)) {
             return;
         }
-        let requeue = |found: &mut Channel| found.requeue(seq, attempts, not_before, behind, cause);
+        let is_suspect =
+            self.version >= VERSION_FAILURES && matches!(cause, RequeueCause::Timeout | RequeueCause::Disconnect);
+        let exception = Exception {
+            attempts,
+            not_before,
+            behind,
+            is_suspect,
+        };
+        let requeue = |found: &mut Channel| found.requeue(seq, exception, cause);
         let Some(attempts) = self
             .channels
             .change(channel, requeue)
@@ -272,8 +300,8 @@ impl TopicState {
         else {
             return;
         };
-        if limit.is_some_and(|limit| attempts >= limit) {
-            let at = LogTime::new(self.clock.median_at(self.clock.time).get());
+        if limit.is_some_and(|limit| attempts >= limit || cause == RequeueCause::Buried) {
+            let at = self.wall_time_at(self.clock.time);
             return self.bury(
                 channel,
                 seq,
@@ -343,16 +371,12 @@ impl TopicState {
         effects.push(Effect::ChannelDeleted { channel, name });
     }
 
-    /// Emptying a channel keeps its dead letters. Emptying their view finishes them.
+    /// Emptying a channel keeps its dead letters. Emptying their view withdraws them.
     fn empty_channel(&mut self, channel: ChannelIncarnation, effects: &mut Vec<Effect>) {
         let up_to = self.readable_end();
         let Some(found) = self.channel(channel) else { return };
-        if let Some(dead) = found.as_view() {
-            self.finish_dead(
-                dead.source(),
-                SeqRange::until(Seq::default(), up_to).as_slice(),
-                effects,
-            );
+        if found.as_view().is_some() {
+            self.withdraw(channel, SeqRange::until(Seq::default(), up_to).as_slice(), effects);
         } else {
             let dead = self.dead_numbers(channel).cloned().unwrap_or_default();
             self.channels.change(channel, |found| found.empty(up_to, &dead));

@@ -17,6 +17,9 @@ pub(super) struct Totals {
     pub(super) out_of_order: u64,
     /// What those take in the encoded state.
     pub(super) out_of_order_bytes: u64,
+    /// What the withdrawn numbers take there.
+    pub(super) withdrawn_bytes: u64,
+    pub(super) failures: usize,
 }
 
 /// See the module documentation. Only the channels themselves are encoded; the rest follows from them.
@@ -44,6 +47,8 @@ impl Share {
                 exceptions: channel.exceptions().len() as u64,
                 out_of_order: channel.finished_above_floor_count(),
                 out_of_order_bytes: channel.out_of_order_bytes(),
+                withdrawn_bytes: channel.withdrawn.encoded_bytes_max(),
+                failures: channel.failures.len(),
             },
         }
     }
@@ -129,6 +134,8 @@ impl Channels {
 
     fn add_share(&mut self, id: ChannelIncarnation, share: Share) {
         self.floors.insert((share.floor, id));
+        self.totals.withdrawn_bytes += share.totals.withdrawn_bytes;
+        self.totals.failures += share.totals.failures;
         self.totals.exceptions += share.totals.exceptions;
         self.totals.out_of_order += share.totals.out_of_order;
         self.totals.out_of_order_bytes += share.totals.out_of_order_bytes;
@@ -136,6 +143,8 @@ impl Channels {
 
     fn remove_share(&mut self, id: ChannelIncarnation, share: Share) {
         self.floors.remove(&(share.floor, id));
+        self.totals.withdrawn_bytes -= share.totals.withdrawn_bytes;
+        self.totals.failures -= share.totals.failures;
         self.totals.exceptions -= share.totals.exceptions;
         self.totals.out_of_order -= share.totals.out_of_order;
         self.totals.out_of_order_bytes -= share.totals.out_of_order_bytes;

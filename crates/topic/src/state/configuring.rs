@@ -22,7 +22,7 @@ impl TopicState {
         &self.settings
     }
 
-    /// Whether its encoding has settings: from the first settings or the first remembered request on.
+    /// Whether its encoding has settings: from the first settings, remembered request or batch of level 10 on.
     pub const fn is_configured(&self) -> bool {
         self.version >= VERSION_SETTINGS
     }
@@ -121,6 +121,13 @@ impl TopicState {
         let mut settings = self.settings.clone();
         changes.iter().for_each(|change| settings.set(change));
         let settings = settings.normalized();
+        if settings.dedup_key().is_some() && settings.max_defer() >= Some(settings.dedup_window()) {
+            return Err(Refusal::WindowWithinDeferral);
+        }
+        let defaults = ChannelSettings::default().over(settings.of_channels);
+        if defaults.retry.is_some() && defaults.max_attempts.is_none() {
+            return Err(Refusal::RetryWithoutLimit("on the topic".to_owned()));
+        }
         let old = &self.settings;
         let has_dedup_keys = old.dedup_key().is_some() && self.kept_from() < self.next_seq();
         let mixes_dedup_keys = has_dedup_keys && old.dedup_key() != settings.dedup_key();
@@ -155,6 +162,7 @@ impl TopicState {
         let kept = self.kept.take().unwrap_or(Kept::new(self.next_seq(), self.time()));
         self.kept = settings.span().map(|_| kept);
         self.settings = settings;
+        self.trim_withdrawn();
         ids.into_iter().for_each(|id| self.follow_settings(id, effects));
         Ok(Decision::Configured)
     }
@@ -172,7 +180,7 @@ impl TopicState {
             .ordinary_channel(name)?
             .map(|found| found.settings)
             .unwrap_or_default();
-        changes.iter().for_each(|change| settings.set(change));
+        changes.iter().for_each(|change| _ = settings.set(change));
         self.check_rules(name, settings.over(self.settings.of_channels))?;
         Ok(settings)
     }
@@ -215,6 +223,7 @@ impl TopicState {
             .and_then(|channel| self.dead_letters(channel));
         let is_name_free = || view_name(name).is_some_and(|view| self.channel_by_name(&view).is_none());
         match (rules.max_attempts, dead) {
+            (None, _) if rules.retry.is_some() => Err(Refusal::RetryWithoutLimit(format!("on {name}"))),
             (Some(_), None) if !is_name_free() => Err(Refusal::ViewNameUnusable(name.clone())),
             (None, Some(dead)) if !dead.numbers().is_empty() => Err(Refusal::HasDeadLetters(name.clone())),
             _ => Ok(()),

@@ -5,7 +5,8 @@
 //!
 //! ```text
 //! u32  magic "NSQt"
-//! u16  version = 5 from the first request on; else 4 from the first settings on;
+//! u16  version = 6 from the first batch of feature level 10 on;
+//!      else 5 from the first request on; else 4 from the first settings on;
 //!      else 3 as soon as a batch of feature level 3 was accepted; else 2
 //! u64  seq_base
 //! u64  next_seq
@@ -24,6 +25,7 @@
 //!      sessions (`session`)
 //!      from version 3 on: where messages are that were written again (`retained`)
 //!      version 5: all of version 4, executed requests (`requests`), u32 names of ended views, each u8 length and name
+//!      version 6: all of version 5, failures behind each channel, and at the end the bytes of the index points
 //! ```
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
@@ -43,7 +45,7 @@ use crate::log_clock::LogClock;
 use crate::requests::Requests;
 use crate::retained::Retained;
 use crate::session::Sessions;
-use crate::settings::Setting;
+use crate::settings::{Setting, Settings};
 use crate::{ChannelIncarnation, LogTime, MedianTime, Seq};
 use nsquorum_ids::{LogIndex, NodeId, NodeIncarnation, Term};
 
@@ -58,6 +60,8 @@ pub(super) const VERSION_RETAINED: u16 = 3;
 pub(super) const VERSION_SETTINGS: u16 = 4;
 /// With executed requests and ended views.
 pub(super) const VERSION_REQUESTS: u16 = 5;
+/// With suspect and withdrawn messages, failure reasons, and the bytes of the log.
+pub(super) const VERSION_FAILURES: u16 = 6;
 /// Of releases with directory format 1.
 const VERSION_FIRST: u16 = 1;
 
@@ -97,11 +101,13 @@ pub(super) fn estimate(
 }
 
 impl TopicState {
-    /// What versions 4 and 5 add to the [`estimate`].
+    /// What versions 4 to 6 add to the [`estimate`].
     pub(super) fn settings_bytes(&self) -> u64 {
         /// Two rules of 1 KiB, and 1,024 slices of the kept log.
         const FIXED: u64 = 32 << 10;
-        let of_parts = 64 * self.channels.len() as u64 + 8 * self.points.len() as u64;
+        let totals = self.channels.totals();
+        let of_failures = totals.exceptions + totals.withdrawn_bytes + 272 * totals.failures as u64;
+        let of_parts = 320 * self.channels.len() as u64 + 16 * self.points.len() as u64 + of_failures;
         let remembered = self.requests.encoded_bytes_max() + 65 * self.ended_views.len() as u64;
         if self.is_configured() {
             FIXED + of_parts + remembered
@@ -153,8 +159,10 @@ impl TopicState {
         out.put_u64_le(self.counters.message_bytes);
         out.put_u64_le(self.counters.void_batches);
         let has_settings = version >= VERSION_SETTINGS;
+        let has_failures = version >= VERSION_FAILURES;
         if has_settings {
-            Setting::encode_all(&self.settings.all(), &mut out);
+            let defaults = Settings::default().all();
+            Setting::encode_in_state(&self.settings.all(), has_failures.then_some(&defaults), &mut out);
             self.kept.iter().for_each(|kept| kept.encode(&mut out));
         }
         out.put_u32_le(u32::try_from(self.channels.len()).expect("a topic has far fewer than 4 billion channels"));
@@ -162,7 +170,10 @@ impl TopicState {
         for channel in self.channels.iter() {
             channel.encode(end, version != VERSION_FIRST, &mut out);
             if has_settings {
-                channel.encode_settings(&mut out);
+                channel.encode_settings(has_failures, &mut out);
+            }
+            if has_failures {
+                channel.encode_failures(&mut out);
             }
         }
         self.deferrals.encode(&mut out);
@@ -178,6 +189,9 @@ impl TopicState {
                 out.put_u8(name.as_str().len() as u8);
                 out.put_slice(name.as_str().as_bytes());
             }
+        }
+        if has_failures {
+            self.points.encode_bytes(&mut out);
         }
         out
     }
@@ -207,7 +221,7 @@ impl TopicState {
             return Err(FormatError::Value { what: "state magic" });
         }
         let version = reader.u16("state version")?;
-        if !(VERSION_FIRST..=VERSION_REQUESTS).contains(&version) {
+        if !(VERSION_FIRST..=VERSION_FAILURES).contains(&version) {
             return Err(FormatError::Version { what: "state", version });
         }
         let mut state = Self::new(Seq::default());
@@ -264,6 +278,9 @@ impl TopicState {
             if has_settings {
                 channel.decode_settings(state.settings.of_channels, reader)?;
             }
+            if version >= VERSION_FAILURES {
+                channel.decode_failures(reader)?;
+            }
             state.channels.insert(channel);
         }
         state.deferrals = Deferrals::decode(reader)?;
@@ -278,6 +295,9 @@ impl TopicState {
                 let length = reader.u8("ended view")?.into();
                 state.ended_views.push_back(read_name(reader, length)?);
             }
+        }
+        if version >= VERSION_FAILURES {
+            state.points.decode_bytes(reader)?;
         }
         Ok((Layout { version, last_term }, state))
     }

@@ -40,7 +40,17 @@ impl TopicState {
             Event::EmptyTopic => self.held(),
             Event::PauseTopic | Event::UnpauseTopic => self.backlog(),
             Event::DeleteTopic => self.with_loss(self.backlog(), &Settings::default(), now),
-            Event::Finish { channel, ranges } => unfinished_in(Some(found(*channel)?), ranges),
+            Event::RetryNow { channel, ranges } => {
+                let channel = found(*channel)?;
+                let waiting = ranges.iter().flat_map(|range| channel.waiting_retries(*range, now));
+                Impact {
+                    messages: waiting.count() as u64,
+                    ..unfinished_in(None, ranges)
+                }
+            }
+            Event::Finish { channel, ranges } | Event::Withdraw { channel, ranges } => {
+                unfinished_in(Some(found(*channel)?), ranges)
+            }
             Event::Redrive { channel, ranges } => {
                 unfinished_in(found(*channel)?.view().and_then(|view| self.channel(view)), ranges)
             }
@@ -56,8 +66,14 @@ impl TopicState {
                     now,
                 ),
             },
-            Event::Seek { name, target, may_drop } => self.impact_of_seek(name, *target, *may_drop)?,
+            Event::Seek {
+                name,
+                target,
+                may_drop,
+                with_withdrawn,
+            } => self.impact_of_seek(name, *target, (*may_drop, *with_withdrawn))?,
             Event::Requeue { .. }
+            | Event::NoteFailure { .. }
             | Event::EndSession { .. }
             | Event::SetClocks { .. }
             | Event::Retain { .. }

@@ -49,13 +49,14 @@ impl TopicState {
         if let Some(kept) = &mut self.kept {
             kept.release(below, now);
         }
+        self.trim_withdrawn();
     }
 
     pub(super) fn impact_of_seek(
         &self,
         name: &ChannelName,
         target: SeekTarget,
-        may_drop: bool,
+        (may_drop, with_withdrawn): (bool, bool),
     ) -> Result<Impact, Refusal> {
         if name.is_ephemeral() {
             return Err(Refusal::Ephemeral);
@@ -77,8 +78,11 @@ impl TopicState {
             return Err(Refusal::WouldDrop(dropped));
         }
         let end = self.next_seq();
+        let skipped = found
+            .filter(|_| !with_withdrawn)
+            .map_or(0, |channel| channel.withdrawn_from(target));
         Ok(Impact {
-            messages: end.get() - target.get(),
+            messages: end.get() - target.get() - skipped,
             dropped,
             first: target,
             end,
@@ -90,14 +94,14 @@ impl TopicState {
         &mut self,
         name: ChannelName,
         target: SeekTarget,
-        may_drop: bool,
+        (may_drop, with_withdrawn): (bool, bool),
         effects: &mut Vec<Effect>,
     ) -> Result<Decision, Refusal> {
-        let target = self.impact_of_seek(&name, target, may_drop)?.first;
+        let target = self.impact_of_seek(&name, target, (may_drop, with_withdrawn))?.first;
         if self.channel_by_name(&name).is_none() {
             self.add_channel(name.clone(), ChannelSettings::default(), effects);
         }
-        self.begin_anew(&name, target, effects)
+        self.begin_anew(&name, target, with_withdrawn, effects)
             .ok_or(Refusal::ChannelNotFound)?;
         Ok(Decision::Sought(target))
     }
@@ -115,10 +119,21 @@ impl TopicState {
     }
 
     /// Replaces a channel by a new incarnation, so that FINs of earlier deliveries do nothing. Its view stays.
-    fn begin_anew(&mut self, name: &ChannelName, target: Seq, effects: &mut Vec<Effect>) -> Option<()> {
+    fn begin_anew(
+        &mut self,
+        name: &ChannelName,
+        target: Seq,
+        with_withdrawn: bool,
+        effects: &mut Vec<Effect>,
+    ) -> Option<()> {
         let old = self.channel_by_name(name).map(Channel::incarnation)?;
         let id = self.mint_incarnation()?;
-        self.take_dead(old, SeqRange::until(target, self.next_seq()).as_slice());
+        let replayed = SeqRange::until(target, self.next_seq());
+        self.take_dead(old, replayed.as_slice());
+        if let Some(range) = replayed.filter(|_| with_withdrawn) {
+            self.channels
+                .change(old, |channel| channel.withdrawn.remove_range(range));
+        }
         let dead = self.dead_numbers(old).cloned().unwrap_or_default();
         let channel = self.channel(old)?.anew(id, target, &dead);
         if let Some(view) = channel.view() {

@@ -5,6 +5,7 @@ mod channels;
 mod configuring;
 mod dead;
 mod encoding;
+mod failures;
 mod impact;
 mod keeping;
 mod outcome;
@@ -257,6 +258,18 @@ impl TopicState {
         self.points.iter()
     }
 
+    /// Bytes from an index point to the end of the log, of the entries that have new messages. Unknown below feature
+    /// level 10.
+    pub fn bytes_from(&self, point: IndexPoint) -> Option<u64> {
+        self.points.bytes_from(point.next_seq)
+    }
+
+    /// What counts for `max_bytes`: the log from the oldest needed message on, and the messages written again.
+    pub fn needed_bytes(&self) -> u64 {
+        let original = self.points.iter().next().and_then(|first| self.bytes_from(first));
+        original.unwrap_or(0).saturating_add(self.retained.bytes())
+    }
+
     /// How many batches and leader starts were void.
     pub const fn void_batches(&self) -> u64 {
         self.counters.void_batches
@@ -278,6 +291,7 @@ impl TopicState {
             exceptions,
             out_of_order,
             out_of_order_bytes,
+            ..
         } = self.channels.totals();
         let deferred = self.deferrals.len();
         Usage {

@@ -132,6 +132,13 @@ pub enum Effect {
         /// The messages.
         numbers: SeqSet,
     },
+    /// Messages that waited for a retry are due.
+    RetriesDue {
+        /// Their channel.
+        channel: ChannelIncarnation,
+        /// Where they lie.
+        ranges: Vec<SeqRange>,
+    },
     /// What became of a `Configure`, `Redrive` or `Seek`: one for each such event, behind its other effects.
     Decided(Result<Decision, Refusal>),
 }
@@ -180,6 +187,15 @@ pub enum Refusal {
     /// So many unfinished messages lie before the target of a seek.
     #[error("{0} unfinished messages lie before the target")]
     WouldDrop(u64),
+    /// A schedule without a limit, on a channel or as the topic's default.
+    #[error("retry needs max_attempts {0}: without it clients drop a message at its sixth delivery")]
+    RetryWithoutLimit(String),
+    /// A dedup key would expire before its message is due.
+    #[error("dedup_window must be longer than max_defer, or a waiting message could be stored again")]
+    WindowWithinDeferral,
+    /// The marks of withdrawn messages are at their bound.
+    #[error("the topic keeps too many withdrawn messages")]
+    TooManyWithdrawn,
 }
 
 /// What a state holds, for limits that turn into back-pressure.

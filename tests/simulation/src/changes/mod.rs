@@ -58,7 +58,7 @@ impl Changes {
         let node: NodeId = *self.dice.pick(&world.nodes());
         let metadata = Arc::clone(&world.running(node)?.cluster()?.metadata().borrow());
         // A real node serves only when its metadata are current.
-        (metadata.feature_level() >= Event::REQUESTS_LEVEL).then_some(())?;
+        (metadata.feature_level() >= Event::FAILURES_LEVEL).then_some(())?;
         let group = metadata.topic(&topic()).map_or(0, |record| record.group.get());
         let (place, asked) = (self.requests.len(), self.aim(self.choose(group), node, world)?);
         trace::line(format_args!("changing/{place} goes to {node}: {asked:?}"));
@@ -136,7 +136,9 @@ impl Changes {
                 channel,
                 to: Position::End,
                 may_drop: dice.percent(50),
+                with_withdrawn: false,
             },
+            60 => TopicChange::Retry(channel, None),
             _ => return Asked::Publish(format!("body {group}/{}", dice.below(BODIES)).into()),
         };
         let dry_run = dice.percent(25);

@@ -44,8 +44,13 @@ async fn act(connection: &Connection, channel: &ChannelSetup) {
     let id = found.map(|ids| *dice.pick(&ids));
     let operation = match (choice, id, channel.max_attempts) {
         (0..30, Some(id), Some(_)) => {
-            let selections = [Selection::All, Selection::First(2), Selection::One(id)];
-            TopicChange::Redrive(name, *dice.pick(&selections))
+            let selections = [
+                Selection::All,
+                Selection::First(2),
+                Selection::One(id),
+                Selection::Among(vec![id, Id(id.0 + 1)]),
+            ];
+            TopicChange::Redrive(name, dice.pick(&selections).clone())
         }
         // Rare, because afterwards the checker cannot tell which dead letters may go.
         (30..32, Some(_), Some(_)) => TopicChange::Discard(name, Selection::First(2)),
@@ -59,6 +64,7 @@ async fn act(connection: &Connection, channel: &ChannelSetup) {
             channel: setup.sought().clone(),
             to: *dice.pick(&[Position::Begin, Position::Begin, id.map_or(Position::End, Position::Id)]),
             may_drop: true,
+            with_withdrawn: false,
         },
         _ => return,
     };
@@ -131,7 +137,18 @@ async fn destroy(connection: &Connection, channel: &ChannelSetup) {
         5 => return drop(operate(connection, configure(None, &[("keep", "9s".to_owned())])).await),
         _ => {
             let (channel, to, may_drop) = (name, Position::End, true);
-            return drop(operate(connection, TopicChange::Seek { channel, to, may_drop }).await);
+            return drop(
+                operate(
+                    connection,
+                    TopicChange::Seek {
+                        channel,
+                        to,
+                        may_drop,
+                        with_withdrawn: false,
+                    },
+                )
+                .await,
+            );
         }
     };
     let what = format!("{action:?}");

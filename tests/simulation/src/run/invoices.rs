@@ -116,7 +116,15 @@ impl Run {
         record.lock().phase = Phase::Mended;
         if setup.span().is_some() && !setup.is_protected {
             let (channel, to, may_drop) = (setup.sought().clone(), Position::Begin, true);
-            self.carry_out(through, &TopicChange::Seek { channel, to, may_drop });
+            self.carry_out(
+                through,
+                &TopicChange::Seek {
+                    channel,
+                    to,
+                    may_drop,
+                    with_withdrawn: false,
+                },
+            );
         }
         self.until_worked_off("all invoices are finished", |run| run.unfinished_invoices() == 0);
         if setup.expires() {

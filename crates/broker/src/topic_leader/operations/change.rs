@@ -2,7 +2,7 @@
 
 use nsquorum_api::{Bound, ChangeOptions, Effect, Error, ErrorCode, Position, TopicChange};
 use nsquorum_ids::NodeId;
-use nsquorum_topic::{Decision, Event, Executed, Impact, RequestMark, Seq};
+use nsquorum_topic::{ChannelIncarnation, Decision, Event, Executed, Impact, RequestMark, Seq};
 use tokio::sync::oneshot;
 
 use super::plan::{Plan, outdated, plan};
@@ -101,7 +101,15 @@ impl RunningChange {
             _ if self.options.dry_run => Ok(self.answer(leader)),
             Plan::Nothing => Ok(self.answer(leader)),
             Plan::Event(event) => Ok(self.propose(event, leader)),
-            Plan::Sweep(sweep) => self.sweep_on(sweep, leader),
+            Plan::Sweep(sweep) => {
+                if let (TopicChange::Retry(_, None), Some(served)) = (
+                    &self.change,
+                    leader.topic.channels.get_mut(ChannelIncarnation::new(bound.channel)),
+                ) {
+                    served.queue.retry_unrecorded();
+                }
+                self.sweep_on(sweep, leader)
+            }
         }
     }
 
@@ -182,7 +190,12 @@ impl RunningChange {
         let impact = impact.map_err(|why| self.against_bound(explained(&why, &leader.context.ids)))?;
         self.impact = self.impact.followed_by(impact);
         Ok(match event {
-            Event::Seek { .. } => leader.id(impact.first).0,
+            Event::Seek { name, .. } => {
+                self.effect.withdrawn = state
+                    .channel_by_name(name)
+                    .map_or(0, |found| found.withdrawn_from(impact.first));
+                leader.id(impact.first).0
+            }
             Event::Configure { channel, changes, .. } => {
                 let loses = impact.kept > 0 || impact.keys > 0;
                 if loses && self.options.as_of.is_some_and(|bound| bound.end == 0) {
@@ -271,10 +284,12 @@ impl RunningChange {
 
 /// Takes the event's messages out of their queues, so that none is delivered before the event is applied.
 fn withhold(event: &Event, ServedTopic { state, channels, .. }: &mut ServedTopic) {
-    let (Event::Finish { channel, ranges } | Event::Redrive { channel, ranges }) = event else {
+    let (Event::Finish { channel, ranges } | Event::Withdraw { channel, ranges } | Event::Redrive { channel, ranges }) =
+        event
+    else {
         return;
     };
-    let own = matches!(event, Event::Finish { .. }).then_some(*channel);
+    let own = matches!(event, Event::Finish { .. } | Event::Withdraw { .. }).then_some(*channel);
     let view = state
         .channel(*channel)
         .and_then(|channel| state.channel(channel.view()?));

@@ -89,6 +89,7 @@ impl Operations {
         };
         let (queue, work) = match operation {
             Operation::Barrier => return self.answer(asker, Ok(Answer::Barrier)),
+            Operation::Consume(..) => unreachable!("consumers do not wait behind administrators"),
             Operation::Read(read) => (0, Work::Read(read)),
             Operation::Change(change, options) => {
                 (1, Work::Change(Box::new(RunningChange::new(change, options, node))))
@@ -107,7 +108,7 @@ impl Operations {
         });
     }
 
-    fn answer(&mut self, asker: Asker, result: OperationResult) {
+    pub(super) fn answer(&mut self, asker: Asker, result: OperationResult) {
         match asker {
             // The client may be gone; ignore the error.
             Asker::Client(answer) => drop(answer.send(result)),

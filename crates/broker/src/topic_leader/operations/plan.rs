@@ -33,7 +33,14 @@ pub(super) fn plan(change: &TopicChange, bound: Option<Bound>, leader: &Leader<'
             check_unprotected(state).map(|()| channel)
         }
     };
-    let sweep = |kind, name, selection| Sweep::new(kind, name, selection, bound, leader).map(Plan::Sweep);
+    let may_withdraw = || {
+        check_unprotected(state).and(
+            state
+                .check_withdrawal()
+                .map_err(|why| explained(&why, &leader.context.ids)),
+        )
+    };
+    let sweep = |kind, name, selection: &Selection| Sweep::new(kind, name, selection, bound, leader).map(Plan::Sweep);
     if let TopicChange::Seek { channel, .. }
     | TopicChange::Configure {
         channel: Some(channel), ..
@@ -84,19 +91,33 @@ pub(super) fn plan(change: &TopicChange, bound: Option<Bound>, leader: &Leader<'
             let why = "it shows the dead letters of another channel, and goes with that one: discard them instead";
             return Err(ErrorCode::DeadLetterChannel.because(why));
         }
+        TopicChange::Retry(name, _) if found(name)?.as_view().is_some() => {
+            return Err(ErrorCode::DeadLetterChannel.because("dead letters wait for no retry: redrive them"));
+        }
+        TopicChange::Retry(name, id) => {
+            return sweep(SweepKind::Retry, name, &id.map_or(Selection::All, Selection::One));
+        }
         TopicChange::DeleteChannel(name) => Event::DeleteChannel {
             channel: unprotected(name)?,
         },
-        TopicChange::EmptyChannel(name) => Event::EmptyChannel {
-            channel: unprotected(name)?,
-        },
-        TopicChange::DropWaiting(name) => return unprotected(name).and(sweep(SweepKind::Drop, name, Selection::All)),
-        TopicChange::Redrive(name, selection) => return sweep(SweepKind::Redrive, name, *selection),
-        TopicChange::Discard(name, selection) => {
-            return check_unprotected(state).and(sweep(SweepKind::Discard, name, *selection));
+        TopicChange::EmptyChannel(name) => {
+            found(name)?.as_view().map_or(Ok(()), |_| may_withdraw())?;
+            Event::EmptyChannel {
+                channel: unprotected(name)?,
+            }
         }
-        TopicChange::Finish(name, id) => check_unprotected(state).and(finish(name, *id, leader))?,
-        TopicChange::Seek { channel, to, may_drop } => return seek(channel, *to, *may_drop, bound, leader),
+        TopicChange::DropWaiting(name) => return unprotected(name).and(sweep(SweepKind::Drop, name, &Selection::All)),
+        TopicChange::Redrive(name, selection) => return sweep(SweepKind::Redrive, name, selection),
+        TopicChange::Discard(name, selection) => {
+            return may_withdraw().and(sweep(SweepKind::Discard, name, selection));
+        }
+        TopicChange::Finish(name, id) => may_withdraw().and(finish(name, *id, leader))?,
+        TopicChange::Seek {
+            channel,
+            to,
+            may_drop,
+            with_withdrawn,
+        } => return seek(channel, *to, (*may_drop, *with_withdrawn), bound, leader),
     }))
 }
 
@@ -119,7 +140,7 @@ fn check_creation(name: &ChannelName, leader: &Leader<'_>) -> Result<(), Error> 
 fn seek(
     name: &ChannelName,
     to: Position,
-    may_drop: bool,
+    (may_drop, with_withdrawn): (bool, bool),
     bound: Option<Bound>,
     leader: &Leader<'_>,
 ) -> Result<Plan, Error> {
@@ -144,6 +165,7 @@ fn seek(
         name: name.clone(),
         target,
         may_drop,
+        with_withdrawn,
     }))
 }
 
@@ -192,10 +214,7 @@ fn finish(name: &ChannelName, id: Id, leader: &Leader<'_>) -> Result<Event, Erro
     if places.any(is_held) {
         return Err(ErrorCode::InFlight.because(format!("a consumer holds {id}: pause the channel until it is back")));
     }
-    Ok(Event::Finish {
-        channel: named.incarnation(),
-        ranges: vec![SeqRange::single(seq)],
-    })
+    Ok(leader.withdrawal(named.incarnation(), vec![SeqRange::single(seq)]))
 }
 
 /// The number of a message that was stored.

@@ -1,7 +1,7 @@
 //! Finding messages without consuming them. Numbers are chosen by the state; only then is the log read, a mebibyte at a
 //! time.
 
-use nsquorum_api::{Death, Error, ErrorCode, Id, Message, MessageState, Peek, Position, Timestamp};
+use nsquorum_api::{Death, Error, ErrorCode, FailureReason, Id, Message, MessageState, Peek, Position, Timestamp};
 use nsquorum_environment::Monotonic;
 use nsquorum_topic::{
     Channel, ChannelIncarnation, LogTime, MessageIds, MessageView, Refusal, RequeueCause, Seq, TopicState,
@@ -259,7 +259,8 @@ impl Search {
 fn text_bytes_max(message: &Message) -> usize {
     let consumer = message.death.iter().flat_map(|death| &death.consumer);
     let texts = message.dedup_key.iter().chain(&message.order_key).chain(consumer);
-    400 + message.body.len() * 4 / 3 + texts.map(|text| 6 * text.len()).sum::<usize>()
+    let texts = texts.chain(message.failure.iter().map(|failure| &failure.reason));
+    550 + message.body.len() * 4 / 3 + texts.map(|text| 6 * text.len()).sum::<usize>()
 }
 
 fn state_of(seq: Seq, channel: &Channel, topic: &ServedTopic, now: Monotonic) -> MessageState {
@@ -307,7 +308,17 @@ fn shown(
         RequeueCause::Requeue => "requeue",
         RequeueCause::Timeout => "timeout",
         RequeueCause::Disconnect => "disconnect",
+        RequeueCause::Buried => "buried",
     };
+    let retry = channel
+        .and_then(|channel| channel.exception(seq)?.not_before)
+        .filter(|_| state == Some(MessageState::Deferred));
+    let due = retry
+        .or(topic.state.due_of(seq))
+        .map(|due| topic.state.wall_time_at(due));
+    // The state forgets a time that has come. A delay begins when the message leaves the topic.
+    let was_deferred = message.defer_ms > 0 && seq < topic.state.readable_end();
+    let due = due.or(was_deferred.then(|| message.published_at.plus_ms(message.defer_ms)));
     Message {
         id: Id(ids.of(seq)),
         timestamp: Timestamp(message.published_at.get()),
@@ -322,7 +333,20 @@ fn shown(
         }),
         parked: channel
             .filter(|_| state == Some(MessageState::Dead))
-            .and_then(|channel| topic.channels.get(channel.incarnation())?.queue.behind(seq)),
+            .and_then(|channel| {
+                let queue = &topic.channels.get(channel.incarnation())?.queue;
+                queue
+                    .behind(seq)
+                    .filter(|count| *count > 0 || !queue.has_unread_keys(channel, &topic.state))
+            }),
+        due: due.map(|due| Timestamp(due.get())),
+        failure: channel
+            .and_then(|channel| channel.failure(seq))
+            .map(|failure| FailureReason {
+                reason: failure.reason.to_string(),
+                time: Timestamp(failure.at.get()),
+            }),
+        withdrawn: channel.is_some_and(|channel| channel.withdrawn().contains(seq)),
         size: message.body.len() as u64,
         body: message.body[..message.body.len().min(BODY_BYTES_MAX)].to_vec(),
     }

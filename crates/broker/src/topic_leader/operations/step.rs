@@ -3,7 +3,7 @@
 use nsquorum_api::{Id, TopicSettings};
 use nsquorum_environment::Monotonic;
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Channel, Seq};
+use nsquorum_topic::{Channel, ChannelIncarnation, Event, Seq, SeqRange};
 use tokio::sync::oneshot;
 
 use crate::operation::{Answer, values};
@@ -38,6 +38,14 @@ pub(super) enum Next {
 impl Leader<'_> {
     pub(super) fn id(&self, seq: Seq) -> Id {
         Id(self.context.ids.of(seq))
+    }
+
+    /// The event by which an administrator finishes these messages for good.
+    pub(super) fn withdrawal(&self, channel: ChannelIncarnation, ranges: Vec<SeqRange>) -> Event {
+        match self.context.feature_level >= Event::FAILURES_LEVEL {
+            true => Event::Withdraw { channel, ranges },
+            false => Event::Finish { channel, ranges },
+        }
     }
 
     /// The channel of this name; for a view, the channel whose dead letters it shows.

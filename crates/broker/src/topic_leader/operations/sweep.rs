@@ -1,7 +1,7 @@
-//! Redriving or discarding dead letters, or dropping waiting messages: in the order of their numbers, and in events of
-//! bounded size.
+//! Redriving or discarding dead letters, dropping waiting messages, or making retries due: in the order of their
+//! numbers, and in events of bounded size.
 
-use nsquorum_api::{Bound, Error, ErrorCode, Selection};
+use nsquorum_api::{Bound, Error, ErrorCode, Id, Selection};
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Channel, ChannelIncarnation, Event, Impact, Seq, SeqRange, SeqSet};
 
@@ -16,6 +16,7 @@ pub(super) enum SweepKind {
     Redrive,
     Discard,
     Drop,
+    Retry,
 }
 
 #[derive(Debug)]
@@ -30,6 +31,8 @@ pub(super) struct Sweep {
     left: u64,
     /// Messages that the dry run has left out, or that have died since.
     spared: SeqSet,
+    /// It takes no others.
+    only: Option<SeqSet>,
 }
 
 impl Sweep {
@@ -37,7 +40,7 @@ impl Sweep {
     pub(super) fn new(
         kind: SweepKind,
         name: &ChannelName,
-        selection: Selection,
+        selection: &Selection,
         bound: Option<Bound>,
         leader: &Leader<'_>,
     ) -> Result<Self, Error> {
@@ -46,7 +49,7 @@ impl Sweep {
         let mut sweep = Self {
             kind,
             channel: channel.incarnation(),
-            place: if kind == SweepKind::Drop {
+            place: if matches!(kind, SweepKind::Drop | SweepKind::Retry) {
                 Some(channel.incarnation())
             } else {
                 channel.view()
@@ -55,13 +58,27 @@ impl Sweep {
             end: topic.state.readable_end(),
             left: count.unwrap_or(u64::MAX),
             spared: SeqSet::default(),
+            only: None,
         };
-        if let Some(id) = id {
-            let seq = leader
-                .context
-                .ids
-                .seq_of(id.0)
-                .filter(|seq| dead.is_some_and(|dead| dead.numbers().contains(*seq)));
+        let seq_of = |id: &Id| leader.context.ids.seq_of(id.0);
+        if let Selection::Among(ids) = selection {
+            let only = sweep.only.insert(SeqSet::default());
+            ids.iter().filter_map(seq_of).for_each(|seq| _ = only.add(seq));
+            sweep.left = u64::MAX;
+        } else if kind == SweepKind::Retry {
+            let range = id.map_or(SeqRange::until(sweep.from, sweep.end), |id| {
+                seq_of(&id).map(SeqRange::single)
+            });
+            let waiting = range
+                .into_iter()
+                .flat_map(|range| channel.waiting_retries(range, topic.clock(leader.now)));
+            let only = sweep.only.insert(SeqSet::default());
+            waiting.for_each(|seq| _ = only.add(seq));
+            if let Some(id) = id.filter(|_| only.is_empty()) {
+                return Err(ErrorCode::MessageNotFound.because(format!("{id} waits for no retry in {name}")));
+            }
+        } else if let Some(id) = id {
+            let seq = seq_of(&id).filter(|seq| dead.is_some_and(|dead| dead.numbers().contains(*seq)));
             let seq = seq.ok_or_else(|| {
                 ErrorCode::MessageNotFound.because(format!("{id} is no dead letter of {}", channel.name()))
             })?;
@@ -104,10 +121,14 @@ impl Sweep {
         left_out
     }
 
-    fn numbers<'a>(&self, place: &'a Channel, left_out: &'a SeqSet) -> impl Iterator<Item = Seq> + use<'a> {
+    fn numbers<'a>(&'a self, place: &'a Channel, left_out: &'a SeqSet) -> impl Iterator<Item = Seq> + use<'a> {
         let (mut from, end) = (self.from, self.end);
         let unfinished = std::iter::from_fn(move || {
-            let seq = Some(place.next_unfinished(from)).filter(|seq| *seq < end)?;
+            let next = match &self.only {
+                Some(only) => only.iter_from(from).find(|seq| !place.is_finished(*seq)),
+                None => Some(place.next_unfinished(from)),
+            };
+            let seq = next.filter(|seq| *seq < end)?;
             from = seq.next();
             Some(seq)
         });
@@ -160,6 +181,7 @@ impl Sweep {
             .by_ref()
             .take(EVENT_MESSAGES_MAX)
             .for_each(|seq| _ = chosen.add(seq));
+        let is_last = { numbers }.next().is_none();
         self.from = chosen.last()?.next();
         self.left -= chosen.len();
         let ranges = chosen.ranges().collect();
@@ -168,11 +190,16 @@ impl Sweep {
                 channel: self.channel,
                 ranges,
             },
-            SweepKind::Discard | SweepKind::Drop => Event::Finish {
+            SweepKind::Retry => Event::RetryNow {
+                channel: self.channel,
+                ranges,
+            },
+            SweepKind::Discard => leader.withdrawal(place.incarnation(), ranges),
+            SweepKind::Drop => Event::Finish {
                 channel: place.incarnation(),
                 ranges,
             },
         };
-        Some((event, numbers.next().is_none()))
+        Some((event, is_last))
     }
 }

@@ -105,7 +105,11 @@ impl Consumer {
         self.unwritten_bytes
     }
 
-    fn has_room(&self) -> bool {
+    pub(super) const fn is_ready(&self) -> bool {
+        !self.is_suspended && self.ready > 0
+    }
+
+    pub(super) fn has_room(&self) -> bool {
         let takes_more = self.unwritten_bytes.unwrap_or(0) < UNWRITTEN_BYTES_MAX;
         !self.is_suspended && self.in_flight < u64::from(self.ready) && takes_more
     }
@@ -163,6 +167,8 @@ pub(in crate::topic_leader) struct ChannelConsumers {
     changed: Option<ConsumerId>,
     /// Their messages come back after their timeouts, and may die of that. Oldest first.
     departed: VecDeque<(ConsumerId, Box<str>)>,
+    /// Consumers of this name have no turn: see [`isolation`](super::isolation).
+    reserved: Option<Box<str>>,
     /// Since this node leads.
     deliveries: DeliveriesByNearness,
 }
@@ -173,15 +179,36 @@ impl ChannelConsumers {
     pub(in crate::topic_leader) fn next(&mut self) -> Option<NextConsumer<'_>> {
         self.renew_turn();
         let (_, id) = self.order.first_key_value()?;
-        let id = *id;
+        self.out_of_turn(*id)
+    }
+
+    /// The same for a certain consumer.
+    pub(in crate::topic_leader) fn out_of_turn(&mut self, id: ConsumerId) -> Option<NextConsumer<'_>> {
+        self.renew_turn();
         self.changed = Some(id);
-        let consumer = self.consumers.get_mut(&id).expect("whoever has a turn is attached");
+        let consumer = self.consumers.get_mut(&id)?;
         let deliveries = &mut self.deliveries;
         Some(NextConsumer {
             id,
             consumer,
             deliveries,
         })
+    }
+
+    pub(super) fn reserve(&mut self, name: Option<Box<str>>) {
+        if self.reserved != name {
+            self.reserved = name;
+            self.ids().into_iter().for_each(|id| _ = self.change(id, |_| ()));
+        }
+    }
+
+    pub(in crate::topic_leader) fn reserved_name(&self) -> Option<&str> {
+        self.reserved.as_deref()
+    }
+
+    pub(super) fn reserved(&self) -> impl Iterator<Item = (ConsumerId, &Consumer)> {
+        self.iter()
+            .filter(|(_, consumer)| self.reserved_name() == Some(consumer.options.client.name()))
     }
 
     pub(in crate::topic_leader) fn have_room(&mut self) -> bool {
@@ -238,7 +265,9 @@ impl ChannelConsumers {
             consumer.in_flight = consumer.in_flight.saturating_sub(1);
             match outcome {
                 LeaseOutcome::Finished => consumer.finished += 1,
-                LeaseOutcome::Requeued { .. } => consumer.requeued += 1,
+                LeaseOutcome::Requeued { .. } | LeaseOutcome::Delayed { .. } | LeaseOutcome::Buried => {
+                    consumer.requeued += 1
+                }
                 LeaseOutcome::Returned => consumer.messages = consumer.messages.saturating_sub(1),
                 LeaseOutcome::TimedOut | LeaseOutcome::Disconnected => {}
             }
@@ -248,6 +277,11 @@ impl ChannelConsumers {
             // It was never written to the socket.
             self.deliveries.returned(nearness.flatten());
         }
+    }
+
+    /// The leader holds one of a poll's messages from now on.
+    pub(super) fn handed_over(&mut self, id: ConsumerId) {
+        self.change(id, |consumer| consumer.in_flight = consumer.in_flight.saturating_sub(1));
     }
 
     /// The channel was emptied: nobody holds anything.
@@ -279,7 +313,11 @@ impl ChannelConsumers {
         let Some(consumer) = self.consumers.get_mut(&id) else {
             return;
         };
-        let turn = consumer.has_room().then(|| Turn {
+        let is_reserved = self
+            .reserved
+            .as_deref()
+            .is_some_and(|name| name == consumer.options.client.name());
+        let turn = (consumer.has_room() && !is_reserved).then(|| Turn {
             distance: Distance::of(id, consumer.options.nearness),
             in_flight: consumer.in_flight,
             number: self.turns_taken,

@@ -39,6 +39,15 @@ impl Deferred {
         }
     }
 
+    /// Makes those of a range due at `now`.
+    pub(super) fn advance(&mut self, range: SeqRange, now: LogTime) {
+        for (seq, (due, _)) in self.by_seq.range_mut(range.first()..=range.last()) {
+            self.by_time.remove(&(*due, *seq));
+            *due = now.min(*due);
+            self.by_time.insert((*due, *seq));
+        }
+    }
+
     /// The next one that is due by `now`: the earliest first, then the lowest.
     pub(super) fn pop_due(&mut self, now: LogTime) -> Option<(Seq, Attempts)> {
         let (due, seq) = self.by_time.first().copied().filter(|(due, _)| *due <= now)?;

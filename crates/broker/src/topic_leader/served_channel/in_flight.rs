@@ -21,6 +21,8 @@ pub(in crate::topic_leader) struct InFlight {
     pub(in crate::topic_leader) delivery: u64,
     /// `None` if an earlier leader delivered it.
     pub(in crate::topic_leader) published_at: Option<LogTime>,
+    /// By how much its producer has deferred it.
+    pub(in crate::topic_leader) defer_ms: u32,
 }
 
 impl InFlight {
@@ -29,9 +31,11 @@ impl InFlight {
         consumer: ConsumerId,
         token: &DeliveryToken,
         published_at: LogTime,
+        defer_ms: u32,
     ) -> Self {
         Self {
             published_at: Some(published_at),
+            defer_ms,
             ..Self::claimed(consumer, token)
         }
     }
@@ -44,6 +48,7 @@ impl InFlight {
             term: token.term,
             delivery: token.delivery,
             published_at: None,
+            defer_ms: 0,
         }
     }
 

@@ -5,13 +5,27 @@
 //! stays the first until its FIN is applied. Messages without a key share one.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::hash::{DefaultHasher, Hash, Hasher};
 
 use nsquorum_topic::{Attempts, Channel, Key, Seq, SeqRange, SeqSet};
 
 use crate::shared_budget::{BudgetShare, SharedBudget};
 
-/// What a key takes in memory beside its bytes and its line's numbers.
-const KEY_OVERHEAD_BYTES: usize = 256;
+/// What a key takes in memory, and what its line takes beside the numbers.
+const KEY_BYTES: u64 = 128;
+const LINE_BYTES: usize = 64;
+
+/// Stands for a key of any length. Two keys with one digest would share a line, which keeps the order of both.
+type KeyDigest = [u64; 2];
+
+fn digest(key: Option<&Key>) -> KeyDigest {
+    let mut hasher = DefaultHasher::new();
+    key.hash(&mut hasher);
+    [0, 1].map(|half| {
+        hasher.write_u8(half);
+        hasher.finish()
+    })
+}
 
 /// Stands for `u32::MAX` numbers between two messages of a key. No real gap is 0.
 const LONG_GAP: u32 = 0;
@@ -52,9 +66,8 @@ impl Line {
         }
     }
 
-    fn bytes(&self, key: Option<&Key>) -> u64 {
-        let key_bytes = key.map_or(0, |key| key.bytes().len());
-        (KEY_OVERHEAD_BYTES + key_bytes + self.gaps.capacity() * size_of::<u32>()) as u64
+    fn bytes(&self) -> u64 {
+        (LINE_BYTES + self.gaps.capacity() * size_of::<u32>()) as u64
     }
 }
 
@@ -72,14 +85,17 @@ pub(super) enum Turn {
 /// See the module documentation.
 #[derive(Debug, Default)]
 pub(super) struct KeyOrder {
-    lines: BTreeMap<Option<Key>, Line>,
-    firsts: BTreeMap<Seq, Option<Key>>,
+    /// The first message of each key, and a line once another has come.
+    lines: BTreeMap<KeyDigest, (Seq, Option<Box<Line>>)>,
+    firsts: BTreeMap<Seq, KeyDigest>,
     /// Numbers that are not yet known to be first, and will then be [`Turn::Elsewhere`] or [`Turn::CameBack`].
     elsewhere: SeqSet,
     /// Those of them that could be delivered. Bounded with the requeued messages and dead letters.
     early: BTreeMap<Seq, Attempts>,
     blocked_count: u64,
     bytes: u64,
+    /// So many of them do not count against the budget.
+    exempt_bytes: u64,
     share: BudgetShare,
     /// Reading has stopped at the node's bound.
     is_full: bool,
@@ -93,29 +109,37 @@ impl KeyOrder {
         self.elsewhere.append(numbers);
     }
 
-    /// Whether there is room to note another message.
-    pub(super) fn may_read(&mut self, budget: &SharedBudget) -> bool {
-        self.is_full = self.bytes >= budget.report(&mut self.share, self.bytes);
+    /// Whether there is room to note another message. Each of the `delayed` messages brings the room for a key along,
+    /// because the node has another bound for those.
+    pub(super) fn may_read(&mut self, budget: &SharedBudget, delayed: usize) -> bool {
+        self.exempt_bytes = delayed as u64 * KEY_BYTES;
+        let counted = self.bytes.saturating_sub(self.exempt_bytes);
+        self.is_full = counted >= budget.report(&mut self.share, counted);
         !self.is_full
     }
 
     /// The next unfinished message was read. Returns its turn if it is the first of its key.
     pub(super) fn read(&mut self, seq: Seq, key: Option<&Key>) -> Option<Turn> {
-        if let Some(line) = self.lines.get_mut(&key.cloned()) {
-            self.bytes -= line.bytes(key);
+        let key = digest(key);
+        if let Some((first, line)) = self.lines.get_mut(&key) {
+            self.bytes -= line.as_deref().map_or(0, Line::bytes);
+            let line = line.get_or_insert_with(|| {
+                Box::new(Line {
+                    gaps: VecDeque::new(),
+                    last: *first,
+                })
+            });
             line.push(seq);
-            self.bytes += line.bytes(key);
+            self.bytes += line.bytes();
             self.blocked_count += 1;
             return None;
         }
-        let (gaps, key) = (VecDeque::new(), key.map(Key::detached));
-        let line = Line { gaps, last: seq };
-        self.bytes += line.bytes(key.as_ref());
-        self.lines.insert(key.clone(), line);
+        self.bytes += KEY_BYTES;
+        self.lines.insert(key, (seq, None));
         Some(self.make_first(seq, key))
     }
 
-    fn make_first(&mut self, seq: Seq, key: Option<Key>) -> Turn {
+    fn make_first(&mut self, seq: Seq, key: KeyDigest) -> Turn {
         self.firsts.insert(seq, key);
         match (self.elsewhere.remove(seq), self.early.remove(&seq)) {
             (_, Some(attempts)) => Turn::CameBack(attempts),
@@ -157,20 +181,23 @@ impl KeyOrder {
             .into_iter()
             .filter_map(|(seq, key)| self.advance(seq, key, channel));
         let turns = turns.collect();
-        self.share.set(self.bytes);
+        self.share.set(self.bytes.saturating_sub(self.exempt_bytes));
         turns
     }
 
-    fn advance(&mut self, mut seq: Seq, key: Option<Key>, channel: &Channel) -> Option<(Seq, Turn)> {
-        let line = self.lines.get_mut(&key)?;
-        self.bytes -= line.bytes(key.as_ref());
-        while let Some(next) = line.pop(seq) {
-            (seq, self.blocked_count) = (next, self.blocked_count - 1);
-            if !channel.is_finished(seq) {
-                self.bytes += line.bytes(key.as_ref());
-                return Some((seq, self.make_first(seq, key)));
+    fn advance(&mut self, mut seq: Seq, key: KeyDigest, channel: &Channel) -> Option<(Seq, Turn)> {
+        if let (first, Some(line)) = self.lines.get_mut(&key)? {
+            self.bytes -= line.bytes();
+            while let Some(next) = line.pop(seq) {
+                (seq, self.blocked_count) = (next, self.blocked_count - 1);
+                if !channel.is_finished(seq) {
+                    self.bytes += line.bytes();
+                    *first = seq;
+                    return Some((seq, self.make_first(seq, key)));
+                }
             }
         }
+        self.bytes -= KEY_BYTES;
         self.lines.remove(&key);
         None
     }
@@ -197,7 +224,7 @@ impl KeyOrder {
 
     /// How many messages were read that wait behind this one.
     pub(super) fn behind(&self, seq: Seq) -> u64 {
-        let line = self.firsts.get(&seq).and_then(|key| self.lines.get(key));
+        let line = self.firsts.get(&seq).and_then(|key| self.lines.get(key)?.1.as_ref());
         line.map_or(0, |line| line.gaps.len() as u64)
     }
 }
@@ -220,16 +247,30 @@ mod tests {
     }
 
     #[test]
+    fn keys_of_delayed_messages_do_not_use_the_budget_up() {
+        let (mut order, budget) = (KeyOrder::default(), SharedBudget::new(1000, 0));
+        for number in 1..=100_u64 {
+            let key = Key::copied(&number.to_le_bytes()).unwrap();
+            assert_eq!(order.read(Seq::new(number), Some(&key)), Some(Turn::Fresh));
+        }
+        assert!(order.may_read(&budget, 100));
+        assert!(!order.may_read(&budget, 0));
+    }
+
+    #[test]
     fn ten_million_messages_behind_one_key_fit_into_the_budget_and_twenty_do_not() {
         let (mut order, budget) = (KeyOrder::default(), SharedBudget::of_blocked_bytes());
         let mut count = 0;
-        while count < 20_000_000 && order.may_read(&budget) {
+        while count < 20_000_000 && order.may_read(&budget, 0) {
             count += 1;
             order.read(Seq::new(count * 100), None);
         }
         assert!((10_000_000..20_000_000).contains(&count), "{count}");
         assert!(order.is_full());
         assert_eq!(order.blocked_count(), count - 1);
-        assert!(KeyOrder::default().may_read(&budget), "another channel has its share");
+        assert!(
+            KeyOrder::default().may_read(&budget, 0),
+            "another channel has its share"
+        );
     }
 }

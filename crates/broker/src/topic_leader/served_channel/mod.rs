@@ -4,14 +4,18 @@
 //!   [`set_aside`], what does not come by reading: returned, requeued and [`deferred`] messages, and [`waiting_sets`]
 //!   of very many. On an ordered channel [`key_order`] holds back what is not the first of its key.
 //! - [`channel_consumers`] says who gets it.
-//! - [`in_flight`]: who holds which message.
+//! - [`in_flight`]: who holds which message; [`polled`]: until when, if it was received over HTTP.
+//! - [`pace`] keeps the rate, and [`isolation`] makes a last attempt alone.
 //!
 //! A message is in exactly one of these places, or on its way into the log (a FIN or a requeue in the pipeline).
 
 mod channel_consumers;
 mod deferred;
 mod in_flight;
+mod isolation;
 mod key_order;
+mod pace;
+mod polled;
 mod queue;
 mod set_aside;
 mod unread;
@@ -19,8 +23,11 @@ mod waiting_sets;
 
 use std::collections::btree_map::Entry;
 
+use nsquorum_environment::Monotonic;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Channel, Seq, SeqSet, TopicState};
+use pace::Pace;
+use polled::PolledLeases;
 
 pub(super) use channel_consumers::{ChannelConsumers, Consumer, ConsumerId, Recipient};
 pub(super) use in_flight::InFlight;
@@ -29,6 +36,7 @@ pub(super) use queue::{Next, Room};
 use crate::latency::LatencyWindow;
 use crate::leases::{DeliveryToken, LeaseOutcome, OrphanedLeases};
 use crate::shared_budget::{BudgetShare, SharedBudget};
+use crate::subscription::SubscriptionId;
 use in_flight::MessagesInFlight;
 use queue::ChannelQueue;
 
@@ -43,6 +51,12 @@ pub(super) struct ServedChannel {
     pub(super) consumers: ChannelConsumers,
     /// What was measured so far; `None` as long as there is nothing.
     pub(super) latency: Option<LatencyWindow>,
+    pub(super) pace: Pace,
+    pub(super) polled: PolledLeases,
+    /// The reserved consumer has got its message.
+    pub(super) is_trying_alone: bool,
+    /// It reads although no consumer has room, to learn what is parked behind its dead letters.
+    pub(super) looks_ahead: bool,
 }
 
 impl ServedChannel {
@@ -56,6 +70,10 @@ impl ServedChannel {
             in_flight_share: BudgetShare::default(),
             consumers: ChannelConsumers::default(),
             latency: None,
+            pace: Pace::new(state.time()),
+            polled: PolledLeases::default(),
+            is_trying_alone: false,
+            looks_ahead: channel.rules().is_ordered,
         }
     }
 
@@ -83,6 +101,10 @@ impl ServedChannel {
         budget.report(&mut self.in_flight_share, self.in_flight.len() as u64)
     }
 
+    pub(super) fn may_go_on(&mut self) -> bool {
+        self.consumers.have_room() || self.looks_ahead || self.consumers.reserved_name().is_some()
+    }
+
     /// An ephemeral channel lives as long as a consumer is attached.
     pub(super) fn is_unused_ephemeral(&self) -> bool {
         self.name.is_ephemeral() && self.consumers.is_empty()
@@ -92,6 +114,7 @@ impl ServedChannel {
     pub(super) fn empty(&mut self, up_to: Seq) {
         self.queue.empty(up_to);
         self.in_flight.clear();
+        self.polled = PolledLeases::default();
         self.in_flight_share.set(0);
         self.consumers.emptied();
     }
@@ -106,6 +129,26 @@ impl ServedChannel {
         is_there
     }
 
+    /// Takes a delivery over from a poll, under the token `leased`. False if the poll does not hold it.
+    pub(super) fn lease(&mut self, token: &DeliveryToken, leased: DeliveryToken, deadlines: [Monotonic; 2]) -> bool {
+        let Some(held) = self.in_flight.get_mut(&token.seq) else {
+            return false;
+        };
+        if held.is(token) {
+            self.polled.table.begin(leased, deadlines[0], deadlines[1]);
+            self.polled.add_holder(token.seq, self.consumers.name_of(held.consumer));
+            self.consumers.handed_over(held.consumer);
+            (held.consumer, held.delivery) = (ConsumerId::local(SubscriptionId::POLLED), leased.delivery);
+        }
+        held.is(&leased)
+    }
+
+    /// The `client_id` of whoever holds a message; empty if that is not known.
+    pub(super) fn holder_name(&self, seq: Seq) -> &str {
+        let connected = || Some(self.consumers.name_of(self.in_flight.get(&seq)?.consumer));
+        self.polled.holder(seq).or_else(connected).unwrap_or_default()
+    }
+
     /// A delivery has ended, and its consumer has room for another. Returns it, unless the message is not held by it.
     pub(super) fn release(&mut self, token: &DeliveryToken, outcome: LeaseOutcome) -> Option<InFlight> {
         let Entry::Occupied(found) = self.in_flight.entry(token.seq) else {
@@ -115,6 +158,7 @@ impl ServedChannel {
             return None;
         }
         let held = found.remove();
+        self.polled.remove(token.seq);
         self.consumers.released(held.consumer, outcome);
         if outcome == LeaseOutcome::Returned {
             self.queue.give_back(token.seq, held.attempts_before());

@@ -129,6 +129,57 @@ impl ChannelQueue {
         self.set_aside.remember(seq, attempts, not_before);
     }
 
+    /// Retries that the log knows are due.
+    pub(in crate::topic_leader) fn retry_now(&mut self, ranges: &[SeqRange], now: LogTime) {
+        ranges
+            .iter()
+            .for_each(|range| self.set_aside.deferred.advance(*range, now));
+    }
+
+    /// All retries that only this leader knows are due.
+    pub(in crate::topic_leader) fn retry_unrecorded(&mut self) {
+        self.set_aside.sets.release_due(LogTime::new(u64::MAX));
+    }
+
+    /// The message that was next has to wait for a consumer that holds nothing else.
+    pub(in crate::topic_leader) fn keep_for_lone_attempt(&mut self, seq: Seq, attempts: Attempts) {
+        self.set_aside.lone.insert(seq, attempts);
+    }
+
+    /// Those that need no lone attempt any more, being finished or under other settings, go back to their places.
+    pub(super) fn has_lone_attempt(&mut self, channel: &Channel) -> bool {
+        while let Some(first) = self.set_aside.lone.first_entry() {
+            if channel.goes_alone(*first.key(), *first.get()) {
+                return true;
+            }
+            let (seq, attempts) = first.remove_entry();
+            self.give_back(seq, attempts);
+        }
+        false
+    }
+
+    /// What to deliver to a consumer that holds nothing.
+    pub(in crate::topic_leader) fn next_lone(
+        &mut self,
+        channel: &Channel,
+        state: &TopicState,
+        window: &Window,
+    ) -> Next {
+        let Some((&seq, &attempts)) = self.set_aside.lone.first_key_value() else {
+            return Next::Nothing;
+        };
+        let Some(message) = self.set_aside.message(seq, window) else {
+            return self.fetch(channel, state, window, true);
+        };
+        self.set_aside.lone.remove(&seq);
+        Next::Message { message, attempts }
+    }
+
+    /// Whether a message is known that could be delivered at once.
+    pub(in crate::topic_leader) fn has_returned(&self) -> bool {
+        self.set_aside.first_returned().is_some()
+    }
+
     /// Moves what came back and is due by `now` to the tail, which is at `tail`: at most `count_max` at a time.
     pub(in crate::topic_leader) fn release_due(&mut self, now: LogTime, tail: Seq, count_max: usize) {
         self.set_aside.release_due(now, tail, count_max);
@@ -196,10 +247,19 @@ impl ChannelQueue {
         self.order.as_ref().map(|order| order.behind(seq))
     }
 
-    /// Of an ordered channel: see [`KeyOrder::firsts`], and the first number that was not read.
-    pub(in crate::topic_leader) fn firsts_of_keys(&self) -> (impl Iterator<Item = Seq> + '_, Option<Seq>) {
-        let firsts = self.order.iter().flat_map(|order| order.firsts());
-        (firsts, self.order.as_ref().map(|_| self.unread.next()))
+    /// Of an ordered channel: see [`KeyOrder::firsts`].
+    pub(in crate::topic_leader) fn firsts_of_keys(&self) -> impl Iterator<Item = Seq> + '_ {
+        self.order.iter().flat_map(|order| order.firsts())
+    }
+
+    /// The first number that was not read.
+    pub(in crate::topic_leader) const fn unread_from(&self) -> Seq {
+        self.unread.next()
+    }
+
+    /// Of an ordered channel: whether the keys of some messages are not known yet.
+    pub(in crate::topic_leader) fn has_unread_keys(&self, channel: &Channel, state: &TopicState) -> bool {
+        self.order.is_some() && channel.next_unfinished(self.unread.next()) < state.readable_end()
     }
 
     pub(super) fn empty(&mut self, up_to: Seq) {
@@ -327,7 +387,7 @@ impl ChannelQueue {
             let Some(order) = self.order.as_mut().filter(|order| may_read && order.unreadable != at) else {
                 return Next::Nothing;
             };
-            if !order.may_read(room.for_blocked) {
+            if !order.may_read(room.for_blocked, state.deferred().len() + channel.exceptions().len()) {
                 return Next::Full;
             }
             let message = match self.read(state, window) {

@@ -27,7 +27,7 @@ pub(super) type TailPlace = (Seq, u64);
 #[derive(Debug, Default)]
 pub(super) struct SetAside {
     pub(super) deferred: Deferred,
-    sets: WaitingSets,
+    pub(super) sets: WaitingSets,
     /// Requeued, or deferred until a time that has come.
     at_tail: BTreeMap<TailPlace, (Seq, Attempts)>,
     /// Where each of those is.
@@ -35,6 +35,8 @@ pub(super) struct SetAside {
     tail_count: u64,
     /// Given to a consumer that never saw them. They keep their place, before everything else.
     returned: BTreeMap<Seq, Attempts>,
+    /// They wait for a consumer that holds nothing else.
+    pub(super) lone: BTreeMap<Seq, Attempts>,
     /// Bodies of some of these messages that are not in the window.
     fetched: Cached<BTreeMap<Seq, MessageView>>,
     is_fetching: bool,
@@ -82,7 +84,7 @@ impl SetAside {
 
     /// Whether a message waits and could come at once.
     pub(super) fn is_ready(&self, seq: Seq) -> bool {
-        self.returned.contains_key(&seq) || self.places.contains_key(&seq)
+        self.returned.contains_key(&seq) || self.places.contains_key(&seq) || self.lone.contains_key(&seq)
     }
 
     /// Removes a message. False if it was not there.
@@ -92,7 +94,10 @@ impl SetAside {
             self.at_tail.remove(&place);
             return true;
         }
-        self.returned.remove(&seq).is_some() || self.deferred.remove(seq) || self.sets.remove(seq)
+        self.returned.remove(&seq).is_some()
+            || self.lone.remove(&seq).is_some()
+            || self.deferred.remove(seq)
+            || self.sets.remove(seq)
     }
 
     pub(super) fn clear(&mut self) {
@@ -101,6 +106,7 @@ impl SetAside {
         self.at_tail.clear();
         self.places.clear();
         self.returned.clear();
+        self.lone.clear();
         self.fetched = Cached::default();
     }
 
@@ -139,8 +145,10 @@ impl SetAside {
             .take_while(|((behind, _), _)| is_reached(*behind))
             .map(|(_, (seq, _))| seq);
         let missing = self
-            .returned
+            .lone
             .keys()
+            .take(1)
+            .chain(self.returned.keys())
             .chain(at_tail)
             .copied()
             .filter(|seq| !channel.is_finished(*seq))

@@ -561,6 +561,7 @@ fn no_publish_overtakes_a_refused_command_that_drops_messages() {
         name: channel("x"),
         target: SeekTarget::End,
         may_drop: true,
+        with_withdrawn: false,
     };
     for event in [Event::EmptyTopic, Event::EmptyChannel { channel: FIRST }, seek] {
         let mut pipeline = started();

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use nsquorum_api::State;
 use nsquorum_api::cluster::{Group, Node, Replica, Report};
+use nsquorum_api::{Problem, State};
 use nsquorum_display::visible;
 
 use super::names::Names;
@@ -18,10 +18,14 @@ pub(super) fn text(report: &Report, all: bool) -> String {
     let names = Names::of(&report.nodes);
     let width = names.width();
     let (nodes, factor) = (report.nodes.len(), report.replication_factor);
-    let says = match report.state {
-        State::Ok => "OK",
-        State::Degraded => "DEGRADED: everything works, but something is missing",
-        State::Unavailable => "UNAVAILABLE: something does not work",
+    let says = match (report.state, Problem::of_messages(&report.details)) {
+        (State::Ok, None) => "OK".to_owned(),
+        (State::Ok, Some(words)) => format!("OK, but {words}"),
+        (State::Degraded, words) => format!(
+            "DEGRADED: {}",
+            words.unwrap_or("everything works, but something is missing")
+        ),
+        (State::Unavailable, _) => "UNAVAILABLE: something does not work".to_owned(),
     };
     // Writing to a String does not fail; so below.
     _ = writeln!(text, "{says}");

@@ -66,6 +66,7 @@ fn events() -> Vec<(Event, String)> {
         name: "billing".parse().unwrap(),
         target,
         may_drop,
+        with_withdrawn: false,
     };
     let retained = RetainedMessage {
         seq: Seq::new(2),

@@ -109,7 +109,12 @@ impl Topic {
     /// The number at which the channel begins.
     pub(super) fn seek(&mut self, channel: &str, target: SeekTarget, may_drop: bool) -> Result<u64, Refusal> {
         let name = channel.parse().unwrap();
-        match self.decide(Event::Seek { name, target, may_drop })? {
+        match self.decide(Event::Seek {
+            name,
+            target,
+            may_drop,
+            with_withdrawn: false,
+        })? {
             Decision::Sought(seq) => Ok(seq.get()),
             other => panic!("{other:?}"),
         }

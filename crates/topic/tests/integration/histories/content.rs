@@ -156,6 +156,7 @@ fn seek_near_dead_letter(dice: &mut Dice, naive: &Naive) -> Option<Event> {
         name: name.clone(),
         target: SeekTarget::At(Seq::new(seq + dice.below(3))),
         may_drop: !dice.one_in(3),
+        with_withdrawn: false,
     })
 }
 

@@ -34,6 +34,7 @@ fn seek(to: Position, may_drop: bool) -> TopicChange {
         channel: channel("billing"),
         to,
         may_drop,
+        with_withdrawn: false,
     }
 }
 

@@ -1,0 +1,187 @@
+//! Consuming over HTTP: `/receive`, `/settle` and `/failure`.
+
+use std::time::Duration;
+
+use nsquorum_protocol::{ChannelName, Query, TopicName};
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use crate::answer::to_base64;
+use crate::error::Error;
+use crate::position::{Id, Timestamp};
+use crate::query::{Parameters, invalid};
+use crate::word::as_word;
+
+/// Takes a [`ReceiveQuery`], and answers [`Received`].
+pub const RECEIVE: &str = "/receive";
+/// Takes a [`Settle`], and answers [`Settled`].
+pub const SETTLE: &str = "/settle";
+/// Takes a [`FailureQuery`] and a reason as text.
+pub const FAILURE: &str = "/failure";
+
+/// The most messages of one answer, and the most items of one request.
+pub const ITEMS_MAX: usize = 100;
+/// Below the 30 s after which common clients and proxies give up.
+const WAIT_MAX: Duration = Duration::from_secs(20);
+
+/// The parameters of all three routes.
+#[derive(Clone, Debug, IntoParams)]
+pub struct ChannelQuery {
+    /// The topic.
+    #[param(value_type = String)]
+    pub topic: TopicName,
+    /// The channel.
+    #[param(value_type = String)]
+    pub channel: ChannelName,
+}
+
+impl ChannelQuery {
+    /// Reads a query. A parameter that `rest` does not take is refused.
+    pub fn parse<T>(
+        query: Option<&str>,
+        rest: impl FnOnce(&mut Parameters<'_>) -> Result<T, Error>,
+    ) -> Result<(Self, T), Error> {
+        let query = Query::parse(query).map_err(invalid)?;
+        let mut given = Parameters::of(&query);
+        let (topic, channel, rest) = (given.topic()?, given.channel()?, rest(&mut given)?);
+        given.end().map(|()| (Self { topic, channel }, rest))
+    }
+}
+
+/// The further parameters of `/receive`.
+#[derive(Clone, Debug, IntoParams)]
+pub struct ReceiveQuery {
+    /// At most so many messages, from 1 (the default) to 100.
+    #[param(required = false)]
+    pub count: u32,
+    /// How long to wait for the first message. `20s` is the default and the most.
+    #[param(value_type = Option<String>)]
+    pub wait: Duration,
+    /// How long the caller may hold the messages, such as `60s`. The default is `--msg-timeout`.
+    #[param(value_type = Option<String>)]
+    pub lease: Option<Duration>,
+    /// Names the worker. The default is its address.
+    pub client_id: Option<String>,
+}
+
+impl ReceiveQuery {
+    /// Takes its parameters.
+    pub fn take(given: &mut Parameters<'_>) -> Result<Self, Error> {
+        let count = given.optional("count")?.unwrap_or(1);
+        let wait = duration("wait", given.optional("wait")?)?.unwrap_or(WAIT_MAX);
+        if !(1..=ITEMS_MAX).contains(&(count as usize)) {
+            return Err(invalid(format!("count is a number from 1 to {ITEMS_MAX}")));
+        }
+        if wait > WAIT_MAX {
+            return Err(invalid(format!("wait is at most {WAIT_MAX:?}")));
+        }
+        Ok(Self {
+            count,
+            wait,
+            lease: lease(given.optional("lease")?)?,
+            client_id: given.optional("client_id")?,
+        })
+    }
+}
+
+/// The further parameter of `/failure`.
+#[derive(Clone, Debug, IntoParams)]
+pub struct FailureQuery {
+    /// An unfinished message.
+    pub id: Id,
+}
+
+/// Reads the parameter or field of this name.
+pub fn duration(name: &str, text: Option<String>) -> Result<Option<Duration>, Error> {
+    let parsed = text.as_deref().map(humantime::parse_duration).transpose();
+    parsed.map_err(|_| invalid(format!("{name} is a duration with its unit, such as 500ms, 20s or 5m")))
+}
+
+/// Reads a `lease`, which has the same minimum as NSQ's `msg_timeout`.
+pub fn lease(text: Option<String>) -> Result<Option<Duration>, Error> {
+    match duration("lease", text)? {
+        Some(lease) if lease < Duration::from_secs(1) => Err(invalid("lease is at least 1s")),
+        lease => Ok(lease),
+    }
+}
+
+/// The answer of `/receive`.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Received {
+    /// Empty if none came in time.
+    pub messages: Vec<ReceivedMessage>,
+}
+
+/// A message that the caller holds until it settles it, or its lease ends.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct ReceivedMessage {
+    /// Its id.
+    pub id: Id,
+    /// When it was published.
+    pub timestamp: Timestamp,
+    /// Its deliveries, this one included.
+    pub attempts: u16,
+    /// The body, in base64.
+    #[serde(serialize_with = "to_base64")]
+    #[schema(value_type = String, format = Byte)]
+    pub body: Vec<u8>,
+    /// Names this delivery for `/settle`, at any node.
+    pub receipt: String,
+}
+
+/// The body of `/settle`.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Settle {
+    /// At most 100. One that is invalid refuses all.
+    pub items: Vec<SettleItem>,
+}
+
+/// What becomes of one delivery.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SettleItem {
+    /// From `/receive`.
+    pub receipt: String,
+    /// What to do.
+    pub action: SettleAction,
+    /// With `retry`: replaces the step of the schedule. It is cut to `--max-req-timeout`.
+    pub delay: Option<String>,
+    /// With `extend`: the lease from now on. It ends `--max-msg-timeout` after the delivery at the latest.
+    pub lease: Option<String>,
+    /// With `retry` and `bury`: why the message has failed. It is cut to 255 bytes.
+    pub reason: Option<String>,
+}
+
+/// What a consumer does with a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum SettleAction {
+    /// It is done. This can be repeated, and counts after the lease too.
+    Finish,
+    /// It has failed, and comes again unless this was its last attempt.
+    Retry,
+    /// It becomes a dead letter. The channel needs `max_attempts`.
+    Bury,
+    /// It needs more time.
+    Extend,
+}
+as_word!(SettleAction);
+
+/// The answer of `/settle`.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Settled {
+    /// One for each item.
+    pub results: Vec<SettleResult>,
+}
+
+/// What came of an item.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum SettleResult {
+    /// It took effect. Except for `extend`, a majority has it on disk.
+    Done,
+    /// The receipt's delivery does not hold the message any more.
+    Lost,
+}
+as_word!(SettleResult);

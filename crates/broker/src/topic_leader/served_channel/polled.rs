@@ -1,0 +1,51 @@
+//! The leases of a channel's messages that were received over HTTP.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
+use nsquorum_topic::Seq;
+
+use crate::leases::LeaseTable;
+
+/// Bounded with the messages in flight.
+#[derive(Debug, Default)]
+pub(in crate::topic_leader) struct PolledLeases {
+    pub(in crate::topic_leader) table: LeaseTable,
+    holders: BTreeMap<Seq, Arc<str>>,
+    /// How many messages each `client_id` holds.
+    counts: BTreeMap<Arc<str>, u64>,
+}
+
+impl PolledLeases {
+    pub(super) fn add_holder(&mut self, seq: Seq, name: &str) {
+        let count = self.counts.entry(name.into());
+        self.holders.insert(seq, Arc::clone(count.key()));
+        *count.or_default() += 1;
+    }
+
+    pub(super) fn remove(&mut self, seq: Seq) {
+        if let Some(name) = self.holders.remove(&seq)
+            && let Entry::Occupied(mut count) = self.counts.entry(name)
+        {
+            // A lease that has run out has left the table already.
+            _ = self.table.finish(seq);
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+            }
+        }
+    }
+
+    pub(super) fn holder(&self, seq: Seq) -> Option<&str> {
+        self.holders.get(&seq).map(|name| &**name)
+    }
+
+    pub(super) fn has_holder(&self, name: &str) -> bool {
+        self.counts.contains_key(name)
+    }
+
+    pub(in crate::topic_leader) fn holder_count(&self) -> usize {
+        self.counts.len()
+    }
+}

@@ -1,0 +1,173 @@
+//! POST /receive, /settle and /failure.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use nsquorum_api::receiving::{
+    ChannelQuery, FailureQuery, ITEMS_MAX, ReceiveQuery, Received, ReceivedMessage, Settle, SettleAction, SettleItem,
+    SettleResult, Settled, duration, lease,
+};
+use nsquorum_api::{Error, ErrorCode, Timestamp};
+use nsquorum_broker::{LeaseOutcome, LeaseStep, Poll, Polled, Settlement};
+use nsquorum_http::{BodyError, Reply, Request, abandoned};
+use nsquorum_topic::Failure;
+
+use super::HttpFrontend;
+use super::receipt::Receipts;
+use crate::config::Corruption;
+
+/// A hundred items, each with a stack trace as its reason.
+const BODY_BYTES_MAX: usize = 1 << 20;
+
+fn invalid(why: impl std::fmt::Display) -> Error {
+    ErrorCode::InvalidRequest.because(format!("{:.300}", why.to_string()))
+}
+
+fn json(answer: &impl serde::Serialize) -> Reply {
+    Reply::RawJson(serde_json::to_vec(answer).expect("an answer is plain data"))
+}
+
+/// At most 255 bytes of a reason or a name; `None` if it is blank.
+fn short_text(text: &str) -> Option<String> {
+    Some(Failure::cut(text.trim()).into_string()).filter(|reason| !reason.is_empty())
+}
+
+impl HttpFrontend {
+    /// Without a byte order mark.
+    async fn text_body(&self, request: &mut Request) -> Result<Bytes, Error> {
+        match self.body(request, BODY_BYTES_MAX).await.map(|body| body.bytes) {
+            Ok(bytes) => Ok(bytes.slice_ref(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes))),
+            Err(BodyError::TooLong) => Err(ErrorCode::BodyTooBig.because("the body has more than 1 MiB")),
+            Err(broken) => Err(invalid(broken)),
+        }
+    }
+
+    pub(super) async fn receive(&self, request: &mut Request) -> Result<Reply, Error> {
+        let (of, asked) = ChannelQuery::parse(request.uri().query(), ReceiveQuery::take)?;
+        if !matches!(self.text_body(request).await?.trim_ascii(), b"" | b"{}") {
+            return Err(invalid("the parameters belong in the query, and the body is empty"));
+        }
+        let [lease, lease_max] =
+            [self.config.limits.msg_timeout_ms, self.config.limits.max_msg_timeout_ms].map(Duration::from_millis);
+        if asked.lease > Some(lease_max) {
+            return Err(invalid(format!(
+                "lease is at most {lease_max:?}, the node's --max-msg-timeout"
+            )));
+        }
+        let mut client = self.client_of(request);
+        client.client_id = asked
+            .client_id
+            .as_deref()
+            .and_then(short_text)
+            .unwrap_or(client.client_id);
+        let poll = Poll {
+            client,
+            count: asked.count,
+            wait: asked.wait,
+            lease: asked.lease.unwrap_or(lease),
+            lease_max,
+        };
+        let polled = self
+            .broker
+            .receive(&of.topic, &of.channel, poll, abandoned(request))
+            .await?;
+        let receipts = Receipts {
+            cluster: self.cluster,
+            of: &of,
+        };
+        let messages = polled.into_iter().map(|Polled { group, id, delivery }| {
+            if crc32c::crc32c(&delivery.body) != delivery.crc32c {
+                self.config.report(&Corruption {
+                    topic: of.topic.clone(),
+                    channel: of.channel.clone(),
+                    seq: delivery.token.seq,
+                });
+                return Err(ErrorCode::Unavailable.because(format!("message {id} is damaged")));
+            }
+            Ok(ReceivedMessage {
+                id,
+                timestamp: Timestamp(delivery.published_at.get()),
+                attempts: delivery.token.attempts.get(),
+                receipt: receipts.write(group, &delivery.token),
+                body: delivery.body.to_vec(),
+            })
+        });
+        let messages = messages.collect::<Result<Vec<_>, _>>()?;
+        metrics::counter!("nsquorum_http_received_total").increment(messages.len() as u64);
+        Ok(json(&Received { messages }))
+    }
+
+    pub(super) async fn settle(&self, request: &mut Request) -> Result<Reply, Error> {
+        let (of, ()) = ChannelQuery::parse(request.uri().query(), |_| Ok(()))?;
+        let Settle { items } = serde_json::from_slice(&self.text_body(request).await?).map_err(invalid)?;
+        if items.len() > ITEMS_MAX {
+            return Err(invalid(format!("a request has at most {ITEMS_MAX} items")));
+        }
+        let receipts = Receipts {
+            cluster: self.cluster,
+            of: &of,
+        };
+        let items = items.into_iter().enumerate().map(|(place, item)| {
+            self.settlement(item, &receipts)
+                .map_err(|error| error.code.because(format!("items[{place}]: {}", error.detail)))
+        });
+        let items = items.collect::<Result<_, _>>()?;
+        let done = self.broker.settle(&of.topic, &of.channel, items).await?;
+        for (result, is_done) in [("done", true), ("lost", false)] {
+            let count = done.iter().filter(|done| **done == is_done).count();
+            metrics::counter!("nsquorum_http_settled_total", "result" => result).increment(count as u64);
+        }
+        let results = done
+            .into_iter()
+            .map(|done| if done { SettleResult::Done } else { SettleResult::Lost });
+        Ok(json(&Settled {
+            results: results.collect(),
+        }))
+    }
+
+    fn settlement(&self, item: SettleItem, receipts: &Receipts<'_>) -> Result<Settlement, Error> {
+        let unread = || ErrorCode::InvalidReceipt.because("the receipt is damaged, or of another topic or channel");
+        let (group, token) = receipts.read(&item.receipt).ok_or_else(unread)?;
+        let (limits, reason) = (&self.config.limits, item.reason.as_deref().and_then(short_text));
+        let step = match (item.action, duration("delay", item.delay)?, lease(item.lease)?, &reason) {
+            (SettleAction::Finish, None, None, None) => LeaseStep::End(LeaseOutcome::Finished),
+            (SettleAction::Retry, None, None, _) => LeaseStep::End(LeaseOutcome::Requeued { delay_ms: 0 }),
+            (SettleAction::Retry, Some(delay), None, _) => {
+                let delay_ms = delay
+                    .as_millis()
+                    .min(limits.max_req_timeout_ms.into())
+                    .try_into()
+                    .unwrap_or(u32::MAX);
+                LeaseStep::End(LeaseOutcome::Delayed { delay_ms })
+            }
+            (SettleAction::Bury, None, None, _) => LeaseStep::End(LeaseOutcome::Buried),
+            (SettleAction::Extend, None, lease, None) => {
+                let lease = lease.unwrap_or(Duration::from_millis(limits.msg_timeout_ms));
+                LeaseStep::Extend(lease.min(Duration::from_millis(limits.max_msg_timeout_ms)))
+            }
+            _ => {
+                return Err(invalid(
+                    "only retry takes a delay, only extend a lease, and only retry and bury a reason",
+                ));
+            }
+        };
+        Ok(Settlement {
+            group,
+            token,
+            step,
+            reason,
+        })
+    }
+
+    pub(super) async fn note_failure(&self, request: &mut Request) -> Result<Reply, Error> {
+        let (of, asked) = ChannelQuery::parse(request.uri().query(), |given| {
+            given.required("id").map(|id| FailureQuery { id })
+        })?;
+        let reason = short_text(&String::from_utf8_lossy(&self.text_body(request).await?));
+        let reason = reason.ok_or_else(|| invalid("the body is the reason, and it is empty"))?;
+        self.broker
+            .note_failure(&of.topic, &of.channel, asked.id, reason)
+            .await?;
+        Ok(Reply::Text("OK".to_owned()))
+    }
+}
