@@ -25,12 +25,22 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the publishes to {{ $labels.job }} fail"
           manual: docs/operating/monitoring.md#nsquorumpublishesfail
 
+      # A refusal is a problem for 5 minutes. With a longer `for`, only repeated refusals fire.
+      - alert: NsquorumProducerRefused
+        expr: max by (job) (nsquorum_problems{code=~"producer_refused|refuses_publishes"}) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "Publishes to {{ $labels.job }} are refused"
+          manual: docs/operating/monitoring.md#nsquorumproducerrefused
+
+      # One rule for all these codes, so that `for` keeps counting when a channel goes from one to another.
       - alert: NsquorumChannelLate
-        expr: max by (job) (nsquorum_problems{code=~"late|stuck|no_consumer"}) > 0
+        expr: max by (job) (nsquorum_problems{code=~"late|stuck|failing|keys_full|no_consumer|no_channel"}) > 0
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "Channels of {{ $labels.job }} are late, stuck or without a consumer"
+          summary: "Messages of {{ $labels.job }} do not get finished"
           manual: docs/operating/monitoring.md#nsquorumchannellate
 
       - alert: NsquorumDiskFilling
@@ -43,6 +53,7 @@ groups:
           summary: "The disk of {{ $labels.instance }} is full, or will be within 6 hours"
           manual: docs/operating/monitoring.md#nsquorumdiskfilling
 
+      # Healthy nodes report the problem `damaged` too, so that part names no instance.
       - alert: NsquorumDataDamaged
         expr: |
           sum by (job, instance) (
@@ -50,11 +61,12 @@ groups:
             or increase(nsquorum_quarantined_groups_total[1h]) > 0
             or increase(nsquorum_state_comparisons_total{outcome=~"diverged|disputed"}[1h]) > 0
             or increase(nsquorum_contradictions_total[1h]) > 0
-            or nsquorum_problems{code=~"damaged|lost_commits"} > 0
+            or nsquorum_problems{code="lost_commits"} > 0
           )
+          or max by (job) (nsquorum_problems{code="damaged"}) > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} has found damaged data, or replicas that disagree"
+          summary: "{{ or $labels.instance $labels.job }} has found damaged data, or replicas that disagree"
           manual: docs/operating/monitoring.md#nsquorumdatadamaged
 
       - alert: NsquorumDegraded
@@ -75,6 +87,22 @@ groups:
         annotations:
           summary: "Channel {{ $labels.channel }} of topic {{ $labels.topic }} has dead letters ({{ $value }})"
           manual: docs/operating/monitoring.md#nsquorumdeadletters
+
+      - alert: NsquorumTopicFilling
+        expr: max by (job) (nsquorum_problems{code="topic_full"}) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Topics of {{ $labels.job }} have reached 80% of their max_bytes"
+          manual: docs/operating/monitoring.md#nsquorumtopicfilling
+
+      - alert: NsquorumKeyExpires
+        expr: max by (job) (nsquorum_problems{code="key_expires"}) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Messages of {{ $labels.job }} are deferred beyond their topic's dedup_window"
+          manual: docs/operating/monitoring.md#nsquorumkeyexpires
 
       - alert: NsquorumLateFinishes
         expr: max by (job) (nsquorum_problems{code="late_finishes"}) > 0

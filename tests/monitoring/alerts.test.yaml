@@ -83,6 +83,39 @@ tests:
         eval_time: 10m
         exp_samples: []
 
+  - name: a single refusal pages once for all nodes
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="producer_refused",severity="warning"}'
+        values: '1x4 stale'
+      - series: 'nsquorum_problems{job="nsquorum",instance="b",code="producer_refused",severity="warning"}'
+        values: '1x4 stale'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumProducerRefused",alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="page"}', value: 1}
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumProducerRefused",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+
+  - name: a node that would refuse publishes pages, unless that ends within a minute
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="refuses_publishes",severity="degraded"}'
+        values: '1 stale _x3 1x5'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumProducerRefused",alertstate="firing"})
+        eval_time: 0m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumProducerRefused",alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumProducerRefused",alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="page"}', value: 1}
+
   - name: a channel that goes from stuck to without consumer pages once for all nodes
     interval: 1m
     input_series:
@@ -105,6 +138,27 @@ tests:
         eval_time: 15m
         exp_samples:
           - {labels: '{job="nsquorum",severity="page"}', value: 1}
+
+  - name: a missing channel, failing deliveries and full keys add up to one page
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="no_channel",severity="warning"}'
+        values: '1x1 stale'
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="failing",severity="warning"}'
+        values: '_x2 1x1 stale'
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="keys_full",severity="warning"}'
+        values: '_x4 1x1 stale'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumChannelLate",alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumChannelLate",alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="page"}', value: 1}
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumChannelLate",alertstate="firing"})
+        eval_time: 6m
+        exp_samples: []
 
   - name: a late channel pages
     interval: 1m
@@ -173,6 +227,22 @@ tests:
         eval_time: 70m
         exp_samples: []
 
+  - name: a node that was replaced between two scrapes pages once, and no healthy node is blamed
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="damaged",severity="warning"}'
+        values: '_x5 1x59 stale'
+      - series: 'nsquorum_problems{job="nsquorum",instance="b",code="damaged",severity="warning"}'
+        values: '_x5 1x59 stale'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDataDamaged",alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="page"}', value: 1}
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDataDamaged",alertstate="firing"})
+        eval_time: 65m
+        exp_samples: []
+
   - name: a restart does not page, and a replica that stays away does
     interval: 1m
     input_series:
@@ -231,6 +301,34 @@ tests:
           - {labels: '{job="nsquorum",topic="t",channel="c",severity="ticket"}', value: 1}
       - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumDeadLetters",alertstate="firing"})
         eval_time: 12m
+        exp_samples: []
+
+  - name: a topic that stays near its max_bytes makes a ticket, and a burst does not
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="topic_full",severity="warning"}'
+        values: '1x3 stale _x5 1x5'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumTopicFilling",alertstate="firing"})
+        eval_time: 3m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumTopicFilling",alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
+
+  - name: a message that is deferred beyond its key makes a ticket, until it is finished
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="key_expires",severity="warning"}'
+        values: '1x9 stale'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumKeyExpires",alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumKeyExpires",alertstate="firing"})
+        eval_time: 10m
         exp_samples: []
 
   - name: late finishes make a ticket, and a late channel does not

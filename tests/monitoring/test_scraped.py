@@ -38,7 +38,7 @@ class Scraped(unittest.TestCase):
         cls.addClassCleanup(cls.prometheus.stop)
         for port in cls.ports:
             servers.until(lambda port=port: answers(port, "/ready"), "the start of the cluster")
-        call(cls.ports[0], "POST", "/topic/configure?topic=orders&dedup_key=body")
+        call(cls.ports[0], "POST", "/topic/configure?topic=orders&dedup_key=body&max_bytes=1GiB")
         call(cls.ports[0], "POST", "/channel/configure?topic=orders&channel=ledger&max_attempts=1")
         cls.traffic(b"REQ %b 0")
         backup = ["backup", f"--to={cls.folder / 'backups'}", f"--http-address=127.0.0.1:{cls.ports[0]}"]
@@ -94,6 +94,15 @@ class Scraped(unittest.TestCase):
         for label, schema in [("code", "ProblemCode"), ("severity", "Severity")]:
             named = "|".join(re.findall(label + r'=~?"(.*?)"', queries)).split("|")
             self.assertLessEqual(set(named), set(schemas[schema]["enum"]))
+
+    def test_each_problem_has_an_alert_or_a_reason_for_none(self):
+        schemas = json.loads(call(self.ports[0], "GET", "/api/v1/openapi.json"))["components"]["schemas"]
+        named = "|".join(re.findall(r'code=~?"(.*?)"', (DEPLOY / "alerts.yaml").read_text())).split("|")
+        by_severity_or_metric = {"no_leader", "no_metadata_leader", "disk_full", "clock_wrong", "dead_letters"}
+        chosen_by_operators = {"moving", "ignored_conflicts", "two_nodes", "node_setup", "sole_seed"}
+        self.assertEqual(
+            set(schemas["ProblemCode"]["enum"]) - {*named, "other"}, by_severity_or_metric | chosen_by_operators
+        )
 
     def test_each_alert_evaluates_and_a_dead_letter_raises_its_own(self):
         self.assert_all_give_data(
