@@ -4,7 +4,6 @@ import http.client
 import json
 import pathlib
 import re
-import shutil
 import subprocess
 import urllib.parse
 
@@ -47,13 +46,13 @@ def promtool(*arguments, text=None):
 
 
 class Prometheus:
-    def __init__(self, folder, ports):
-        """Only the sample's targets and intervals are changed."""
+    def __init__(self, folder, ports, interval_s=1):
+        """Changes the sample's targets and intervals. Each minute of a rule's `for` becomes a second."""
         targets = json.dumps([f"127.0.0.1:{port}" for port in ports])
         config, count = re.subn(r"targets: \[.*\]", f"targets: {targets}", (DEPLOY / "prometheus.yaml").read_text())
         assert count == 1, "the sample has one list of targets"
-        (folder / "prometheus.yaml").write_text(re.sub(r"_interval: \w+", "_interval: 1s", config))
-        shutil.copy(DEPLOY / "alerts.yaml", folder)
+        (folder / "prometheus.yaml").write_text(re.sub(r"_interval: \w+", f"_interval: {interval_s}s", config))
+        (folder / "alerts.yaml").write_text(re.sub(r"(for: \d+)m", r"\1s", (DEPLOY / "alerts.yaml").read_text()))
         self.log = folder / "prometheus.log"
         flags = ["--config.file=prometheus.yaml", "--storage.tsdb.path=tsdb", "--web.listen-address=127.0.0.1:0"]
         with self.log.open("wb") as out:

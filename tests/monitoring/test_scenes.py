@@ -1,0 +1,226 @@
+"""A refused producer or an unfinished message fires an alert and shows in the first line of `status`."""
+
+import concurrent.futures
+import contextlib
+import json
+import os
+import pathlib
+import re
+import subprocess
+import tempfile
+import time
+import unittest
+
+import nsq_tcp
+import servers
+
+from prometheus import Prometheus, Refused, answers, call
+
+BINARY = os.environ["NSQUORUM_BIN"]
+BILLING = "topic=invoices&channel=billing"
+UNFINISHED = "OK, but some messages do not get finished"
+# Other programs fill and slow the test machine's disk, so the two rules that measure it are left to promtool.
+OF_THE_QUEUE = 'ALERTS{job="nsquorum",alertname!~"NsquorumDiskFilling|NsquorumSlowDisk"}'
+
+
+def wait_for(pattern, read):
+    deadline = time.monotonic() + servers.PATIENCE_S
+    while not re.search(pattern, seen := str(read())):
+        assert time.monotonic() < deadline, f"expected {pattern!r}, and last saw {seen!r}"
+        time.sleep(0.25)
+
+
+class Cluster(contextlib.ExitStack):
+    """Nodes with the channel invoices/billing, and their Prometheus."""
+
+    def start(self, count, *flags, topic="keep=1h", channel="max_attempts=100", interval_s=1):
+        """Returns when the cluster is OK and every node has been scraped."""
+        folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="monitoring-")))
+        self.nodes = servers.start_nodes(BINARY, folder, ["--worker-threads=1", *flags], count)
+        self.callback(self.kill, *self.nodes)
+        self.published = 0
+        for node in self.nodes:
+            servers.until(lambda node=node: answers(node.http_port, "/ready"), "the start of the cluster")
+        self.post(f"/topic/configure?topic=invoices&{topic}")
+        self.post(f"/channel/configure?{BILLING}&{channel}")
+        wait_for("^OK\n\n", self.status)
+        self.prometheus = Prometheus(folder, [node.http_port for node in self.nodes], interval_s)
+        self.callback(self.prometheus.stop)
+        self.prometheus.wait_until_ready()
+        servers.until(lambda: self.prometheus.values(f"sum(up) == {count}") or None, "the first scrapes")
+
+    def kill(self, *nodes):
+        for node in nodes:
+            node.process.kill()
+            node.process.wait()
+
+    def restart(self, node, *flags):
+        """Starts a node that has ended. Only its HTTP port and its peer port stay the same."""
+        argv = [argument for argument in node.process.args if not argument.startswith("--http-address=")]
+        argv += [f"--http-address=127.0.0.1:{node.http_port}", *flags]
+        with node.log.open("ab") as out:
+            node.process = subprocess.Popen(argv, stdout=out, stderr=out)
+
+    def post(self, path, body=None):
+        return call(self.nodes[0].http_port, "POST", path, body)
+
+    def publish(self, count=1, defer_ms=0):
+        for _ in range(count):
+            self.published += 1
+            self.post(f"/pub?topic=invoices&defer={defer_ms}", json.dumps({"customer": 1, "number": self.published}))
+
+    def publish_in_vain(self):
+        with contextlib.suppress(Refused):
+            self.publish()
+            raise AssertionError("the publish was accepted")
+
+    def consumer(self, channel=b"billing"):
+        client = self.enter_context(nsq_tcp.Client(self.nodes[0].tcp_port))
+        client.ok(b"SUB invoices " + channel)
+        client.command(b"RDY 100")
+        return client
+
+    def fail(self, count):
+        """Requeues deliveries for ten minutes, and returns the consumer, which stays connected."""
+        consumer = self.consumer()
+        for _ in range(count):
+            consumer.command(b"REQ %b 600000" % consumer.message()[0])
+        return consumer
+
+    def status(self, node=0):
+        argv = [BINARY, "status", f"--server=127.0.0.1:{self.nodes[node].http_port}"]
+        return subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
+
+    def expect(self, alert, first_line, details=""):
+        """Waits for the two patterns in `status`, and then for the alert."""
+        wait_for(f"^{first_line}\n(?s:.*){details}", self.status)
+        wait_for(alert, lambda: self.prometheus.get("query", query='ALERTS{job="nsquorum",alertstate="firing"}'))
+
+
+def a_healthy_day(cluster):
+    # Retries and deferred messages wait for longer than a channel may be late. The interval is also a scrape's timeout.
+    flags = ["--late-after=15s", "--msg-timeout=10s"]
+    cluster.start(3, *flags, channel="max_attempts=3&retry=25s&http_receive=on", interval_s=5)
+    archive, archived, billed, rounds = cluster.consumer(b"archive"), 0, 0, 0
+    # No flag shortens the minute for which a channel may have no consumer, as between the requests of an HTTP worker.
+    evening = time.monotonic() + 65
+    while (is_day := time.monotonic() < evening) or billed < cluster.published:
+        assert time.monotonic() < evening + servers.PATIENCE_S, f"{billed} of {cluster.published} are finished"
+        rounds += 1
+        if rounds == 2:
+            cluster.publish(20, defer_ms=25_000)
+        if is_day:
+            cluster.publish(3)
+        time.sleep(0.5)
+        status = cluster.status(rounds % 3)
+        assert status.startswith("OK\n\n"), status
+        port = cluster.nodes[rounds % 3].http_port
+        messages = json.loads(call(port, "POST", f"/receive?{BILLING}&count=100&wait=1s"))["messages"]
+        # The first three messages fail once.
+        action = "retry" if archived < 3 else "finish"
+        if items := [{"receipt": message["receipt"], "action": action} for message in messages]:
+            results = json.loads(cluster.post(f"/settle?{BILLING}", json.dumps({"items": items})))["results"]
+            billed += results.count("done") if action == "finish" else 0
+        for message in messages:
+            if message["attempts"] == 1:
+                archive.command(b"FIN %b" % archive.message()[0])
+                archived += 1
+    assert cluster.prometheus.values("max_over_time(nsquorum_channel_retrying[1h]) > 0")
+    assert {rule["health"] for rule in cluster.prometheus.rules().values()} == {"ok"}
+    pending_or_firing = cluster.prometheus.get("query", query=f"{OF_THE_QUEUE}[1h]")["result"]
+    assert not pending_or_firing, pending_or_firing
+
+
+def all_of_a_few_deliveries_fail(cluster):
+    cluster.start(1, "--late-after=2s")
+    cluster.publish(3)
+    cluster.fail(3)
+    cluster.expect("NsquorumChannelLate", UNFINISHED, r"3\s+messages\s+failed")
+
+
+def all_deliveries_fail_under_a_schedule(cluster):
+    cluster.start(1, "--msg-timeout=2s", channel="max_attempts=8&retry=1h")
+    cluster.publish(12)
+    cluster.fail(12)
+    cluster.expect("NsquorumChannelLate", UNFINISHED, "all 12 deliveries of invoices / billing")
+
+
+def a_key_rule_refuses_one_publish(cluster):
+    cluster.start(1, topic="dedup_key=json:/renamed")
+    cluster.publish_in_vain()
+    cluster.expect("NsquorumProducerRefused", "OK, but publishes are refused", r"invoices.*from\s+127.0.0.1")
+
+
+def all_disks_are_full(cluster):
+    cluster.start(3)
+    cluster.kill(*cluster.nodes)
+    for node in cluster.nodes:
+        cluster.restart(node, "--disk-refuse-publishes-below=900000GiB")
+    cluster.expect("NsquorumProducerRefused", "DEGRADED: publishes are refused", "watermark")
+    cluster.publish_in_vain()
+    wait_for("publishes to invoices are refused", cluster.status)
+
+
+def messages_are_parked_after_a_restart(cluster):
+    cluster.start(1, topic="order_key=json:/customer", channel="order=on&max_attempts=1")
+    cluster.publish(5)
+    with cluster.fail(1):
+        wait_for("dead letters", cluster.status)
+    cluster.kill(*cluster.nodes)
+    killed = time.time()
+    cluster.restart(*cluster.nodes)
+    # The rule's range would still hold the dead letter from before the restart.
+    fresh = f"nsquorum_channel_dead == 1 and timestamp(nsquorum_channel_dead) > {killed}"
+    servers.until(lambda: cluster.prometheus.values(fresh) or None, "a scrape after the restart")
+    cluster.expect("NsquorumDeadLetters", UNFINISHED, "dead letters")
+
+
+def one_of_three_nodes_is_back(cluster):
+    cluster.start(3)
+    cluster.kill(*cluster.nodes)
+    cluster.restart(cluster.nodes[0])
+    missing = [re.search(r"--peer-address=(\S+)", " ".join(node.process.args))[1] for node in cluster.nodes[1:]]
+    cluster.expect("NsquorumUnavailable", "".join(f"(?=.*{address})" for address in missing) + ".*majority.*")
+
+
+def a_damaged_node_rejoins_before_a_scrape(cluster):
+    cluster.start(3)
+    node = cluster.nodes[2]
+    # A start writes the table files.
+    node.stop()
+    cluster.restart(node)
+    wait_for("^OK\n", lambda: cluster.status(2))
+    node.stop()
+    table = max((node.data / "db").glob("*.sst"), key=lambda file: file.stat().st_size)
+    table.write_bytes(table.read_bytes()[:-16] + bytes(16))
+    cluster.restart(node)
+    assert node.process.wait(servers.PATIENCE_S) == 72, node.log.read_text()
+    cluster.restart(node)
+    # Once the node is in sync, no message is affected, and only a warning is left.
+    cluster.expect("NsquorumDataDamaged", "OK.*", r"joined\s+as\s+a\s+new\s+node")
+
+
+SCENES = [
+    a_healthy_day,
+    a_damaged_node_rejoins_before_a_scrape,
+    one_of_three_nodes_is_back,
+    all_disks_are_full,
+    all_of_a_few_deliveries_fail,
+    all_deliveries_fail_under_a_schedule,
+    a_key_rule_refuses_one_publish,
+    messages_are_parked_after_a_restart,
+]
+
+
+def play(scene):
+    with Cluster() as cluster:
+        scene(cluster)
+
+
+class Scenes(unittest.TestCase):
+    def test_each_bad_day_fires_an_alert_and_a_healthy_day_fires_none(self):
+        # Scenes mostly wait, so they overlap.
+        with concurrent.futures.ThreadPoolExecutor(3) as pool:
+            for name, played in {scene.__name__: pool.submit(play, scene) for scene in SCENES}.items():
+                with self.subTest(name):
+                    played.result()
