@@ -52,6 +52,7 @@ missing_for_tests() {
     [ "$(id -u)" = 0 ] || command -v fusermount3 >/dev/null || echo fuse3
     command -v shellcheck >/dev/null || command -v micromamba >/dev/null || echo shellcheck
     command -v curl >/dev/null || echo curl
+    command -v jq >/dev/null || echo jq
     command -v chromium >/dev/null || echo chromium
     { command -v prometheus && command -v promtool; } >/dev/null || echo prometheus
     # shellcheck source=examples/ledger/postgres.sh

@@ -4,6 +4,7 @@ import base64
 import json
 import os
 import pathlib
+import signal
 import subprocess
 import tempfile
 import unittest
@@ -45,11 +46,22 @@ class ClusterTest(unittest.TestCase):
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
 
-        def lines():
+        def lines(stream="output"):
             self.assertIsNone(process.poll(), output.with_name("errors").read_text())
-            return output.read_text().split("\n")[:-1]
+            return output.with_name(stream).read_text().split("\n")[:-1]
 
         return lines
+
+    def kill_and_await(self, node):
+        """Kills the node at this position, and waits until `nsquorum up` has it serving again."""
+
+        def restarts():
+            return self.cluster.log.read_text().count("serves again")
+
+        before = restarts()
+        nodes = json.loads((self.folder / "cluster" / "cluster.json").read_text())["nodes"]
+        os.kill(nodes[node]["pid"], signal.SIGKILL)
+        tools.until(lambda: restarts() > before, "the node serves again")
 
     def nsquorum(self, arguments):
         return self.execute("sh", f"nsquorum {arguments}")

@@ -1,4 +1,4 @@
-"""Proxies that lose the answer to one publish which the node has stored, so that the client must repeat it."""
+"""Proxies that lose the answer to one request which the node has carried out, so that the client must repeat it."""
 
 import contextlib
 import socket
@@ -10,9 +10,10 @@ HTTP_UNAVAILABLE = b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nCo
 
 
 class Lossy:
-    """One proxy for each address. Together they lose the first OK."""
+    """One proxy for each address. Together they lose the first OK after a request that begins with `request`."""
 
-    def __init__(self, addresses):
+    def __init__(self, addresses, request=b""):
+        self.request, self.requested = request, False
         self.first = threading.Lock()
         self.listeners = {address: socket.create_server(("127.0.0.1", 0)) for address in addresses}
         for address, listener in self.listeners.items():
@@ -24,10 +25,13 @@ class Lossy:
     def has_lost_an_answer(self):
         return self.first.locked()
 
-    def close(self):
-        for listener in self.listeners.values():
+    def refuse(self, address):
+        with self.listeners.pop(address) as listener:
             listener.shutdown(socket.SHUT_RDWR)
-            listener.close()
+
+    def close(self):
+        for address in list(self.listeners):
+            self.refuse(address)
 
     def accept(self, listener, address):
         with contextlib.suppress(OSError):
@@ -45,7 +49,9 @@ class Lossy:
     def forward(self, source, target):
         with contextlib.suppress(OSError):
             while data := source.recv(65536):
-                if data.startswith((TCP_OK, HTTP_OK)) and self.first.acquire(blocking=False):
+                if data.startswith(self.request):
+                    self.requested = True
+                if self.requested and data.startswith((TCP_OK, HTTP_OK)) and self.first.acquire(blocking=False):
                     target.sendall(HTTP_UNAVAILABLE if data.startswith(HTTP_OK) else b"")
                     break
                 target.sendall(data)

@@ -11,6 +11,12 @@ import tempfile
 GO_MODULE = pathlib.Path(__file__).resolve().parents[1] / "interop" / "go"
 # The page leaves imports out, and Go refuses unused ones.
 GO_PACKAGES = ["bytes", "context", "errors", "fmt", "log", "net/url", "os", "strings", "time"]
+LAUNCHERS = {
+    "python": [sys.executable, "-u"],
+    "js": ["node"],
+    "sh": ["sh", "-e"],
+    "java": ["java", "-cp", os.environ["GSON_JAR"]],
+}
 
 
 def command(language, source, parent):
@@ -18,7 +24,7 @@ def command(language, source, parent):
     file = folder / f"main.{'py' if language == 'python' else language}"
     if language != "go":
         file.write_text(source, encoding="utf-8")
-        return [*{"python": [sys.executable, "-u"], "js": ["node"], "sh": ["sh", "-e"]}[language], file]
+        return [*LAUNCHERS[language], file]
     used = [package for package in GO_PACKAGES if re.search(rf"\b{package.split('/')[-1]}\.[A-Z]", source)]
     imports = "".join(f'import "{package}"\n' for package in used)
     file.write_text(f'package main\n{imports}import "github.com/nsqio/go-nsq"\n{source}', encoding="utf-8")

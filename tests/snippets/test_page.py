@@ -1,7 +1,10 @@
 """The snippets of docs/clients.md do what the page says. Only their ports and the names of their topics are changed."""
 
+import base64
 import json
 import re
+
+import tools
 
 import page
 from fixture import ClusterTest
@@ -9,6 +12,8 @@ from lossy import Lossy
 
 SETUP, KEYS, CONSUMER, DEAD = "Setting up a topic", "Keys for any body", "A safe consumer", "Dead letters"
 PRODUCERS = {"go": "Go", "python": "Python", "js": "JavaScript", "sh": "curl"}
+REASON, OVER_HTTP = "Saying why a message failed", "A worker over HTTP"
+WORKERS = {"sh": "A worker in curl", "java": "A worker in Java"}
 INVOICE = '{"seller": "S1", "number": "RE-17", "customer": 4711}'
 PDF = b"%PDF-1.7\n\xff\x00"
 # Each of these characters has a meaning in a query or in NSQ's command line.
@@ -103,6 +108,32 @@ async function store(body) {
 """,
 }
 
+# `store` prints its body in base64, and fails for the invoice A2 until there is a file named like the topic.
+AWKWARD_REASON = 'card "A&B" \\n 100%'
+STORES = {
+    "sh": f"""
+exec 3>&1
+store() {{
+    body=$(base64 -w 0)
+    echo "$body" >&3
+    if echo "$body" | base64 -d | grep -q A2 && [ ! -e invoices ]; then
+        printf 'a first line\\n%s\\n' '{AWKWARD_REASON}' >&2
+        return 1
+    fi
+}}
+SNIPPET""",
+    "java": f"""SNIPPET
+class Ledger {{
+    static void store(byte[] body) throws Exception {{
+        System.out.println(Base64.getEncoder().encodeToString(body));
+        if (new String(body).contains("A2") && !new java.io.File("invoices").exists()) {{
+            throw new Exception({json.dumps(AWKWARD_REASON)});
+        }}
+    }}
+}}
+""",
+}
+
 
 class Page(ClusterTest):
     def adapted(self, source, proxies=None):
@@ -179,8 +210,8 @@ class Page(ClusterTest):
     def consumes_in_order(self, language, over_http=False):
         self.shell(SETUP, int(over_http))
         self.assertRegex(self.nsquorum(f"topic show {self.topic} --json"), r'"max_attempts": ?"?8\b')
-        # Eight attempts would take go-nsq 23 seconds.
-        self.nsquorum(f"channel set {self.topic} billing max_attempts=3")
+        self.assertIn("10s,1m,1h", self.nsquorum(f"topic show {self.topic}"))
+        self.shorten_retries()
         lines = self.start(language, self.adapted(CONSUMERS[language] % page.snippet(CONSUMER, language)))
 
         def publish(*numbers):
@@ -206,6 +237,10 @@ class Page(ClusterTest):
         self.until_equal(lambda: seen()[7:], ["A2", "A3", "A4"])
         self.until_equal(lambda: (self.left("billing"), self.left("billing.dead")), (0, 0))
 
+    def shorten_retries(self):
+        """The page's schedule takes hours."""
+        self.nsquorum(f"channel set {self.topic} billing max_attempts=3 retry=1s")
+
     def ready(self):
         """The connections of the channel that accept messages."""
         topics = (self.cluster.stats(node, self.topic) for node in self.cluster.every("http"))
@@ -221,8 +256,56 @@ class Page(ClusterTest):
     def test_js_consumer_keeps_order_past_a_dead_letter(self):
         self.consumes_in_order("js", over_http=True)
 
+    def reasons(self, query=""):
+        return [message.get("failure", {}).get("reason") for message in self.messages(f"&channel=billing{query}")]
+
+    def test_python_gives_a_reason(self):
+        self.shell(SETUP)
+        self.shorten_retries()
+        self.cluster.publish(self.topic, INVOICE.replace("RE-17", "A2"))
+        source = page.snippet(CONSUMER, "python").replace("lookup = ", page.snippet(REASON, "python") + "lookup = ")
+        self.start("python", self.adapted(CONSUMERS["python"] % source))
+        self.until_equal(lambda: self.reasons("&state=dead"), ["ValueError('not mended')"])
+        self.assertIn("not mended", self.nsquorum(f"dead list {self.topic} billing"))
+
+    def works_over_http(self, language, reason):
+        self.shell(SETUP)
+        self.shorten_retries()
+        self.nsquorum(f"topic set {self.topic} dedup_key=given order_key=given")
+        source = STORES[language].replace("SNIPPET", page.snippet(WORKERS[language], language))
+        self.assertIn("HTTP_RECEIVE_OFF", self.execute(language, self.adapted(source), succeeds=False))
+        self.shell(OVER_HTTP)
+        failing, following = b"A2" + PDF, b"A3" + PDF
+        for key, body in enumerate([failing, following]):
+            self.cluster.publish(f"{self.topic}&order_key=A&dedup_key={key}", body)
+
+        # The first retry counts but is answered 503. The worker repeats it at the second node, which answers `lost`.
+        proxies = Lossy(self.cluster.every("http"), b"POST /settle")
+        self.addCleanup(proxies.close)
+        lines = self.start(language, self.adapted(source, proxies))
+        self.until_equal(lambda: list(map(base64.b64decode, lines())), [failing] * 3)
+        self.until_equal(lambda: self.reasons("&state=dead"), [reason])
+        self.assertIn("lost the lease of 0000000000000001", lines("errors"))
+
+        # The worker's node is killed, and only the third node stays within the worker's reach.
+        for address in self.cluster.every("http")[:2]:
+            proxies.refuse(address)
+        self.kill_and_await(1)
+        self.cluster.leader(self.topic)
+        (self.folder / self.topic).touch()
+        self.shell(DEAD)
+        tools.until(lambda: following in map(base64.b64decode, lines()), "the worker goes on at another node")
+        self.until_equal(lambda: (self.left("billing"), self.left("billing.dead")), (0, 0))
+
+    def test_curl_worker_outlasts_a_503_and_a_lost_node(self):
+        self.works_over_http("sh", AWKWARD_REASON)
+
+    def test_java_worker_outlasts_a_503_and_a_lost_node(self):
+        self.works_over_http("java", f"java.lang.Exception: {AWKWARD_REASON}")
+
     def test_the_page_has_no_other_snippets(self):
-        tested = {(heading, language): 1 for language, heading in PRODUCERS.items()}
+        tested = {(heading, language): 1 for language, heading in [*PRODUCERS.items(), *WORKERS.items()]}
+        tested |= {(REASON, "python"): 1, (OVER_HTTP, "sh"): 1}
         tested |= {(heading, language): 1 for heading in (KEYS, CONSUMER) for language in CONSUMERS}
         tested |= {(heading, "sh"): 2 for heading in (SETUP, KEYS, DEAD)}
         self.assertEqual({place: len(texts) for place, texts in page.blocks().items()}, tested)
