@@ -184,6 +184,7 @@ stage_monitoring() { tests/monitoring/run; }
 
 stage_ledger() {
     examples/ledger/run
+    examples/ledger/run bad-day
     examples/ledger/tests/run
 }
 

@@ -22,15 +22,16 @@ HERE = Path(__file__).parent
 INVOICES = 300
 CUSTOMERS = 10
 UNLUCKY_CUSTOMER = 7
-PATIENCE_S = 60
+PATIENCE_S = 120
 
 
-def until(holds: Callable[[], object], what: str) -> None:
+def until(holds: Callable[[], Any], what: str) -> Any:
     deadline = time.monotonic() + PATIENCE_S
-    while not holds():
+    while not (found := holds()):
         if time.monotonic() > deadline:
             sys.exit(f"error: waited {PATIENCE_S} s in vain until {what}")
         time.sleep(0.1)
+    return found
 
 
 @contextlib.contextmanager
