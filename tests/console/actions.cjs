@@ -178,4 +178,6 @@ async function noneIsLeftOut({ cluster }) {
   assert.deepEqual([...sent].sort(), kinds.sort());
 }
 
-module.exports = { noneIsLeftOut, onChannel, onDeadLetters, onNode, onReplicas, onTopic };
+module.exports = {
+  act, noneIsLeftOut, onChannel, onDeadLetters, onNode, onReplicas, onTopic, open, submit, untilChannel,
+};

@@ -68,7 +68,8 @@ class Cluster {
     });
   }
 
-  async startNode(node) {
+  /** Waits until the node answers this route. */
+  async startNode(node, route = "/api/v1/me") {
     const settings = {
       "data-path": path.join(this.dir, node.name),
       "node-name": node.name,
@@ -96,7 +97,7 @@ class Cluster {
     const flags = Object.entries(settings).map(([name, value]) => `--${name}=${value}`);
     node.process = spawn(this.binary, ["serve", ...flags], { stdio: ["ignore", log, log] });
     fs.closeSync(log);
-    await until(`${node.name} serves`, async () => (await fetch(`${node.url}/api/v1/me`)).ok).catch((error) => {
+    await until(`${node.name} serves`, async () => (await fetch(`${node.url}${route}`)).ok).catch((error) => {
       throw new Error(this.logTails(), { cause: error });
     });
   }

@@ -1,17 +1,27 @@
-// As much of an NSQ consumer as the console needs to have something to show.
+// As much of an NSQ client as the console needs to have something to show.
 const net = require("node:net");
 
 const MESSAGE_FRAME = 2;
 /** Size and type of the frame; then time, attempts and id of the message. */
 const [FRAME_HEAD, ID_AT, BODY_AT] = [8, 18, 34];
 
-/** `answer` gets a body and gives "FIN", "REQ", or nothing to hold the message; also through a promise. */
-function consume(node, { topic, channel, name, agent = "go-nsq/1.1.0", ready = 20, answer = () => "FIN" }) {
-  const socket = net.connect(node.tcp, "127.0.0.1").setNoDelay();
-  const identity = Buffer.from(JSON.stringify({ client_id: name, hostname: name, user_agent: agent }));
+function sized(text) {
   const size = Buffer.alloc(4);
-  size.writeUInt32BE(identity.length);
-  socket.write(Buffer.concat([Buffer.from("  V2IDENTIFY\n"), size, identity]));
+  size.writeUInt32BE(Buffer.byteLength(text));
+  return Buffer.concat([size, Buffer.from(text)]);
+}
+
+function connect(node, name, agent = "go-nsq/1.1.0") {
+  const socket = net.connect(node.tcp, "127.0.0.1").setNoDelay();
+  const identity = JSON.stringify({ client_id: name, hostname: name, user_agent: agent });
+  socket.write(Buffer.concat([Buffer.from("  V2IDENTIFY\n"), sized(identity)]));
+  // Nodes are killed on purpose.
+  return socket.on("error", () => socket.destroy());
+}
+
+/** `answer` gets a body and gives "FIN", "REQ", or nothing to hold the message; also through a promise. */
+function consume(node, { topic, channel, name, agent, ready = 20, answer = () => "FIN" }) {
+  const socket = connect(node, name, agent);
   socket.write(`SUB ${topic} ${channel}\nRDY ${ready}\n`);
 
   async function handle(frame) {
@@ -33,9 +43,7 @@ function consume(node, { topic, channel, name, agent = "go-nsq/1.1.0", ready = 2
       unread = unread.subarray(end);
     }
   });
-  // Nodes are killed on purpose.
-  socket.on("error", () => socket.destroy());
   return socket;
 }
 
-module.exports = { consume };
+module.exports = { connect, consume, sized };

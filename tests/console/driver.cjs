@@ -4,6 +4,7 @@ const assert = require("node:assert/strict");
 const actions = require("./actions.cjs");
 const { Tab, launch } = require("./browser.cjs");
 const { Cluster } = require("./cluster.cjs");
+const failures = require("./failures.cjs");
 const views = require("./views.cjs");
 const { fill } = require("./workload.cjs");
 
@@ -62,6 +63,14 @@ const STEPS = {
   "actions on dead letters": actions.onDeadLetters,
   "the node returns": nodeReturns,
   "actions on replicas": actions.onReplicas,
+  "dead letters by reason": failures.reasons,
+  "actions on ticked letters": failures.tickedLetters,
+  "actions on what a filter shows": failures.filteredLetters,
+  "a seek with withdrawn messages": failures.withdrawn,
+  "due times and retries": failures.retries,
+  "a refused producer": failures.refusedProducer,
+  "a node waits for a majority": failures.majority,
+  "an action without the audit trail": failures.unaudited,
   "actions on a node": actions.onNode,
   "no action is left out": actions.noneIsLeftOut,
 };

@@ -18,6 +18,19 @@ async function createTopic(cluster, topic, channels, settings) {
   for (const channel of channels) await cluster.act({ kind: "create_channel", topic, channel });
 }
 
+/** Receives `count` messages over HTTP, and settles each with `outcome`. Returns their ids. */
+async function fail(cluster, channel, count, outcome) {
+  const post = async (route, query, body) => (await cluster.request(route, query, { method: "POST", body })).json();
+  const ids = [];
+  while (ids.length < count) {
+    const { messages } = await post("/receive", { ...channel, count: count - ids.length });
+    if (messages.length === 0) throw new Error(`only ${ids.length} of ${count} messages came`);
+    await post("/settle", channel, JSON.stringify({ items: messages.map(({ receipt }) => ({ receipt, ...outcome })) }));
+    ids.push(...messages.map(({ id }) => id));
+  }
+  return ids;
+}
+
 /** Returns the ids of messages that the tests open. */
 async function fill(cluster) {
   const keys = { dedup_key: "given", order_key: "given", keep: "24h" };
@@ -57,4 +70,4 @@ async function publishForEver(cluster) {
   }
 }
 
-module.exports = { BILLING, DEAD_LETTERS, createTopic, fill, hostile, shown };
+module.exports = { BILLING, DEAD_LETTERS, createTopic, fail, fill, hostile, shown };
