@@ -1,6 +1,6 @@
 //! What the committed log of a topic with settings says: when messages were stored, died, were finished and released.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -46,6 +46,10 @@ pub(crate) struct Journal {
     pub(crate) finished: BTreeMap<(ChannelIncarnation, Seq), Finish>,
     /// By the channel's name, in the order of the log.
     pub(crate) fates: BTreeMap<(ChannelName, Seq), Vec<(Term, Fate)>>,
+    /// What an administrator has withdrawn, by the channel's name.
+    withdrawn: BTreeSet<(ChannelName, Seq)>,
+    /// What a channel must not deliver, because it was withdrawn before the seek that made the channel.
+    pub(crate) skipped: BTreeSet<(ChannelIncarnation, Seq)>,
     pub(crate) expiries: Vec<Expiry>,
     /// Where channels began after a seek.
     pub(crate) seeks: Vec<Seq>,
@@ -60,12 +64,23 @@ impl Journal {
     pub(crate) fn note(&mut self, at: EntryPosition, before: LogTime, batch: &BatchView, accepted: &Accepted) {
         self.age += Duration::from_nanos(accepted.time.get() - before.get());
         let (age, index) = (self.age, at.index);
-        let mut seeks_begin = false;
+        let (mut seeks_begin, mut restores) = (false, false);
         for event in batch.events() {
             match event {
                 Event::Release { below } => self.expiries.push(Expiry { below, age, index }),
                 // A leader has one request under way, so a batch has one seek at most.
-                Event::Seek { target, .. } => seeks_begin = matches!(target, SeekTarget::Begin),
+                Event::Seek {
+                    target, with_withdrawn, ..
+                } => (seeks_begin, restores) = (matches!(target, SeekTarget::Begin), with_withdrawn),
+                Event::Withdraw { channel, ranges } => {
+                    let numbers = ranges
+                        .iter()
+                        .flat_map(|range| range.first().get()..=range.last().get())
+                        .map(Seq::new);
+                    let unfinished = numbers.filter(|seq| !self.finished.contains_key(&(channel, *seq)));
+                    self.withdrawn
+                        .extend(unfinished.map(|seq| (self.channels[&channel].0.clone(), seq)));
+                }
                 Event::DeleteTopic | Event::EmptyTopic | Event::DeleteChannel { .. } | Event::EmptyChannel { .. } => {
                     self.destructions.push(event);
                 }
@@ -74,6 +89,18 @@ impl Journal {
         }
         for effect in &accepted.effects {
             self.note_effect(at, effect);
+            if let Effect::ChannelCreated {
+                name,
+                channel,
+                begin,
+                existed: false,
+            } = effect
+            {
+                self.withdrawn
+                    .retain(|(of, seq)| !(restores && of == name && seq >= begin));
+                let own = self.withdrawn.iter().filter(|(of, _)| of == name);
+                self.skipped.extend(own.map(|(_, seq)| (*channel, *seq)));
+            }
             if let Effect::Decided(Ok(Decision::Sought(below))) = *effect {
                 self.seeks.push(below);
                 self.expiries

@@ -4,7 +4,7 @@
 //! run, line by line. Clients publish and consume through any node while processes are killed, links cut, disks stall
 //! and clocks jump. Then the faults end, and a checker compares what clients saw with what they were answered.
 //! Half of the runs also have a topic with [settings](invoicing). Unless nodes join, one more topic gets random
-//! [`changes`].
+//! [`changes`], and the other half of the runs have one with [retries and limits](paying).
 //!
 //! The command [`costs`] has no faults, and counts what messages, topics and nodes cost.
 
@@ -23,6 +23,7 @@ mod journal;
 mod links;
 mod lost_majority;
 mod node;
+mod paying;
 mod replicated;
 mod run;
 mod seeds;
@@ -143,6 +144,9 @@ fn main() -> ExitCode {
     }
     if let Some(tally) = outcome.tally {
         println!("with settings: {tally}");
+    }
+    if let Some(tally) = outcome.paying {
+        println!("with limits: {tally}");
     }
     println!("answers held against the log: {}", outcome.answers);
     let verdict = if trace.failures.is_empty() { "ok" } else { "FAILED" };

@@ -26,7 +26,7 @@ pub(crate) struct ReplicatedLog {
     pub(crate) retained: usize,
     /// In which term a channel's consumers finished a message.
     pub(crate) finished: BTreeMap<(ChannelIncarnation, Seq), Term>,
-    /// Empty if the topic has no settings.
+
     pub(crate) journal: Journal,
     /// Empty unless it was made [`with_steps`](Self::with_steps).
     pub(crate) steps: Vec<Step>,
@@ -183,9 +183,7 @@ impl ReplicatedLog {
                     let messages = batch.messages().map(|message| (message.seq, message.body));
                     self.messages.extend(messages);
                     self.retained += batch.retained().count();
-                    if self.state.is_configured() {
-                        self.journal.note(at, before, &batch, &accepted);
-                    }
+                    self.journal.note(at, before, &batch, &accepted);
                     if !self.steps.is_empty() {
                         let id_of = |event| match event {
                             Event::Request(mark) => Some(mark.id),

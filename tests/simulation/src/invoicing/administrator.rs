@@ -60,11 +60,18 @@ async fn act(connection: &Connection, channel: &ChannelSetup) {
             let limit = *dice.pick(&[limit, limit.div_ceil(2), 1]);
             configure(Some(&name), &[("max_attempts", limit.to_string())])
         }
+        (85..88, _, _) if !setup.is_protected => {
+            let settings = [("rate", "1000/s"), ("max_in_flight", "30"), ("last_attempt", "shared")];
+            configure(
+                Some(&name),
+                &settings.map(|(name, value)| (name, dice.pick(&[value, ""]).to_string())),
+            )
+        }
         (88.., _, _) if setup.span().is_some() => TopicChange::Seek {
             channel: setup.sought().clone(),
             to: *dice.pick(&[Position::Begin, Position::Begin, id.map_or(Position::End, Position::Id)]),
             may_drop: true,
-            with_withdrawn: false,
+            with_withdrawn: dice.percent(30),
         },
         _ => return,
     };

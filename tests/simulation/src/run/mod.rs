@@ -23,6 +23,7 @@ use crate::growth::Growth;
 use crate::history::{Acknowledgement, History, TopicHistory};
 use crate::invoicing::{self, Invoicing, Tally};
 use crate::lost_majority;
+use crate::paying::Paying;
 use crate::replicated::ReplicatedLog;
 use crate::trace;
 use crate::world::World;
@@ -54,6 +55,7 @@ pub(crate) struct Outcome {
     pub(crate) retained: usize,
     pub(crate) tally: Option<Tally>,
     pub(crate) answers: usize,
+    pub(crate) paying: Option<String>,
 }
 
 struct Run {
@@ -61,6 +63,7 @@ struct Run {
     clients: Clients,
     history: History,
     changes: Changes,
+    paying: Paying,
     /// The topic with settings, which has a history and checks of its own.
     invoicing: Option<Invoicing>,
     channels: Vec<(TopicName, ChannelName)>,
@@ -99,6 +102,9 @@ pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
         faults.act(&mut run.world);
         if growth.is_none() {
             run.changes.send(&run.world);
+            if !has_settings {
+                run.paying.send(&run.world);
+            }
         }
         if let Some(growth) = &mut growth {
             let topics: Vec<TopicName> = run.logs.keys().cloned().collect();
@@ -113,6 +119,7 @@ pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
     }
     if !trace::has_failed() {
         run.recover();
+        run.until("all payments are finished or dead", |run| run.paying.drain(&run.world));
     }
     if !trace::has_failed() && run.world.grows() {
         run.operate(&Dice::new(seed, "operator"));
@@ -131,6 +138,7 @@ pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
         retained: run.logs.values().map(|log| log.retained).sum(),
         tally,
         answers: run.changes.check(),
+        paying: run.paying.check(),
     }
 }
 
@@ -159,6 +167,7 @@ impl Run {
             clients: Clients::new(seed, history.clone(), roles),
             history,
             changes: Changes::new(seed),
+            paying: Paying::new(seed),
             invoicing,
             channels,
             logs: BTreeMap::new(),
@@ -207,6 +216,7 @@ impl Run {
         }
         self.compare();
         self.changes.follow(&self.world);
+        self.paying.follow(&self.world);
         self.check_expiry();
     }
 

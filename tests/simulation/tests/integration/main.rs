@@ -6,13 +6,12 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 fn simulate(seed: u64) -> String {
+    simulate_with("--settings=true", seed)
+}
+
+fn simulate_with(settings: &str, seed: u64) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_nsquorum-simulation"));
-    command.args([
-        "--settings=true",
-        "--seconds=4",
-        "--faults=none",
-        &format!("--seed={seed}"),
-    ]);
+    command.args([settings, "--seconds=4", "--faults=none", &format!("--seed={seed}")]);
     let output = command.output().expect("the simulation runs");
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success(), "{printed}");
@@ -26,10 +25,15 @@ fn a_run_with_settings_repeats() {
 
 #[test]
 fn a_few_seeds_come_to_every_case() {
+    comes_to_every_case("--settings=true", "with settings: ");
+    comes_to_every_case("--settings=false", "with limits: ");
+}
+
+fn comes_to_every_case(settings: &str, heading: &str) {
     let (mut cases, mut reached) = (BTreeSet::new(), BTreeSet::new());
     for seed in 1..=20 {
-        let printed = simulate(seed);
-        let tally = printed.lines().find_map(|line| line.strip_prefix("with settings: "));
+        let printed = simulate_with(settings, seed);
+        let tally = printed.lines().find_map(|line| line.strip_prefix(heading));
         for part in tally.expect("the run has settings").split(", ") {
             let (count, case) = part.split_once(' ').expect("a count and a word");
             cases.insert(case.to_owned());

@@ -85,6 +85,8 @@ impl Evidence<'_> {
             "delivered beyond max_attempts"
         } else if received.is_of_lost_cluster {
             return Ok(());
+        } else if self.journal.skipped.contains(&(token.channel, token.seq)) {
+            "delivered although it is withdrawn"
         } else if finish.is_some_and(|finish| finish.term < token.term) {
             "delivered after its FIN was applied"
         } else if !is_view && was_dead && !happens(Fate::Redriven) {
@@ -115,6 +117,7 @@ impl Evidence<'_> {
             return Ok(());
         };
         let line = lines[&received.invoice.order_key(self.setup)].iter();
+        let line = line.filter(|seq| !self.journal.skipped.contains(&(token.channel, **seq)));
         for earlier in line.filter(|seq| (*begin..token.seq).contains(*seq)) {
             let place = (token.channel, *earlier);
             let finish = self.journal.finished.get(&place);
