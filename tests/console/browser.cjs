@@ -24,8 +24,11 @@ class Tab {
   constructor(page) {
     this.page = page;
     this.errors = [];
+    /** Text of browser errors that a step brings about. */
+    this.expected = null;
+    const isFault = (line) => line.type() === "error" && !(this.expected && line.text().includes(this.expected));
     const origin = (url) => new URL(url).hostname;
-    page.on("console", (line) => line.type() === "error" && this.errors.push(`${line.text()} (${page.url()})`));
+    page.on("console", (line) => isFault(line) && this.errors.push(`${line.text()} (${page.url()})`));
     page.on("pageerror", (error) => this.errors.push(String(error)));
     page.on("dialog", (dialog) => this.errors.push(`a script opened a dialog: ${dialog.message()}`));
     page.on("request", (request) => origin(request.url()) === "127.0.0.1" || this.errors.push(request.url()));

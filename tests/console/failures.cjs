@@ -98,7 +98,7 @@ async function filteredLetters({ tab, cluster, letters }) {
 
   // The action reaches beyond the page, but not a letter that dies after the preview.
   await tab.go("dead", { ...CARDS, match: "declined" });
-  await openByLabel(tab, `Redrive these ${DECLINED}…`);
+  await openByLabel(tab, `Redrive the ${DECLINED} found…`);
   await tab.checkAll();
   const [late] = await bury(cluster, ["late"], "card declined");
   await submit(tab, { label: `Redrive ${DECLINED} ` });
@@ -184,8 +184,9 @@ async function majority({ tab, cluster }) {
   const [first, ...others] = cluster.nodes;
   await tab.page.goto("about:blank");
   await Promise.all(cluster.nodes.map((node) => cluster.kill(node)));
-  await cluster.startNode(first, "/console/");
-  await tab.go("topics");
+  await cluster.startNode(first, "/console/console.css");
+  tab.expected = "status of 503";
+  assert.equal((await tab.go("topics")).status(), 503);
   await tab.sees("This node takes no publishes", "h1");
   for (const { peer } of others) await tab.sees(`127.0.0.1:${peer}`, ".lead");
   await tab.checkAll();
@@ -194,6 +195,7 @@ async function majority({ tab, cluster }) {
   await tab.sees("Dead letters", "nav");
   await cluster.untilState("ok");
   await tab.checkText();
+  tab.expected = null;
 }
 
 /** The audit topic loses its only replica. */

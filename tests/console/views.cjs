@@ -17,7 +17,7 @@ function allViews(ids) {
     ["topic", { topic }, ["archive", "Guarantees", "for 7 days", "Leader", shown("client"), shown("agent")]],
     ["topic", { topic, tab: "messages" }, [shown("body"), shown("key"), shown("order")]],
     ["topic", { topic: "payments", tab: "scheduled" }, ["comes in an hour", "Scheduled 1"]],
-    ["topic", { topic, tab: "dead" }, ["Redrive 5…"]],
+    ["topic", { topic, tab: "dead" }, ["Redrive all 5…"]],
     ["topic", { topic, tab: "settings" }, ["dedup_key", "given"]],
     ["topic", { topic, tab: "audit" }, [shown("reason")]],
     ["channel", BILLING, [shown("client"), shown("agent"), "max_attempts"]],

@@ -76,7 +76,12 @@ impl Admin {
 
     /// The console of a node that cannot serve yet, if the request asks for the console.
     pub fn console_while_starting(request: &Request, why: &str) -> Option<Response> {
-        Self::is_console(request).then(|| page(request, &Starting(why)).now_or_never())?
+        let mut response = Self::is_console(request).then(|| page(request, &Starting(why)).now_or_never())??;
+        // Its styles and its script must load.
+        if response.status().is_success() && !request.uri().path().contains('.') {
+            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+        }
+        Some(response)
     }
 }
 

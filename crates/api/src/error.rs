@@ -194,7 +194,7 @@ impl ErrorCode {
         match self {
             Self::Changed => "Look at a new preview.",
             Self::NotFound => "The node may need an upgrade, or this is another port.",
-            Self::Recovering => "Try again, or ask another node.",
+            Self::Recovering => "Start any node that it waits for, try again, or ask another node.",
             Self::NodeNotFound => {
                 "`nsquorum node list` shows the nodes; `nsquorum node drain --undo` takes a drain back."
             }

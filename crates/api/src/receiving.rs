@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use nsquorum_protocol::{ChannelName, Query, TopicName};
-use serde::{Deserialize, Serialize};
+use nsquorum_protocol::{ChannelName, Query, TopicName, parse_span};
+use serde::de::Visitor;
+use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use crate::answer::to_base64;
@@ -93,8 +94,8 @@ pub struct FailureQuery {
 
 /// Reads the parameter or field of this name.
 pub fn duration(name: &str, text: Option<String>) -> Result<Option<Duration>, Error> {
-    let parsed = text.as_deref().map(humantime::parse_duration).transpose();
-    parsed.map_err(|_| invalid(format!("{name} is a duration with its unit, such as 500ms, 20s or 5m")))
+    let refusal = || invalid(format!("{name} is a duration with its unit, such as 500ms, 20s or 5m"));
+    text.map(|text| parse_span(&text).ok_or_else(refusal)).transpose()
 }
 
 /// Reads a `lease`, which has the same minimum as NSQ's `msg_timeout`.
@@ -150,7 +151,33 @@ pub struct SettleItem {
     /// With `extend`: the lease from now on. It ends `--max-msg-timeout` after the delivery at the latest.
     pub lease: Option<String>,
     /// With `retry` and `bury`: why the message has failed. It is cut to 255 bytes.
+    #[serde(default, deserialize_with = "lossy")]
     pub reason: Option<String>,
+}
+
+/// Java cuts text within a surrogate pair, and that must not refuse a hundred items.
+fn lossy<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    struct Lossy;
+    impl<'de> Visitor<'de> for Lossy {
+        type Value = Option<String>;
+
+        fn expecting(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            out.write_str("a string")
+        }
+
+        fn visit_none<E>(self) -> Result<Self::Value, E> {
+            Ok(None)
+        }
+
+        fn visit_some<D: Deserializer<'de>>(self, input: D) -> Result<Self::Value, D::Error> {
+            input.deserialize_bytes(self)
+        }
+
+        fn visit_bytes<E>(self, bytes: &[u8]) -> Result<Self::Value, E> {
+            Ok(Some(String::from_utf8_lossy(bytes).into_owned()))
+        }
+    }
+    input.deserialize_option(Lossy)
 }
 
 /// What a consumer does with a message.

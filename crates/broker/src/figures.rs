@@ -27,6 +27,17 @@ pub enum Oldest {
     Since(Id, Timestamp),
 }
 
+impl Oldest {
+    /// The older of the two. One whose time is known goes before one whose time is not.
+    pub fn or_older(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::Since(_, own), Self::Since(_, since)) if own <= since => self,
+            (Self::Nothing, _) | (_, Self::Since(..)) => other,
+            _ => self,
+        }
+    }
+}
+
 /// The oldest message that a consumer holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
@@ -64,6 +75,10 @@ pub struct ChannelFigures {
     pub retrying: Option<u64>,
     /// The oldest of them, with the time at which it was first due.
     pub oldest_failed: Oldest,
+    /// Messages that wait behind a failed one of their key.
+    pub behind_failed: u64,
+    /// How long its rate, or a lease over HTTP, may keep the next finish away.
+    pub patience_seconds: u64,
     /// Whether it has a retry schedule.
     pub has_schedule: bool,
     /// Whether messages wait because of `rate` or `max_in_flight`.
@@ -80,10 +95,19 @@ pub struct ChannelFigures {
     pub finishes: u64,
     /// Failed deliveries so far.
     pub returns: u64,
-    /// See [`Oldest`].
+    /// The first message that was due at once.
     pub oldest: Oldest,
+    /// The retry or deferred publish that has been due longest.
+    pub oldest_delayed: Oldest,
     /// Only in the answer of [`Broker::figures`](crate::Broker::figures).
     pub holders: Vec<Holder>,
+}
+
+impl ChannelFigures {
+    /// See [`Oldest`].
+    pub fn oldest_due(&self) -> Oldest {
+        self.oldest.or_older(self.oldest_delayed)
+    }
 }
 
 /// A topic, as its leader sees it.

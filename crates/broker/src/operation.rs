@@ -7,7 +7,7 @@ use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_topic::{Event, Setting};
 
-use crate::leases::{LeaseStep, Settlement};
+use crate::leases::{LeaseOutcome, LeaseStep, Settlement};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
@@ -63,8 +63,15 @@ impl Operation {
         }
     }
 
-    pub(crate) const fn has_effect(&self) -> bool {
-        matches!(self, Self::Change(_, options) if !options.dry_run)
+    pub(crate) fn has_effect(&self) -> bool {
+        match self {
+            Self::Change(_, options) => !options.dry_run,
+            // Repeated, a retry or a bury that took effect would be called lost.
+            Self::Consume(_, Consumption::Settle(items)) => items
+                .iter()
+                .any(|item| matches!(item.step, LeaseStep::End(outcome) if outcome != LeaseOutcome::Finished)),
+            _ => false,
+        }
     }
 
     const fn has_id(&self) -> bool {
@@ -72,8 +79,9 @@ impl Operation {
     }
 
     /// Whether it may be sent again after its answer was lost. Without an id, only what cannot lose later messages.
-    pub(crate) const fn may_be_repeated(&self) -> bool {
+    pub(crate) fn may_be_repeated(&self) -> bool {
         match self {
+            Self::Consume(..) => !self.has_effect(),
             Self::Change(change, _) if self.has_effect() && !self.has_id() => {
                 !change.takes_bound() || matches!(change, TopicChange::DeleteTopic | TopicChange::Configure { .. })
             }

@@ -73,7 +73,7 @@ pub enum PublishError {
     #[error("clients cannot publish to the audit topic")]
     AuditTopic,
     /// The topic has reached its `max_bytes`; nothing was stored.
-    #[error("the topic has reached max_bytes; consuming frees nothing within keep or dedup_window")]
+    #[error("the topic has reached max_bytes; unfinished and dead messages count, and all within keep or dedup_window")]
     TopicFull,
     /// The delay is beyond the topic's `max_defer`; nothing was stored.
     #[error("the delay is longer than the topic's max_defer")]

@@ -13,14 +13,14 @@ use crate::client_description::ClientDescription;
 
 /// Long enough for an alert to fire after a single refusal.
 const SHOWN_FOR: Duration = Duration::from_secs(300);
-/// Beyond it the topic with the oldest refusal gives way.
+/// Further topics share one entry with invalid names.
 const TOPICS_MAX: usize = 100;
 
 /// The refusals of one topic since there was none for five minutes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RefusedPublishes {
-    /// The topic, which may not exist.
+    /// The topic, which may not exist. Empty for invalid names, and for topics beyond the first hundred.
     pub topic: String,
     /// How many.
     pub count: u64,
@@ -34,31 +34,32 @@ pub struct RefusedPublishes {
 
 /// See the module documentation.
 #[derive(Debug, Default)]
-pub struct Refusals(Mutex<BTreeMap<TopicName, (Monotonic, RefusedPublishes)>>);
+pub struct Refusals(Mutex<BTreeMap<Option<TopicName>, (Monotonic, RefusedPublishes)>>);
 
 impl Refusals {
     /// A publish was refused.
-    pub fn note(&self, topic: &TopicName, cause: impl Display, client: &ClientDescription, now: Monotonic) {
+    pub fn note(&self, topic: Option<&TopicName>, cause: impl Display, client: &ClientDescription, now: Monotonic) {
         let producer = match (client.name(), client.ip().to_string()) {
             (name, address) if name.is_empty() || name == address => address,
             (name, address) => format!("{name} at {address}"),
         };
         let mut topics = self.0.lock();
-        let earlier = topics.remove(topic).filter(|(at, _)| now.since(*at) < SHOWN_FOR);
-        if topics.len() >= TOPICS_MAX
-            && let Some((oldest, _)) = topics.iter().min_by_key(|(_, (at, _))| *at)
-        {
-            let oldest = oldest.clone();
-            topics.remove(&oldest);
+        topics.retain(|_, (at, _)| now.since(*at) < SHOWN_FOR);
+        let mut topic = topic.cloned();
+        if topics.len() >= TOPICS_MAX && !topics.contains_key(&topic) {
+            topic = None;
         }
         let refused = RefusedPublishes {
-            topic: topic.to_string(),
-            count: earlier.map_or(0, |(_, earlier)| earlier.count) + 1,
+            topic: topic.as_ref().map(TopicName::to_string).unwrap_or_default(),
+            count: topics.get(&topic).map_or(0, |(_, earlier)| earlier.count) + 1,
             age_seconds: 0,
             cause: format!("{:.200}", cause.to_string()),
             producer,
         };
-        topics.insert(topic.clone(), (now, refused));
+        if refused.count == 1 {
+            tracing::warn!(refused.topic, refused.producer, refused.cause, "a publish was refused");
+        }
+        topics.insert(topic, (now, refused));
     }
 
     /// Those of the last five minutes, by topic.
@@ -87,21 +88,22 @@ mod tests {
             remote_address: "10.0.0.7:999".into(),
             ..Default::default()
         };
-        for second in (0..=150).chain([150]) {
+        for second in 0..=150 {
             refusals.note(
-                &format!("t{second}").parse().unwrap(),
+                Some(&format!("t{}", second % 150).parse().unwrap()),
                 "key missing",
                 &client,
                 at(second),
             );
         }
-        assert_eq!(refusals.recent(at(150)).len(), TOPICS_MAX);
+        let all = refusals.recent(at(150));
+        assert_eq!((all.len(), &*all[0].topic, all[0].count), (TOPICS_MAX + 1, "", 50));
         let [last] = &refusals.recent(at(449))[..] else {
             panic!("one is left")
         };
         assert_eq!(
             (&*last.topic, last.count, last.age_seconds, &*last.producer),
-            ("t150", 2, 299, "shop at 10.0.0.7")
+            ("t0", 2, 299, "shop at 10.0.0.7")
         );
         assert!(refusals.recent(at(450)).is_empty());
     }

@@ -95,8 +95,10 @@ function patchChildren(old, fresh) {
  */
 async function fetchPage(url, timeout) {
   const response = await fetch(url, { signal: AbortSignal.timeout(timeout) });
-  if (!response.ok) throw new Error(`status ${response.status}`);
-  return new DOMParser().parseFromString(await response.text(), "text/html");
+  const page = new DOMParser().parseFromString(await response.text(), "text/html");
+  const isStarting = response.status === 503 && page.getElementById("liveness");
+  if (!response.ok && !isStarting) throw new Error(`status ${response.status}`);
+  return page;
 }
 
 // Polling
@@ -304,6 +306,7 @@ async function copy(button) {
   } catch {
     // Browsers offer the clipboard only under HTTPS and on loopback.
     const shown = button.previousElementSibling;
+    if (shown?.textContent?.endsWith("…")) shown.textContent = text;
     if (shown) getSelection()?.selectAllChildren(shown);
     toast(shown ? "Press Ctrl+C to copy the selected text." : text);
   }

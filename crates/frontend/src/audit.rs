@@ -27,6 +27,8 @@ const READS_MAX: usize = 1000;
 const REFUSALS_MAX: u32 = 20;
 const RELEASE_EVERY: Duration = Duration::from_secs(3600);
 const TEXT_CHARS_MAX: usize = 2000;
+/// The command of a permitted change may name a thousand messages.
+const COMMAND_CHARS_MAX: usize = 32_000;
 
 /// See the module documentation.
 pub struct AuditTrail {
@@ -83,7 +85,7 @@ impl AuditTrail {
         self.broker.administer(&self.topic, change).await
     }
 
-    async fn store(&self, request: &mut Described, status: Option<u16>) -> Result<(), String> {
+    async fn store(&self, request: &mut Described, status: Option<u16>, what_chars_max: usize) -> Result<(), String> {
         if request.request.is_empty() {
             request.request = format!("{:016x}", self.broker.environment().random.next());
             self.prepare().await.map_err(|error| error.to_string())?;
@@ -108,7 +110,11 @@ impl AuditTrail {
             method: request.method.clone(),
             path: text(&request.path),
             query: text(&request.query),
-            what: text(request.what.as_deref().unwrap_or(asked.trim_end_matches('?'))),
+            what: shortened(
+                request.what.as_deref().unwrap_or(asked.trim_end_matches('?')),
+                what_chars_max,
+            )
+            .into_owned(),
             subject: About {
                 topic: request.about.topic.as_deref().map(text),
                 channel: request.about.channel.as_deref().map(text),
@@ -177,7 +183,11 @@ impl Auditor for AuditTrail {
             } else {
                 RECORDED_WITHIN
             };
-            let stored = tokio::time::timeout(time_max, self.store(request, status)).await;
+            let chars_max = match occasion {
+                Occasion::Change | Occasion::Changed(_) if request.what.is_some() => COMMAND_CHARS_MAX,
+                _ => TEXT_CHARS_MAX,
+            };
+            let stored = tokio::time::timeout(time_max, self.store(request, status, chars_max)).await;
             let Err(cause) = stored.unwrap_or_else(|_| Err("it took too long".to_owned())) else {
                 if occasion == Occasion::Read && read.len() <= TEXT_CHARS_MAX {
                     self.remember_read(read, now);

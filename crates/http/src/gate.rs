@@ -22,7 +22,7 @@ const WAITING_MAX: usize = 1024;
 pub struct Gate<S> {
     service: SetOnce<S>,
     places: Semaphore,
-    why: Mutex<Option<String>>,
+    why: Mutex<Option<(String, bool)>>,
 }
 
 impl<S> Gate<S> {
@@ -40,9 +40,9 @@ impl<S> Gate<S> {
         drop(self.service.set(service));
     }
 
-    /// Says what the node waits for.
-    pub fn explain(&self, why: &str) {
-        *self.why.lock() = Some(why.to_owned());
+    /// Says what the node waits for. With `has_pages` the service may [show that](Service::while_starting).
+    pub fn explain(&self, why: &str, has_pages: bool) {
+        *self.why.lock() = Some((why.to_owned(), has_pages));
     }
 
     /// The service; `None` if it is not there in time, or too many wait for it.
@@ -65,7 +65,8 @@ impl<S: Service> Service for Gate<S> {
     async fn handle(&self, request: &mut Request) -> Response {
         let why = || self.why.lock().clone();
         if !self.service.initialized()
-            && let Some(response) = why().and_then(|why| S::while_starting(request, &why))
+            && let Some((why, true)) = why()
+            && let Some(response) = S::while_starting(request, &why)
         {
             return response;
         }
@@ -82,7 +83,8 @@ impl<S: Service> Service for Gate<S> {
             )
             .into_response(),
             None => {
-                let refusal = ErrorCode::Recovering.because(why().as_deref().unwrap_or("the node is starting"));
+                let refusal =
+                    ErrorCode::Recovering.because(why().map_or("the node is starting".into(), |(why, _)| why));
                 Reply::Refusal(
                     StatusCode::SERVICE_UNAVAILABLE,
                     serde_json::to_vec(&refusal).unwrap_or_default(),

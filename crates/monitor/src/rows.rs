@@ -50,17 +50,18 @@ pub(crate) fn age(oldest: Oldest, at: Now) -> Option<f64> {
 
 /// The oldest message that is due, or has failed.
 pub(crate) fn oldest_of(figures: &ChannelFigures) -> Oldest {
-    match (figures.oldest, figures.oldest_failed) {
-        (due @ Oldest::Since(_, since), Oldest::Since(_, failed)) if since <= failed => due,
-        (Oldest::Nothing, failed) | (_, failed @ Oldest::Since(..)) => failed,
-        (due, _) => due,
-    }
+    figures.oldest_due().or_older(figures.oldest_failed)
+}
+
+/// Whether only a few messages wait for a step of the schedule, with those behind them.
+fn has_few_retries(figures: &ChannelFigures) -> bool {
+    figures.has_schedule && figures.retrying.unwrap_or(0) + figures.behind_failed < MANY_FAILURES
 }
 
 /// The message by which a channel is judged. A few retries within their schedule age only once they are due.
 pub(crate) fn judged_by(figures: &ChannelFigures) -> Oldest {
-    if figures.has_schedule && figures.retrying < Some(MANY_FAILURES) {
-        figures.oldest
+    if has_few_retries(figures) {
+        figures.oldest_due()
     } else {
         oldest_of(figures)
     }
@@ -68,7 +69,7 @@ pub(crate) fn judged_by(figures: &ChannelFigures) -> Oldest {
 
 /// Since when nothing was finished although there were consumers and a due message.
 pub(crate) fn idle_since(figures: &ChannelFigures, observed: &Observed) -> Option<Timestamp> {
-    let since = time_of(figures.oldest)?.max(observed.consumers_changed);
+    let since = time_of(figures.oldest_due())?.max(observed.consumers_changed);
     Some(since.max(observed.last_finish.unwrap_or(observed.since)))
 }
 
@@ -85,15 +86,15 @@ impl Known<'_> {
         self.age(judged_by(figures)) > Some(self.settings.late_after.as_secs_f64()) && !self.may_be_late(&figures.name)
     }
 
-    fn is_too_long_ago(&self, since: Timestamp) -> bool {
-        self.now.age_of(since) > 2.0 * self.settings.message_timeout.as_secs_f64()
+    fn is_too_long_ago(&self, since: Timestamp, patience_seconds: u64) -> bool {
+        self.now.age_of(since) > 2.0 * self.settings.message_timeout.as_secs_f64().max(patience_seconds as f64)
     }
 
     /// Since when all deliveries fail, and how many did, if that is a problem.
-    pub(crate) fn failing(&self, observed: &Observed) -> Option<(Timestamp, u64)> {
-        observed
-            .failing
-            .filter(|(since, count)| *count >= MANY_FAILURES && self.is_too_long_ago(*since))
+    pub(crate) fn failing(&self, figures: &ChannelFigures, observed: &Observed) -> Option<(Timestamp, u64)> {
+        observed.failing.filter(|(since, count)| {
+            *count >= MANY_FAILURES && !has_few_retries(figures) && self.is_too_long_ago(*since, 0)
+        })
     }
 
     /// A busy topic's oldest message of two seconds ago is finished by now, so ages are those of the report.
@@ -175,13 +176,13 @@ impl Known<'_> {
         row.done_in_seconds = shrinks.map(|slope| (figures.waiting as f64 / -slope).round());
         // A slow rate leaves consumers idle.
         let is_idle = !(figures.is_limited && figures.in_flight == 0)
-            && idle_since(figures, observed).is_some_and(|since| self.is_too_long_ago(since));
+            && idle_since(figures, observed).is_some_and(|since| self.is_too_long_ago(since, figures.patience_seconds));
         row.state = if figures.paused || self.entry.is_some_and(|entry| entry.row.figures.paused) {
             ChannelState::Paused
+        } else if figures.consumers > 0 && is_idle || self.failing(figures, observed).is_some() {
+            ChannelState::Stuck
         } else if figures.consumers == 0 && figures.waiting > figures.parked {
             ChannelState::NoConsumer
-        } else if figures.consumers > 0 && is_idle || self.failing(observed).is_some() {
-            ChannelState::Stuck
         } else if self.is_late(figures) {
             ChannelState::Late
         } else if figures.parked > 0 {

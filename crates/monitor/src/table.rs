@@ -221,6 +221,10 @@ impl Table {
             } else if let Some(more @ 1..) = before.and_then(|(before, _)| channel.returns.checked_sub(before.returns))
             {
                 observed.failing.get_or_insert((now.wall, 0)).1 += more;
+                // A worker over HTTP has come and gone.
+                if channel.consumers == 0 {
+                    observed.consumers_changed = now.wall;
+                }
             }
             observed.failing.take_if(|_| channel.oldest_failed == Oldest::Nothing);
             if before.is_some_and(|(before, _)| (before.consumers == 0) != (channel.consumers == 0)) {

@@ -154,8 +154,12 @@ async fn serve(configuration: &Configuration, shares: DescriptorShares, log_filt
     }
     let gates = open_http(&mut servers, web, &config, args.tls.requirement(), &stopped)?;
 
-    let gate = Arc::downgrade(&gates.http);
-    let explain = move |why: &str| gate.upgrade().into_iter().for_each(|gate| gate.explain(why));
+    let (gate, has_console) = (Arc::downgrade(&gates.http), args.console.console);
+    let explain = move |why: &str| {
+        gate.upgrade()
+            .into_iter()
+            .for_each(|gate| gate.explain(why, has_console))
+    };
     let peers = PeerSetup::new(args, shares, peer, environment.clone(), explain)?;
     let description = description(args, &config, &addresses);
     let (lookupd_addresses, announced_at) = watch::channel(args.lookup.lookupd_tcp_address.clone());

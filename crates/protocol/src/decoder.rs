@@ -36,6 +36,7 @@ pub struct Decoder {
     wanted: usize,
     /// The topic of the last publish. Producers nearly always stay with one, and so share one allocation.
     last_topic: Option<TopicName>,
+    has_refused_publish: bool,
 }
 
 #[derive(Debug)]
@@ -90,6 +91,7 @@ impl Decoder {
         self.wanted = 0;
         loop {
             let progress = std::mem::take(&mut self.progress);
+            let is_in_line = matches!(progress, Progress::Line { .. }) && !context.tls_missing;
             let is_in_publish = matches!(
                 progress,
                 Progress::BodySize(Head::Pub { .. } | Head::Dpub { .. })
@@ -106,14 +108,27 @@ impl Decoder {
                 Ok(Step::Complete(command)) => return Ok(Some(command)),
                 Err(error) => {
                     self.progress = Progress::Refused(error.clone());
-                    self.last_topic.take_if(|_| !is_in_publish);
+                    let mut words = buf[..].split(|byte| b" ?\r\n".contains(byte));
+                    let begins_publish = is_in_line && matches!(words.next(), Some(b"PUB" | b"MPUB" | b"DPUB"));
+                    self.has_refused_publish = is_in_publish || begins_publish;
+                    if !is_in_publish {
+                        self.last_topic = words
+                            .next()
+                            .filter(|_| begins_publish)
+                            .and_then(|name| name.try_into().ok());
+                    }
                     return Err(error);
                 }
             }
         }
     }
 
-    /// After an error: the topic, if it was about the body of a publish.
+    /// Whether there was an error, and it was about a publish.
+    pub const fn has_refused_publish(&self) -> bool {
+        self.has_refused_publish
+    }
+
+    /// After such an error: the topic, if its name is valid.
     pub const fn refused_topic(&self) -> Option<&TopicName> {
         self.last_topic.as_ref()
     }

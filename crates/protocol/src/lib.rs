@@ -25,6 +25,7 @@ mod name;
 mod negotiate;
 mod query;
 mod quote;
+mod span;
 mod version;
 
 pub use address::join_host_port;
@@ -45,4 +46,5 @@ pub use name::{ChannelName, InvalidName, LOOKING_CHANNEL_PREFIX, MAX_NAME_LENGTH
 pub use negotiate::{Compression, Negotiated, ServerFeatures, SessionSettings};
 pub use query::{InvalidQuery, Query};
 pub use quote::go_quote;
+pub use span::parse_span;
 pub use version::version_line;

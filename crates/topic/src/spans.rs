@@ -6,7 +6,7 @@ pub(crate) const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// Whole seconds, from one to `max`.
 pub(crate) fn parse_span(value: &str, max: Duration) -> Option<Duration> {
-    let span = humantime::parse_duration(value).ok();
+    let span = nsquorum_protocol::parse_span(value);
     span.filter(|span| !span.is_zero() && span.subsec_nanos() == 0 && *span <= max)
 }
 

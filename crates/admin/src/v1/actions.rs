@@ -44,7 +44,16 @@ fn takes_bound(change: &Change) -> bool {
 fn options_of(action: &Action, change: &Change, request: &Request) -> Result<ChangeOptions, Error> {
     // Ignoring one of these would turn a preview into its change, or lift a bound.
     let given = Query::parse(request.uri().query()).unwrap_or_default();
-    if let Some(name) = ["dry_run", "as_of"].into_iter().find(|name| given.get(name).is_some()) {
+    let takes_all = matches!(
+        change,
+        Change::Topic(_, TopicChange::Discard(_, Selection::All) | TopicChange::Retry(_, None))
+    );
+    let bounds = ["id", "ids", "count"].into_iter().filter(|_| takes_all);
+    if let Some(name) = ["dry_run", "as_of"]
+        .into_iter()
+        .chain(bounds)
+        .find(|name| given.get(name).is_some())
+    {
         return Err(invalid(format!("{name} belongs in the body")));
     }
     let ActionQuery { request } = v1::parse(request.uri().query().unwrap_or_default())?;

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nsquorum_api::v1::{
-    Found, FoundBy, GetBody, GetFound, GetMessage, GetMessages, Hit, MessageDetail, Messages, Whereabouts,
+    Found, FoundBy, GetBody, GetFound, GetMessage, GetMessages, Hit, MessageDetail, Messages, Role, Whereabouts,
 };
 use nsquorum_api::{Error, ErrorCode, Id, MESSAGES_MAX, Message, MessageState, Peek, Position};
+use nsquorum_http::Request;
 use nsquorum_monitor::limit_of;
 use nsquorum_protocol::{ChannelName, TopicName};
 use serde_json::value::RawValue;
@@ -196,7 +197,7 @@ impl Admin {
         .await
     }
 
-    pub(super) async fn message_detail(&self, query: GetMessage) -> Result<MessageDetail, Error> {
+    pub(super) async fn message_detail(&self, query: GetMessage, request: &Request) -> Result<MessageDetail, Error> {
         let topic = topic_name(&query.topic)?;
         if query.id.is_some() == query.key.is_some() {
             return Err(invalid("give either id or key"));
@@ -241,6 +242,10 @@ impl Admin {
                     withdrawn: there.is_some_and(|there| there.withdrawn),
                 });
             }
+        }
+        // The right to publish to a topic does not cover what its consumers say.
+        if channels.iter().any(|place| place.failure.is_some()) && self.access.me(request).await.role < Role::Reader {
+            channels.iter_mut().for_each(|place| place.failure = None);
         }
         Ok(MessageDetail {
             topic: query.topic,

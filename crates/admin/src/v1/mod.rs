@@ -149,7 +149,7 @@ impl Admin {
             Route::Channel => self.channel_detail(v1::parse(query)?).await?,
             Route::Clients => self.client_list(v1::parse(query)?).await?,
             Route::Messages => answer(origin().await?, self.messages_of(v1::parse(query)?).await?),
-            Route::Message => answer(origin().await?, self.message_detail(v1::parse(query)?).await?),
+            Route::Message => answer(origin().await?, self.message_detail(v1::parse(query)?, request).await?),
             Route::Find => answer(origin().await?, self.find(v1::parse(query)?).await?),
             Route::Audit => answer(origin().await?, self.audit(v1::parse(query)?).await?),
             Route::Body => self.whole_body(v1::parse(query)?).await?,

@@ -144,11 +144,11 @@ fn words(action: &Action, effect: &Effect) -> (String, String) {
         ),
         Kind::Finish => (
             format!("Finish {messages}"),
-            format!("{both} will not deliver it. This cannot be undone."),
+            format!("{both} will not deliver it, unless a seek in a kept log asks for withdrawn messages."),
         ),
         Kind::Retry => (
             format!("Retry {messages} now"),
-            format!("They wait for a retry in {both}, and keep their attempts. Deferred publishes stay."),
+            format!("Retries in {both} become due, and keep their attempts. Deferred publishes stay."),
         ),
         Kind::Redrive => (
             format!("Redrive {messages}"),
@@ -156,7 +156,7 @@ fn words(action: &Action, effect: &Effect) -> (String, String) {
         ),
         Kind::Discard => (
             format!("Discard {messages}"),
-            format!("{both} will never deliver them. This cannot be undone."),
+            format!("{both} will never deliver them, unless a seek in a kept log asks for withdrawn messages."),
         ),
         Kind::DrainNode | Kind::UndrainNode | Kind::RemoveNode => of_node(action.kind, &node, effect),
     }

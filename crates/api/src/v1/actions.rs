@@ -182,6 +182,7 @@ impl Action {
                 .map(|id| format!("--id={id}")),
         );
         flags.extend(self.with_withdrawn.then(|| "--with-withdrawn".to_owned()));
+        flags.extend(self.unaudited.then(|| "--unaudited".to_owned()));
         flags.extend(self.to.iter().map(|to| format!("--to={}", shell_word(to))));
         flags.extend(self.as_of.iter().map(|as_of| format!("--as-of={}", shell_word(as_of))));
         let force = if self.kind == Kind::Seek { "--drop" } else { "--force" };

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_api::{Error, Id};
+use nsquorum_api::{Error, ErrorCode, Id};
 use nsquorum_ids::GroupId;
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_topic::Event;
@@ -69,12 +69,13 @@ impl Subscribed {
         handle.written(0);
         handle.ready(poll.count);
         let first = timeout(poll.wait.max(WAIT_MIN), deliveries.next()).await.ok().flatten();
+        // Before the round trip, so that no delivery comes too late and wastes its share of a rate.
+        handle.ready(0);
         if first.is_some() && deliveries.0.len() + 1 < poll.count as usize {
             timeout(ADMIN_TIMEOUT, handle.clone().round_trip())
                 .await
                 .map_err(|_| no_leader())?;
         }
-        handle.ready(0);
         let (mut gathered, mut bytes) = (Vec::new(), 0);
         for event in first
             .into_iter()
@@ -170,9 +171,13 @@ impl Broker {
         id: Id,
         reason: String,
     ) -> Result<(), Error> {
-        self.consume(topic, channel, Consumption::NoteFailure(id, reason))
-            .await
-            .map(drop)
+        match self
+            .consume(topic, channel, Consumption::NoteFailure(id, reason))
+            .await?[..]
+        {
+            [true] => Ok(()),
+            _ => Err(ErrorCode::MessageNotFound.because("a seek or a deletion of the channel came first")),
+        }
     }
 
     async fn consume(&self, topic: &TopicName, channel: &ChannelName, said: Consumption) -> Result<Vec<bool>, Error> {

@@ -41,7 +41,7 @@ impl OpenQuestion {
     }
 
     /// Whether a leader may get it twice. The broker decides that for changes.
-    pub(super) const fn may_be_repeated(&self) -> bool {
+    pub(super) fn may_be_repeated(&self) -> bool {
         match self {
             Self::Operation(operation, ..) => !operation.has_effect(),
             _ => true,

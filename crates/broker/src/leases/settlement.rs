@@ -34,3 +34,9 @@ pub enum LeaseStep {
     /// The lease ends so.
     End(LeaseOutcome),
 }
+
+impl DeliveryToken {
+    /// Set in the number of a delivery that the leader has taken over. So the end of its poll does not return it, and
+    /// no receipt names the delivery of a connection.
+    pub(crate) const LEASED: u64 = 1 << 63;
+}

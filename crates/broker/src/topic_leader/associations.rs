@@ -191,7 +191,7 @@ impl TopicLeader {
             ToLeader::Written {
                 subscription, bytes, ..
             } => self.written(id(subscription), bytes),
-            ToLeader::Unsubscribe { subscription } => self.unsubscribe(id(subscription)),
+            ToLeader::Unsubscribe { subscription } => self.unsubscribe(id(subscription), now),
             ToLeader::Events { last, events } => {
                 self.lease_events(&events, now);
                 self.mark(EventsMark { proxy: from, last });

@@ -132,13 +132,19 @@ impl TopicLeader {
         events: &[LeaseEvent],
         now: Monotonic,
     ) {
+        // An earlier leader does not hear when a lease that it has kept is settled. So its word counts only while no
+        // leader after it has settled anything.
+        let (term, is_new) = (self.topic.term.get(), node.is_none() || self.awaited.is_some());
+        let counts = |token: &DeliveryToken| {
+            token.delivery & DeliveryToken::LEASED == 0 || is_new && token.term.get() == term - 1
+        };
         let mut confirmed: BTreeSet<(ChannelIncarnation, Seq)> = BTreeSet::new();
         for (subscription, token) in held {
             let consumer = ConsumerId {
                 node,
                 subscription: *subscription,
             };
-            if claim_delivery(&mut self.topic, consumer, token) {
+            if claim_delivery(&mut self.topic, consumer, token, counts(token)) {
                 confirmed.insert((token.channel, token.seq));
             } else {
                 metrics::counter!("nsquorum_claims_late_total").increment(1);
@@ -154,7 +160,7 @@ impl TopicLeader {
                     subscription: SubscriptionId(0),
                 };
                 let is_finish = event.outcome == LeaseOutcome::Finished;
-                if is_finish || !is_requeued(&self.topic.state, token) {
+                if is_finish || counts(token) && !is_requeued(&self.topic.state, token) {
                     put_in_flight(&mut self.topic, consumer, token);
                 }
             }
@@ -207,7 +213,7 @@ fn is_requeued(state: &TopicState, token: &DeliveryToken) -> bool {
 }
 
 /// A consumer claims a delivery. Returns whether the claim counts.
-fn claim_delivery(topic: &mut ServedTopic, consumer: ConsumerId, token: &DeliveryToken) -> bool {
+fn claim_delivery(topic: &mut ServedTopic, consumer: ConsumerId, token: &DeliveryToken, may_be_new: bool) -> bool {
     let held = topic
         .channels
         .get_mut(token.channel)
@@ -218,12 +224,10 @@ fn claim_delivery(topic: &mut ServedTopic, consumer: ConsumerId, token: &Deliver
             true
         }
         Some(_) => false,
-        // An earlier leader does not hear when a lease that it has kept is settled.
-        None if consumer.subscription == SubscriptionId::POLLED && is_requeued(&topic.state, token) => false,
         // What the log says of this message is about another delivery, perhaps with as many attempts. An earlier leader
         // that does not know of its end may deliver a message again that a later one took back from a dead node. And a
         // delivery that came back is not held.
-        None => put_in_flight(topic, consumer, token),
+        None => may_be_new && put_in_flight(topic, consumer, token),
     }
 }
 

@@ -304,12 +304,13 @@ impl TopicLeader {
         }
     }
 
-    pub(super) fn disconnected(&mut self, subscription: SubscriptionId, leases: OrphanedLeases) {
+    pub(super) fn disconnected(&mut self, subscription: SubscriptionId, leases: OrphanedLeases, now: Monotonic) {
         let id = ConsumerId::local(subscription);
         let topic = &mut self.topic;
         let Some(channel) = topic.channels.of(id) else { return };
         if let Some(served) = topic.channels.get_mut(channel) {
             served.take_back_unwritten(id, &leases);
+            served.note_loss(id, topic.state.channel(channel), now);
         }
         let left = topic.channels.detach(id);
         if left.is_some_and(|(_, served)| served.is_unused_ephemeral()) {
@@ -321,7 +322,7 @@ impl TopicLeader {
     }
 
     /// A consumer at another node has disconnected, maybe before it was attached.
-    pub(super) fn unsubscribe(&mut self, id: ConsumerId) {
+    pub(super) fn unsubscribe(&mut self, id: ConsumerId, now: Monotonic) {
         // Its node may be stopping, and then waits for the FINs.
         self.pipeline.hurry();
         for waiting in self.attaching.values_mut() {
@@ -331,6 +332,11 @@ impl TopicLeader {
                 }
                 Attaching::Local(_) => true,
             });
+        }
+        if let Some(channel) = self.topic.channels.of(id)
+            && let Some(served) = self.topic.channels.get_mut(channel)
+        {
+            served.note_loss(id, self.topic.state.channel(channel), now);
         }
         let Some((channel, left)) = self.topic.channels.detach(id) else {
             return;

@@ -77,7 +77,7 @@ impl TopicLeader {
         self.is_short_of_room |= !room.in_state;
         let (rules, reader) = (found.rules(), Reader::Queue(channel, served.renewals));
         let allowed = rules.max_in_flight.map_or(budget, |max| budget.min(max.into()));
-        let (mut burst, mut stop, mut alone) = (0, Next::Nothing, served.isolate(found));
+        let (mut burst, mut stop, mut alone) = (0, Next::Nothing, served.isolate(found, self.stepped_at));
         while (served.in_flight.len() as u64) < allowed
             && (alone.is_some() || served.consumers.have_room())
             && rules.rate.is_none_or(|rate| served.pace.allows(rate, clock))
@@ -105,7 +105,7 @@ impl TopicLeader {
                 });
             } else if alone.is_none() && found.goes_alone(seq, attempts) {
                 served.queue.keep_for_lone_attempt(seq, attempts);
-                alone = served.isolate(found);
+                alone = served.isolate(found, self.stepped_at);
             } else {
                 topic.deliveries += 1;
                 let token = DeliveryToken {
@@ -140,8 +140,11 @@ impl TopicLeader {
                 served.queue.give_back(message.seq, *attempts);
             }
         }
+        if served.is_in_doubt(self.stepped_at) {
+            self.hold_back(channel);
+        }
         if rules.rate.is_some() {
-            topic.channels.renew_alarm(channel);
+            self.topic.channels.renew_alarm(channel);
         }
         self.go_on(stop, channel, reader);
     }

@@ -1,18 +1,17 @@
 //! The figures of a topic that operators watch. Nothing here reads the log.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use nsquorum_api::{Id, Timestamp};
 use nsquorum_environment::{Monotonic, WallTime};
-use nsquorum_topic::{Channel, LogTime, Seq};
+use nsquorum_topic::Seq;
 
 use super::leader::TopicLeader;
+use super::oldest::LOOKED_AT_MAX;
 use super::served_channel::ServedChannel;
 use crate::figures::{ChannelFigures, Holder, Oldest, TopicFigures};
 use crate::stats::ChannelStats;
 
-/// Messages of a channel that are looked at for one figure.
-const LOOKED_AT_MAX: usize = 10_000;
 /// Consumers of a channel of which the oldest message is told.
 const HOLDERS_MAX: usize = 200;
 
@@ -37,6 +36,15 @@ impl TopicLeader {
                 .max_in_flight
                 .is_some_and(|max| stats.in_flight_count >= max.into());
             let failed = channel.exceptions().next();
+            let behind_failed = channel
+                .exceptions()
+                .take(LOOKED_AT_MAX)
+                .map_while(|(seq, _)| served.queue.behind(seq));
+            let interval = Duration::from_nanos(rules.rate.map_or(0, |rate| rate.interval_ns()));
+            let [oldest, oldest_delayed] = match stats.depth - parked + stats.in_flight_count {
+                0 => [Oldest::Nothing; 2],
+                _ => self.oldest(channel, served, (clock, wall)),
+            };
             Some(ChannelFigures {
                 name: stats.name.to_string(),
                 incarnation: channel.incarnation().get(),
@@ -51,6 +59,8 @@ impl TopicLeader {
                     && served.queue.has_unread_keys(channel, state),
                 retrying: Some(channel.exceptions().len() as u64),
                 oldest_failed: failed.map_or(Oldest::Nothing, |(seq, _)| self.since(seq, None, served, (clock, wall))),
+                behind_failed: behind_failed.sum(),
+                patience_seconds: (interval + served.polled.longest).as_secs(),
                 has_schedule: rules.retry.is_some(),
                 is_limited: stats.depth > stats.blocked_count.unwrap_or(0)
                     && (is_at_limit || rules.rate.and(served.pace.resumes_at).is_some()),
@@ -60,10 +70,8 @@ impl TopicLeader {
                 consumer: consumer.map(|(_, consumer)| consumer.options.client.name().to_owned()),
                 finishes: channel.finish_count(),
                 returns: stats.requeue_count + stats.timeout_count + channel.disconnect_count(),
-                oldest: match stats.depth - parked + stats.in_flight_count {
-                    0 => Oldest::Nothing,
-                    _ => self.oldest(channel, served, now, wall),
-                },
+                oldest,
+                oldest_delayed,
                 holders: if with_holders { self.holders(served) } else { Vec::new() },
             })
         };
@@ -95,82 +103,16 @@ impl TopicLeader {
         }
     }
 
-    /// Looks at the message that is due last.
+    /// Looks at the unfinished message that is due last.
     fn outlives_key(&self) -> bool {
         let (state, window) = (&self.topic.state, self.topic.state.settings().dedup_window());
-        let (Some(kept), Some((due, seq))) = (state.kept(), state.deferred().next_back()) else {
+        let Some(kept) = state.kept().filter(|_| state.settings().dedup_key().is_some()) else {
             return false;
         };
-        state.settings().dedup_key().is_some()
-            && seq < kept.expired_below(window, due)
-            && state.channels().any(|channel| !channel.is_finished(seq))
-    }
-
-    fn id_of(&self, seq: Seq) -> Id {
-        Id(self.context.ids.of(seq))
-    }
-
-    fn oldest(&self, channel: &Channel, served: &ServedChannel, now: Monotonic, wall: WallTime) -> Oldest {
-        let (state, clock) = (&self.topic.state, self.topic.clock(now));
-        let dead = state.dead_letters(channel);
-        let unfinished = |from| {
-            std::iter::successors(Some(channel.next_unfinished(from)), |seq| {
-                Some(channel.next_unfinished(seq.next()))
-            })
-        };
-        let unread = served.queue.unread_from();
-        let from_start = served
-            .queue
-            .firsts_of_keys()
-            .chain(unfinished(if channel.rules().is_ordered {
-                unread
-            } else {
-                channel.floor()
-            }));
-        // Behind very many deferred messages, look where deliveries are going on.
-        let at_work = served.in_flight.keys().copied().chain(unfinished(unread));
-        let at_work = at_work.take_while(|seq| *seq < state.readable_end());
-        for seq in from_start.take(LOOKED_AT_MAX).chain(at_work.take(LOOKED_AT_MAX)) {
-            if seq >= state.readable_end() {
-                return Oldest::Nothing;
-            }
-            let due = channel
-                .exception(seq)
-                .and_then(|exception| exception.not_before)
-                .or(state.due_of(seq));
-            if due <= Some(clock) && !dead.is_some_and(|dead| dead.numbers().contains(seq)) {
-                return self.since(seq, due, served, (clock, wall));
-            }
-        }
-        Oldest::Unknown
-    }
-
-    /// A message with `due`, or else with the time at which it was first due.
-    fn since(
-        &self,
-        seq: Seq,
-        due: Option<LogTime>,
-        served: &ServedChannel,
-        (clock, wall): (LogTime, WallTime),
-    ) -> Oldest {
-        let since = match due.or_else(|| self.topic.deferrals.became_due(seq)) {
-            Some(due) => Some(wall.as_nanos().saturating_sub(clock.get().saturating_sub(due.get()))),
-            None => {
-                let held = served
-                    .in_flight
-                    .get(&seq)
-                    .and_then(|held| Some((held.published_at?, held.defer_ms)));
-                let published = held.or_else(|| {
-                    self.topic
-                        .window
-                        .message(seq)
-                        .map(|found| (found.published_at, found.defer_ms))
-                });
-                published.map(|(time, defer_ms)| time.plus_ms(defer_ms).get())
-            }
-        };
-        let id = self.id_of(seq);
-        since.map_or(Oldest::Unread(id), |since| Oldest::Since(id, Timestamp(since)))
+        let mut latest = state.deferred().rev().take(LOOKED_AT_MAX);
+        latest
+            .find(|(_, seq)| state.channels().any(|channel| !channel.is_finished(*seq)))
+            .is_some_and(|(due, seq)| seq < kept.expired_below(window, due))
     }
 
     fn holders(&self, served: &ServedChannel) -> Vec<Holder> {

@@ -292,7 +292,7 @@ impl TopicLeader {
             ClientRequest::Ready { subscription, count } => self.ready(ConsumerId::local(subscription), count),
             ClientRequest::Written { subscription, bytes } => self.written(ConsumerId::local(subscription), bytes),
             ClientRequest::LeaseEvents { events } => self.lease_events(&events, now),
-            ClientRequest::Disconnected { subscription, leases } => self.disconnected(subscription, leases),
+            ClientRequest::Disconnected { subscription, leases } => self.disconnected(subscription, leases, now),
             ClientRequest::IsInFlight {
                 subscription,
                 seq,
@@ -420,13 +420,13 @@ impl TopicLeader {
         self.expire_orphans(now);
         self.step_settlements(now);
         self.release_due(now);
-        self.compare_clocks(now);
         if self.budget_recheck_at.take_if(|at| *at <= now).is_some() {
             self.unfinished_bursts.append(&mut self.held_back);
         }
         for channel in std::mem::take(&mut self.unfinished_bursts) {
             self.deliver(channel);
         }
+        self.compare_clocks(now);
         self.retain(now);
         self.releasing.step(&self.topic, &mut self.pipeline, now);
         self.step_operations(now);

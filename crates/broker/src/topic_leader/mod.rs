@@ -41,6 +41,7 @@ mod log_sizes;
 mod new_channels;
 mod node_association;
 mod old_log;
+mod oldest;
 mod operations;
 mod pipeline;
 mod published_deferrals;

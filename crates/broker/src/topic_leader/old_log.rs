@@ -59,6 +59,8 @@ pub(super) struct Retaining {
     superfluous: Option<Superfluous>,
     /// A message could not be read. What was written again before it is not written once more.
     has_failed: bool,
+    /// When it last tried to make room, with the end and the count of the messages then.
+    made_room: Option<(Monotonic, (Seq, u64))>,
 }
 
 /// Log that can go after one more run.
@@ -129,6 +131,7 @@ impl Retaining {
             run: None,
             superfluous: None,
             has_failed: false,
+            made_room: None,
         }
     }
 
@@ -183,14 +186,9 @@ impl Retaining {
                 let without_backlog = backlog_begin(state)
                     .map(|begin| begin.max(from))
                     .filter(|end| *end < newest);
-                // A topic that is filling up cannot wait for its newest part to grow old.
-                let is_filling = state
-                    .settings()
-                    .max_bytes()
-                    .is_some_and(|max| state.needed_bytes() >= max / 2);
-                let whole = is_filling.then(|| state.retainable_end());
-                let mut ends = without_backlog.into_iter().chain([newest]).chain(whole);
+                let mut ends = without_backlog.into_iter().chain([newest]);
                 ends.find_map(|end| self.worth_writing(end, 0, state))
+                    .or_else(|| self.making_room(state, now))
             }
         };
         let Some((range, wanted, bytes)) = worth else { return };
@@ -205,6 +203,32 @@ impl Retaining {
             is_closing: closing.is_some(),
             _place: place,
         });
+    }
+
+    /// Near its `max_bytes` a topic takes a run however little that saves, or finished messages could keep it full.
+    fn making_room(&mut self, state: &TopicState, now: Monotonic) -> Option<(SeqRange, SeqSet, u64)> {
+        let max = state
+            .settings()
+            .max_bytes()
+            .filter(|max| state.needed_bytes() >= max / 5 * 4 && !self.has_failed)?;
+        let point = state.index_point_after(backlog_begin(state)?);
+        let end = point
+            .map_or(state.next_seq(), |point| point.next_seq)
+            .max(state.original_from())
+            .min(state.retainable_end());
+        let bytes = state.needed_bytes() - point.and_then(|point| state.bytes_from(point)).unwrap_or(0);
+        let range = SeqRange::until(state.purge_floor(), end).filter(|_| bytes >= max / 16)?;
+        // So on average it writes a MiB a second at most.
+        let pause = Duration::from_secs(state.retained().map(|part| part.bytes).sum::<u64>() >> 20);
+        if self.made_room.is_some_and(|(at, _)| now < at + pause) {
+            self.is_looked_at = false;
+            return None;
+        }
+        let wanted = state.needed_within(range);
+        let before = self.made_room.replace((now, (end, wanted.len())));
+        before
+            .is_none_or(|(_, before)| before != (end, wanted.len()))
+            .then_some((range, wanted, bytes))
     }
 
     /// If a run up to `end` is worth it: its range, its messages, and the bytes of log that it frees. Those include
@@ -275,7 +299,7 @@ impl Retaining {
     /// later.
     pub(super) fn put_off(&mut self, now: Monotonic) {
         if let Some(run) = self.run.take_if(|run| !matches!(run.stage, Stage::Reading)) {
-            self.is_looked_at = false;
+            (self.is_looked_at, self.made_room) = (false, None);
             if run.is_closing {
                 self.superfluous = Some(Superfluous {
                     bytes: run.bytes,

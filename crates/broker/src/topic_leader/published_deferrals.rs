@@ -19,6 +19,8 @@ const SUPERFLUOUS_MAX: usize = 1024;
 #[derive(Debug, Default)]
 pub(super) struct PublishedDeferrals {
     waiting: SeqSet,
+    /// Those that wait, and the recent ones.
+    known: SeqSet,
     by_due: BTreeSet<(LogTime, Seq)>,
     /// The last ones that became due, in that order.
     recent: VecDeque<(LogTime, Seq)>,
@@ -34,6 +36,7 @@ impl PublishedDeferrals {
         for (_, seq) in &by_due {
             deferrals.waiting.add(*seq);
         }
+        deferrals.known = deferrals.waiting.clone();
         deferrals.by_due = by_due;
         deferrals
     }
@@ -41,6 +44,7 @@ impl PublishedDeferrals {
     /// A message has left the topic and is due later.
     pub(super) fn defer(&mut self, seq: Seq, due: LogTime) {
         self.waiting.add(seq);
+        self.known.add(seq);
         self.by_due.insert((due, seq));
     }
 
@@ -64,17 +68,23 @@ impl PublishedDeferrals {
                 self.waiting.remove(seq);
                 self.recent.push_back((due, seq));
             }
-            if self.recent.len() > RECENT_MAX {
-                self.recent.pop_front();
+            if self.recent.len() > RECENT_MAX
+                && let Some((_, seq)) = self.recent.pop_front()
+            {
+                self.known.remove(seq);
                 self.before += 1;
             }
         }
         count_max > 0
     }
 
-    /// When a message became due, if it is among the last ones.
-    pub(super) fn became_due(&self, seq: Seq) -> Option<LogTime> {
-        self.recent.iter().rfind(|(_, of)| *of == seq).map(|(due, _)| *due)
+    pub(super) const fn known(&self) -> &SeqSet {
+        &self.known
+    }
+
+    /// The last ones that became due, in that order.
+    pub(super) fn recent(&self) -> impl Iterator<Item = (LogTime, Seq)> {
+        self.recent.iter().copied()
     }
 
     /// How many have become due so far.
@@ -98,6 +108,7 @@ impl PublishedDeferrals {
         }
         for (_, seq) in self.by_due.extract_if(.., |(_, seq)| state.due_of(*seq).is_none()) {
             self.waiting.remove(seq);
+            self.known.remove(seq);
         }
     }
 }

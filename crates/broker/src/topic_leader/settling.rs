@@ -12,10 +12,6 @@ use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome, LeaseStep, Settleme
 use crate::operation::{Answer, Consumption};
 use crate::refusals::{no_channel, unavailable};
 
-/// Set in the number of a delivery that the leader has taken over. So the end of its poll does not return it, and no
-/// receipt names the delivery of a connection.
-const LEASED: u64 = 1 << 63;
-
 impl TopicLeader {
     pub(super) fn step_settlements(&mut self, now: Monotonic) {
         for channel in self.settlements.deadlines.due(now) {
@@ -92,9 +88,12 @@ impl TopicLeader {
     fn settle(&mut self, id: ChannelIncarnation, items: &[Settlement], now: Monotonic) -> Result<Vec<bool>, Error> {
         let channel = self.topic.state.channel(id).ok_or_else(no_channel)?;
         if !channel.rules().http_receive {
-            return Err(
-                ErrorCode::HttpReceiveOff.because(format!("{} lacks the setting http_receive=on", channel.name()))
-            );
+            let why = if channel.takes_settings() {
+                "lacks the setting"
+            } else {
+                "cannot have settings, such as"
+            };
+            return Err(ErrorCode::HttpReceiveOff.because(format!("{} {why} http_receive=on", channel.name())));
         }
         let has_room = has_room_for_requeue(&self.topic.state, &self.context);
         for item in items {
@@ -126,14 +125,12 @@ impl TopicLeader {
     /// Returns whether it is done.
     fn take_step(&mut self, item: &Settlement, now: Monotonic) -> Option<bool> {
         let (id, seq) = (item.token.channel, item.token.seq);
-        item.reason
-            .iter()
-            .for_each(|reason| _ = self.note_failure(id, seq, reason));
+
         let (state, served) = (&self.topic.state, self.topic.channels.get_mut(id)?);
         let (channel, leased) = (
             state.channel(id)?,
             DeliveryToken {
-                delivery: item.token.delivery | LEASED,
+                delivery: item.token.delivery | DeliveryToken::LEASED,
                 ..item.token
             },
         );
@@ -146,9 +143,7 @@ impl TopicLeader {
         let is_unfinished = !channel.is_finished(seq);
         Some(match item.step {
             LeaseStep::Begin { lease, lease_max } => {
-                is_unfinished
-                    && !channel.is_paused()
-                    && served.lease(&item.token, leased, [now + lease, now + lease_max])
+                is_unfinished && !channel.is_paused() && served.lease(&item.token, leased, [lease, lease_max], now)
             }
             LeaseStep::Extend(lease) => {
                 is_unfinished && held.is_some() && served.polled.table.extend(seq, now + lease).is_ok()
@@ -164,6 +159,14 @@ impl TopicLeader {
                 true
             }
             LeaseStep::End(outcome) => {
+                // A late reason does not replace that of a later attempt.
+                if let Some(reason) = item
+                    .reason
+                    .as_ref()
+                    .filter(|_| held.is_some() || channel.failure(seq).is_none())
+                {
+                    self.note_failure(id, seq, reason);
+                }
                 self.lease_event(&LeaseEvent { token: held?, outcome }, now);
                 is_unfinished
             }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use nsquorum_api::Id;
 use nsquorum_environment::WallTime;
 use nsquorum_ids::Term;
 use nsquorum_protocol::{ChannelName, TopicName};
@@ -19,9 +20,9 @@ use super::{
 };
 use crate::client_description::ClientDescription;
 use crate::latency::{LatencyPercentile, LatencySummary, Quantile};
-use crate::leases::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome};
+use crate::leases::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome, LeaseStep, Settlement};
 use crate::nearness::{DeliveriesByNearness, Nearness};
-use crate::operation::{Answer, Operation};
+use crate::operation::{Answer, Consumption, Operation};
 use crate::publish::PublishError;
 use crate::stats::{ChannelStats, SubscriptionStats, TopicStats};
 use crate::subscription::{SubscribeError, SubscriptionId, SubscriptionOptions};
@@ -57,6 +58,7 @@ fn client() -> Arc<ClientDescription> {
         sample_rate: 9,
         topology_zone: "z".into(),
         topology_region: "r".into(),
+        is_poll: true,
     })
 }
 
@@ -82,6 +84,8 @@ fn events() -> Vec<LeaseEvent> {
         LeaseOutcome::TimedOut,
         LeaseOutcome::Disconnected,
         LeaseOutcome::Returned,
+        LeaseOutcome::Delayed { delay_ms: 6 },
+        LeaseOutcome::Buried,
     ]
     .into_iter()
     .zip(1..)
@@ -157,9 +161,37 @@ fn every_to_leader() -> Vec<ToLeader> {
             seq: Seq::new(4),
         },
     ];
-    let asked = operations().into_iter().map(Asked::Operation).chain(others);
+    let asked = operations()
+        .into_iter()
+        .chain(later_operations())
+        .map(Asked::Operation)
+        .chain(others);
     all.extend(asked.map(|asked| ToLeader::Question(Question { number: 3, asked })));
     all
+}
+
+/// Those that earlier releases have no form for.
+fn later_operations() -> [Operation; 5] {
+    let [lease, lease_max] = [1, 2].map(Duration::from_secs);
+    let items = [
+        LeaseStep::Begin { lease, lease_max },
+        LeaseStep::Extend(lease),
+        LeaseStep::End(LeaseOutcome::Buried),
+    ]
+    .map(|step| Settlement {
+        group: nsquorum_ids::GroupId::new(3),
+        token: token(1),
+        step,
+        reason: Some("ü".into()),
+    });
+    let among = nsquorum_api::TopicChange::Discard(name("a"), nsquorum_api::Selection::Among(vec![Id(1), Id(3)]));
+    [
+        Operation::Consume(name("a"), Consumption::Settle(items.into())),
+        Operation::Consume(name("a"), Consumption::NoteFailure(Id(7), "why".into())),
+        Operation::Change(among, Default::default()),
+        earlier::parse("/channel/retry?topic=t&channel=c&id=0000000000000007").unwrap(),
+        earlier::parse("/channel/seek?topic=t&channel=c&to=begin&with_withdrawn=true").unwrap(),
+    ]
 }
 
 fn operations() -> Vec<Operation> {
@@ -258,10 +290,10 @@ fn every_from_leader() -> Vec<FromLeader> {
     let results = [
         Ok(crate::Receipt::Unchecked),
         Ok(crate::Receipt::Checked {
-            id: nsquorum_api::Id(7),
+            id: Id(7),
             duplicates: 2,
         }),
-        Err(PublishError::KeyReused(nsquorum_api::Id(7))),
+        Err(PublishError::KeyReused(Id(7))),
         Err(PublishError::KeyReusedWithin),
         Err(PublishError::Key(nsquorum_topic::KeyError::Dtd)),
         Err(PublishError::TopicHasSettings),
@@ -309,6 +341,7 @@ fn every_from_leader() -> Vec<FromLeader> {
     }));
     let replies = [
         Reply::Operation(Ok(Answer::Barrier)),
+        Reply::Operation(Ok(Answer::Settled(vec![true, false]))),
         Reply::Channels(vec![name("a"), name("b")]),
         Reply::Stats(stats()),
         Reply::IsInFlight(true),
@@ -319,6 +352,7 @@ fn every_from_leader() -> Vec<FromLeader> {
             kept: 3,
             keys: 4,
             consumers: 5,
+            withdrawn: 6,
             as_of: "1.2.3.4.5".parse().ok(),
             ..Default::default()
         })))),

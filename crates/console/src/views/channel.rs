@@ -136,7 +136,7 @@ fn consumers(context: &Context<'_>, detail: &ChannelDetail) -> Block {
     let command = format!("nsquorum tail {} --channel {}", shell_word(topic), shell_word(channel));
     Block::table_or_empty(
         table,
-        "No consumer is connected. This one prints the messages and finishes them:",
+        "No consumer is connected, and no HTTP worker waits. This one prints the messages and finishes them:",
         &command,
     )
 }

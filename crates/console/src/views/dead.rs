@@ -27,7 +27,7 @@ const AUDIT_RECORDS_SHOWN: u64 = 5;
 fn redrive_all(context: &Context<'_>, channel: &Channel) -> Option<Line> {
     let dead = number(channel.dead.filter(|dead| *dead > 0)?);
     let fields = [("topic", channel.topic.as_str()), ("channel", &channel.channel)];
-    Some(context.action(&format!("Redrive {dead}…"), Kind::Redrive, &fields))
+    Some(context.action(&format!("Redrive all {dead}…"), Kind::Redrive, &fields))
 }
 
 /// Those of the channels that have dead letters.
@@ -104,6 +104,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     let mut list = vec![Block::Filter(vec![
         Field::hidden("topic", topic),
         Field::hidden("channel", name),
+        Field::hidden("why", query.text("why")),
         Field::text(
             "match",
             "Contains",
@@ -146,7 +147,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         .collect();
 
     let discard = channel.dead.filter(|dead| *dead > 0).map(|dead| {
-        let label = format!("Discard {}…", number(dead));
+        let label = format!("Discard all {}…", number(dead));
         context
             .action(&label, Kind::Discard, &[("topic", topic), ("channel", name)])
             .class("bad")
@@ -208,7 +209,7 @@ fn selection_actions(context: &Context<'_>, fitting: usize) -> Vec<Block> {
         )
     };
     let is_filtered = !(query.text("match").is_empty() && query.text("why").is_empty());
-    let of_filter = is_filtered.then(|| row("filter", &format!("these {}", number(fitting as u64))));
+    let of_filter = is_filtered.then(|| row("filter", &format!("the {} found", number(fitting as u64))));
     [row("ticked", "selected")]
         .into_iter()
         .chain(of_filter)

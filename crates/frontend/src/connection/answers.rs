@@ -51,7 +51,7 @@ impl Machine {
                     false => self.failures.told(publish.kind.failed(cause)),
                 };
                 if cause.is_refusal() {
-                    self.note_refusal(&publish.topic, cause, now);
+                    self.note_refusal(Some(&publish.topic), cause, now);
                 }
                 let delay = self.outages.failed(&publish.topic, cause, now);
                 if !delay.is_zero() {

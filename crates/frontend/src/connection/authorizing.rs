@@ -60,9 +60,9 @@ impl Machine {
     }
 
     /// Tells operators of a refused publish, unless the client may not publish there: strangers must not raise alerts.
-    pub(super) fn note_refusal(&self, topic: &TopicName, cause: impl std::fmt::Display, now: Monotonic) {
+    pub(super) fn note_refusal(&self, topic: Option<&TopicName>, cause: impl std::fmt::Display, now: Monotonic) {
         if self.config.auth.is_none()
-            || matches!(&self.authority, Authority::Known { grants, .. } if grants.allow(topic, None))
+            || matches!(&self.authority, Authority::Known { grants, .. } if topic.is_none_or(|topic| grants.allow(topic, None)))
         {
             self.outages.refusals().note(topic, cause, &self.record.client(), now);
         }

@@ -37,7 +37,7 @@ impl Machine {
             self.defer_limit = Some((topic, max_ms, now + KNOWN_FOR));
         } else {
             let error = ProtocolError::delay_out_of_range(defer_ms, max_ms);
-            self.note_refusal(&topic, &error, now);
+            self.note_refusal(Some(&topic), &error, now);
             self.refuse(error, now);
         }
     }

@@ -294,8 +294,8 @@ impl Machine {
                 None
             }
             Err(error) => {
-                if let Some(topic) = self.decoder.refused_topic() {
-                    self.note_refusal(topic, &error, now);
+                if self.decoder.has_refused_publish() {
+                    self.note_refusal(self.decoder.refused_topic(), &error, now);
                 }
                 self.refuse(error, now);
                 None

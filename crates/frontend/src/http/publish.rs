@@ -11,7 +11,9 @@ use nsquorum_api::{
 use nsquorum_broker::{Admitted, Arriving, CreateError, MANY_MESSAGES, PublishError, Receipt, publish_bytes};
 use nsquorum_environment::run_long;
 use nsquorum_http::{BodyError, HttpError, Query, Reply, Request, StatusCode};
-use nsquorum_protocol::{ChannelName, GivenKeys, MpubBodyError, TopicName, mpub_binary, mpub_count, mpub_text};
+use nsquorum_protocol::{
+    ChannelName, GivenKeys, InvalidKeys, MpubBodyError, TopicName, mpub_binary, mpub_count, mpub_text,
+};
 use nsquorum_topic::{KeyError, LogTime, NewMessage};
 
 use super::bodies::ArrivedBody;
@@ -36,7 +38,7 @@ impl HttpFrontend {
         ) {
             (Ok(keys), None) => keys,
             (Ok(keys), Some(header)) => keys.with_header(header.as_bytes()),
-            (Err(why), _) => return Ok(refusal(&ErrorCode::InvalidKey.because(why))),
+            (Err(why), _) => return Ok(self.refuse_keys(request, why)),
         };
         let defer_ms = match self.defer_argument(&arguments, &topic).await {
             Ok(defer_ms) => defer_ms,
@@ -78,7 +80,7 @@ impl HttpFrontend {
         };
         let keys = match GivenKeys::in_query(&arguments).and_then(GivenKeys::for_many) {
             Ok(keys) => keys,
-            Err(why) => return Ok(refusal(&ErrorCode::InvalidKey.because(why))),
+            Err(why) => return Ok(self.refuse_keys(request, why)),
         };
         let is_binary = arguments.boolean("binary") == Some(true);
         let (bodies, admitted) = match self.messages(body, is_binary).await {
@@ -165,21 +167,25 @@ impl HttpFrontend {
         }
     }
 
-    /// Tells operators of a publish that was refused for its size or its delay.
+    /// Tells operators of a publish that was refused for its name, size or delay.
     pub(super) fn note_malformed(&self, request: &Request, error: &HttpError) {
-        if matches!(error.status, StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE)
-            && let Ok(topic) = query(request).and_then(|query| topic_argument(&query, ""))
-        {
-            self.note_refusal(request, &topic, error);
+        if matches!(error.status, StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE) {
+            self.note_refusal(request, error);
         }
     }
 
-    fn note_refusal(&self, request: &Request, topic: &TopicName, cause: impl std::fmt::Display) {
+    fn refuse_keys(&self, request: &Request, why: InvalidKeys) -> Reply {
+        self.note_refusal(request, why);
+        refusal(&ErrorCode::InvalidKey.because(why))
+    }
+
+    fn note_refusal(&self, request: &Request, cause: impl std::fmt::Display) {
+        let topic = query(request).and_then(|query| topic_argument(&query, "")).ok();
         let now = self.broker.environment().clock.now();
         self.broker
             .outages()
             .refusals()
-            .note(topic, cause, &self.client_of(request), now);
+            .note(topic.as_ref(), cause, &self.client_of(request), now);
     }
 
     async fn defer_argument(&self, arguments: &Query, topic: &TopicName) -> Result<u32, HttpError> {
@@ -241,7 +247,7 @@ impl HttpFrontend {
                 self.metrics.publishes_failed.increment(1);
                 // A delay is noted by its status.
                 if error.is_refusal() && error != PublishError::DeferTooLong {
-                    self.note_refusal(request, topic, error);
+                    self.note_refusal(request, error);
                 }
                 tokio::time::sleep(self.broker.outages().failed(topic, error, clock.now())).await;
                 Err(error)

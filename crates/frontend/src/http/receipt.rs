@@ -1,4 +1,4 @@
-//! A receipt names one delivery. It is unsigned, because whoever may settle may consume anyway.
+//! A receipt names one delivery. It is signed with the cluster's id, which clients are not told.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -7,8 +7,9 @@ use nsquorum_api::receiving::ChannelQuery;
 use nsquorum_broker::DeliveryToken;
 use nsquorum_ids::{ClusterId, GroupId, Term};
 use nsquorum_topic::{Attempts, ChannelIncarnation, Seq};
+use sha2::{Digest as _, Sha256};
 
-/// Writes and reads `16 bytes cluster, u64 group, channel, number, term and delivery, u32 checksum` in base64.
+/// Writes and reads `u64 group, channel, number, term and delivery, 16 bytes signature, u32 checksum` in base64.
 pub(super) struct Receipts<'a> {
     pub(super) cluster: ClusterId,
     pub(super) of: &'a ChannelQuery,
@@ -26,8 +27,17 @@ impl Receipts<'_> {
         parts.into_iter().fold(0, crc32c::crc32c_append).to_le_bytes()
     }
 
+    /// The numbers have a fixed length, so a keyed hash cannot be extended.
+    fn signature(&self, numbers: &[u8]) -> Vec<u8> {
+        Sha256::new()
+            .chain_update(self.cluster.as_bytes())
+            .chain_update(numbers)
+            .finalize()[..16]
+            .to_vec()
+    }
+
     pub(super) fn write(&self, group: GroupId, token: &DeliveryToken) -> String {
-        let mut bytes = self.cluster.as_bytes().to_vec();
+        let mut bytes = Vec::new();
         for number in [
             group.get(),
             token.channel.get(),
@@ -37,6 +47,7 @@ impl Receipts<'_> {
         ] {
             bytes.put_u64_le(number);
         }
+        bytes.extend(self.signature(&bytes));
         bytes.extend(self.checksum(&bytes));
         URL_SAFE_NO_PAD.encode(bytes)
     }
@@ -45,13 +56,10 @@ impl Receipts<'_> {
     pub(super) fn read(&self, text: &str) -> Option<(GroupId, DeliveryToken)> {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
         let (content, checksum) = bytes.split_at_checked(56)?;
-        let (cluster, mut numbers) = content.split_at(16);
+        let (mut numbers, signature) = content.split_at(40);
+        let is_own = signature == self.signature(numbers);
         let [group, channel, seq, term, delivery] = [(); 5].map(|()| numbers.get_u64_le());
-        let group = if cluster == self.cluster.as_bytes() {
-            GroupId::new(group)
-        } else {
-            GroupId::METADATA
-        };
+        let group = if is_own { GroupId::new(group) } else { GroupId::METADATA };
         let token = DeliveryToken {
             channel: ChannelIncarnation::new(channel),
             seq: Seq::new(seq),
@@ -86,6 +94,13 @@ mod tests {
         assert_eq!(receipts(1, &own).read(&text), Some((GroupId::new(9), token)));
         assert_eq!(receipts(2, &own).read(&text), Some((GroupId::METADATA, token)));
         assert_eq!(receipts(1, &other).read(&text), None);
+        let mut made_up = URL_SAFE_NO_PAD.decode(&text).unwrap()[..56].to_vec();
+        made_up[16] += 1;
+        made_up.extend(receipts(1, &own).checksum(&made_up));
+        assert_eq!(
+            receipts(1, &own).read(&URL_SAFE_NO_PAD.encode(made_up)).unwrap().0,
+            GroupId::METADATA
+        );
         for place in 0..text.len() {
             let changed = format!(
                 "{}{}{}",

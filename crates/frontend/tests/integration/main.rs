@@ -8,6 +8,7 @@ mod greedy;
 mod http;
 mod node;
 mod publishing;
+mod receiving;
 mod rights;
 mod sockets;
 mod statsd;

@@ -28,7 +28,7 @@ const OF_TOPIC: &str = "/pub /mpub /topic/create /topic/delete /topic/empty /top
 const OF_CHANNEL: &str = "/channel/create /channel/delete /channel/empty /channel/pause /channel/unpause \
     /channel/configure /channel/redrive /channel/discard /channel/seek /channel/finish /messages v1/messages \
     create_channel pause_channel unpause_channel empty_channel delete_channel configure_channel seek finish redrive \
-    discard";
+    discard retry /channel/retry /receive /settle /failure";
 const OF_READER: &str = "/messages v1/messages v1/message v1/message/body v1/find v1/audit";
 
 /// What a route may need beside names. Each route gets each of them.
@@ -64,7 +64,12 @@ async fn reach(node: &mut TestNode, names: &[&str]) -> BTreeSet<String> {
         }
         for (names, more) in names.iter().flat_map(|names| PARAMETERS.map(|more| (names, more))) {
             let path = path.replace(":opt", "log_level");
-            if passes(node, &format!("{method} {path}?{names}{more}"), "info").await {
+            let body = match route {
+                "/receive" => "",
+                "/settle" => r#"{"items":[]}"#,
+                _ => "info",
+            };
+            if passes(node, &format!("{method} {path}?{names}{more}"), body).await {
                 reached.insert(route.to_owned());
             }
         }
@@ -197,4 +202,26 @@ async fn the_trail_names_a_refused_caller_and_no_foreign_parameter() {
             "{path}"
         );
     }
+}
+
+#[tokio::test]
+async fn a_producer_does_not_see_why_a_consumer_has_failed() {
+    let node = node_that_grants(&json!([{"topic": "^t$", "channels": [".*"], "permissions": ["publish"]}])).await;
+    let (topic, channel) = (
+        crate::node::topic(),
+        "c".parse::<nsquorum_protocol::ChannelName>().unwrap(),
+    );
+    assert!(passes(&node, "POST /pub?topic=t", "m").await);
+    node.broker
+        .administer(&topic, nsquorum_api::TopicChange::CreateChannel(channel.clone()))
+        .await
+        .unwrap();
+    node.broker
+        .note_failure(&topic, &channel, nsquorum_api::Id(1), "declined".into())
+        .await
+        .unwrap();
+    let shown = with_headers(&node, "GET /api/v1/message?topic=t&id=0000000000000001", SECRET, "")
+        .await
+        .body;
+    assert!(shown.contains("waiting") && !shown.contains("declined"), "{shown}");
 }

@@ -26,6 +26,8 @@ use crate::stop::StopSource;
 use crate::{Place, SESSION_COOKIE};
 use arrival::{Arrival, Departure};
 
+/// Further requests that are read while a long poll waits.
+const PIPELINED_BYTES_MAX: usize = 8 << 10;
 /// The headers that hyper or an endpoint looks at.
 const KEPT: [&str; 9] = [
     "authorization",
@@ -114,13 +116,17 @@ impl<S: AsyncRead + Unpin> AsyncRead for Requests<S> {
 impl<S: AsyncRead + Unpin> Requests<S> {
     /// hyper does not read while a request is being answered, but it flushes each time that it is polled.
     fn watch_for_hangup(&mut self, cx: &mut Context<'_>) {
-        while self.ready.is_empty() && self.hangup.is_awaited() {
+        while self.hangup.is_awaited() {
             let mut bytes = [0; 256];
             let mut buffer = ReadBuf::new(&mut bytes);
             match Pin::new(&mut self.stream).poll_read(cx, &mut buffer) {
                 Poll::Pending => return,
                 Poll::Ready(Ok(())) if !buffer.filled().is_empty() => {
-                    self.filter.filter(buffer.filled(), &mut self.ready)
+                    self.filter.filter(buffer.filled(), &mut self.ready);
+                    // The poll ends early rather than miss a hang-up behind requests for which there is no room.
+                    if self.ready.len() >= PIPELINED_BYTES_MAX {
+                        self.hangup.stop();
+                    }
                 }
                 Poll::Ready(_) => self.hangup.stop(),
             }

@@ -108,7 +108,7 @@ async fn requests_wait_for_a_service_that_starts_and_probes_do_not() {
         (
             "/stats?wait=0",
             "503 Service Unavailable",
-            "{\"message\":\"RECOVERING\"}",
+            r#"{"message":"RECOVERING","detail":"the node is starting"}"#,
         ),
     ] {
         stream.write_all(get(path).as_bytes()).await.unwrap();

@@ -108,7 +108,8 @@ fn of_limits(topic: &str, figures: &TopicFigures) -> impl Iterator<Item = Proble
             bytes(figures.bytes),
             bytes(max)
         );
-        let advice = "When it is full it refuses new messages. Consume some, shorten keep, or raise the limit.";
+        let advice = "When it is full it refuses new messages. Finish some, dead and deferred ones too, shorten keep, \
+                      or raise the limit.";
         warning(Code::TopicFull, (topic, None), None, text, advice.to_owned())
     });
     let expires = figures.outlives_key.then(|| {
@@ -128,8 +129,13 @@ pub(crate) fn of_refusals<'a>(all: impl Iterator<Item = &'a RefusedPublishes>) -
         *last = std::cmp::min_by_key(*last, refused, |refused| refused.age_seconds);
     }
     let problems = topics.into_iter().map(|(topic, (count, last))| {
+        let to = if topic.is_empty() {
+            "invalid or further topics"
+        } else {
+            topic
+        };
         let text = format!(
-            "publishes to {topic} are refused ({}), the last from {}: {}",
+            "publishes to {to} are refused ({}), the last from {}: {}",
             number(count),
             visible(&last.producer),
             visible(&last.cause)
@@ -138,7 +144,9 @@ pub(crate) fn of_refusals<'a>(all: impl Iterator<Item = &'a RefusedPublishes>) -
             "That was {} s ago. They are not stored: fix the cause, and publish them again.",
             last.age_seconds
         );
-        warning(Code::ProducerRefused, (topic, None), None, text, advice)
+        let mut problem = warning(Code::ProducerRefused, (topic, None), None, text, advice);
+        problem.subject.topic.take_if(|topic| topic.is_empty());
+        problem
     });
     problems.collect()
 }
@@ -151,7 +159,7 @@ fn lateness(known: &Known<'_>, row: &Channel, figures: &ChannelFigures, observed
         return None;
     }
     // A worker over HTTP is no consumer between its requests.
-    let unread_since = time_of(figures.oldest)
+    let unread_since = time_of(figures.oldest_due())
         .max(Some(observed.consumers_changed))
         .max(observed.last_finish)?;
     let (names, wait) = ((topic, Some(channel)), waiting(figures.waiting));
@@ -161,7 +169,10 @@ fn lateness(known: &Known<'_>, row: &Channel, figures: &ChannelFigures, observed
         "{} failed and will be tried again. `nsquorum peek {topic} {channel}` shows when, and the reasons.",
         counted(retrying, "message")
     );
-    if let Some((since, count)) = known.failing(observed).filter(|_| row.state == ChannelState::Stuck) {
+    if let Some((since, count)) = known
+        .failing(figures, observed)
+        .filter(|_| row.state == ChannelState::Stuck)
+    {
         let text = format!(
             "all {} deliveries of {topic} / {channel} have failed for {}",
             number(count),

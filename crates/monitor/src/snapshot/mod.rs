@@ -95,7 +95,7 @@ impl Snapshot {
         let names: BTreeMap<NodeId, NodeName> = names.collect();
         let (mut topics, mut channels, mut of_queues) = (Vec::new(), Vec::new(), Vec::new());
         let reports = table.nodes.keys().filter_map(|node| table.current_node(*node, *now));
-        let refusals = of_refusals(reports.flat_map(|report| &report.refused));
+        let mut refusals = of_refusals(reports.flat_map(|report| &report.refused));
         for (name, group) in &status.topics {
             let entry = table
                 .topics
@@ -131,6 +131,13 @@ impl Snapshot {
             of_queues.extend(problems);
         }
         of_queues.sort_by_key(|problem| (problem.since.is_none(), problem.since));
+        // Many mistyped names must not crowd out the topics that exist, or their other problems.
+        refusals.sort_by_cached_key(|refusal| {
+            !topics
+                .iter()
+                .any(|row| Some(&row.topic) == refusal.subject.topic.as_ref())
+        });
+        of_queues.extend(refusals.drain(refusals.len().min(LISTED_MAX / 2)..));
         of_queues.splice(..0, refusals);
         let mut snapshot = Self {
             sources,
@@ -185,7 +192,10 @@ impl Snapshot {
 
     /// The problems for `/cluster/status`, which names nodes by their ids: as lines, and in parts.
     pub fn status_problems(&self) -> (Vec<String>, Vec<Problem>) {
-        let of_queues = self.problems.iter().filter(|problem| problem.subject.topic.is_some());
+        let of_queues = self
+            .problems
+            .iter()
+            .filter(|problem| problem.subject.topic.is_some() || problem.code == ProblemCode::ProducerRefused);
         let more = of_queues.clone().count().saturating_sub(LISTED_MAX);
         let problems = self.problems_beside(of_queues.take(LISTED_MAX).cloned().collect(), &|node| {
             format!("node {node}")

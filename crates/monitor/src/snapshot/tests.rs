@@ -262,3 +262,107 @@ fn a_topic_without_a_leader_is_worse_than_a_dead_node() {
         "{problems:?}"
     );
 }
+
+fn failed(retrying: u64, has_schedule: bool, returns: u64) -> TopicFigures {
+    let channel = ChannelFigures {
+        name: "billing".into(),
+        consumers: 1,
+        deferred: retrying,
+        retrying: Some(retrying),
+        oldest_failed: Oldest::Since(Id(1), Timestamp(0)),
+        has_schedule,
+        returns,
+        ..ChannelFigures::default()
+    };
+    TopicFigures {
+        term: 4,
+        channels: vec![channel],
+        ..TopicFigures::default()
+    }
+}
+
+#[test]
+fn a_failed_message_keeps_its_age_and_only_a_few_within_a_schedule_are_no_problem() {
+    for (retrying, has_schedule, is_late) in [(1, false, true), (9, true, false), (10, true, true)] {
+        let snapshot = after(301, failed(retrying, has_schedule, 0), Settings::default());
+        assert_eq!(
+            (snapshot.channels[0].oldest_seconds, codes(&snapshot).pop()),
+            (Some(301.0), is_late.then_some(ProblemCode::Late))
+        );
+        assert_eq!(
+            snapshot.overview().verdict == "Some messages do not get finished",
+            is_late
+        );
+    }
+}
+
+#[test]
+fn many_failures_without_a_finish_are_a_problem_unless_they_hold_up_few_within_a_schedule() {
+    for (returns, finishes, behind, is_failing) in
+        [(9, 0, 7, false), (10, 0, 7, true), (10, 1, 7, false), (10, 0, 6, false)]
+    {
+        let (mut table, mut later) = (Table::default(), failed(3, true, returns));
+        let channel = &mut later.channels[0];
+        (channel.finishes, channel.behind_failed) = (finishes, behind);
+        // A worker over HTTP, between two requests.
+        (channel.consumers, channel.waiting) = (0, u64::from(is_failing));
+        for figures in [failed(3, true, 0), later] {
+            table.take_row(NodeId::new(2), table.own_row("orders".into(), 1, figures, at(0)), at(0));
+        }
+        table.take_report(NodeId::new(2), Report::default(), at(121));
+        assert_eq!(
+            codes(&snapshot(healthy(), table, Settings::default(), 121)).pop(),
+            is_failing.then_some(ProblemCode::Failing)
+        );
+    }
+}
+
+#[test]
+fn refusals_of_all_nodes_and_a_recent_replacement_are_warnings() {
+    let mut table = Table::default();
+    for node in [2, 3] {
+        let refused = nsquorum_broker::RefusedPublishes {
+            topic: "orders".into(),
+            count: node,
+            age_seconds: node,
+            cause: "key missing".into(),
+            producer: format!("shop\n{node}"),
+        };
+        table.take_report(
+            NodeId::new(node),
+            Report {
+                refused: vec![refused],
+                replaced_at: Some(at(node).wall),
+                ..Report::default()
+            },
+            at(3602),
+        );
+    }
+    let snapshot = snapshot(healthy(), table, Settings::default(), 3602);
+    assert_eq!(
+        (snapshot.state(), codes(&snapshot)),
+        (State::Ok, vec![ProblemCode::Damaged, ProblemCode::ProducerRefused])
+    );
+    assert_eq!(
+        snapshot.problems[1].text,
+        "publishes to orders are refused (5), the last from shop<U+000A>2: key missing"
+    );
+    assert_eq!(snapshot.overview().verdict, "Publishes are refused");
+}
+
+#[test]
+fn a_topic_warns_at_four_fifths_of_max_bytes() {
+    let problem = |bytes| {
+        codes(&after(
+            1,
+            TopicFigures {
+                bytes,
+                max_bytes: Some(100),
+                ..TopicFigures::default()
+            },
+            Settings::default(),
+        ))
+        .pop()
+    };
+    assert_eq!([79, 80].map(problem), [None, Some(ProblemCode::TopicFull)]);
+}

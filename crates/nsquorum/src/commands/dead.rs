@@ -52,7 +52,7 @@ enum DeadCommand {
         #[arg(long, short = 'n', value_name = "COUNT", default_value_t = 100)]
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         count: u64,
-        /// Go on although the audit trail cannot be written. That needs the role operator.
+        /// Go on although the audit trail cannot be written. That needs the right to change things.
         #[arg(long)]
         unaudited: bool,
     },
@@ -71,7 +71,7 @@ enum DeadCommand {
         #[command(flatten)]
         which: Which,
     },
-    /// Finish dead letters without delivering them. That cannot be undone.
+    /// Finish dead letters without delivering them. Only `channel seek --with-withdrawn` can undo that.
     #[command(group(ArgGroup::new("discarded").required(true).args(["id", "count", "all"])))]
     Discard {
         #[command(flatten)]
@@ -140,7 +140,7 @@ async fn show(shown: &Shown, id: Option<Id>) -> anyhow::Result<()> {
         id: Some(dead.id),
         key: None,
     };
-    let detail = match nodes.get(&query).await {
+    let mut detail = match nodes.get(&query).await {
         // The right to one channel does not cover the message's state in the others.
         Err(error) if code_of(&error) == Some(ErrorCode::Unauthorized) => MessageDetail {
             topic: query.topic,
@@ -149,5 +149,6 @@ async fn show(shown: &Shown, id: Option<Id>) -> anyhow::Result<()> {
         },
         detail => detail?,
     };
+    detail.message.failure.clone_from(&dead.failure);
     shown.common.say(&views::message(&detail), &detail)
 }

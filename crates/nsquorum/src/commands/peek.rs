@@ -41,7 +41,7 @@ pub(crate) struct PeekArgs {
     /// Print only the bodies, byte for byte, with a newline between two.
     #[arg(long, conflicts_with = "json")]
     raw: bool,
-    /// Go on although the audit trail cannot be written. That needs the role operator.
+    /// Go on although the audit trail cannot be written. That needs the right to change things.
     #[arg(long)]
     unaudited: bool,
     #[command(flatten)]

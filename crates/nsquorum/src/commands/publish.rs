@@ -22,7 +22,7 @@ const LINES_AHEAD_MAX: usize = 256;
 
 /// Go's durations have no days, and those of `max_defer` do.
 fn parse_delay(text: &str) -> Result<Duration, String> {
-    parse_duration(text).or_else(|why| humantime::parse_duration(text).map_err(|_| why))
+    parse_duration(text).or_else(|why| nsquorum_protocol::parse_span(text).ok_or(why))
 }
 
 /// Flags of `pub`.

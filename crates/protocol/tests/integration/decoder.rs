@@ -76,6 +76,7 @@ fn of_state(state: ConnectionState) -> Vec<Command> {
 
 fn encode(dst: &mut BytesMut, command: &Command) {
     match command {
+        Command::LongDelay { .. } => unreachable!("it is a part of a DPUB"),
         Command::Identify(json) => encode::identify(dst, json),
         Command::Auth(secret) => encode::auth(dst, secret),
         Command::Sub { topic, channel } => encode::sub(dst, topic, channel),

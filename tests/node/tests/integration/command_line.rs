@@ -246,6 +246,9 @@ async fn a_copied_command_keeps_to_its_preview_and_the_trail_has_its_effect() {
     assert_eq!(shell.must("peek orders ledger --raw"), "later");
     shell.until_shown("audit", "count=2 first_id=").await;
     shell.until_shown("audit", r#"values={"max_attempts":"3"}"#).await;
+    let ids = Vec::from_iter((1..=1000).map(|id| format!("--id={id:016x}"))).join(" ");
+    shell.must(&format!("dead redrive orders ledger {ids} --yes"));
+    shell.until_shown("audit --json", &ids).await;
 }
 
 #[tokio::test]

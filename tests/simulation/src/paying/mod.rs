@@ -46,6 +46,8 @@ pub(crate) struct Paying {
     log: Option<ReplicatedLog>,
     /// Nobody publishes or fails any more, and the limits go.
     is_draining: bool,
+    /// So many of the next messages are large, so that some runs fill the topic.
+    large: u64,
 }
 
 fn names() -> (TopicName, ChannelName) {
@@ -85,6 +87,7 @@ impl Paying {
             record: Record::default(),
             log: None,
             is_draining: false,
+            large: if seed.is_multiple_of(3) { 10 } else { 0 },
         }
     }
 
@@ -172,9 +175,17 @@ impl Paying {
         &changes[changes.len() - 1]
     }
 
-    fn messages(&self) -> Vec<NewMessage> {
+    fn messages(&mut self) -> Vec<NewMessage> {
         let message = |_| {
-            let body = vec![b'.'; if self.dice.percent(2) { 300_000 } else { 10 }];
+            let body = vec![
+                b'.';
+                if self.large > 0 || self.dice.percent(1) {
+                    300_000
+                } else {
+                    10
+                }
+            ];
+            self.large = self.large.saturating_sub(1);
             let defer_ms = if self.dice.percent(4) {
                 *self.dice.pick(&[500, 1500])
             } else {

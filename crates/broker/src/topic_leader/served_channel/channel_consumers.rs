@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
 use tokio::sync::mpsc;
 
@@ -65,6 +66,10 @@ pub(in crate::topic_leader) struct Consumer {
     requeued: u64,
     /// Its node cannot be reached: nothing is delivered.
     is_suspended: bool,
+    /// Its last delivery has timed out, so it may hang.
+    pub(super) has_timed_out: bool,
+    /// Until then its program may be dead: see [`isolation`](super::isolation).
+    pub(super) doubted_until: Monotonic,
     /// `None` without room.
     turn: Option<Turn>,
 }
@@ -87,6 +92,8 @@ impl Consumer {
             finished: 0,
             requeued: 0,
             is_suspended: false,
+            has_timed_out: false,
+            doubted_until: Monotonic::START,
             turn: None,
         }
     }
@@ -195,6 +202,25 @@ impl ChannelConsumers {
         })
     }
 
+    /// Doubts all consumers that have the name of this one, if it is a connection that holds messages.
+    pub(super) fn doubt(&mut self, id: ConsumerId, until: Monotonic) {
+        let Some(lost) = self
+            .consumers
+            .get(&id)
+            .filter(|lost| lost.in_flight > 0 && !lost.options.client.is_poll)
+        else {
+            return;
+        };
+        let client = Arc::clone(&lost.options.client);
+        for consumer in self
+            .consumers
+            .values_mut()
+            .filter(|other| other.options.client.name() == client.name())
+        {
+            consumer.doubted_until = until;
+        }
+    }
+
     pub(super) fn reserve(&mut self, name: Option<Box<str>>) {
         if self.reserved != name {
             self.reserved = name;
@@ -263,6 +289,7 @@ impl ChannelConsumers {
     pub(in crate::topic_leader) fn released(&mut self, id: ConsumerId, outcome: LeaseOutcome) {
         let nearness = self.change(id, |consumer| {
             consumer.in_flight = consumer.in_flight.saturating_sub(1);
+            consumer.has_timed_out = outcome == LeaseOutcome::TimedOut;
             match outcome {
                 LeaseOutcome::Finished => consumer.finished += 1,
                 LeaseOutcome::Requeued { .. } | LeaseOutcome::Delayed { .. } | LeaseOutcome::Buried => {

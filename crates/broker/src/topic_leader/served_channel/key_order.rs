@@ -222,6 +222,10 @@ impl KeyOrder {
         self.firsts.keys().copied()
     }
 
+    pub(super) fn has_first(&self, seq: Seq) -> bool {
+        self.firsts.contains_key(&seq)
+    }
+
     /// How many messages were read that wait behind this one.
     pub(super) fn behind(&self, seq: Seq) -> u64 {
         let line = self.firsts.get(&seq).and_then(|key| self.lines.get(key)?.1.as_ref());

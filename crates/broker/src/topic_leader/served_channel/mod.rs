@@ -22,6 +22,7 @@ mod unread;
 mod waiting_sets;
 
 use std::collections::btree_map::Entry;
+use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_protocol::ChannelName;
@@ -130,13 +131,20 @@ impl ServedChannel {
     }
 
     /// Takes a delivery over from a poll, under the token `leased`. False if the poll does not hold it.
-    pub(super) fn lease(&mut self, token: &DeliveryToken, leased: DeliveryToken, deadlines: [Monotonic; 2]) -> bool {
+    pub(super) fn lease(
+        &mut self,
+        token: &DeliveryToken,
+        leased: DeliveryToken,
+        [lease, lease_max]: [Duration; 2],
+        now: Monotonic,
+    ) -> bool {
         let Some(held) = self.in_flight.get_mut(&token.seq) else {
             return false;
         };
         if held.is(token) {
-            self.polled.table.begin(leased, deadlines[0], deadlines[1]);
-            self.polled.add_holder(token.seq, self.consumers.name_of(held.consumer));
+            self.polled.table.begin(leased, now + lease, now + lease_max);
+            self.polled
+                .add_holder(token.seq, self.consumers.name_of(held.consumer), lease);
             self.consumers.handed_over(held.consumer);
             (held.consumer, held.delivery) = (ConsumerId::local(SubscriptionId::POLLED), leased.delivery);
         }

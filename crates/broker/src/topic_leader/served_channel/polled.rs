@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
+use std::time::Duration;
 
 use nsquorum_topic::Seq;
 
@@ -12,13 +13,16 @@ use crate::leases::LeaseTable;
 #[derive(Debug, Default)]
 pub(in crate::topic_leader) struct PolledLeases {
     pub(in crate::topic_leader) table: LeaseTable,
+    /// The longest lease that was asked for since there was none.
+    pub(in crate::topic_leader) longest: Duration,
     holders: BTreeMap<Seq, Arc<str>>,
     /// How many messages each `client_id` holds.
     counts: BTreeMap<Arc<str>, u64>,
 }
 
 impl PolledLeases {
-    pub(super) fn add_holder(&mut self, seq: Seq, name: &str) {
+    pub(super) fn add_holder(&mut self, seq: Seq, name: &str, lease: Duration) {
+        self.longest = self.longest.max(lease);
         let count = self.counts.entry(name.into());
         self.holders.insert(seq, Arc::clone(count.key()));
         *count.or_default() += 1;
@@ -34,6 +38,9 @@ impl PolledLeases {
             if *count.get() == 0 {
                 count.remove();
             }
+            if self.holders.is_empty() {
+                self.longest = Duration::ZERO;
+            }
         }
     }
 
@@ -41,8 +48,8 @@ impl PolledLeases {
         self.holders.get(&seq).map(|name| &**name)
     }
 
-    pub(super) fn has_holder(&self, name: &str) -> bool {
-        self.counts.contains_key(name)
+    pub(super) fn held_by(&self, name: &str) -> u64 {
+        self.counts.get(name).copied().unwrap_or(0)
     }
 
     pub(in crate::topic_leader) fn holder_count(&self) -> usize {

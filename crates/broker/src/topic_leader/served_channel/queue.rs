@@ -252,6 +252,11 @@ impl ChannelQueue {
         self.order.iter().flat_map(|order| order.firsts())
     }
 
+    /// Whether an unfinished message is known to wait behind its key.
+    pub(in crate::topic_leader) fn is_behind_key(&self, seq: Seq) -> bool {
+        seq < self.unread_from() && self.order.as_ref().is_some_and(|order| !order.has_first(seq))
+    }
+
     /// The first number that was not read.
     pub(in crate::topic_leader) const fn unread_from(&self) -> Seq {
         self.unread.next()

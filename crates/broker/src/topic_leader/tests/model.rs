@@ -357,6 +357,7 @@ impl Model {
         };
         let status = match event.outcome {
             LeaseOutcome::Finished => Status::Finishing,
+            LeaseOutcome::Delayed { .. } | LeaseOutcome::Buried => unreachable!("the topic has no settings"),
             LeaseOutcome::Requeued { delay_ms } => requeueing((delay_ms > 0).then(|| clock.plus_ms(delay_ms))),
             LeaseOutcome::TimedOut | LeaseOutcome::Disconnected => requeueing(None),
             LeaseOutcome::Returned => {

@@ -135,6 +135,8 @@ impl Publishers {
                     | PublishError::KeyReusedWithin
                     | PublishError::TopicHasSettings
                     | PublishError::AuditTopic
+                    | PublishError::TopicFull
+                    | PublishError::DeferTooLong
                     | PublishError::UpgradeNotFinished),
                 )) => panic!("the topic has no settings: {why}"),
                 Ok(Err(PublishError::Quarantined)) => panic!("the leader has given up on an intact log"),

@@ -178,3 +178,15 @@ fn a_lone_consumer_gets_everything_in_order_however_it_and_the_link_stall() {
     }
     assert!(recalls > 200, "{recalls}");
 }
+
+#[test]
+fn a_limit_on_the_channel_ends_prefetching_although_messages_keep_coming() {
+    let (mut script, _) = worked(true, 1);
+    for seq in 17..=18 {
+        script.arrive(seq, false);
+        assert_eq!(script.read_numbers(), [seq]);
+        script.finish(seq);
+        script.advance(WAIT_MAX / 2);
+    }
+    assert!(script.machine.take_to_leader().recalls);
+}

@@ -115,6 +115,37 @@ fn events() -> Vec<(Event, String)> {
             seek(SeekTarget::End, false),
             "u8:18 u8:0 u16:0 u32:16  u64:max u8:0 billing",
         ),
+        (
+            Event::Withdraw {
+                channel: CHANNEL,
+                ranges: vec![range(2, 3)],
+            },
+            "u8:21 u8:0 u16:0 u32:24  u64:1 u64:2 u64:3",
+        ),
+        (
+            Event::RetryNow {
+                channel: CHANNEL,
+                ranges: vec![range(2, 3)],
+            },
+            "u8:22 u8:0 u16:0 u32:24  u64:1 u64:2 u64:3",
+        ),
+        (
+            Event::NoteFailure {
+                channel: CHANNEL,
+                seq: Seq::new(2),
+                reason: "no".into(),
+            },
+            "u8:23 u8:0 u16:0 u32:19  u64:1 u64:2 u8:2 no",
+        ),
+        (
+            Event::Seek {
+                name: "b".parse().unwrap(),
+                target: SeekTarget::Begin,
+                may_drop: false,
+                with_withdrawn: true,
+            },
+            "u8:24 u8:0 u16:0 u32:10  u64:0 u8:0 b",
+        ),
         (request(), "u8:20 u8:0 u16:0 u32:20  u64:77 u64:2 u8:1 u8:2 eb"),
         (Event::Release { below: Seq::new(3) }, "u8:19 u8:0 u16:0 u32:8  u64:3"),
     ];
@@ -213,6 +244,47 @@ fn version_5_adds_executed_requests_for_five_minutes_and_ended_views() {
     marked.time += HOUR / 12;
     marked.events(&[]);
     assert_eq!(marked.state.requests().get(77), None);
+}
+
+#[test]
+fn the_state_of_version_6_is_pinned() {
+    let mut topic = Topic::new();
+    topic.level = Event::FAILURES_LEVEL;
+    topic.events(&[configure(None, "keep=9h"), configure(Some("b"), "rate=5/m")]);
+    topic.time = HOUR;
+    topic.apply(batch(&[], 3));
+    topic.events(&[
+        requeue(CHANNEL, 2, 1),
+        Event::Withdraw {
+            channel: CHANNEL,
+            ranges: vec![range(1, 1)],
+        },
+        Event::NoteFailure {
+            channel: CHANNEL,
+            seq: Seq::new(2),
+            reason: "no".into(),
+        },
+    ]);
+    let text = format!(
+        "NSQt u16:6 {BEGINNING}  u64:1  u64:3 u64:12 u64:0
+        u8:1 u8:4 keep u16:2 9h  u64:1 u64:0 u64:{HOUR}  u32:1 u64:4 u64:{HOUR} u64:{HOUR}
+        u32:1
+        u64:1 u8:1 b u8:0 u64:1 u64:2  u64:3 u64:1 u64:0 u64:1 u64:0  u64:0 u64:0  u32:0
+            u32:1 u64:2 u16:1 u8:0 u64:0 u64:4  u8:1 u8:4 rate u16:3 5/m  u64:0 u8:0
+            u8:1  u32:1 u64:0 u8:0 u16:1 u16:1 u16:1  u32:1 u64:2 u64:{HOUR} u8:2 no
+        u32:0 u32:0
+        u64:131072 u32:1  u64:1 u64:2 u64:1 u64:5
+        u32:0 u32:0  u32:0 u64:0  u32:0 u32:0
+        u64:65536 u64:0"
+    );
+    assert_spelled(&topic.state.encode(), &text);
+    for bytes in damaged(&spelled(&text)) {
+        assert!(
+            TopicState::decode(&bytes)
+                .ok()
+                .is_none_or(|state| state.encode() == bytes)
+        );
+    }
 }
 
 fn full_batch(first: Seq) -> Bytes {

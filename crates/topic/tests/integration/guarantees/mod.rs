@@ -4,6 +4,7 @@
 
 mod configuring;
 mod dead_letters;
+mod failures;
 mod format;
 mod kept_log;
 mod topic;

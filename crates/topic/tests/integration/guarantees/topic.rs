@@ -16,6 +16,7 @@ pub(super) struct Topic {
     pub(super) index: u64,
     term: u64,
     pub(super) time: u64,
+    pub(super) level: nsquorum_ids::FeatureLevel,
 }
 
 impl Topic {
@@ -25,6 +26,7 @@ impl Topic {
             index: 0,
             term: 1,
             time: 0,
+            level: Event::SETTINGS_LEVEL,
         }
     }
 
@@ -48,7 +50,7 @@ impl Topic {
     /// Applies a batch that was made for this first number. The state must survive its encoding.
     pub(super) fn apply_at(&mut self, first: u64, builder: BatchBuilder) -> Applied {
         let (term, time) = (Term::new(self.term), LogTime::new(self.time));
-        let payload = builder.finish(term, Seq::new(first), time, Event::SETTINGS_LEVEL);
+        let payload = builder.finish(term, Seq::new(first), time, self.level);
         let at = self.position();
         let applied = self.state.apply_batch(at, &BatchView::parse(payload.freeze()).unwrap());
         assert!(TopicState::decode(&self.state.encode()).as_ref() == Ok(&self.state));

@@ -202,7 +202,7 @@ impl Naive {
         &mut self,
         name: &ChannelName,
         target: SeekTarget,
-        may_drop: bool,
+        (may_drop, with_withdrawn): (bool, bool),
         effects: &mut Vec<Effect>,
     ) -> Decided {
         let found = self.administered(name)?;
@@ -224,10 +224,20 @@ impl Naive {
         let old_id = found.unwrap_or_else(|| self.add(name, NaiveSettings::default(), effects));
         let (mut old, id, end) = (self.channels.remove(&old_id).unwrap(), self.mint(), self.readable_end());
         old.dead.retain(|seq, _| *seq < target);
+        old.reasons.retain(|seq, _| *seq < target);
+        old.withdrawn.retain(|seq| *seq < target || !with_withdrawn);
         let begin = old.dead.keys().next().copied().unwrap_or(target);
         let channel = NaiveChannel {
             is_paused: old.is_paused,
-            holds: old.dead.keys().copied().chain(target..end).collect(),
+            holds: old
+                .dead
+                .keys()
+                .copied()
+                .chain(target..end)
+                .filter(|seq| !old.withdrawn.contains(seq))
+                .collect(),
+            withdrawn: old.withdrawn,
+            reasons: old.reasons,
             received: end - target,
             settings: old.settings,
             limit: old.limit,

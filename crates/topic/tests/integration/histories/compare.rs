@@ -203,6 +203,21 @@ fn channel(machine: &Channel, model: &NaiveChannel, naive: &Naive) {
     for seq in naive.first_seq()..next_seq {
         let expected = seq < end && !model.holds.contains(&seq);
         assert_eq!(machine.is_finished(Seq::new(seq)), expected, "is {seq} finished");
+        let (number, is_withdrawn) = (
+            Seq::new(seq),
+            model.withdrawn.contains(&seq) && seq >= naive.first_kept(),
+        );
+        assert_eq!(machine.withdrawn().contains(number), is_withdrawn, "is {seq} withdrawn");
+        assert_eq!(
+            machine.failure(number).map(|failure| &failure.reason),
+            model.reasons.get(&seq).filter(|_| !expected)
+        );
+        assert!(
+            machine
+                .exception(number)
+                .is_none_or(|found| found.is_suspect == model.suspects[&seq]),
+            "is {seq} suspect"
+        );
     }
     let above: Vec<u64> = (machine.floor().get()..end)
         .filter(|seq| !model.holds.contains(seq))

@@ -89,6 +89,9 @@ impl Content {
             let place = dice.below(self.events.len() as u64 + 1) as usize;
             self.events.insert(place, event_for_settings(dice, naive));
         }
+        if naive.is_upgraded() {
+            self.events.push(event_for_failures(dice, naive));
+        }
     }
 }
 
@@ -126,6 +129,7 @@ fn event_for_settings(dice: &mut Dice, naive: &Naive) -> Event {
                 _ => SeekTarget::At(near_kept),
             },
             may_drop: dice.one_in(2),
+            with_withdrawn: naive.is_upgraded() && dice.one_in(3),
         },
         8 => Event::Release { below: near_kept },
         9 | 10 => match finish(dice, naive, channel) {
@@ -146,6 +150,56 @@ fn event_for_settings(dice: &mut Dice, naive: &Naive) -> Event {
     }
 }
 
+fn event_for_failures(dice: &mut Dice, naive: &Naive) -> Event {
+    let channel = channel(dice, naive);
+    match (
+        dice.below(5),
+        finish(dice, naive, channel),
+        requeue(dice, naive, channel),
+    ) {
+        (0, Event::Finish { ranges, .. }, _) => Event::Withdraw { channel, ranges },
+        (1, Event::Finish { ranges, .. }, _) => Event::RetryNow { channel, ranges },
+        (2, _, Event::Requeue { seq, attempts, .. }) => Event::NoteFailure {
+            channel,
+            seq,
+            reason: format!("für {attempts}").into(),
+        },
+        (
+            3,
+            _,
+            Event::Requeue {
+                seq,
+                attempts,
+                not_before,
+                consumer,
+                ..
+            },
+        ) => Event::Requeue {
+            channel,
+            seq,
+            attempts,
+            not_before,
+            cause: RequeueCause::Buried,
+            consumer,
+        },
+        _ => {
+            let settings = [
+                ("rate", "5/m"),
+                ("rate", "off"),
+                ("max_in_flight", "7"),
+                ("last_attempt", "shared"),
+                ("http_receive", "on"),
+            ];
+            let (name, value) = dice.pick(&settings).unwrap();
+            Event::Configure {
+                channel: dice.one_in(2).then(|| "a".parse().unwrap()),
+                changes: vec![Setting::parse(name, value).unwrap()],
+                force: false,
+            }
+        }
+    }
+}
+
 fn seek_near_dead_letter(dice: &mut Dice, naive: &Naive) -> Option<Event> {
     let channels = naive.channels.values();
     let dead: Vec<_> = channels
@@ -156,7 +210,7 @@ fn seek_near_dead_letter(dice: &mut Dice, naive: &Naive) -> Option<Event> {
         name: name.clone(),
         target: SeekTarget::At(Seq::new(seq + dice.below(3))),
         may_drop: !dice.one_in(3),
-        with_withdrawn: false,
+        with_withdrawn: naive.is_upgraded() && dice.one_in(3),
     })
 }
 

@@ -405,10 +405,13 @@ impl History {
 
     /// Appends and applies; says whether the batch was accepted.
     fn append_batch(&mut self, batch: &NaiveBatch) -> bool {
-        let level = self
-            .administering
-            .as_ref()
-            .map_or(FeatureLevel::FIRST, |_| Event::SETTINGS_LEVEL);
+        let level = self.administering.as_ref().map_or(FeatureLevel::FIRST, |_| {
+            if self.naive.is_upgraded() {
+                Event::FAILURES_LEVEL
+            } else {
+                Event::SETTINGS_LEVEL
+            }
+        });
         let (payload, kept_from) = (encode(batch, level), self.naive.kept_from);
         self.append(Payload::Batch(payload));
         let points = self.state.index_points().len();

@@ -54,6 +54,10 @@ pub(crate) struct NaiveChannel {
     pub(crate) view: Option<NaiveView>,
     /// The messages of `holds` that have used up their attempts.
     pub(crate) dead: BTreeMap<u64, Death>,
+    /// These three may still have messages for which they no longer count.
+    pub(crate) withdrawn: BTreeSet<u64>,
+    pub(crate) suspects: BTreeMap<u64, bool>,
+    pub(crate) reasons: BTreeMap<u64, Box<str>>,
 }
 
 /// The channel `NAME.dead`. It holds nothing of its own.
@@ -82,6 +86,9 @@ impl NaiveChannel {
             is_ordered: false,
             view: None,
             dead: BTreeMap::new(),
+            withdrawn: BTreeSet::new(),
+            suspects: BTreeMap::new(),
+            reasons: BTreeMap::new(),
         }
     }
 
@@ -116,6 +123,8 @@ pub(crate) struct Naive {
     pub(crate) settings: NaiveSettings,
     pub(crate) is_configured: bool,
     pub(crate) has_requests: bool,
+    /// Whether a batch of feature level 10 was accepted.
+    pub(crate) has_failures: bool,
     /// There while the settings have a span.
     pub(crate) kept_from: Option<u64>,
     pub(crate) longest_span: u64,
@@ -145,6 +154,7 @@ impl Naive {
             settings: NaiveSettings::default(),
             is_configured: false,
             has_requests: false,
+            has_failures: false,
             kept_from: None,
             longest_span: 0,
             age: 0,
@@ -203,6 +213,11 @@ impl Naive {
 
     pub(crate) fn message(&self, seq: u64) -> &NaiveMessage {
         &self.stored[(seq - self.seq_base - 1) as usize]
+    }
+
+    /// Whether leaders write at feature level 10. A history with settings comes to that halfway.
+    pub(crate) fn is_upgraded(&self) -> bool {
+        self.is_configured && self.stored.len() >= 30
     }
 
     /// Whether a channel has a message.
@@ -271,6 +286,9 @@ impl Naive {
         if let Some(reason) = reason {
             self.voided += 1;
             return Applied::Void(reason);
+        }
+        if self.is_upgraded() {
+            (self.has_failures, self.has_requests, self.is_configured) = (true, true, true);
         }
         self.age += batch.time.saturating_sub(self.time);
         self.time = self.time.max(batch.time);
@@ -355,8 +373,22 @@ impl Naive {
                 let decided = self.redrive(channel.get(), ranges, effects);
                 effects.push(Effect::Decided(decided));
             }
-            Event::Seek { name, target, may_drop } => {
-                let decided = self.seek(name, *target, *may_drop, effects);
+            Event::Withdraw { channel, ranges } => self.withdraw(*channel, ranges, effects),
+            Event::RetryNow { channel, ranges } => effects.push(self.retry_now(*channel, ranges.clone())),
+            Event::NoteFailure { channel, seq, reason } => {
+                let found = self
+                    .channels
+                    .get_mut(&channel.get())
+                    .filter(|found| found.holds.contains(&seq.get()));
+                found.map(|found| found.reasons.insert(seq.get(), reason.clone()));
+            }
+            Event::Seek {
+                name,
+                target,
+                may_drop,
+                with_withdrawn,
+            } => {
+                let decided = self.seek(name, *target, (*may_drop, *with_withdrawn), effects);
                 effects.push(Effect::Decided(decided));
             }
             Event::Release { below } => self.kept_from = self.kept_from.map(|from| below.get().clamp(from, next_seq)),
@@ -430,7 +462,7 @@ impl Naive {
             found.holds = found.dead.keys().copied().collect();
             found.back.clear();
         } else if self.source_of(channel.get()).is_some() {
-            self.finish(channel, SeqRange::until(Seq::new(0), up_to).as_slice(), effects);
+            self.withdraw(channel, SeqRange::until(Seq::new(0), up_to).as_slice(), effects);
         } else {
             return;
         }
@@ -451,13 +483,20 @@ impl Naive {
             return None;
         }
         found.returned[match attempt.cause {
-            RequeueCause::Requeue => 0,
+            RequeueCause::Requeue | RequeueCause::Buried => 0,
             RequeueCause::Timeout => 1,
             RequeueCause::Disconnect => 2,
         }] += 1;
+        found.suspects.insert(
+            number,
+            self.has_failures && [RequeueCause::Timeout, RequeueCause::Disconnect].contains(&attempt.cause),
+        );
         let before = found.back.remove(&number).map_or(0, |(attempts, ..)| attempts);
         let attempts = Attempts::new(before.max(attempt.attempts.get()));
-        if found.limit.is_some_and(|limit| attempts.get() >= limit) {
+        if found
+            .limit
+            .is_some_and(|limit| attempts.get() >= limit || attempt.cause == RequeueCause::Buried)
+        {
             found.dead.insert(number, Death { attempts, ..attempt });
             let view = found.view.as_mut().unwrap();
             view.died += 1;
@@ -476,12 +515,42 @@ impl Naive {
         })
     }
 
+    fn retry_now(&mut self, channel: ChannelIncarnation, ranges: Vec<SeqRange>) -> Effect {
+        for (seq, (_, due, _)) in self
+            .channels
+            .get_mut(&channel.get())
+            .into_iter()
+            .flat_map(|found| &mut found.back)
+        {
+            if *due > Some(self.time) && ranges.iter().any(|range| range.contains(Seq::new(*seq))) {
+                *due = Some(self.time);
+            }
+        }
+        Effect::RetriesDue { channel, ranges }
+    }
+
+    fn withdraw(&mut self, channel: ChannelIncarnation, ranges: &[SeqRange], effects: &mut Vec<Effect>) {
+        let source = self.source_of(channel.get());
+        let id = source.unwrap_or(channel.get());
+        let Some(found) = self.channels.get_mut(&id) else {
+            return;
+        };
+        let named = found
+            .holds
+            .iter()
+            .filter(|seq| ranges.iter().any(|range| range.contains(Seq::new(**seq))));
+        let named: Vec<u64> = named
+            .copied()
+            .filter(|seq| source.is_none() || found.dead.contains_key(seq))
+            .collect();
+        found.withdrawn.extend(named.iter().filter(|_| self.has_failures));
+        self.finish(ChannelIncarnation::new(id), &runs(&named), effects);
+    }
+
     fn finish(&mut self, channel: ChannelIncarnation, ranges: &[SeqRange], effects: &mut Vec<Effect>) {
         if let Some(source) = self.source_of(channel.get()) {
             let dead = self.channels.get_mut(&source).unwrap().take_dead(ranges);
-            let runs = dead.chunk_by(|one, next| one + 1 == *next);
-            let runs = runs.filter_map(|run| SeqRange::new(Seq::new(run[0]), Seq::new(run[run.len() - 1])));
-            return self.finish(ChannelIncarnation::new(source), &runs.collect::<Vec<_>>(), effects);
+            return self.finish(ChannelIncarnation::new(source), &runs(&dead), effects);
         }
         let Some(found) = self.channels.get_mut(&channel.get()) else {
             return;
@@ -503,4 +572,10 @@ impl Naive {
             });
         }
     }
+}
+
+fn runs(numbers: &[u64]) -> Vec<SeqRange> {
+    let runs = numbers.chunk_by(|one, next| one + 1 == *next);
+    runs.filter_map(|run| SeqRange::new(Seq::new(run[0]), Seq::new(run[run.len() - 1])))
+        .collect()
 }

@@ -216,7 +216,15 @@ impl History {
         let next = self.rig.group.state.next_seq().get();
         let id = Id(next.saturating_sub(self.dice.below(12)));
         let of_channel = format!("/channel/configure?channel={name}");
-        let path = match self.dice.below(24) {
+        let path = match self.dice.below(29) {
+            24..28 => {
+                let limit = self.pick(&["retry=1s", "rate=200/s", "max_in_flight=2", "last_attempt=shared"]);
+                format!(
+                    "{of_channel}&{}",
+                    self.pick(&[limit, "retry=&rate=&max_in_flight=&last_attempt="])
+                )
+            }
+            28 => format!("/channel/retry?channel={name}"),
             0..2 => format!("/topic/configure?{DEDUP}&{WINDOW}"),
             2 => "/topic/configure?order_key=json:/o&force=true".to_owned(),
             3 => format!(
@@ -230,7 +238,7 @@ impl History {
             15 => format!("/channel/seek?channel={name}&to={id}&drop={}", self.dice.one_in(2)),
             16 => format!(
                 "/channel/seek?channel={name}&to={}",
-                self.pick(&["begin", "1970-01-01T00:00:01Z"])
+                self.pick(&["begin", "begin&with_withdrawn=true", "1970-01-01T00:00:01Z"])
             ),
             17..19 => format!("/channel/finish?channel={name}&id={id}"),
             19 => format!(

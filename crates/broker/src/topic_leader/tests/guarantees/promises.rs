@@ -6,8 +6,8 @@ use nsquorum_api::TopicChange;
 use nsquorum_environment::Monotonic;
 use nsquorum_topic::{Channel, ChannelIncarnation, Seq, TopicState};
 
-use crate::leases::{Delivery, DeliveryToken};
-use crate::operation::Operation;
+use crate::leases::{Delivery, DeliveryToken, LeaseOutcome, LeaseStep};
+use crate::operation::{Consumption, Operation};
 use crate::topic_leader::tests::group::FakeGroup;
 
 /// A field of a test message: `d` is its dedup key, `o` its order key.
@@ -36,6 +36,12 @@ impl Promises {
     }
 
     pub(super) fn asked(&mut self, operation: &Operation) {
+        if let Operation::Consume(_, Consumption::Settle(items)) = operation {
+            let finishes = items
+                .iter()
+                .filter(|item| item.step == LeaseStep::End(LeaseOutcome::Finished));
+            finishes.for_each(|item| self.fin(&item.token));
+        }
         let Operation::Change(change, options) = operation else {
             return;
         };
@@ -106,6 +112,14 @@ impl Promises {
         if let Some(limit) = channel.rules().max_attempts {
             assert!(delivery.token.attempts <= limit, "{seq} of {name} is beyond its limit");
         }
+        let in_flight = held
+            .iter()
+            .filter(|token| token.channel == channel.incarnation() && token.term == term)
+            .count();
+        assert!(
+            channel.rules().max_in_flight.is_none_or(|max| in_flight < max as usize),
+            "{name} has too many in flight"
+        );
         if channel.rules().is_ordered {
             let key = &self.order_keys[&seq];
             let earlier = self.order_keys.range(..seq).rev().filter(|(_, other)| *other == key);

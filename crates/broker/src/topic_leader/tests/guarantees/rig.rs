@@ -77,6 +77,8 @@ pub(super) struct Rig {
     pub(super) refusals: u32,
     /// Of the next messages: seconds since 1970.
     pub(super) timestamp: u64,
+    /// The `client_id` of the next consumers, if they are of one program.
+    pub(super) program: Option<&'static str>,
     pub(super) jobs: VecDeque<ReaderJob>,
     /// Their places are their subscriptions.
     pub(super) consumers: Vec<Consumer>,
@@ -105,6 +107,7 @@ impl Rig {
             dice: Dice::new(0),
             refusals: 0,
             timestamp: 1,
+            program: None,
             jobs: VecDeque::new(),
             consumers: Vec::new(),
             to_nodes: Vec::new(),
@@ -335,7 +338,7 @@ impl Rig {
             is_closed: false,
         });
         let client = ClientDescription {
-            client_id: format!("worker-{id}"),
+            client_id: self.program.map_or(format!("worker-{id}"), str::to_owned),
             sample_rate,
             ..ClientDescription::default()
         };

@@ -1,0 +1,171 @@
+//! Leases that the leader holds for consumers over HTTP.
+
+use std::time::Duration;
+
+use nsquorum_ids::GroupId;
+use nsquorum_topic::Seq;
+use tokio::sync::oneshot;
+
+use super::rig::{NOTHING, ORDER, REQ, Rig};
+use crate::leases::LeaseOutcome::{Buried, Delayed, Finished};
+use crate::leases::LeaseStep::{self, Begin, End, Extend};
+use crate::leases::{DeliveryToken, Settlement};
+use crate::operation::{Answer, Consumption, Operation, OperationResult};
+
+const LEASE: Duration = Duration::from_secs(10);
+
+impl Rig {
+    fn start_settle(&mut self, token: DeliveryToken, step: LeaseStep) -> oneshot::Receiver<OperationResult> {
+        let reason = (step == End(Buried)).then(|| "ü".repeat(200));
+        let items = vec![Settlement {
+            group: GroupId::METADATA,
+            token,
+            step,
+            reason,
+        }];
+        self.start_operation(Operation::Consume(
+            "billing".parse().unwrap(),
+            Consumption::Settle(items),
+        ))
+    }
+
+    fn is_done(&mut self, token: DeliveryToken, step: LeaseStep) -> bool {
+        let mut answer = self.start_settle(token, step);
+        self.settle();
+        answer.try_recv().unwrap().unwrap() == Answer::Settled(vec![true])
+    }
+
+    fn receive(&mut self) -> DeliveryToken {
+        let poll = self.subscribe("billing", 1);
+        self.ready(poll, 0);
+        let token = self.consumers[poll].held.remove(0).token;
+        assert!(self.is_done(
+            token,
+            Begin {
+                lease: LEASE,
+                lease_max: 2 * LEASE
+            }
+        ));
+        token
+    }
+}
+
+fn receiving(settings: &str) -> Rig {
+    let mut rig = Rig::new(&format!("http_receive=on&{settings}"));
+    rig.publish("a/x b/x");
+    rig
+}
+
+#[test]
+fn done_comes_after_apply_and_frees_the_key_for_a_connection() {
+    let mut rig = receiving(ORDER);
+    let (token, worker) = (rig.receive(), rig.subscribe("billing", 5));
+    rig.refusals = 1;
+    let mut answer = rig.start_settle(token, End(Finished));
+    rig.settle();
+    assert!(answer.try_recv().is_err() && rig.held(worker).is_empty());
+    rig.rest();
+    assert_eq!(
+        (answer.try_recv().unwrap(), rig.held(worker)),
+        (Ok(Answer::Settled(vec![true])), vec![2])
+    );
+    assert_eq!(
+        [End(Finished), End(REQ), Extend(LEASE)].map(|step| rig.is_done(token, step)),
+        [true, false, false]
+    );
+    let of_connection = rig.consumers[worker].held[0].token;
+    assert!(!rig.is_done(of_connection, End(REQ)));
+}
+
+#[test]
+fn a_lease_is_extended_without_an_entry_up_to_its_cap_and_a_late_finish_counts() {
+    let mut rig = receiving("max_attempts=1");
+    let (token, last) = (rig.receive(), rig.last_applied());
+    for _ in 0..2 {
+        rig.pass_ms(9000);
+        assert!(rig.is_done(token, Extend(LEASE)));
+    }
+    assert_eq!(rig.last_applied(), last);
+    rig.pass_ms(2000);
+    let death = rig.peek("channel=billing.dead").remove(0).death.unwrap();
+    assert_eq!(
+        (&*death.cause, death.consumer.as_deref()),
+        ("timeout", Some("worker-0"))
+    );
+    assert!(rig.is_done(token, End(Finished)));
+    assert_eq!(rig.unfinished("billing"), [2]);
+}
+
+#[test]
+fn the_next_leader_settles_a_lease_but_does_not_extend_it() {
+    let mut rig = receiving("max_attempts=9");
+    let (token, _) = (rig.receive(), rig.receive());
+    rig.lead_again();
+    let worker = rig.subscribe("billing", 5);
+    assert_eq!(
+        [Extend(LEASE), End(Buried)].map(|step| rig.is_done(token, step)),
+        [false, true]
+    );
+    assert_eq!(rig.held(worker), NOTHING);
+    assert_eq!(
+        rig.peek("channel=billing.dead").remove(0).failure.unwrap().reason,
+        "ü".repeat(127)
+    );
+    rig.pass_ms(10_000);
+    assert_eq!(rig.held(worker), [2]);
+}
+
+#[test]
+fn a_hand_over_keeps_a_pending_bury_and_an_explicit_delay() {
+    let mut rig = receiving("max_attempts=9&retry=1s");
+    let tokens = [rig.receive(), rig.receive()];
+    rig.refusals = 1;
+    rig.start_settle(tokens[0], End(Buried));
+    rig.start_settle(tokens[1], End(Delayed { delay_ms: 30_000 }));
+    rig.settle();
+    assert_eq!(rig.unfinished("billing.dead"), NOTHING);
+    rig.lead_again();
+    let worker = rig.subscribe("billing", 5);
+    rig.pass_ms(29_999);
+    assert_eq!((rig.unfinished("billing.dead"), rig.held(worker)), (vec![1], vec![]));
+    rig.pass_ms(1);
+    assert_eq!(rig.held(worker), [2]);
+}
+
+#[test]
+fn receipts_for_unread_numbers_or_from_before_a_seek_do_no_harm() {
+    let mut rig = receiving("keep=1h");
+    let token = rig.receive();
+    assert_eq!(
+        [0, 2, 3, u64::MAX].map(|seq| rig.is_done(
+            DeliveryToken {
+                seq: Seq::new(seq),
+                ..token
+            },
+            End(Finished)
+        )),
+        [false, true, false, false]
+    );
+    rig.publish("c");
+    assert_eq!(rig.receive().seq.get(), 3);
+    let _seek = rig.start("/channel/seek?channel=billing&to=begin");
+    assert!(!rig.is_done(token, End(Finished)));
+    assert_eq!(rig.unfinished("billing"), [1, 2, 3]);
+}
+
+#[test]
+fn a_lease_is_handed_over_once_and_a_late_reason_replaces_none() {
+    let mut rig = receiving("max_attempts=9");
+    let token = rig.receive();
+    assert_eq!(rig.figures().channels[0].patience_seconds, 10);
+    rig.lead_again();
+    rig.lead_again();
+    assert_eq!(rig.receive().seq, token.seq);
+    let _noted = rig.start_operation(Operation::Consume(
+        "billing".parse().unwrap(),
+        Consumption::NoteFailure(nsquorum_api::Id(1), "later".into()),
+    ));
+    rig.settle();
+    assert!(!rig.is_done(token, End(Buried)));
+    assert_eq!(rig.peek("channel=billing").remove(0).failure.unwrap().reason, "later");
+}

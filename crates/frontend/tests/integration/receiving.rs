@@ -1,0 +1,225 @@
+//! `/receive`, `/settle` and `/failure`, and delays beyond `--max-req-timeout`.
+
+use nsquorum_protocol::Frame;
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use crate::access::with_headers;
+use crate::node::{Client, TestNode, ok, topic, within};
+
+async fn post(node: &TestNode, path: &str, body: &str) -> (u16, Value) {
+    let answer = with_headers(
+        node,
+        &format!("POST {path}"),
+        "Content-Type: application/json\r\n",
+        body,
+    )
+    .await;
+    (answer.status, serde_json::from_str(&answer.body).unwrap_or_default())
+}
+
+async fn start() -> TestNode {
+    let node = TestNode::start().await;
+    node.cluster
+        .announce_level(nsquorum_ids::FEATURE_LEVEL)
+        .await
+        .expect("it runs");
+    assert_eq!(
+        post(&node, "/channel/configure?topic=t&channel=c&http_receive=on", "")
+            .await
+            .0,
+        200
+    );
+    node
+}
+
+async fn until_consumers(node: &TestNode, count: u64) {
+    while within(node.broker.stats(Some(&topic()), None)).await[0].channels[0].consumer_count != count {
+        tokio::task::yield_now().await;
+    }
+}
+
+#[tokio::test]
+async fn a_bad_request_names_its_cause_and_changes_nothing() {
+    let node = start().await;
+    post(&node, "/channel/create?topic=t&channel=off", "").await;
+    post(&node, "/mpub?topic=t", "a\nb\nc").await;
+    let messages = post(&node, "/receive?topic=t&channel=c&count=2", "").await.1["messages"].take();
+    assert_eq!(
+        (&messages[1]["body"], &messages[1]["attempts"], &messages[2]),
+        (&json!("Yg=="), &json!(1), &Value::Null)
+    );
+    let (receipt, settle) = (&messages[0]["receipt"], "/settle?topic=t&channel=c");
+    let finish = json!({"receipt": receipt, "action": "finish"});
+    let with = |other: Value| json!({"items": [finish, other]}).to_string();
+    for (path, body, status, cause) in [
+        ("/receive?topic=no&channel=c", String::new(), 404, "TOPIC_NOT_FOUND"),
+        ("/receive?topic=t&channel=no", String::new(), 404, "CHANNEL_NOT_FOUND"),
+        ("/receive?topic=t&channel=off", String::new(), 409, "HTTP_RECEIVE_OFF"),
+        ("/receive?topic=t&channel=c&count=101", String::new(), 400, "count"),
+        ("/receive?topic=t&channel=c&wait=21s", String::new(), 400, "wait"),
+        ("/receive?topic=t&channel=c&lease=1d", String::new(), 400, "lease"),
+        (
+            "/settle?topic=t&channel=off",
+            with(finish.clone()),
+            400,
+            "INVALID_RECEIPT",
+        ),
+        (
+            settle,
+            with(json!({"receipt": "x", "action": "finish"})),
+            400,
+            "items[1]",
+        ),
+        (
+            settle,
+            with(json!({"receipt": receipt, "action": "retry", "delay": "30"})),
+            400,
+            "delay",
+        ),
+        (
+            settle,
+            with(json!({"receipt": receipt, "action": "bury"})),
+            400,
+            "max_attempts",
+        ),
+        (
+            settle,
+            json!({"items": vec![&finish; 101]}).to_string(),
+            400,
+            "100 items",
+        ),
+        (settle, " ".repeat(2 << 20), 413, "BODY_TOO_BIG"),
+        (
+            "/api/v1/actions?count=1",
+            json!({"kind": "discard", "topic": "t", "channel": "c"}).to_string(),
+            400,
+            "count belongs in the body",
+        ),
+        (
+            "/failure?topic=t&channel=c&id=0000000000000009",
+            "why".to_owned(),
+            404,
+            "MESSAGE_NOT_FOUND",
+        ),
+    ] {
+        let answer = post(&node, path, &body).await;
+        assert!(
+            answer.0 == status && answer.1.to_string().contains(cause),
+            "{path}, {cause}: {answer:?}"
+        );
+    }
+    assert_eq!(
+        (
+            node.broker.topic_count(),
+            node.broker.channels(&topic()).await.map(|all| all.len())
+        ),
+        (1, Some(2))
+    );
+    assert_eq!(
+        post(
+            &node,
+            "/failure?topic=t&channel=c&id=0000000000000001",
+            "\u{feff}card declined\r\n"
+        )
+        .await
+        .0,
+        200
+    );
+    let shown = with_headers(&node, "GET /messages?topic=t&channel=c&state=in_flight", "", "")
+        .await
+        .body;
+    assert!(shown.contains(r#""reason":"card declined""#), "{shown}");
+    let cut = with(json!({"receipt": receipt, "action": "retry", "reason": "?"})).replace('?', r"\ud83d");
+    let settled = post(&node, settle, &cut).await;
+    assert_eq!(settled.1, json!({"results": ["done", "lost"]}));
+}
+
+#[tokio::test]
+async fn a_poller_that_hangs_up_costs_no_attempt() {
+    let node = start().await;
+    let mut gone = TcpStream::connect(node.http).await.expect("it listens");
+    gone.write_all(b"POST /receive?topic=t&channel=c HTTP/1.1\r\nHost: x\r\n\r\n")
+        .await
+        .expect("it reads");
+    within(until_consumers(&node, 1)).await;
+    gone.write_all(b"GET /ping HTTP/1.1\r\n\r\n").await.unwrap();
+    drop(gone);
+    post(&node, "/pub?topic=t", "a").await;
+    assert_eq!(
+        post(&node, "/receive?topic=t&channel=c", "").await.1["messages"][0]["attempts"],
+        1
+    );
+}
+
+#[tokio::test]
+async fn a_node_that_stops_answers_its_polls() {
+    let node = start().await;
+    let stop = async {
+        within(until_consumers(&node, 1)).await;
+        node.stop.stop();
+    };
+    let (answer, ()) = tokio::join!(post(&node, "/receive?topic=t&channel=c", ""), stop);
+    assert_eq!(answer, (200, json!({"messages": []})));
+}
+
+#[tokio::test]
+async fn only_a_topic_with_max_defer_takes_a_long_delay_and_refusals_are_noted() {
+    let node = start().await;
+    post(&node, "/topic/configure?topic=t&max_defer=2h", "").await;
+    for (name, max) in [("t", 7_200_000), ("other", 3_600_000)] {
+        let mut client = Client::open(&node).await;
+        client
+            .send(format!("DPUB t 7200000\n\0\0\0\x01aDPUB {name} {}\n", max + 1).as_bytes())
+            .await;
+        let error = format!("E_INVALID DPUB timeout {} out of range 0-{max}", max + 1);
+        assert_eq!(
+            [client.frame().await, client.frame().await],
+            [Some(ok()), Some(Frame::Error(error.into()))]
+        );
+    }
+    assert_eq!(post(&node, "/pub?topic=t&defer=7200000", "a").await.0, 200);
+    assert_eq!(post(&node, "/pub?topic=t&defer=7200001", "a").await.0, 400);
+    let mut client = Client::open(&node).await;
+    client.send(b"PUB t\n\x7f\0\0\0").await;
+    client.frame().await;
+    let refused = node
+        .broker
+        .outages()
+        .refusals()
+        .recent(node.broker.environment().clock.now());
+    assert_eq!(
+        (node.broker.topic_count(), refused[0].count, refused[1].count),
+        (1, 1, 3)
+    );
+    assert!(refused[1].cause.contains("too big"), "{refused:?}");
+}
+
+#[tokio::test]
+async fn operators_hear_of_a_publish_with_a_bad_name_or_key() {
+    let node = start().await;
+    for target in ["b@d", "t?dedup_key="] {
+        assert_eq!(
+            post(&node, &format!("/pub?topic={}", target.replace('?', "&")), "m")
+                .await
+                .0,
+            400
+        );
+        let mut stream = TcpStream::connect(node.tcp).await.unwrap();
+        stream
+            .write_all(format!("  V2PUB {target}\n").as_bytes())
+            .await
+            .unwrap();
+        within(stream.read_u8()).await.unwrap();
+    }
+    let refused = node
+        .broker
+        .outages()
+        .refusals()
+        .recent(node.broker.environment().clock.now());
+    assert_eq!(
+        Vec::from_iter(refused.iter().map(|of| (&*of.topic, of.count))),
+        [("", 2), ("t", 2)]
+    );
+}

@@ -1,0 +1,30 @@
+//! Durations in queries and settings.
+
+use std::time::Duration;
+
+/// Reads `500ms`, `1h 30m` or `45d`. Each term is read alone, because humantime panics on some sums that overflow.
+pub fn parse_span(text: &str) -> Option<Duration> {
+    let terms = text
+        .trim()
+        .as_bytes()
+        .chunk_by(|one, next| !one.is_ascii_alphabetic() || next.is_ascii_alphabetic());
+    let spans = terms.map(|term| humantime::parse_duration(str::from_utf8(term).ok()?).ok());
+    spans.reduce(|sum, span| sum?.checked_add(span?))?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn terms_add_up_and_an_overflow_is_refused() {
+        assert_eq!(
+            ["1h 30 min ", "1.5h", "89m60000000µs"].map(parse_span),
+            [Some(Duration::from_secs(5400)); 3]
+        );
+        assert_eq!(
+            ["", "30", "1h-5m", "18446744073709551615s1000ms"].map(parse_span),
+            [None; 4]
+        );
+    }
+}
