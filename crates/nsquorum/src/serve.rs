@@ -125,6 +125,18 @@ struct Gates {
     lookup_http: Arc<Gate<LookupFrontend>>,
 }
 
+impl Gates {
+    /// Tells clients what the node waits for.
+    fn explainer(&self, has_console: bool) -> impl Fn(&str) + use<> {
+        let gate = Arc::downgrade(&self.http);
+        move |why| {
+            if let Some(gate) = gate.upgrade() {
+                gate.explain(why, has_console);
+            }
+        }
+    }
+}
+
 async fn serve(configuration: &Configuration, shares: DescriptorShares, log_filter: LogFilter) -> Result<(), Stopped> {
     let args = &configuration.args;
     let mut signals = Signals::new()?;
@@ -154,12 +166,7 @@ async fn serve(configuration: &Configuration, shares: DescriptorShares, log_filt
     }
     let gates = open_http(&mut servers, web, &config, args.tls.requirement(), &stopped)?;
 
-    let (gate, has_console) = (Arc::downgrade(&gates.http), args.console.console);
-    let explain = move |why: &str| {
-        gate.upgrade()
-            .into_iter()
-            .for_each(|gate| gate.explain(why, has_console))
-    };
+    let explain = gates.explainer(args.console.console);
     let peers = PeerSetup::new(args, shares, peer, environment.clone(), explain)?;
     let description = description(args, &config, &addresses);
     let (lookupd_addresses, announced_at) = watch::channel(args.lookup.lookupd_tcp_address.clone());
@@ -192,9 +199,8 @@ async fn serve(configuration: &Configuration, shares: DescriptorShares, log_filt
     );
     operators::watch(&mut servers, (args, &config, &node), prometheus, stopped.clone());
     let http = http.with_backups(node.freeze()).with_monitor(node.monitor());
-    gates
-        .http
-        .open(http.with_console(args.console.console).with_cluster(node.cluster_id()));
+    let http = http.with_console(args.console.console);
+    gates.http.open(http.with_cluster(node.cluster_id()));
     if let Some(statsd) = args
         .metrics
         .statsd(&description.broadcast_address, description.http_port)

@@ -205,7 +205,8 @@ impl Retaining {
         });
     }
 
-    /// Near its `max_bytes` a topic takes a run however little that saves, or finished messages could keep it full.
+    /// Finished messages must not keep a topic full. Near `max_bytes` it takes a run for each sixteenth of new log, and
+    /// at the limit however little that saves.
     fn making_room(&mut self, state: &TopicState, now: Monotonic) -> Option<(SeqRange, SeqSet, u64)> {
         let max = state
             .settings()
@@ -218,11 +219,16 @@ impl Retaining {
             .min(state.retainable_end());
         let bytes = state.needed_bytes() - point.and_then(|point| state.bytes_from(point)).unwrap_or(0);
         let range = SeqRange::until(state.purge_floor(), end).filter(|_| bytes >= max / 16)?;
-        // So on average it writes a MiB a second at most.
-        let pause = Duration::from_secs(state.retained().map(|part| part.bytes).sum::<u64>() >> 20);
-        if self.made_room.is_some_and(|(at, _)| now < at + pause) {
-            self.is_looked_at = false;
-            return None;
+        if self.old_log(end, state).original.1 < max / 16 {
+            if state.needed_bytes() < max {
+                return None;
+            }
+            // So such runs write a MiB a second at most.
+            let pause = Duration::from_secs(state.retained().map(|part| part.bytes).sum::<u64>() >> 20);
+            if self.made_room.is_some_and(|(at, _)| now < at + pause) {
+                self.is_looked_at = false;
+                return None;
+            }
         }
         let wanted = state.needed_within(range);
         let before = self.made_room.replace((now, (end, wanted.len())));

@@ -98,3 +98,17 @@ fn the_leader_holds_max_defer_and_sees_a_delay_that_outlives_its_key() {
     rig.count("/channel/finish?channel=billing&id=0000000000000003");
     assert!(rig.figures().outlives_key);
 }
+
+#[test]
+fn small_traffic_does_not_rewrite_the_reminders_of_a_nearly_full_topic() {
+    let mut rig = Rig::new("max_bytes=1MiB");
+    let worker = rig.subscribe("billing", 5);
+    rig.try_publish(&many(15, 60), 900_000).unwrap();
+    let places = ["a", "b", "c"].map(|word| {
+        rig.publish(word);
+        rig.drain(worker);
+        rig.pass_ms(2000);
+        rig.group.state.purge_index()
+    });
+    assert_eq!(places[1], places[2]);
+}
