@@ -291,7 +291,8 @@ mod tests {
     fn action(kind: ActionKind, topic: &str) -> Action {
         let word = kind.to_string();
         let mut action = Action::new(kind);
-        let of_channel = word.ends_with("channel") || ["seek", "finish", "redrive", "discard"].contains(&&*word);
+        let of_channel =
+            word.ends_with("channel") || ["seek", "finish", "retry", "redrive", "discard"].contains(&&*word);
         action.reason = Some("-why".to_owned());
         action.topic = (!word.ends_with("node")).then(|| topic.to_owned());
         action.channel = of_channel.then(|| "billing".to_owned());

@@ -48,14 +48,16 @@ impl Run {
             SetBack => self.set_back(node, other, dice),
             ReplaceDisk => {
                 let (new, _) = self.world.replace(node);
-                self.watch(new, other);
+                self.watch(new, other, self.committed());
             }
             StartWithoutVolume => {
+                // The node is away for less than `LAG_IN_SYNC_MAX`, and dead letters are redriven meanwhile.
+                let committed = self.committed();
                 let (empty, machine) = self.world.replace(node);
                 self.pass(dice.millis(0, 3000));
                 self.world.take_away(empty);
                 self.world.bring_back(node, machine);
-                self.watch(node, other);
+                self.watch(node, other, committed);
             }
             CreateTopicInBadTimes => {
                 self.world.kill(node);
@@ -64,7 +66,7 @@ impl Run {
                 self.create_late_topic(other);
                 self.change(other, Change::UndrainNode(other));
                 self.world.start(node);
-                self.watch(node, other);
+                self.watch(node, other, self.committed());
             }
             Drain => {
                 let committed = self.committed();
@@ -120,13 +122,12 @@ impl Run {
         let slow_until = self.world.now() + dice.millis(0, 3000);
         self.world.machine(node).disk.stall(slow_until);
         self.world.start(node);
-        self.watch(node, other);
+        self.watch(node, other, self.committed());
     }
 
     /// Checks the claims about a node that has just started, until all is whole. If it has lost its place it joins
     /// anew, as the server does.
-    fn watch(&mut self, mut node: NodeId, through: NodeId) {
-        let committed = self.committed();
+    fn watch(&mut self, mut node: NodeId, through: NodeId, committed: Committed) {
         self.until("all is whole after the operator", |run| {
             let is_removed = run.world.clusters().any(|of| of.metadata().borrow().is_removed(node));
             if is_removed || run.world.running(node).is_some_and(|running| running.has_lost_data()) {
