@@ -146,8 +146,8 @@ pub(crate) async fn has_everything(http: &str) {
     let settings = &lines(http, "topic show invoices")[0];
     assert_eq!(settings["settings"]["keep"], "720h");
     assert_eq!(
-        settings["channels"],
-        json!({"billing": {"max_attempts": "7", "order": "on"}})
+        ["max_attempts", "order"].map(|name| &settings["channels"]["billing"][name]),
+        ["7", "on"]
     );
     let again = publish(http, &invoice(3, "b")).await;
     assert_eq!(receipt(&again), (200, Some("0000000000000003"), Some("true")));

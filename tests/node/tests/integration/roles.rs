@@ -50,7 +50,7 @@ fn token(role: Role) -> String {
     format!("Authorization: Bearer {role}\r\n")
 }
 
-async fn start(flags: &[&str]) -> (Node, TempDir) {
+async fn start_empty(flags: &[&str]) -> (Node, TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let hex = |role: Role| {
         Sha256::digest(role.to_string())
@@ -65,6 +65,11 @@ async fn start(flags: &[&str]) -> (Node, TempDir) {
     let node = Node::start(&dir.path().join("data"), &NodeFlags::new(&flags))
         .await
         .unwrap();
+    (node, dir)
+}
+
+async fn start(flags: &[&str]) -> (Node, TempDir) {
+    let (node, dir) = start_empty(flags).await;
     assert_eq!(ask(&node, "POST", "/pub?topic=orders", "", BODY).status, 200);
     assert_eq!(
         ask(
@@ -234,9 +239,7 @@ async fn changes_refusals_and_reads_are_audited_in_a_topic_that_clients_cannot_t
 
 #[tokio::test]
 async fn without_a_record_nothing_changes_unless_the_caller_insists() {
-    let dir = tempfile::tempdir().unwrap();
-    let flags = NodeFlags::new(&["--audit-topic=audit", "--disk-refuse-publishes-below=1000000GiB"]);
-    let node = Node::start(dir.path(), &flags).await.unwrap();
+    let (node, _dir) = start_empty(&["--disk-refuse-publishes-below=1000000GiB"]).await;
     let refused = ask(&node, "POST", "/topic/create?topic=orders", "", "");
     assert_eq!(
         (refused.status, &refused.json()["message"]),
@@ -247,13 +250,11 @@ async fn without_a_record_nothing_changes_unless_the_caller_insists() {
         ask(&node, "POST", "/topic/create?topic=orders&unaudited=true", "", "").status,
         200
     );
-    assert_eq!(
-        ask(&node, "GET", "/messages?topic=orders&unaudited=true", "", "").status,
-        503
-    );
+    let read = |role| ask(&node, "GET", "/messages?topic=orders&unaudited=true", &token(role), "").status;
+    assert_eq!([Role::Reader, Role::Operator].map(read), [503, 200]);
     assert!(
         ask(&node, "GET", "/metrics", "", "")
             .body
-            .contains("\nnsquorum_unaudited_requests_total 1\n")
+            .contains("\nnsquorum_unaudited_requests_total 2\n")
     );
 }
