@@ -416,6 +416,8 @@ impl TopicLeader {
     /// Does what is due by `now`, and returns everything that the shell has to do.
     pub(crate) fn step(&mut self, now: Monotonic) -> Vec<LeaderOutput> {
         self.stepped_at = now;
+        // First: the median is fresh only if a comparison was due before the step.
+        self.compare_clocks(now);
         self.expire_nodes(now);
         self.expire_orphans(now);
         self.step_settlements(now);
@@ -426,7 +428,6 @@ impl TopicLeader {
         for channel in std::mem::take(&mut self.unfinished_bursts) {
             self.deliver(channel);
         }
-        self.compare_clocks(now);
         self.retain(now);
         self.releasing.step(&self.topic, &mut self.pipeline, now);
         self.step_operations(now);
@@ -458,7 +459,10 @@ impl TopicLeader {
 
     /// Whether [`step`](Self::step) has more to do at once.
     pub(crate) fn has_more(&self) -> bool {
-        self.has_more_due || self.operations.has_more() || !self.unfinished_bursts.is_empty()
+        self.compares_clocks_at().is_some_and(|at| at <= self.stepped_at)
+            || self.has_more_due
+            || self.operations.has_more()
+            || !self.unfinished_bursts.is_empty()
     }
 
     /// When [`step`](Self::step) has something to do if no input arrives before.

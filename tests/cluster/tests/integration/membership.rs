@@ -229,11 +229,11 @@ impl Campaign {
                 .as_array()
                 .is_some_and(|topics| !topics.is_empty() && topics.iter().all(has_replicas));
             let nodes = last["nodes"].as_array().map_or(0, Vec::len);
-            // The backlogs of this test have no consumers, which is a warning after a minute.
-            let is_of_topic = |problem: &Value| problem["subject"]["topic"].is_string();
+            // The backlogs of this test have no consumers, which is a warning after a minute. So is a rejoin.
+            let is_expected = |problem: &Value| problem["subject"]["topic"].is_string() || problem["code"] == "damaged";
             let is_quiet = last["details"]
                 .as_array()
-                .is_some_and(|all| all.iter().all(is_of_topic));
+                .is_some_and(|all| all.iter().all(is_expected));
             Ok(last["state"] == "ok" && is_quiet && topics && nodes == self.members.len())
         });
         if let Err(error) = settled.await {

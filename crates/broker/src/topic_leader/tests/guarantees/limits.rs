@@ -112,3 +112,12 @@ fn small_traffic_does_not_rewrite_the_reminders_of_a_nearly_full_topic() {
     });
     assert_eq!(places[1], places[2]);
 }
+
+#[test]
+fn the_first_alarm_of_a_rate_writes_no_stale_reading_of_the_clocks() {
+    let mut rig = Rig::new("rate=1/s");
+    rig.publish("a b");
+    rig.pass_ms(60_000);
+    let (last, worker) = (rig.last_applied(), rig.subscribe("billing", 5));
+    assert_eq!((rig.held(worker), rig.last_applied()), (vec![1], last));
+}

@@ -175,7 +175,9 @@ impl Rig {
 
     pub(super) fn step(&mut self) {
         for _ in 0..STEPS_MAX {
-            self.roles.set_median(MedianTime::new(self.now.as_nanos()));
+            if self.roles.compares_clocks_at().is_some_and(|at| at <= self.now) {
+                self.roles.set_median(MedianTime::new(self.now.as_nanos()));
+            }
             for output in self.roles.step(self.now) {
                 match output {
                     RoleOutput::Leader(LeaderOutput::Propose { term, buffer, ticket }) => {
