@@ -45,6 +45,7 @@ pub fn topic_entries() -> Vec<Bytes> {
     std::iter::once(start.encode(0).freeze())
         .chain(batches)
         .chain(with_settings())
+        .chain([with_failures()])
         .collect()
 }
 
@@ -75,6 +76,7 @@ fn with_settings() -> [Bytes; 2] {
         name: "replay".parse().expect("valid"),
         target: SeekTarget::Begin,
         may_drop: false,
+        with_withdrawn: false,
     };
     let keys = Keys {
         dedup: Key::copied(b"RE-17").ok(),
@@ -91,6 +93,39 @@ fn with_settings() -> [Bytes; 2] {
             .finish(TERM, Seq::new(first_seq), LogTime::new(4_000), Event::SETTINGS_LEVEL)
             .freeze()
     })
+}
+
+/// Message 2 gets a reason, and 4 is withdrawn.
+fn with_failures() -> Bytes {
+    let (channel, only) = (ChannelIncarnation::new(1), |seq| vec![SeqRange::single(Seq::new(seq))]);
+    let changes =
+        [("retry", "10s,1m"), ("rate", "25/s")].map(|(name, value)| Setting::parse(name, value).expect("valid"));
+    let mut builder = BatchBuilder::with_header_room(0);
+    for event in [
+        Event::Configure {
+            channel: None,
+            changes: changes.into(),
+            force: false,
+        },
+        Event::NoteFailure {
+            channel,
+            seq: Seq::new(2),
+            reason: "declined".into(),
+        },
+        Event::RetryNow {
+            channel,
+            ranges: only(2),
+        },
+        Event::Withdraw {
+            channel,
+            ranges: only(4),
+        },
+    ] {
+        builder.push_event(&event);
+    }
+    builder
+        .finish(TERM, Seq::new(5), LogTime::new(5_000), Event::FAILURES_LEVEL)
+        .freeze()
 }
 
 /// A plain one, a deferred one, and one that came through a publish session.

@@ -147,6 +147,7 @@ fn read<'a>(pieces: impl Iterator<Item = &'a [u8]>, choice: u8, limits: &Limits)
 fn says_the_same(state: ConnectionState, command: &Command, choice: u8, limits: &Limits) {
     let mut wire = BytesMut::new();
     match command {
+        Command::LongDelay { .. } => unreachable!("the context announces no long delays"),
         Command::Identify(json) => encode::identify(&mut wire, json),
         Command::Auth(secret) => encode::auth(&mut wire, secret),
         Command::Sub { topic, channel } => encode::sub(&mut wire, topic, channel),
