@@ -129,15 +129,21 @@ go_client() {
 }
 
 # java_client FOLDER: sets client_java, a folder with the classes built from it and the jars that its pom.xml pins.
+# If there is a FOLDER/jars.sha256, it must list exactly those jars.
 java_client() {
-    local from=$1
-    client_java="$clients_cache/java-$(content_hash "$from/pom.xml" "$from"/*.java)"
+    local from=$1 checksums=()
+    [ ! -f "$from/jars.sha256" ] || checksums=("$from/jars.sha256")
+    client_java="$clients_cache/java-$(content_hash "$from/pom.xml" "$from"/*.java "${checksums[@]}")"
     if [ ! -d "$client_java" ]; then
         echo "building $(basename "$from") into $client_java" >&2
         rm -rf "$client_java.new"
         mkdir -p "$client_java.new"
         # Maven only fetches, and fails when a checksum does not fit; to build with it as well would take more of its plugins.
         mvn -B -q -C -Dstyle.color=never -f "$from/pom.xml" dependency:copy-dependencies -DoutputDirectory="$client_java.new/jars" >&2
+        if [ ${#checksums[@]} != 0 ]; then
+            (cd "$client_java.new/jars" && sha256sum -- *.jar) | LC_ALL=C sort -k2 | diff "${checksums[0]}" - >&2 ||
+                clients_fail "the jars that Maven fetched differ from ${checksums[0]}"
+        fi
         javac -XDignore.symbol.file -cp "$client_java.new/jars/*" -d "$client_java.new/classes" "$from"/*.java >&2
         mv "$client_java.new" "$client_java"
     fi
