@@ -4,8 +4,12 @@ use nsquorum_api::Timestamp;
 use nsquorum_broker::Broker;
 use nsquorum_http::Access;
 use nsquorum_monitor::Monitor;
+use tokio::sync::Semaphore;
 
 use crate::searches::Searches;
+
+/// Large actions that are read at the same time. They are read before their caller's right is known.
+const LARGE_ACTIONS_MAX: usize = 8;
 
 /// Answers administrators.
 pub struct Admin {
@@ -14,6 +18,7 @@ pub struct Admin {
     /// Has the figures of the cluster.
     pub monitor: Monitor,
     pub(crate) searches: Searches,
+    pub(crate) large_actions: Semaphore,
 }
 
 impl Admin {
@@ -24,6 +29,7 @@ impl Admin {
             access,
             monitor,
             searches: Searches::default(),
+            large_actions: Semaphore::new(LARGE_ACTIONS_MAX),
         }
     }
 

@@ -1,8 +1,9 @@
 //! From a parsed change to its right, its effect and its audit record.
 
-use nsquorum_api::v1::{About, Scope};
+use nsquorum_api::v1::Scope;
 use nsquorum_api::{Change, ChangeOptions, Effect, Error, ErrorCode, TopicChange};
 use nsquorum_http::{Action, Described, Refusal, Request, Role, StatusCode, account_of};
+use nsquorum_protocol::ChannelName;
 
 use crate::admin::Admin;
 
@@ -10,7 +11,57 @@ pub(crate) fn status_of(code: ErrorCode) -> StatusCode {
     StatusCode::from_u16(code.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
 }
 
+/// What a caller needs the right to.
+struct Subject<'a> {
+    scope: Scope,
+    channel: Option<&'a ChannelName>,
+}
+
+impl Subject<'_> {
+    const TOPIC: Self = Self {
+        scope: Scope::Topic,
+        channel: None,
+    };
+
+    fn in_description(&self, mut described: Described) -> Described {
+        described.scope = self.scope;
+        described.about.channel = self.channel.map(ToString::to_string);
+        described
+    }
+}
+
 impl Admin {
+    /// Never empty. The audit trail files the change under the first; only a set-up has more.
+    fn subjects_of<'a>(&self, change: &'a Change, request: &Request) -> Vec<Subject<'a>> {
+        let of_channel = |channel| Subject {
+            scope: Scope::Channel,
+            channel,
+        };
+        let Change::Topic(topic, change) = change else {
+            let scope = if matches!(change, Change::CreateTopic(_) | Change::ForceDeleteTopic(_)) {
+                Scope::Topic
+            } else {
+                Scope::Cluster
+            };
+            return vec![Subject { scope, channel: None }];
+        };
+        let is_limited = account_of(request).is_some_and(|account| account.role < Role::Operator);
+        let creates_topic = is_limited && change.is_of_settings() && !self.broker.has_topic(topic);
+        let TopicChange::SetUp(set_up) = change else {
+            return vec![if creates_topic {
+                Subject::TOPIC
+            } else {
+                of_channel(change.channel())
+            }];
+        };
+        let mut subjects = Vec::new();
+        if creates_topic || !set_up.settings.is_empty() || set_up.channels.is_empty() {
+            subjects.push(Subject::TOPIC);
+        }
+        subjects.extend(set_up.channels.iter().map(|channel| of_channel(Some(&channel.name))));
+        subjects
+    }
+
     /// Carries a change out if the caller may. Of `described` only the words for the audit trail count.
     pub(crate) async fn change(
         &self,
@@ -19,30 +70,26 @@ impl Admin {
         change: &Change,
         options: ChangeOptions,
     ) -> Result<Result<Effect, Error>, Refusal> {
-        let (scope, channel) = match change {
-            Change::CreateTopic(_) | Change::ForceDeleteTopic(_) => (Scope::Topic, None),
-            // It would create the topic.
-            Change::Topic(topic, TopicChange::Configure { .. })
-                if account_of(request).is_some_and(|account| account.role < Role::Operator)
-                    && !self.broker.has_topic(topic) =>
-            {
-                (Scope::Topic, None)
-            }
-            Change::Topic(_, change) => (Scope::Channel, change.channel()),
-            _ => (Scope::Cluster, None),
-        };
-        described.scope = scope;
-        described.about = About {
-            topic: change.topic().map(ToString::to_string),
-            channel: channel.map(ToString::to_string),
-        };
+        let mut subjects = self.subjects_of(change, request);
+        let main = subjects.remove(0);
+        described.about.topic = change.topic().map(ToString::to_string);
+        for other in subjects {
+            let part = other.in_description(described.clone());
+            let _unrecorded = self
+                .access
+                .check_described(request, Action::Administer, part, false)
+                .await?;
+        }
+        let described = main.in_description(described);
         let permit = self
             .access
             .check_described(request, Action::Administer, described, !options.dry_run)
             .await?;
         let result = match (self.broker.change(change.clone(), options).await, change) {
             (Err(error), Change::Topic(topic, change))
-                if error.code == ErrorCode::UpgradeNotFinished && !self.broker.has_dry_runs() =>
+                if error.code == ErrorCode::UpgradeNotFinished
+                    && !self.broker.has_dry_runs()
+                    && !matches!(change, TopicChange::SetUp(_)) =>
             {
                 Box::pin(self.change_during_upgrade(topic, change.clone(), options)).await
             }

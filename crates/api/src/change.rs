@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use nsquorum_display::counted;
 use nsquorum_ids::NodeId;
 use nsquorum_protocol::{ChannelName, TopicName};
 use serde::{Deserialize, Serialize};
@@ -66,6 +67,8 @@ pub enum TopicChange {
         /// Changes a key rule, or shortens the dedup window, although keys are in use.
         force: bool,
     },
+    /// Changes the topic and several channels in one step, and creates what is missing.
+    SetUp(SetUp),
     /// Creates a channel unless it exists.
     CreateChannel(ChannelName),
     /// Stops a channel's deliveries.
@@ -99,6 +102,26 @@ pub enum TopicChange {
     Retry(ChannelName, Option<Id>),
     /// Lets the dedup key of a dead or withdrawn message be published again.
     ReleaseKey(Id),
+}
+
+/// Settings of a topic and of its channels that take effect together, or not at all.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SetUp {
+    /// Names and values for the topic. An empty value removes a setting.
+    pub settings: Vec<(String, String)>,
+    /// The channels that change, or only have to exist.
+    pub channels: Vec<ChannelSetUp>,
+    /// Changes a key rule, or shortens the dedup window, although keys are in use.
+    pub force: bool,
+}
+
+/// One channel of a [`SetUp`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChannelSetUp {
+    /// Its name.
+    pub name: ChannelName,
+    /// Names and values. An empty value removes a setting.
+    pub settings: Vec<(String, String)>,
 }
 
 /// The most ids of one [`Selection`].
@@ -151,7 +174,8 @@ pub struct Bound {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct Effect {
-    /// Unfinished messages that it acts on, once for each channel. Of a seek: those that the channel then has.
+    /// Unfinished messages that it acts on, once for each channel. Of a seek: those that the channel then has. Of a
+    /// set-up: the waiting messages that each new channel gets.
     #[serde(skip_serializing_if = "is_default")]
     pub count: Option<u64>,
     /// None of them has a lower id. Of a seek: where the channel begins.
@@ -172,7 +196,10 @@ pub struct Effect {
     /// At most so many dedup keys are forgotten.
     #[serde(skip_serializing_if = "is_default")]
     pub keys: u64,
-    /// The channels whose dead letter the release of a key discards.
+    /// Earlier messages that the new channels of a set-up do not get.
+    #[serde(skip_serializing_if = "is_default")]
+    pub missed: u64,
+    /// The channels that a set-up creates, or whose dead letter the release of a key discards.
     #[serde(skip_serializing_if = "is_default")]
     pub channels: Vec<String>,
     /// A change of settings creates its topic.
@@ -184,7 +211,7 @@ pub struct Effect {
     /// Topics that are left with fewer replicas, because too few nodes stay.
     #[serde(skip_serializing_if = "is_default")]
     pub thinned_topics: u64,
-    /// The settings that it sets, or the nodes that it names.
+    /// The settings that it sets, or the nodes that it names. A set-up names those of a channel `CHANNEL/SETTING`.
     #[serde(skip_serializing_if = "is_default")]
     #[schema(value_type = std::collections::BTreeMap<String, Option<String>>)]
     pub values: SettingValues,
@@ -213,6 +240,28 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
+impl Effect {
+    /// Of a set-up: which stored messages its new channels get. `None` if it creates none, or nothing is stored.
+    pub fn start_of_new_channels(&self) -> Option<String> {
+        let waiting = self.count.unwrap_or_default();
+        if self.channels.is_empty() || waiting + self.missed == 0 {
+            return None;
+        }
+        let gets = format!(
+            "Each new channel gets the {} that the topic holds",
+            counted(waiting, "message")
+        );
+        let earlier = counted(self.missed, "earlier message");
+        Some(if self.missed == 0 {
+            format!("{gets}.")
+        } else if waiting == 0 {
+            format!("New channels begin at the end, behind {earlier}.")
+        } else {
+            format!("{gets}, and begins behind {earlier}.")
+        })
+    }
+}
+
 impl Change {
     /// The topic that it is about.
     pub const fn topic(&self) -> Option<&TopicName> {
@@ -236,6 +285,7 @@ impl TopicChange {
             | Self::EmptyTopic
             | Self::DeleteTopic
             | Self::Release
+            | Self::SetUp(_)
             | Self::ReleaseKey(_) => None,
             Self::Configure { channel, .. } => channel.as_ref(),
             Self::CreateChannel(channel)
@@ -250,6 +300,11 @@ impl TopicChange {
             | Self::Redrive(channel, _)
             | Self::Discard(channel, _) => Some(channel),
         }
+    }
+
+    /// Whether it changes settings, and so creates its topic if that is missing.
+    pub const fn is_of_settings(&self) -> bool {
+        matches!(self, Self::Configure { .. } | Self::SetUp(_))
     }
 
     /// Whether it can lose or move messages. The other changes ignore a [`Bound`].

@@ -143,6 +143,8 @@ pub enum ErrorCode {
     StillDeliverable,
     /// The node has as many searches as it takes.
     TooManySearches,
+    /// The node has `--forward-to`, so it has no consumers, channels or settings, and takes no forwarded messages.
+    ForwardingNode,
     /// Any other code: of a later release, or one of nsqd.
     #[serde(other)]
     Other,
@@ -181,6 +183,7 @@ impl ErrorCode {
             | Self::TopicPaused
             | Self::InFlight
             | Self::StillDeliverable
+            | Self::ForwardingNode
             | Self::TopicHasSettings => 409,
             Self::KeyReused => 422,
             Self::BodyTooBig => 413,

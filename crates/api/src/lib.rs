@@ -8,6 +8,7 @@ mod change;
 pub mod cluster;
 mod error;
 pub mod export;
+pub mod forward;
 mod position;
 mod problem;
 mod query;
@@ -20,7 +21,9 @@ pub use account::{Account, Grant, MissingRight, Right, is_like};
 pub use answer::{
     ChannelSettings, Count, Death, FailureReason, Message, MessageState, SettingValues, Sought, TopicSettings,
 };
-pub use change::{Bound, Change, ChangeOptions, Effect, IDS_MAX, REPLICAS_MAX, Selection, TopicChange};
+pub use change::{
+    Bound, Change, ChangeOptions, ChannelSetUp, Effect, IDS_MAX, REPLICAS_MAX, Selection, SetUp, TopicChange,
+};
 pub use error::{Error, ErrorCode};
 pub use position::{Id, InvalidPosition, Position, Timestamp};
 pub use problem::{Problem, ProblemCode, Severity, State, Subject};

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::position::Timestamp;
+use crate::position::{Id, Timestamp};
 use crate::word::as_word;
 
 /// Whether publishes and deliveries work, and what the next failure would do.
@@ -90,6 +90,10 @@ pub enum ProblemCode {
     DoubtfulKeys,
     /// A deferred publish was a duplicate of a message in flight within the last day.
     RetryDropped,
+    /// Within the last day a message was stored only because `dedup_conflict` or `missing_key` is `store`.
+    KeyFaults,
+    /// Messages wait at a forwarding node, and the cluster does not take them.
+    NotForwarding,
     /// A kind of a later release.
     #[serde(other)]
     Other,
@@ -105,6 +109,9 @@ pub struct Subject {
     pub topic: Option<String>,
     /// A channel of that topic.
     pub channel: Option<String>,
+    /// A message of that topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<Id>,
 }
 
 /// Something that needs attention.
@@ -128,12 +135,22 @@ impl Problem {
     /// What these problems mean for messages, for the first line of a page.
     pub fn of_messages(problems: &[Self]) -> Option<&'static str> {
         use ProblemCode::{
-            DeadLetters, Failing, KeysFull, Late, NoChannel, NoConsumer, ProducerRefused, RefusesPublishes, Stuck,
+            DeadLetters, Failing, KeysFull, Late, NoChannel, NoConsumer, NotForwarding, ProducerRefused,
+            RefusesPublishes, Stuck,
         };
         let has = |codes: &[ProblemCode]| problems.iter().any(|problem| codes.contains(&problem.code));
         match (
             has(&[ProducerRefused, RefusesPublishes]),
-            has(&[Failing, Stuck, Late, NoConsumer, NoChannel, KeysFull, DeadLetters]),
+            has(&[
+                Failing,
+                Stuck,
+                Late,
+                NoConsumer,
+                NoChannel,
+                KeysFull,
+                DeadLetters,
+                NotForwarding,
+            ]),
         ) {
             (true, true) => Some("publishes are refused, and messages do not get finished"),
             (true, false) => Some("publishes are refused"),

@@ -58,6 +58,28 @@ pub struct Incident {
     pub at: Timestamp,
 }
 
+/// Messages that were stored only because `dedup_conflict` or `missing_key` is `store`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyFaultFigures {
+    /// How many, since the topic began to store such messages.
+    pub count: u64,
+    /// The latest few, newest first.
+    pub recent: Vec<Id>,
+    /// Why the newest one would have been refused.
+    pub last_cause: String,
+    /// When it was stored.
+    pub last_at: Timestamp,
+}
+
+/// Why a forwarding node's messages do not reach the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForwardingFailure {
+    /// The first of the requests that have failed in a row.
+    pub since: Timestamp,
+    /// What became of the last one. Untrusted: it may quote an answer.
+    pub cause: String,
+}
+
 /// A channel that is no view of dead letters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -155,6 +177,12 @@ pub struct TopicFigures {
     pub doubtful_key: Option<Incident>,
     /// The last deferred duplicate of a message in flight, in this term.
     pub dropped_retry: Option<Incident>,
+    /// `None` if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_faults: Option<KeyFaultFigures>,
+    /// At a forwarding node whose last request has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub forwarding_failure: Option<ForwardingFailure>,
     /// By name.
     pub channels: Vec<ChannelFigures>,
 }

@@ -21,6 +21,7 @@ mod cluster_tests;
 #[cfg(test)]
 mod dice;
 mod figures;
+mod forwarding;
 #[cfg(test)]
 mod histories;
 mod hosted_topics;
@@ -52,7 +53,10 @@ mod topic_task;
 mod wire;
 
 pub use admission::{Admission, Admitted, Arriving, publish_bytes};
-pub use figures::{ChannelFigures, FigureBoard, Holder, Incident, Oldest, Posts, TopicFigures};
+pub use figures::{
+    ChannelFigures, FigureBoard, ForwardingFailure, Holder, Incident, KeyFaultFigures, Oldest, Posts, TopicFigures,
+};
+pub use forwarding::{Backlog, FORWARD_CHANNEL, ForwardRefusal};
 pub use hosted_topics::HostedTopics;
 pub use known_channels::ChannelSource;
 pub use late_finishes::LateChannel;
@@ -70,14 +74,14 @@ pub use nsquorum_consensus::{
 #[cfg(any(test, fuzzing))]
 pub use wire::hostile;
 
-pub use broker::{Broker, BrokerConfig, CreateError, Health, OtherNode, Poll, Polled};
+pub use broker::{Broker, BrokerConfig, CreateError, Health, OtherNode, Outbox, Poll, Polled, Unforwarded};
 pub use client_description::ClientDescription;
 pub use nearness::{DeliveriesByNearness, Nearness, Topology};
 pub use nsquorum_ids::NodeId;
 pub use outages::Outages;
 pub use publish::{MANY_MESSAGES, PublishError, PublishTicket, Receipt};
 pub use publisher::Publisher;
-pub use refused::{Refusals, RefusedPublishes};
+pub use refused::{FORWARDER_AGENT, Refusals, RefusedPublishes};
 pub use sifting::{SearchPlace, Sifted};
 pub use stats::{ChannelStats, KeyCounts, SubscriptionStats, TopicStats};
 pub use subscription::{

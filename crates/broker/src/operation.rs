@@ -6,7 +6,7 @@ use nsquorum_api::{
 };
 use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::{ChannelName, TopicName};
-use nsquorum_topic::{Event, Setting};
+use nsquorum_topic::{ChannelSetUp, Event, SetUp, Setting};
 
 use crate::leases::{LeaseOutcome, LeaseStep, Settlement};
 use crate::sifting::{SearchPlace, Sifted};
@@ -110,6 +110,7 @@ pub(crate) fn level_of(change: &TopicChange) -> FeatureLevel {
                 .map(|setting| setting.feature_level())
                 .fold(Event::SETTINGS_LEVEL, Ord::max)
         }
+        TopicChange::SetUp(_) => Event::MOVING_IN_LEVEL,
         TopicChange::ReleaseKey(_) => Event::KEYS_LEVEL,
         TopicChange::Retry(..)
         | TopicChange::Seek {
@@ -129,8 +130,53 @@ pub(crate) fn values(settings: &[Setting]) -> SettingValues {
         .collect()
 }
 
+/// The values that a set-up sets. Those of a channel are named `CHANNEL/SETTING`, unless the change is about that
+/// channel alone.
+pub(crate) fn values_of_set_up(set_up: &SetUp, change: &TopicChange) -> SettingValues {
+    let mut all = values(&set_up.changes);
+    for channel in &set_up.channels {
+        for (name, value) in values(&channel.changes) {
+            match change.channel() {
+                Some(_) => all.insert(name, value),
+                None => all.insert(format!("{}/{name}", channel.name), value),
+            };
+        }
+    }
+    all
+}
+
+/// A change of settings as one step; `None` for other changes.
+pub(crate) fn parse_set_up(topic: &TopicName, change: &TopicChange) -> Result<Option<SetUp>, Error> {
+    let of_channel = |name: &ChannelName, settings: &[(String, String)]| {
+        let changes = parse_settings(topic, Some(name), settings)?;
+        let name = name.clone();
+        Ok::<_, Error>(ChannelSetUp { name, changes })
+    };
+    let mut set_up = SetUp::default();
+    match change {
+        TopicChange::Configure {
+            channel: Some(name),
+            settings,
+            ..
+        } => set_up.channels.push(of_channel(name, settings)?),
+        TopicChange::Configure { settings, force, .. } => {
+            set_up.changes = parse_settings(topic, None, settings)?;
+            set_up.force = *force;
+        }
+        TopicChange::SetUp(asked) => {
+            set_up.changes = parse_settings(topic, None, &asked.settings)?;
+            set_up.force = asked.force;
+            for channel in &asked.channels {
+                set_up.channels.push(of_channel(&channel.name, &channel.settings)?);
+            }
+        }
+        _ => return Ok(None),
+    }
+    Ok(Some(set_up))
+}
+
 /// The changes that these names and values mean for a topic, or for one of its channels.
-pub(crate) fn parse_settings(
+fn parse_settings(
     topic: &TopicName,
     channel: Option<&ChannelName>,
     settings: &[(String, String)],

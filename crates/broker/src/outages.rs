@@ -67,6 +67,7 @@ impl Outages {
             | PublishError::KeyReusedWithin
             | PublishError::DeferTooLong
             | PublishError::BehindRefusal
+            | PublishError::RunBusy
             | PublishError::TopicHasSettings
             | PublishError::TopicPaused => return Duration::ZERO,
             // Not remembered: there are as many such names as somebody can think of.
@@ -74,6 +75,7 @@ impl Outages {
             | PublishError::TooManyTopics
             | PublishError::TooManyNewTopics
             | PublishError::UpgradeNotFinished
+            | PublishError::ForwardingNeedsUpgrade
             | PublishError::AuditTopic
             | PublishError::NoRightToCreate
             | PublishError::NoMemoryForTopic => {

@@ -8,6 +8,8 @@ use nsquorum_api::Id;
 use nsquorum_topic::KeyError;
 use tokio::sync::oneshot;
 
+use crate::forwarding::ForwardRefusal;
+
 /// Whatever is done with so many messages at once takes milliseconds ([`nsquorum_environment::run_long`]).
 pub const MANY_MESSAGES: usize = 32_768;
 
@@ -84,10 +86,16 @@ pub enum PublishError {
     /// An earlier publish of its connection has failed.
     #[error("an earlier publish of the connection has failed")]
     BehindRefusal,
+    /// Messages are forwarded, and some node does not know how to store them once; nothing was stored.
+    #[error("forwarded messages need an upgrade of all nodes")]
+    ForwardingNeedsUpgrade,
+    /// An earlier request of the same forwarding node is still under way; this one has stored nothing.
+    #[error("an earlier request of this forwarding node is still under way")]
+    RunBusy,
 }
 
 /// What is known of a publish that is safe.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Receipt {
     /// Not all of its messages have a dedup key.
     #[default]
@@ -99,6 +107,8 @@ pub enum Receipt {
         /// How many of them were stored before.
         duplicates: u32,
     },
+    /// The topic has all messages of a forwarded request but these.
+    Forwarded(Vec<ForwardRefusal>),
 }
 
 pub(crate) type PublishResult = Result<Receipt, PublishError>;
@@ -113,7 +123,7 @@ impl PublishError {
     pub fn is_refusal(self) -> bool {
         !matches!(
             self,
-            Self::TimedOut | Self::EndedHere | Self::TopicDeleted | Self::BehindRefusal
+            Self::TimedOut | Self::EndedHere | Self::TopicDeleted | Self::BehindRefusal | Self::RunBusy
         )
     }
 

@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::client_description::ClientDescription;
 
+/// The user agent under which a request to `/forward` is noted.
+pub const FORWARDER_AGENT: &str = "nsquorum --forward-to";
+
 /// Long enough for an alert to fire after a single refusal.
 const SHOWN_FOR: Duration = Duration::from_secs(300);
 /// Further topics share one entry with invalid names.
@@ -30,6 +33,9 @@ pub struct RefusedPublishes {
     pub cause: String,
     /// The `client_id` and the address of its producer. Untrusted.
     pub producer: String,
+    /// Whether that is a forwarding node, which keeps the messages.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_forwarded: bool,
 }
 
 /// See the module documentation.
@@ -55,6 +61,7 @@ impl Refusals {
             age_seconds: 0,
             cause: format!("{:.200}", cause.to_string()),
             producer,
+            is_forwarded: client.user_agent == FORWARDER_AGENT,
         };
         if refused.count == 1 {
             tracing::warn!(refused.topic, refused.producer, refused.cause, "a publish was refused");

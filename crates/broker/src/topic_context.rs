@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_consensus::{Hold, LeaderLocation};
+use nsquorum_consensus::{FirstSetUp, Hold, LeaderLocation};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{FeatureLevel, GroupId, Term};
 use nsquorum_protocol::TopicName;
@@ -157,6 +157,8 @@ pub(crate) struct TopicContext {
     pub(crate) blocked_budget: SharedBudget,
     /// Which ids the messages have, as read when this node last began to lead.
     pub(crate) ids: MessageIds,
+    /// The set-up that the metadata keep for the topic, for a leadership that is about to begin.
+    pub(crate) first_set_up: Option<Box<FirstSetUp>>,
 }
 
 impl TopicContext {
@@ -190,6 +192,7 @@ impl TopicContext {
             in_flight_budget: SharedBudget::of_messages_in_flight(u64::MAX),
             blocked_budget: SharedBudget::of_blocked_bytes(),
             ids: MessageIds::default(),
+            first_set_up: None,
         }
     }
 

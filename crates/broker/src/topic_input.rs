@@ -12,6 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::admission::Admitted;
 use crate::figures::TopicFigures;
+use crate::forwarding::{Forwarded, Forwarding, OutboxRequest};
 use crate::known_nodes::PeerLink;
 use crate::leases::{DeliveryToken, LeaseEvent, OrphanedLeases};
 use crate::operation::{Operation, OperationResult};
@@ -31,6 +32,8 @@ pub(crate) struct Publish {
     /// The one channel that they are for: all others are done with them when they are stored. `None` for all.
     pub(crate) only: Option<ChannelName>,
     pub(crate) given: GivenKeys,
+    /// `None` for a producer's publish to an ordinary node.
+    pub(crate) forwarding: Option<Forwarding>,
     pub(crate) answer: PublishAnswer,
     /// `None` over HTTP, where each request stands alone.
     pub(crate) turn: Option<Turn>,
@@ -47,19 +50,27 @@ impl Publish {
         self.messages.len() >= MANY_MESSAGES
     }
 
+    /// Where its messages come from, if a forwarding node has sent them.
+    pub(crate) fn forwarded(&self) -> Option<&Arc<Forwarded>> {
+        match &self.forwarding {
+            Some(Forwarding::Inbound(forwarded)) => Some(forwarded),
+            Some(Forwarding::Outbound) | None => None,
+        }
+    }
+
     /// Whether its connection has had a publish refused before it.
     pub(crate) fn is_behind_refusal(&self) -> bool {
         self.turn.as_ref().is_some_and(Turn::is_behind_refusal)
     }
 
     /// To be called as soon as its result is known.
-    pub(crate) fn note(&self, result: PublishResult) {
+    pub(crate) fn note(&self, result: &PublishResult) {
         self.turn.iter().filter(|_| result.is_err()).for_each(Turn::refuse);
     }
 
     /// Answers a client of this node. Other nodes are told by their leader alone.
     pub(crate) fn answer_client(self, result: PublishResult) {
-        self.note(result);
+        self.note(&result);
         if let PublishAnswer::Client(answer) = self.answer {
             // The client may be gone; ignore the error.
             _ = answer.send(result);
@@ -227,6 +238,7 @@ pub(crate) enum ClientRequest {
         channel: Option<ChannelName>,
         answer: oneshot::Sender<TopicStats>,
     },
+    Outbox(OutboxRequest),
 }
 
 impl ClientRequest {
@@ -240,6 +252,8 @@ impl ClientRequest {
             Self::Channels { answer } => answer.is_closed(),
             Self::Stats { answer, .. } => answer.is_closed(),
             Self::Ready { .. } | Self::Written { .. } | Self::LeaseEvents { .. } | Self::Disconnected { .. } => true,
+            // The forwarder asks again.
+            Self::Outbox(_) => true,
         }
     }
 
@@ -267,6 +281,7 @@ impl ClientRequest {
             Self::IsInFlight { .. }
             | Self::Channels { .. }
             | Self::Stats { .. }
+            | Self::Outbox(_)
             | Self::Ready { .. }
             | Self::Written { .. }
             | Self::LeaseEvents { .. }

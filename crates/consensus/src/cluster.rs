@@ -17,7 +17,7 @@ use crate::cut::Cuts;
 use crate::error::ConsensusError;
 use crate::identity::NodeIdentity;
 use crate::locations::LeaderLocation;
-use crate::metadata::{MetadataState, TopicRecord};
+use crate::metadata::{FirstSetUp, MetadataState, TopicRecord};
 use crate::status::ClusterStatus;
 
 /// A change of what a node is to the cluster.
@@ -55,6 +55,13 @@ pub trait Cluster: Send + Sync {
         name: TopicName,
         request: Option<u64>,
     ) -> BoxFuture<'static, Result<(), ConsensusError>>;
+
+    /// Creates a topic that stores no message before this set-up. Nothing happens if the topic exists.
+    fn create_with_set_up(&self, name: TopicName, set_up: FirstSetUp)
+    -> BoxFuture<'static, Result<(), ConsensusError>>;
+
+    /// Drops the metadata's copy of the set-up, which the topic's group has applied.
+    fn forget_set_up(&self, name: TopicName, group: GroupId) -> BoxFuture<'static, Result<(), ConsensusError>>;
 
     /// Deletes a topic whose group has applied its deletion; `last_seq` is the last number that it used.
     fn delete_topic(

@@ -9,7 +9,7 @@ use nsquorum_protocol::TopicName;
 
 use crate::command_submission::Commands;
 use crate::error::ConsensusError;
-use crate::metadata::MetadataCommand;
+use crate::metadata::{FirstSetUp, MetadataCommand};
 use crate::status::StatusSources;
 
 /// Nodes that have just been linked answer their first heartbeat within a few looks.
@@ -20,11 +20,12 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 pub(crate) async fn create_topic(
     name: TopicName,
     request: Option<u64>,
+    set_up: Option<FirstSetUp>,
     sources: StatusSources,
     commands: Commands,
 ) -> Result<(), ConsensusError> {
     for _ in 0..LOOKS_MAX {
-        if let Some(command) = command_for(&name, &sources) {
+        if let Some(command) = command_for(&name, set_up.as_ref(), &sources) {
             return commands.submit(command.once(request)).await;
         }
         tokio::time::sleep(LOOK_EVERY).await;
@@ -33,7 +34,7 @@ pub(crate) async fn create_topic(
 }
 
 /// `None` if the topic would have no majority.
-fn command_for(name: &TopicName, sources: &StatusSources) -> Option<MetadataCommand> {
+fn command_for(name: &TopicName, set_up: Option<&FirstSetUp>, sources: &StatusSources) -> Option<MetadataCommand> {
     let metadata = Arc::clone(&sources.metadata.borrow());
     let answers = |node: NodeId| sources.quorum.answers(node);
     let mut avoid = BTreeSet::new();
@@ -50,9 +51,17 @@ fn command_for(name: &TopicName, sources: &StatusSources) -> Option<MetadataComm
     };
     // Choosing the nodes walks over all topics, so it is left to the cases in which it can matter.
     let may_create = metadata.members().all(answers) || metadata.topic(name).is_some() || has_majority();
-    may_create.then(|| MetadataCommand::CreateTopic {
-        name: name.as_str().to_owned(),
-        at,
-        avoid,
+    if !may_create {
+        return None;
+    }
+    let name = name.as_str().to_owned();
+    Some(match set_up.cloned() {
+        Some(set_up) => MetadataCommand::CreateWithSetUp {
+            name,
+            at,
+            avoid,
+            set_up,
+        },
+        None => MetadataCommand::CreateTopic { name, at, avoid },
     })
 }

@@ -31,7 +31,9 @@ use crate::leaderless::watch_leaderless;
 use crate::liveness::{HeardLeaders, QuorumClock};
 use crate::locations::{LeaderLocation, LeaderLocations};
 use crate::membership::{Membership, MembershipChange, MembershipError};
-use crate::metadata::{MetadataCommand, MetadataMachine, MetadataState, NodeDescription, PendingCommand, TopicRecord};
+use crate::metadata::{
+    FirstSetUp, MetadataCommand, MetadataMachine, MetadataState, NodeDescription, PendingCommand, TopicRecord,
+};
 use crate::mover::Mover;
 use crate::peers::{CommandOutcome, NodeCalls, NodeFrame, NodeReceiver, RaftReceiver, Reporters};
 use crate::raft::{Calls, CheckpointBudget, CopyBudget, CopyRate, Peers};
@@ -482,7 +484,35 @@ impl Cluster for ClusterNode {
         name: TopicName,
         request: Option<u64>,
     ) -> BoxFuture<'static, Result<(), ConsensusError>> {
-        Box::pin(create_topic(name, request, self.status.clone(), self.commands.clone()))
+        Box::pin(create_topic(
+            name,
+            request,
+            None,
+            self.status.clone(),
+            self.commands.clone(),
+        ))
+    }
+
+    fn create_with_set_up(
+        &self,
+        name: TopicName,
+        set_up: FirstSetUp,
+    ) -> BoxFuture<'static, Result<(), ConsensusError>> {
+        let request = Some(set_up.mark().id);
+        Box::pin(create_topic(
+            name,
+            request,
+            Some(set_up),
+            self.status.clone(),
+            self.commands.clone(),
+        ))
+    }
+
+    fn forget_set_up(&self, name: TopicName, group: GroupId) -> BoxFuture<'static, Result<(), ConsensusError>> {
+        self.command(MetadataCommand::ForgetSetUp {
+            name: name.as_str().to_owned(),
+            group: group.get(),
+        })
     }
 
     fn delete_topic(

@@ -13,6 +13,7 @@
 //! | 8 | polls, receipts, failure reasons and "retry now"; said only from feature level 10 on |
 //! | 9 | searches and releases of keys; said only from feature level 11 on |
 //! | 10 | the steps of a backup's cut, and pages of an export; said only from feature level 12 on |
+//! | 11 | set-ups of topics, and forwarded requests; said only from feature level 13 on |
 //!
 //! | feature level | what changed |
 //! |---|---|
@@ -28,6 +29,7 @@
 //! | 10 | settings of retries and limits; the events `Withdraw`, `RetryNow` and `NoteFailure`; state version 6 |
 //! | 11 | the rules `xpath:`, `or:` and `einvoice`, XML in other encodings; `ReleaseKey`, state version 7 |
 //! | 12 | compressed entries, which raise a directory to format 3; the setting `compression` |
+//! | 13 | the events `SetUp`, `KeyFault`, `BeginRun` and `Forwarded`; set-ups in the metadata; state version 8 |
 
 use std::ops::RangeInclusive;
 
@@ -38,7 +40,7 @@ use crate::FeatureLevel;
 ///
 /// A new field needs no new version: a node that does not know it skips it. A new kind of message does, and so does
 /// another meaning of an old one. They are only said over links whose version has them.
-pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 2..=10;
+pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 2..=11;
 
 /// The highest feature level that this release can apply: what a node announces. Leaders write at the cluster's level,
 /// which all nodes know.
@@ -46,4 +48,4 @@ pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 2..=10;
 /// A new kind of entry, event or metadata command needs a new level, and so do a new field of a metadata command and
 /// another meaning of anything old. So does another encoding of a topic's state: releases with the same level compare
 /// digests of it.
-pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::new(12);
+pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::new(13);

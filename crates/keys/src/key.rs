@@ -3,9 +3,13 @@
 use std::fmt;
 
 use bytes::Bytes;
+use sha2::{Digest as _, Sha256};
 
 /// The longest key.
 pub const KEY_BYTES_MAX: usize = 255;
+
+/// What a second key has of the first one. A line feed and 64 hexadecimal digits fill the rest.
+const SECOND_KEY_PREFIX_BYTES: usize = KEY_BYTES_MAX - 65;
 
 /// How deep the arrays, objects or elements of a body may be nested if a rule reads it.
 pub const NESTING_MAX: usize = 128;
@@ -37,6 +41,21 @@ impl Key {
     /// The same key in memory of its own: one that was read from the log keeps its whole entry alive.
     pub fn detached(&self) -> Self {
         Self(Bytes::copy_from_slice(&self.0))
+    }
+
+    /// The dedup key for a message that reuses this one with another body. It begins like this key, so a search for
+    /// this key finds both messages.
+    #[must_use]
+    pub fn second(&self, given_order: Option<&Self>, body: &[u8]) -> Self {
+        let mut hasher = Sha256::new();
+        for key in [&self.0[..], given_order.map_or(&[], |order| &order.0[..])] {
+            hasher.update([key.len() as u8]);
+            hasher.update(key);
+        }
+        hasher.update(body);
+        let mut bytes = self.0[..self.0.len().min(SECOND_KEY_PREFIX_BYTES)].to_vec();
+        bytes.extend(format!("\n{:x}", hasher.finalize()).bytes());
+        Self(bytes.into())
     }
 }
 

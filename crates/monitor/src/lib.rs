@@ -20,5 +20,5 @@ pub use checks::{advice, finding};
 pub use lists::{fits, limit_of};
 pub use monitor::{ClientSource, Monitor};
 pub use settings::Settings;
-pub use snapshot::Snapshot;
+pub use snapshot::{Snapshot, why_forwarding_node_must_stay};
 pub use wire::{ClientRow, Vitals};

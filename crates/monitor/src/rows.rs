@@ -2,7 +2,7 @@
 
 use nsquorum_api::v1::{Channel, ChannelState, NodeName, Topic, TopicState};
 use nsquorum_api::{Id, Timestamp, is_like};
-use nsquorum_broker::{ChannelFigures, GroupStatus, Oldest};
+use nsquorum_broker::{ChannelFigures, ForwardingFailure, GroupStatus, Oldest};
 use nsquorum_protocol::ChannelName;
 
 use crate::settings::Settings;
@@ -11,6 +11,9 @@ use crate::wire::Observed;
 
 /// A channel whose oldest message is younger keeps up.
 const BEHIND_SECONDS: f64 = 5.0;
+
+/// The cluster has a new leader within this time.
+const FORWARDING_GRACE_SECONDS: f64 = 10.0;
 
 /// Fewer failed messages than this, or failed deliveries in a row, are no problem by themselves.
 const MANY_FAILURES: u64 = 10;
@@ -96,6 +99,13 @@ impl Known<'_> {
         })
     }
 
+    /// At a forwarding node: why the cluster does not take the channel's messages, if that has lasted.
+    pub(crate) fn not_forwarding(&self, figures: &ChannelFigures) -> Option<&ForwardingFailure> {
+        let failure = self.entry?.row.figures.forwarding_failure.as_ref()?;
+        let has_lasted = self.now.age_of(failure.since) > FORWARDING_GRACE_SECONDS;
+        (has_lasted && figures.waiting + figures.deferred > 0).then_some(failure)
+    }
+
     /// A busy topic's oldest message of two seconds ago is finished by now, so ages are those of the report.
     fn age(&self, oldest: Oldest) -> Option<f64> {
         age(
@@ -176,11 +186,16 @@ impl Known<'_> {
         // A slow rate leaves consumers idle.
         let is_idle = !(figures.is_limited && figures.in_flight == 0)
             && idle_since(figures, observed).is_some_and(|since| self.is_too_long_ago(since, figures.patience_seconds));
+        // At a forwarding node, the forwarder stands in for the consumers.
+        let has_reader = figures.consumers > 0 || self.settings.forwards();
         row.state = if figures.paused || self.entry.is_some_and(|entry| entry.row.figures.paused) {
             ChannelState::Paused
-        } else if figures.consumers > 0 && is_idle || self.failing(figures, observed).is_some() {
+        } else if has_reader && is_idle
+            || self.failing(figures, observed).is_some()
+            || self.not_forwarding(figures).is_some()
+        {
             ChannelState::Stuck
-        } else if figures.consumers == 0 && figures.waiting > figures.parked {
+        } else if !has_reader && figures.waiting > figures.parked {
             ChannelState::NoConsumer
         } else if self.is_late(figures) {
             ChannelState::Late

@@ -15,6 +15,15 @@ pub struct Settings {
     pub message_timeout: Duration,
     /// It needs no channel.
     pub audit_topic: Option<String>,
+    /// `--forward-to`; empty unless this is a forwarding node.
+    pub forward_to: Vec<String>,
+}
+
+impl Settings {
+    /// Whether this is a forwarding node.
+    pub const fn forwards(&self) -> bool {
+        !self.forward_to.is_empty()
+    }
 }
 
 impl Default for Settings {
@@ -25,6 +34,7 @@ impl Default for Settings {
             never_late: Vec::new(),
             message_timeout: Duration::from_secs(60),
             audit_topic: None,
+            forward_to: Vec::new(),
         }
     }
 }

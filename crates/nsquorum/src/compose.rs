@@ -44,7 +44,7 @@ pub(crate) struct NodeSettings {
     damage_notes: DamageNotes,
     new_topics_per_client: u32,
     replicas_max: usize,
-    known_channels: Arc<dyn ChannelSource>,
+    known_channels: Option<Arc<dyn ChannelSource>>,
     monitor: nsquorum_monitor::Settings,
 }
 
@@ -54,7 +54,7 @@ impl NodeSettings {
     pub(crate) fn of(
         args: &ServeArgs,
         open_files_max: usize,
-        known_channels: Arc<dyn ChannelSource>,
+        known_channels: Option<Arc<dyn ChannelSource>>,
         keys: EncryptionKeys,
     ) -> Self {
         Self {
@@ -77,7 +77,7 @@ impl NodeSettings {
             new_topics_per_client: args.max_new_topics_per_client,
             replicas_max: memory_limit::replicas_max(args.memory_budget),
             known_channels,
-            monitor: args.console.settings(args.msg_timeout),
+            monitor: args.console.settings(args.msg_timeout, &args.forward_to),
         }
     }
 
@@ -91,7 +91,7 @@ impl NodeSettings {
             space: Arc::new(move || space.space()),
             latency: self.latency.clone(),
             ephemeral_depth_max: self.ephemeral_depth_max,
-            known_channels: Some(Arc::clone(&self.known_channels)),
+            known_channels: self.known_channels.clone(),
             new_topics_per_client: self.new_topics_per_client,
             replicas_max: self.replicas_max,
             set_aside_max: self.memory_budget / BUDGET_BYTES_PER_SET_ASIDE,

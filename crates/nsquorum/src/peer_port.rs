@@ -20,6 +20,8 @@ pub(crate) fn open(args: &ServeArgs) -> anyhow::Result<Option<TcpListener>> {
     let has_secret = args.cluster_secret_file.is_some();
 
     match args.peer_address.as_deref() {
+        // Other nodes would get copies of its messages, and forward none.
+        _ if args.forwards() => Ok(None),
         Some("") => Ok(None),
         Some(address) => listen(address).map(Some),
         None if args.has_company() => listen(&format!("{EVERYWHERE}:{PORT}")).map(Some),

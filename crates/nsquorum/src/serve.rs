@@ -36,6 +36,7 @@ use crate::compose::{Node, NodeSettings, was_removed};
 use crate::config::Configuration;
 use crate::descriptors::DescriptorShares;
 use crate::exit::Exit;
+use crate::forwarding::{Destination, Forwarding};
 use crate::metric_help;
 use crate::peer_port;
 use crate::privacy::{read_encryption_keys, warn_of_open_key, write_for_owner_only};
@@ -89,6 +90,7 @@ fn fitting_keys(args: &ServeArgs) -> anyhow::Result<EncryptionKeys> {
 /// `serve --check`: finds an unreadable certificate or a removed node, which a supervisor would restart for ever.
 pub(crate) fn check(args: &ServeArgs) -> anyhow::Result<()> {
     config(args, &Environment::system())?;
+    Destination::of(args, &Environment::system())?;
     fitting_keys(args)?;
     if let Some(path) = &args.access.admin_tokens_file {
         operators::load(args, path)?;
@@ -160,6 +162,7 @@ async fn serve(
     let config = Arc::new(config(args, &environment)?);
     certificates::follow(config.tls.clone(), &environment)?;
     operators::recognise(args, &config, &environment)?;
+    let destination = Destination::of(args, &environment)?;
     let listeners = Listeners::open(args, shares, config.tls.is_some())?;
     // Behind the listeners: sockets in the file system are for whom the operator's umask lets in.
     write_for_owner_only();
@@ -182,12 +185,15 @@ async fn serve(
     let peers = PeerSetup::new(args, shares, peer, environment.clone(), explain)?;
     let description = description(args, &config, &addresses);
     let (lookupd_addresses, announced_at) = watch::channel(args.lookup.lookupd_tcp_address.clone());
-    let announcer = Announcer::new(announced_at);
-    let known_channels = announcer.channel_source(question_timeouts(args));
-    // At once, as nsqd does. The topics follow when they are recovered.
     let (recovered, held) = oneshot::channel();
-    let held = async { held.await.ok().flatten() };
-    servers.spawn(announcer.run(held, description.clone().into(), stopped.clone()));
+    let mut known_channels = None;
+    if !args.forwards() {
+        let announcer = Announcer::new(announced_at);
+        known_channels = Some(announcer.channel_source(question_timeouts(args)));
+        // At once, as nsqd does. The topics follow when they are recovered.
+        let held = async { held.await.ok().flatten() };
+        servers.spawn(announcer.run(held, description.clone().into(), stopped.clone()));
+    }
     let settings = NodeSettings::of(args, shares.database_files, known_channels, keys);
     let recovering = Node::open(settings, peers, description.clone(), environment);
     let node = tokio::select! {
@@ -200,6 +206,10 @@ async fn serve(
     }
     let registry = ConnectionRegistry::default();
     let broker = node.broker();
+    let mut forwarding = None;
+    if let Some(destination) = destination {
+        forwarding = Some(Box::pin(Forwarding::start(broker.clone(), destination)).await?);
+    }
     let ports = (addresses.tcp.port(), addresses.http_port());
     let http = HttpFrontend::new(
         broker.clone(),
@@ -244,9 +254,18 @@ async fn serve(
     node.hand_over().await;
     stop.stop();
     while servers.join_next().await.is_some() {}
+    stop_node(node, forwarding).await?;
+    ending
+}
+
+/// To be called when the clients are gone.
+async fn stop_node(node: Node, forwarding: Option<Forwarding>) -> Result<(), Stopped> {
+    if let Some(forwarding) = forwarding {
+        forwarding.finish().await;
+    }
     node.stop().await?;
     tracing::info!("stopped");
-    ending
+    Ok(())
 }
 
 impl Listeners {
@@ -274,6 +293,7 @@ impl Listeners {
                     (address, true) => Some(port("https", addresses::listen(address, "--https-address")?)),
                 },
                 lookup_http: match args.lookup.lookup_http_address.as_str() {
+                    _ if args.forwards() => None,
                     "" => None,
                     address => Some(port(
                         "lookup_http",
@@ -282,6 +302,7 @@ impl Listeners {
                 },
             },
             lookup_tcp: match args.lookup.lookup_tcp_address.as_str() {
+                _ if args.forwards() => None,
                 "" => None,
                 address => Some(port("lookup_tcp", addresses::listen(address, "--lookup-tcp-address")?)),
             },

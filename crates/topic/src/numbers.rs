@@ -23,6 +23,11 @@ number!(
     /// The median of the nodes' wall clocks: nanoseconds since 1970. It jumps when clocks are set.
     MedianTime(u64)
 );
+number!(
+    /// Names the messages that a forwarding node has stored in one topic between two of its starts. It is random and
+    /// secret: whoever knows it can make the cluster skip messages.
+    RunId(u64)
+);
 
 impl Seq {
     /// The number after this one.

@@ -224,6 +224,18 @@ impl SeqSet {
         ranges.saturating_mul(RANGE_BYTES as u64).min(bitmaps)
     }
 
+    /// [`encoded_bytes_max`](Self::encoded_bytes_max), and what each block costs beside its numbers. It follows from
+    /// the content alone, so apply may decide by it.
+    pub(crate) fn size_estimate(&self) -> u64 {
+        const BLOCK_BYTES: u64 = 64;
+        let (Some(first), Some(last)) = (self.first(), self.last()) else {
+            return 0;
+        };
+        let spanned = (last.get() >> BLOCK_BITS) - (first.get() >> BLOCK_BITS) + 1;
+        let blocks = spanned.min(self.count);
+        self.encoded_bytes_max().saturating_add(blocks * BLOCK_BYTES)
+    }
+
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         let count_at = out.len();
         out.put_u32_le(0);

@@ -6,11 +6,11 @@ use std::time::Duration;
 use bytes::BufMut;
 use bytesize::ByteSize;
 use nsquorum_ids::FeatureLevel;
-use nsquorum_keys::{Encodings, Extracted, Key, KeyError, KeyRule, Keys, NoKey, extract};
-use nsquorum_protocol::GivenKeys;
+use nsquorum_keys::KeyRule;
 
 use crate::Attempts;
 use crate::format::{FormatError, Reader};
+use crate::keying::{DedupConflict, MissingKey};
 use crate::levels;
 use crate::pacing::{Rate, RetrySchedule, parse_count};
 use crate::spans::{DAY, parse_span, span_text};
@@ -35,12 +35,12 @@ pub enum Setting {
     DedupKey(Option<KeyRule>),
     /// Where order keys come from.
     OrderKey(Option<KeyRule>),
-    /// Whether a message without a key is stored.
-    AcceptMissingKey(Option<bool>),
+    /// What becomes of a message without a key.
+    MissingKey(Option<MissingKey>),
     /// How long a dedup key is remembered.
     DedupWindow(Option<Duration>),
-    /// Whether another body under a known key counts as a duplicate.
-    IgnoreConflict(Option<bool>),
+    /// What becomes of another body under a known key.
+    DedupConflict(Option<DedupConflict>),
     /// Whether deleting, emptying, seeking and configuring are refused.
     Protect(Option<bool>),
     /// How long failed messages wait; `Some(None)` is `off`, also in the next two.
@@ -70,9 +70,18 @@ pub struct InvalidSetting(String);
 type Words = [&'static str; 2];
 
 const SWITCH: Words = ["off", "on"];
-const MISSING_KEY: Words = ["refuse", "accept"];
 const LAST_ATTEMPT: Words = ["alone", "shared"];
-const CONFLICT: Words = ["refuse", "ignore"];
+
+const MISSING_KEY: [(&str, MissingKey); 3] = [
+    ("refuse", MissingKey::Refuse),
+    ("accept", MissingKey::Accept),
+    ("store", MissingKey::Store),
+];
+const CONFLICT: [(&str, DedupConflict); 3] = [
+    ("refuse", DedupConflict::Refuse),
+    ("ignore", DedupConflict::Ignore),
+    ("store", DedupConflict::Store),
+];
 
 impl Setting {
     /// Reads a setting. An empty value removes it.
@@ -123,9 +132,9 @@ impl Setting {
             "keep" => span().map(Self::Keep),
             "dedup_key" => rule().map(Self::DedupKey),
             "order_key" => rule().map(Self::OrderKey),
-            "missing_key" => choice(MISSING_KEY).map(Self::AcceptMissingKey),
+            "missing_key" => read_word(value, &MISSING_KEY).map(Self::MissingKey),
             "dedup_window" => span().map(Self::DedupWindow),
-            "dedup_conflict" => choice(CONFLICT).map(Self::IgnoreConflict),
+            "dedup_conflict" => read_word(value, &CONFLICT).map(Self::DedupConflict),
             "protect" => choice(SWITCH).map(Self::Protect),
             _ => {
                 let names = Settings::default().all().map(|setting| setting.name());
@@ -143,9 +152,9 @@ impl Setting {
             Self::Keep(_) => "keep",
             Self::DedupKey(_) => "dedup_key",
             Self::OrderKey(_) => "order_key",
-            Self::AcceptMissingKey(_) => "missing_key",
+            Self::MissingKey(_) => "missing_key",
             Self::DedupWindow(_) => "dedup_window",
-            Self::IgnoreConflict(_) => "dedup_conflict",
+            Self::DedupConflict(_) => "dedup_conflict",
             Self::Protect(_) => "protect",
             Self::Retry(_) => "retry",
             Self::Rate(_) => "rate",
@@ -170,8 +179,8 @@ impl Setting {
             Self::Compression(choice) => word(choice, SWITCH).or(Some("auto".to_owned())),
             Self::ShareLastAttempt(choice) => word(choice, LAST_ATTEMPT),
             Self::Order(choice) | Self::Protect(choice) | Self::HttpReceive(choice) => word(choice, SWITCH),
-            Self::AcceptMissingKey(choice) => word(choice, MISSING_KEY),
-            Self::IgnoreConflict(choice) => word(choice, CONFLICT),
+            Self::MissingKey(choice) => word_of(*choice, &MISSING_KEY),
+            Self::DedupConflict(choice) => word_of(*choice, &CONFLICT),
             Self::Keep(span) | Self::DedupWindow(span) | Self::MaxDefer(span) => span.map(span_text),
             Self::DedupKey(rule) | Self::OrderKey(rule) => rule.as_ref().map(ToString::to_string),
         }
@@ -187,6 +196,9 @@ impl Setting {
         match self {
             Self::DedupKey(Some(rule)) | Self::OrderKey(Some(rule)) if !rule.is_of_first_rules() => levels::KEYS,
             Self::Compression(_) => levels::COMPRESSION,
+            Self::MissingKey(Some(MissingKey::Store)) | Self::DedupConflict(Some(DedupConflict::Store)) => {
+                levels::MOVING_IN
+            }
             _ if self.is_of_first_settings() => levels::SETTINGS,
             _ => levels::FAILURES,
         }
@@ -243,6 +255,17 @@ fn parse_choice(value: &str, words: Words) -> Result<bool, String> {
     place
         .map(|place| place == 1)
         .ok_or_else(|| format!("is {} or {}", words[1], words[0]))
+}
+
+fn read_word<T: Copy>(value: Option<&str>, words: &[(&str, T); 3]) -> Result<Option<T>, String> {
+    let find = |text: &str| words.iter().find(|(word, _)| *word == text).map(|(_, choice)| *choice);
+    let [first, second, third] = words.map(|(word, _)| word);
+    read(value, find, &format!("{first}, {second} or {third}"))
+}
+
+fn word_of<T: Copy + PartialEq>(choice: Option<T>, words: &[(&str, T)]) -> Option<String> {
+    let found = words.iter().find(|(_, known)| Some(*known) == choice);
+    found.map(|(word, _)| (*word).to_owned())
 }
 
 fn read<T>(value: Option<&str>, parse: impl Fn(&str) -> Option<T>, wanted: &str) -> Result<Option<T>, String> {
@@ -395,9 +418,9 @@ pub struct Settings {
     keep: Option<Duration>,
     dedup_key: Option<KeyRule>,
     order_key: Option<KeyRule>,
-    accepts_missing_key: bool,
+    missing_key: MissingKey,
     dedup_window: Option<Duration>,
-    ignores_conflicts: bool,
+    dedup_conflict: DedupConflict,
     is_protected: bool,
     max_bytes: Option<u64>,
     max_defer: Option<Duration>,
@@ -420,9 +443,9 @@ impl Settings {
             Setting::Keep(span) => self.keep = *span,
             Setting::DedupKey(rule) => self.dedup_key.clone_from(rule),
             Setting::OrderKey(rule) => self.order_key.clone_from(rule),
-            Setting::AcceptMissingKey(choice) => self.accepts_missing_key = choice.unwrap_or(false),
+            Setting::MissingKey(choice) => self.missing_key = choice.unwrap_or_default(),
             Setting::DedupWindow(span) => self.dedup_window = span.filter(|span| *span != DEDUP_WINDOW_DEFAULT),
-            Setting::IgnoreConflict(choice) => self.ignores_conflicts = choice.unwrap_or(false),
+            Setting::DedupConflict(choice) => self.dedup_conflict = choice.unwrap_or_default(),
             Setting::Protect(choice) => self.is_protected = choice.unwrap_or(false),
             Setting::MaxBytes(bytes) => self.max_bytes = *bytes,
             Setting::MaxDefer(span) => self.max_defer = *span,
@@ -445,9 +468,9 @@ impl Settings {
         [
             Setting::DedupKey(self.dedup_key.clone()),
             Setting::DedupWindow(Some(self.dedup_window())),
-            Setting::IgnoreConflict(Some(self.ignores_conflicts)),
+            Setting::DedupConflict(Some(self.dedup_conflict)),
             Setting::OrderKey(self.order_key.clone()),
-            Setting::AcceptMissingKey(Some(self.accepts_missing_key)),
+            Setting::MissingKey(Some(self.missing_key)),
             Setting::Keep(self.keep),
             max_attempts,
             order,
@@ -503,9 +526,14 @@ impl Settings {
         self.dedup_window.unwrap_or(DEDUP_WINDOW_DEFAULT)
     }
 
-    /// Whether another body under a known key counts as a duplicate.
-    pub const fn ignores_conflicts(&self) -> bool {
-        self.ignores_conflicts
+    /// What becomes of another body under a known key.
+    pub const fn dedup_conflict(&self) -> DedupConflict {
+        self.dedup_conflict
+    }
+
+    /// What becomes of a message without a key.
+    pub const fn missing_key(&self) -> MissingKey {
+        self.missing_key
     }
 
     /// Whether deleting, emptying, seeking and configuring are refused.
@@ -516,51 +544,6 @@ impl Settings {
     /// How long the log is kept, finished or not. Dedup keys are in the log, so it stays as long as they count.
     pub fn span(&self) -> Option<Duration> {
         self.keep.max(self.dedup_key.as_ref().map(|_| self.dedup_window()))
-    }
-
-    /// The keys of a message, by the rules and by what its producer gave, and any [doubt](Extracted::doubt) about them.
-    pub fn keys_of(&self, body: &[u8], given: &GivenKeys, level: FeatureLevel) -> Result<(Keys, Option<NoKey>), NoKey> {
-        // A leader of an earlier release would refuse the retry of what this one has stored.
-        let encodings = if level >= levels::KEYS {
-            Encodings::Declared
-        } else {
-            Encodings::Utf8
-        };
-        let [dedup, order] = extract([self.dedup_key(), self.order_key()], body, encodings);
-        let doubt = dedup.iter().chain(&order).find_map(|found| found.doubt.clone());
-        let takes_header = self.dedup_key.as_ref().is_some_and(KeyRule::is_given);
-        let header = given.header.as_deref().filter(|_| takes_header);
-        let dedup = self.key_of(self.dedup_key(), dedup, given.dedup.as_deref().or(header))?;
-        match self.key_of(self.order_key(), order, given.order.as_deref()) {
-            Err(why) if why.error == KeyError::Missing => Err(NoKey {
-                error: KeyError::OrderMissing,
-                ..why
-            }),
-            order => Ok((Keys { dedup, order: order? }, doubt)),
-        }
-    }
-
-    fn key_of(
-        &self,
-        rule: Option<&KeyRule>,
-        found: Option<Extracted>,
-        given: Option<&[u8]>,
-    ) -> Result<Option<Key>, NoKey> {
-        let key = match (found, given) {
-            (None, None) => return Ok(None),
-            (Some(found), None) => found.key,
-            (_, Some(given)) if rule.is_some_and(KeyRule::is_given) => Key::copied(given).map_err(NoKey::from),
-            (_, Some(_)) => Err(KeyError::NotExpected.into()),
-        };
-        match key {
-            Err(why) if why.error.is_absence() && self.accepts_missing_key => Ok(None),
-            key => key.map(Some),
-        }
-    }
-
-    /// Whether a message lacks a key that a rule asks for.
-    pub const fn misses_a_key(&self, keys: &Keys) -> bool {
-        self.dedup_key.is_some() && keys.dedup.is_none() || self.order_key.is_some() && keys.order.is_none()
     }
 
     /// `off` as a default is no default: one value has one encoding.

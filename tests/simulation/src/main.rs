@@ -22,6 +22,7 @@ mod invoicing;
 mod journal;
 mod links;
 mod lost_majority;
+mod moving;
 mod node;
 mod paying;
 mod relaying;
@@ -79,6 +80,9 @@ struct Arguments {
     /// Workers pass orders between three more topics, and the cluster is backed up again and again.
     #[arg(long, ignore_case = true)]
     cuts: Option<relaying::Freezing>,
+    /// Hosts forward invoices to one more topic, which is set up and gets its keys meanwhile.
+    #[arg(long, conflicts_with = "joining")]
+    moving: bool,
     /// Virtual seconds with faults.
     #[arg(long, default_value_t = 20)]
     seconds: u64,
@@ -108,7 +112,11 @@ impl Arguments {
     /// The command line that runs one of the seeds in the same way.
     fn of_seed(&self, seed: u64) -> Vec<String> {
         let mut line = vec![format!("--seed={seed}"), format!("--seconds={}", self.seconds)];
-        line.push(format!("--joining={}", self.joining));
+        if self.moving {
+            line.push("--moving".to_owned());
+        } else {
+            line.push(format!("--joining={}", self.joining));
+        }
         line.extend(self.nodes.map(|nodes| format!("--nodes={nodes}")));
         line.extend(self.cuts.map(|cuts| format!("--cuts={cuts:?}")));
         line.extend(self.settings.map(|settings| format!("--settings={settings}")));
@@ -138,6 +146,7 @@ fn main() -> ExitCode {
         joining: arguments.joining,
         settings: arguments.settings,
         cuts: arguments.cuts,
+        moving: arguments.moving,
         length: Duration::from_secs(arguments.seconds),
         faults: arguments.faults.map(|faults| faults.into_iter().flatten().collect()),
     };
@@ -153,6 +162,9 @@ fn main() -> ExitCode {
     }
     if let Some(tally) = outcome.paying {
         println!("with limits: {tally}");
+    }
+    if let Some(tally) = outcome.moving {
+        println!("moving in: {tally}");
     }
     if let Some(finishes) = outcome.finishes_in_cuts {
         println!("FINs in cuts: {finishes}");

@@ -2,7 +2,10 @@
 
 use bytes::Bytes;
 use nsquorum_api::v1::{self, About, Action, ActionKind as Kind, ActionQuery, Outcome, Route, Scope};
-use nsquorum_api::{Change, ChangeOptions, Error, ErrorCode, IDS_MAX, Position, REPLICAS_MAX, Selection, TopicChange};
+use nsquorum_api::{
+    Change, ChangeOptions, ChannelSetUp, Error, ErrorCode, IDS_MAX, Position, REPLICAS_MAX, Selection, SetUp,
+    TopicChange,
+};
 use nsquorum_http::{Described, Query, Request};
 use nsquorum_ids::NodeId;
 use sha2::{Digest as _, Sha256};
@@ -31,10 +34,26 @@ fn refuse_rest(rest: &Action) -> Result<(), Error> {
         ("count", rest.count.is_some()),
         ("to", rest.to.is_some()),
         ("settings", !rest.settings.is_empty()),
+        ("channels", !rest.channels.is_empty()),
     ];
     let unused = given.into_iter().find(|(_, is_given)| *is_given);
     unused.map_or(Ok(()), |(name, _)| {
         Err(invalid(format!("{} takes no {name}", rest.kind)))
+    })
+}
+
+fn take_set_up(action: &mut Action) -> Result<SetUp, Error> {
+    let mut channels = Vec::new();
+    for (name, settings) in std::mem::take(&mut action.channels) {
+        channels.push(ChannelSetUp {
+            name: channel_name(&name)?,
+            settings: settings.into_iter().collect(),
+        });
+    }
+    Ok(SetUp {
+        settings: std::mem::take(&mut action.settings).into_iter().collect(),
+        channels,
+        force: action.force,
     })
 }
 
@@ -187,6 +206,9 @@ impl Admin {
                     }
                 };
                 Change::Topic(topic()?, sweep(channel()?, selection))
+            }
+            Kind::ConfigureTopic if !action.channels.is_empty() => {
+                Change::Topic(topic()?, TopicChange::SetUp(take_set_up(&mut action)?))
             }
             Kind::ConfigureTopic | Kind::ConfigureChannel => Change::Topic(
                 topic()?,

@@ -12,7 +12,7 @@ use nsquorum_api::{Account, Error, ErrorCode, TopicSettings};
 use nsquorum_display::shortened;
 use nsquorum_http::{Request, team_of};
 use nsquorum_ids::NodeId;
-use nsquorum_monitor::Snapshot;
+use nsquorum_monitor::{Snapshot, why_forwarding_node_must_stay};
 
 use super::answer;
 use crate::admin::Admin;
@@ -48,6 +48,14 @@ pub(super) fn no_channel(topic: &str, channel: &str) -> Error {
 }
 
 impl Admin {
+    /// Whether a forwarding node may be retired is asked of its topics now: a snapshot may lack the latest messages.
+    pub(super) async fn forwarding_node(&self, query: GetNode) -> Result<Bytes, Error> {
+        let snapshot = self.monitor.snapshot().await?;
+        let mut node = snapshot.node(&query.node)?.clone();
+        node.must_stay = why_forwarding_node_must_stay(self.broker.unforwarded().await);
+        Ok(answer(snapshot.origin(), node))
+    }
+
     pub(super) async fn of_snapshot(
         &self,
         route: Route,

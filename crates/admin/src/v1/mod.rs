@@ -9,8 +9,11 @@ mod find;
 mod messages;
 mod previews;
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use http_body_util::Full;
+use hyper::body::Body as _;
 use hyper::header::{HeaderName, HeaderValue};
 use nsquorum_api::v1::{self, Answer, Failure, Origin, Route, Scope, SignIn};
 use nsquorum_api::{Effect, Error, ErrorCode, Right};
@@ -25,6 +28,10 @@ use crate::admin::Admin;
 use crate::change::status_of;
 
 const BODY_BYTES_MAX: usize = 32 << 10;
+/// An action may set up a topic with thousands of channels.
+const ACTION_BYTES_MAX: usize = 1 << 20;
+/// So long an action beyond [`BODY_BYTES_MAX`] may wait for its turn and take to arrive.
+const LARGE_ACTION_TIME_MAX: Duration = Duration::from_secs(10);
 const JSON: (&str, &str) = ("content-type", "application/json; charset=utf-8");
 const GUARDS: [(&str, &str); 4] = [
     ("x-content-type-options", "nosniff"),
@@ -75,8 +82,8 @@ fn answer(origin: Origin, content: impl Serialize) -> Bytes {
     to_bytes(&Answer { origin, content })
 }
 
-async fn body<T: DeserializeOwned>(request: &mut Request) -> Result<T, Error> {
-    let bytes = read_body(request.body_mut(), BODY_BYTES_MAX).await.map_err(invalid)?;
+async fn body<T: DeserializeOwned>(request: &mut Request, bytes_max: usize) -> Result<T, Error> {
+    let bytes = read_body(request.body_mut(), bytes_max).await.map_err(invalid)?;
     serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes)).map_err(invalid)
 }
 
@@ -96,7 +103,7 @@ impl Admin {
     async fn try_api(&self, request: &mut Request) -> Result<Response, Error> {
         let (route, ok) = (route(request.method(), request.uri().path())?, StatusCode::OK);
         if route == Route::Actions {
-            let action = body(request).await?;
+            let action = self.read_action(request).await?;
             return Ok(guarded(ok, &[JSON], self.act(action, request).await?));
         }
         let query = request.uri().query().unwrap_or_default().to_owned();
@@ -108,7 +115,7 @@ impl Admin {
         self.permit(route, action, &query, request).await?;
         Ok(match route {
             Route::SignIn => {
-                let SignIn { token } = body(request).await?;
+                let SignIn { token } = body(request, BODY_BYTES_MAX).await?;
                 let now = self.broker.environment().clock.wall().as_secs();
                 let session = self
                     .access
@@ -136,6 +143,19 @@ impl Admin {
             }
             _ => guarded(ok, &[JSON], self.show(route, &query, request).await?),
         })
+    }
+
+    async fn read_action(&self, request: &mut Request) -> Result<v1::Action, Error> {
+        if request.body().size_hint().lower() <= BODY_BYTES_MAX as u64 {
+            return body(request, BODY_BYTES_MAX).await;
+        }
+        let reading = async {
+            // The semaphore is never closed.
+            let _turn = self.large_actions.acquire().await;
+            body(request, ACTION_BYTES_MAX).await
+        };
+        let read = tokio::time::timeout(LARGE_ACTION_TIME_MAX, reading).await;
+        read.unwrap_or_else(|_| Err(ErrorCode::Unavailable.because("the action has not arrived in time")))
     }
 
     /// Whether the caller may use a route that changes nothing.
@@ -176,6 +196,7 @@ impl Admin {
         Ok(match route {
             Route::OpenApi => self.broker.environment().run_blocking(v1::openapi).await.into(),
             Route::Me => answer(origin().await?, self.access.me(request).await),
+            Route::Node if self.broker.forwards() => self.forwarding_node(v1::parse(query)?).await?,
             Route::Topic => self.topic_detail(v1::parse(query)?, request).await?,
             Route::Channel => self.channel_detail(v1::parse(query)?, request).await?,
             Route::Clients => self.client_list(v1::parse(query)?, request).await?,

@@ -63,19 +63,26 @@ fn losses(action: &Action, effect: &Effect) -> String {
     .concat()
 }
 
-fn settings(action: &Action) -> String {
-    let settings = action
-        .settings
-        .iter()
-        .map(|(name, value)| format!("{}={}", visible(name), visible(value)));
-    let order = match action.force && action.settings.contains_key("order_key") {
-        true => " Under another order_key, later messages can overtake earlier ones.",
-        false => "",
-    };
-    format!(
-        "{} holds from now on. What is missing is created.{order}",
-        settings.collect::<Vec<_>>().join(" ")
-    )
+fn settings(action: &Action, effect: &Effect) -> String {
+    let pair = |(name, value): (&String, &String)| format!("{}={}", visible(name), visible(value));
+    let mut pairs: Vec<String> = action.settings.iter().map(pair).collect();
+    for (channel, settings) in &action.channels {
+        pairs.extend(
+            settings
+                .iter()
+                .map(|setting| format!("{}/{}", visible(channel), pair(setting))),
+        );
+    }
+    let mut sentences = Vec::new();
+    if !pairs.is_empty() {
+        sentences.push(format!("{} holds from now on.", pairs.join(" ")));
+    }
+    sentences.push("What is missing is created.".to_owned());
+    sentences.extend(effect.start_of_new_channels());
+    if action.force && action.settings.contains_key("order_key") {
+        sentences.push("Under another order_key, later messages can overtake earlier ones.".to_owned());
+    }
+    sentences.join(" ")
 }
 
 fn words(action: &Action, effect: &Effect) -> (String, String) {
@@ -106,7 +113,7 @@ fn words(action: &Action, effect: &Effect) -> (String, String) {
             format!("No channel of {topic} has them yet. If more come first, none is dropped. This cannot be undone."),
         ),
         Kind::DeleteTopic => (format!("Delete {topic} with {messages}"), deletion),
-        Kind::ConfigureTopic => (format!("Change {topic}"), settings(action)),
+        Kind::ConfigureTopic => (format!("Change {topic}"), settings(action, effect)),
         Kind::SetReplicas => {
             let words = "Replicas are copied or deleted in the background. A topic with one is lost with its disk.";
             (
@@ -137,7 +144,7 @@ fn words(action: &Action, effect: &Effect) -> (String, String) {
             ),
         ),
         Kind::DeleteChannel => (format!("Delete {both} with {messages}"), deletion),
-        Kind::ConfigureChannel => (format!("Change {both}"), settings(action)),
+        Kind::ConfigureChannel => (format!("Change {both}"), settings(action, effect)),
         Kind::Seek => (
             format!("Seek, and deliver {messages}"),
             format!("{both} begins anew at {to}. Its consumers are disconnected."),

@@ -1,5 +1,7 @@
 //! Changes, and their previews.
 
+use std::collections::BTreeMap;
+
 use nsquorum_display::shell_word;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -23,7 +25,7 @@ pub enum ActionKind {
     EmptyTopic,
     /// Deletes it with all channels.
     DeleteTopic,
-    /// Needs `settings`.
+    /// Needs `settings`, `channels` or both.
     ConfigureTopic,
     /// Needs `count`.
     SetReplicas,
@@ -90,7 +92,10 @@ pub struct Action {
     pub to: Option<String>,
     /// Names and values. An empty value removes a setting.
     #[serde(default)]
-    pub settings: std::collections::BTreeMap<String, String>,
+    pub settings: BTreeMap<String, String>,
+    /// For `configure_topic`: channels and their settings, which change in the same step. Missing ones are created.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub channels: BTreeMap<String, BTreeMap<String, String>>,
     /// Lets a seek drop unfinished messages, or a setting change although keys are in use.
     #[serde(default)]
     pub force: bool,
@@ -156,7 +161,8 @@ impl Action {
             id: None,
             count: None,
             to: None,
-            settings: std::collections::BTreeMap::new(),
+            settings: BTreeMap::new(),
+            channels: BTreeMap::new(),
             force: false,
             ids: None,
             with_withdrawn: false,
@@ -169,6 +175,30 @@ impl Action {
 
     /// The same action for a shell. Whatever a caller wrote stays one word.
     pub fn command(&self) -> String {
+        let mut commands = Vec::new();
+        if self.channels.is_empty() || !self.settings.is_empty() {
+            commands.push(self.command_without_channels());
+        }
+        for (channel, settings) in &self.channels {
+            let kind = if settings.is_empty() {
+                ActionKind::CreateChannel
+            } else {
+                ActionKind::ConfigureChannel
+            };
+            let part = Self {
+                topic: self.topic.clone(),
+                channel: Some(channel.clone()),
+                settings: settings.clone(),
+                reason: self.reason.clone(),
+                unaudited: self.unaudited,
+                ..Self::new(kind)
+            };
+            commands.push(part.command_without_channels());
+        }
+        commands.join(" && ")
+    }
+
+    fn command_without_channels(&self) -> String {
         use ActionKind as Kind;
         let (mut names, mut flags): (Vec<String>, Vec<String>) = (Vec::new(), Vec::new());
         names.extend(self.topic.iter().chain(&self.channel).chain(&self.client).cloned());

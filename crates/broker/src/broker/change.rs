@@ -3,18 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_api::{
-    Bound, Change, ChangeOptions, Effect, Error, ErrorCode, Message, Peek, Read, TopicChange, TopicSettings,
-};
+use nsquorum_api::{Change, ChangeOptions, Effect, Error, ErrorCode, Message, Peek, Read, TopicChange, TopicSettings};
 use nsquorum_consensus::{Cluster, NodeChange};
 use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::TopicName;
-use nsquorum_topic::{Event, MessageIds, Seq, Setting, Settings, TopicState};
+use nsquorum_topic::{Event, Settings};
 use tokio::sync::oneshot;
 
 use super::{ADMIN_TIMEOUT, Broker};
-use crate::operation::{Answer, Operation, OperationResult, level_of, parse_settings, values};
-use crate::refusals::{explained, no_topic, unavailable};
+use crate::operation::{Answer, Operation, OperationResult, level_of};
+use crate::refusals::{no_topic, unavailable};
 use crate::sifting::{SearchPlace, Sifted};
 use crate::subscription::PREFETCH_WAIT_MAX;
 use crate::topic_input::{ClientRequest, TopicInput};
@@ -27,6 +25,7 @@ impl Broker {
     /// have happened, or still happen; after any other error it has at most created its topic.
     pub async fn change(&self, change: Change, mut options: ChangeOptions) -> Result<Effect, Error> {
         if let Change::Topic(_, change) = &change {
+            self.check_change_for_forwarding(change)?;
             options.as_of = options.as_of.filter(|_| change.takes_bound());
             if !change.is_of_nsqd() || *change == TopicChange::EmptyTopic && options.as_of.is_some() {
                 self.await_level(level_of(change).max(Event::SETTINGS_LEVEL)).await?;
@@ -38,6 +37,9 @@ impl Broker {
             Change::CreateTopic(topic) => self.create(topic, options).await,
             Change::Topic(topic, TopicChange::DeleteTopic) => self.delete_topic(&topic, options).await,
             Change::Topic(topic, pause @ TopicChange::PauseChannel(_)) => self.pause(&topic, pause, options).await,
+            Change::Topic(topic, change) if change.is_of_settings() => {
+                Box::pin(self.configure(&topic, change, options)).await
+            }
             Change::Topic(topic, change) => self.change_topic(&topic, change, options).await,
             Change::ForceDeleteTopic(topic) => self.force_delete_topic(&topic, options).await,
             Change::SetReplicas(topic, count) => self.set_replicas(&topic, count, options).await,
@@ -141,55 +143,8 @@ impl Broker {
         change: TopicChange,
         options: ChangeOptions,
     ) -> Result<Effect, Error> {
-        let (operation, mut created) = (Operation::Change(change.clone(), options), false);
-        let answer = match change {
-            TopicChange::Configure {
-                channel,
-                settings,
-                force,
-            } => {
-                let changes = parse_settings(topic, channel.as_ref(), &settings)?;
-                let limits_bytes = changes
-                    .iter()
-                    .any(|change| matches!(change, Setting::MaxBytes(Some(_))));
-                if limits_bytes && self.0.audit_topic.get() == Some(topic) {
-                    return Err(
-                        ErrorCode::InvalidSetting.because("max_bytes: a full audit topic would stop all changes")
-                    );
-                }
-                match self.ask(topic, operation.clone()).await {
-                    Err(error) if error.code == ErrorCode::TopicNotFound => {
-                        // First, so that a mistake creates no topic.
-                        let (new, values) = (TopicState::new(Seq::default()), values(&changes));
-                        let checked = new.impact_of(
-                            &Event::Configure {
-                                channel,
-                                changes,
-                                force,
-                            },
-                            new.time(),
-                        );
-                        checked.map_err(|why| explained(&why, &MessageIds::default()))?;
-                        options.as_of.unwrap_or_default().check_subject(&Bound::default())?;
-                        created = true;
-                        if options.dry_run {
-                            return Ok(Effect {
-                                values,
-                                created,
-                                as_of: Some(Bound::default()),
-                                ..Effect::default()
-                            });
-                        }
-                        self.create(topic.clone(), options).await?;
-                        self.ask(topic, operation).await?
-                    }
-                    answer => answer?,
-                }
-            }
-            _ => self.ask(topic, operation).await?,
-        };
-        match answer {
-            Answer::Effect(effect) => Ok(Effect { created, ..*effect }),
+        match self.ask(topic, Operation::Change(change, options)).await? {
+            Answer::Effect(effect) => Ok(*effect),
             _ => Err(misunderstood()),
         }
     }

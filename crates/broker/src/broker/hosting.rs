@@ -27,11 +27,7 @@ impl TopicHost for Broker {
         let Some(topic) = self.hand_to_task(topic) else {
             return;
         };
-        let inbox = self
-            .0
-            .routes
-            .write()
-            .claim(&name, group, self.environment().clock.now());
+        let inbox = self.0.routes.write().claim(&name, group);
         if let (Some(peers), Some(task)) = (self.0.peers.get(), self.task(&name)) {
             peers.add(group, task);
         }

@@ -1,13 +1,15 @@
 //! The broker of a node: from a topic's name to its task on this node.
 //!
 //! [`routes`] finds the topic's task, or creates the topic; [`hosting`] starts and ends the tasks; [`change`] is
-//! what people change, and [`overview`] what they see. [`receiving`] serves consumers without a connection.
+//! what people change, and [`overview`] what they see. [`receiving`] serves consumers without a connection,
+//! and [`forwarding`] both ends of `--forward-to`.
 
 mod backups;
 mod change;
+mod configuring;
 mod deletion;
+mod forwarding;
 mod hosting;
-
 mod overview;
 mod placement;
 mod receiving;
@@ -16,7 +18,7 @@ mod routes;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use nsquorum_api::Account;
@@ -29,6 +31,7 @@ use nsquorum_topic::{Event, NewMessage};
 use parking_lot::RwLock;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
+pub use forwarding::{Outbox, Unforwarded};
 pub use overview::{Health, OtherNode};
 pub use receiving::{Poll, Polled};
 pub use routes::CreateError;
@@ -36,6 +39,7 @@ pub use routes::CreateError;
 use crate::admission::{Admission, Admitted};
 use crate::allowances::Allowances;
 use crate::figures::FigureBoard;
+use crate::forwarding::Forwarding;
 use crate::known_channels::ChannelSource;
 use crate::latency::LatencySettings;
 use crate::outages::Outages;
@@ -118,6 +122,7 @@ struct Inner {
     publishers: AtomicU64,
     figures: FigureBoard,
     audit_topic: OnceLock<TopicName>,
+    forwards: AtomicBool,
 }
 
 /// The broker of a node; clones are handles to the same. The other parts say for which client it is used, if for one
@@ -149,6 +154,7 @@ impl Broker {
             publishers: AtomicU64::new(1),
             figures: FigureBoard::default(),
             audit_topic: OnceLock::new(),
+            forwards: AtomicBool::new(false),
         };
         Self(Arc::new(inner), None, None)
     }
@@ -244,6 +250,7 @@ impl Broker {
             messages,
             only,
             given,
+            forwarding: self.forwards().then_some(Forwarding::Outbound),
             answer: answer.into(),
             turn: publisher.map(Publisher::next_turn),
             place: None,
@@ -252,12 +259,18 @@ impl Broker {
         if publish.given.has_parameter() && !self.has_level(Event::SETTINGS_LEVEL) {
             // A leader of an earlier release would store the messages and drop the keys.
             publish.answer_client(Err(PublishError::UpgradeNotFinished));
-        } else if self.1.is_some() && self.0.audit_topic.get() == Some(topic) {
+        } else {
+            self.send_publish(topic, publish);
+        }
+        PublishTicket::new(receiver)
+    }
+
+    fn send_publish(&self, topic: &TopicName, publish: Publish) {
+        if self.1.is_some() && self.0.audit_topic.get() == Some(topic) {
             publish.answer_client(Err(PublishError::AuditTopic));
         } else {
             self.send(topic, ClientRequest::Publish(publish));
         }
-        PublishTicket::new(receiver)
     }
 
     /// Attaches a consumer, creating topic and channel on first use. Every message that is answered `OK` after this has
@@ -268,6 +281,9 @@ impl Broker {
         channel: &ChannelName,
         options: SubscriptionOptions,
     ) -> Result<Subscription, SubscribeError> {
+        if self.forwards() {
+            return Err(SubscribeError::Unavailable(forwarding::ONLY_FORWARDS.to_owned()));
+        }
         // An ephemeral channel may end while a consumer subscribes. Create a new one instead of refusing the consumer.
         let goes_by_itself = topic.is_ephemeral() || channel.is_ephemeral();
         for _ in 0..if goes_by_itself { RESUBSCRIBE_MAX } else { 0 } {

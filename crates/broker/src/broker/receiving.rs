@@ -106,6 +106,7 @@ impl Broker {
         poll: Poll,
         cancelled: impl Future<Output = ()>,
     ) -> Result<Vec<Polled>, Error> {
+        self.refuse_if_forwarding()?;
         self.await_level(Event::FAILURES_LEVEL).await?;
         let client = Arc::new(ClientDescription {
             is_poll: true,
@@ -181,6 +182,7 @@ impl Broker {
     }
 
     async fn consume(&self, topic: &TopicName, channel: &ChannelName, said: Consumption) -> Result<Vec<bool>, Error> {
+        self.refuse_if_forwarding()?;
         self.await_level(Event::FAILURES_LEVEL).await?;
         match self.ask(topic, Operation::Consume(channel.clone(), said)).await? {
             Answer::Settled(done) => Ok(done),

@@ -1,11 +1,9 @@
 //! From a topic's name to its task, which may not run yet.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use nsquorum_api::{ErrorCode, MissingRight, Peek, Position, Right};
 use nsquorum_consensus::MetadataState;
-use nsquorum_environment::Monotonic;
 use nsquorum_ids::GroupId;
 use nsquorum_protocol::{ChannelName, TopicName};
 use tokio::sync::mpsc;
@@ -15,9 +13,6 @@ use crate::allowances::share_of_rest;
 use crate::publish::PublishError;
 use crate::topic_input::{ClientRequest, TopicInput};
 use crate::topic_task::{HURRY_EVERY, TopicInbox};
-
-/// Whoever creates a topic has so long to give it settings and channels, before other accounts publish to it.
-const SET_UP_TIME: Duration = Duration::from_secs(2);
 
 /// Why a topic was not created.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -44,8 +39,6 @@ pub(super) struct Routes {
     pub(super) unclaimed: BTreeMap<TopicName, TopicInbox>,
     /// Topics that are being created without a request for them.
     creating: BTreeSet<TopicName>,
-    /// Until when new groups may be being set up. Their numbers rise, and the highest one always stays.
-    young: BTreeMap<GroupId, Monotonic>,
 }
 
 /// A topic's place in [`Routes::creating`].
@@ -75,16 +68,8 @@ impl Routes {
         task
     }
 
-    fn is_unseen(&self, group: GroupId) -> bool {
-        self.young.range(group..).next().is_none()
-    }
-
     /// Makes the route belong to a group, and gives out its inbox with all that has arrived.
-    pub(super) fn claim(&mut self, name: &TopicName, group: GroupId, now: Monotonic) -> TopicInbox {
-        if self.is_unseen(group) {
-            self.young.retain(|_, until| *until > now);
-            self.young.insert(group, now + SET_UP_TIME);
-        }
+    pub(super) fn claim(&mut self, name: &TopicName, group: GroupId) -> TopicInbox {
         match self.unclaimed.remove(name) {
             Some(inbox) => {
                 if let Some(route) = self.by_name.get_mut(name) {
@@ -216,21 +201,7 @@ impl Broker {
             .err()
     }
 
-    /// How long a publish has to wait, because the topic is new and another account may still be setting it up.
-    pub fn set_up_time_left(&self, topic: &TopicName) -> Option<Duration> {
-        self.2.as_ref()?;
-        let routed = self.0.routes.read().by_name.get(topic).and_then(|route| route.group);
-        let (group, routes) = (routed.or_else(|| self.group_of(topic))?, self.0.routes.read());
-        let now = self.environment().clock.now();
-        let until = if routes.is_unseen(group) {
-            now + SET_UP_TIME
-        } else {
-            *routes.young.get(&group)?
-        };
-        (until > now && self.missing_right(topic, None).is_some()).then(|| until.since(now))
-    }
-
-    /// The same, unless the topic's leader says that the channel exists.
+    /// What the account would need to subscribe, unless the topic's leader says that the channel exists.
     pub async fn missing_right_to_use(
         &self,
         topic: &TopicName,

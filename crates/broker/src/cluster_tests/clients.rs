@@ -189,6 +189,7 @@ impl Clients {
         }
         producer.pending.push((bodies, answered));
         ClientRequest::Publish(Publish {
+            forwarding: None,
             messages,
             answer: answer.into(),
             only: only.map(channel),

@@ -315,6 +315,7 @@ impl Workers {
 
 fn publish(body: &str, answer: oneshot::Sender<crate::publish::PublishResult>) -> ClientRequest {
     ClientRequest::Publish(Publish {
+        forwarding: None,
         messages: vec![NewMessage::new(body.to_owned().into(), LogTime::new(1))],
         only: None,
         answer: answer.into(),
@@ -375,6 +376,7 @@ fn what_is_for_one_channel_does_not_come_to_a_consumer_whose_channel_is_created_
         },
     };
     let publish = PublishFrame {
+        forwarded: None,
         connection: None,
         number: 1,
         base: 1,

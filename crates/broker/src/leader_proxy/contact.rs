@@ -128,6 +128,7 @@ impl LeaderProxy {
             base,
             only: publish.only.clone(),
             given: publish.given.clone(),
+            forwarded: publish.forwarded().cloned(),
             connection: publish.turn.as_ref().map(|turn| turn.connection),
             messages: publish.messages.clone(),
         }));

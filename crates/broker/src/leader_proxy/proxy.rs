@@ -179,6 +179,8 @@ impl LeaderProxy {
             }
             ClientRequest::Channels { answer } => self.ask(OpenQuestion::Channels(answer)),
             ClientRequest::Stats { channel, answer } => self.ask(OpenQuestion::Stats(channel, answer)),
+            // A forwarding node is alone, and about to lead. Its forwarder asks again.
+            ClientRequest::Outbox(_) => {}
         }
     }
 

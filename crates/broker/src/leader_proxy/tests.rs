@@ -609,6 +609,7 @@ fn a_topic_that_ends_here_says_what_nsqd_says() {
     let mut proxy = new_proxy();
     let (answer, mut answered) = oneshot::channel();
     let publish = Publish {
+        forwarding: None,
         messages: Vec::new(),
         only: None,
         answer: answer.into(),
@@ -676,6 +677,7 @@ fn no_leader_gets_what_a_connection_has_sent_behind_a_refusal() {
     let mut publishers = [1, 2].map(crate::publisher::Publisher::new);
     let mut publish = |proxy: &mut LeaderProxy, of: usize| {
         let publish = Publish {
+            forwarding: None,
             messages: Vec::new(),
             only: None,
             answer: oneshot::channel().0.into(),

@@ -286,6 +286,7 @@ impl TopicLeader {
                 return Some(*view);
             }
             Effect::Redriven { channel, numbers } => {
+                self.outbox.redriven();
                 channels.get_mut(*channel)?.queue.revive(numbers);
                 return Some(*channel);
             }
@@ -323,9 +324,11 @@ fn answer_commands(done: Vec<Done>, accepted: &Accepted, ids: &MessageIds) {
     });
     for (event, answer) in done {
         let decision = match event {
-            Event::Configure { .. } | Event::Redrive { .. } | Event::ReleaseKey { .. } | Event::Seek { .. } => {
-                decisions.next()
-            }
+            Event::Configure { .. }
+            | Event::SetUp(_)
+            | Event::Redrive { .. }
+            | Event::ReleaseKey { .. }
+            | Event::Seek { .. } => decisions.next(),
             Event::CreateChannel { name: own } => accepted.effects.iter().find_map(|effect| match effect {
                 Effect::ChannelRefused { name, why } if *name == own => Some(Err(why.clone())),
                 _ => None,

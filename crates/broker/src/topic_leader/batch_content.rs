@@ -14,11 +14,13 @@ use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::publish::{PublishError, PublishResult};
 use crate::topic_input::Publish;
 
-/// What becomes of a publish to a topic with a key rule.
+/// What becomes of a publish that was judged.
 #[derive(Debug)]
 pub(super) struct Verdict {
     /// For each message its keys, or `None` if it is not stored. Messages beyond the end are not stored either.
     pub(super) keys: Vec<Option<Keys>>,
+    /// What goes into the log with them.
+    pub(super) events: Vec<Event>,
     /// The answer, once its batch is applied.
     pub(super) result: PublishResult,
 }
@@ -28,6 +30,7 @@ impl Verdict {
     pub(super) const fn only(result: PublishResult) -> Self {
         Self {
             keys: Vec::new(),
+            events: Vec::new(),
             result,
         }
     }
@@ -84,7 +87,7 @@ impl Request {
 }
 
 /// Whom the leader tells that something is in the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Stored {
     Publish {
         session: SessionId,
@@ -205,6 +208,7 @@ impl BatchContent {
                     verdict: Some(verdict),
                     ..
                 } => {
+                    verdict.events.iter().for_each(|event| builder.push_event(event));
                     for (message, keys) in publish.messages.iter().zip(&verdict.keys) {
                         keys.iter().for_each(|keys| builder.push_with_keys(message, keys));
                     }

@@ -1,4 +1,4 @@
-//! The beginning of a topic: which channels it has before its first message.
+//! The beginning of a topic: which settings and channels it has before its first message.
 //!
 //! The first channel of a topic gets all messages that the topic has. Every later one gets what is published after its
 //! creation. So channels that exist at other lookup services must be in the log before the first message. The leader
@@ -12,6 +12,23 @@ use nsquorum_topic::Event;
 use super::leader::{LeaderOutput, TopicLeader};
 
 impl TopicLeader {
+    /// A leadership begins. If the topic was created with a set-up that no leader has applied, that goes before all
+    /// else, and holds everything back until it is applied.
+    pub(super) fn propose_first_set_up(&mut self) {
+        let Some(first) = self.context.first_set_up.take() else {
+            return;
+        };
+        if self.topic.state.is_set_up() || self.topic.state.is_deleted() {
+            return;
+        }
+        if let Some(set_up) = first.set_up() {
+            // The metadata take a set-up only at this level.
+            self.context.feature_level = self.context.feature_level.max(Event::MOVING_IN_LEVEL);
+            self.pipeline
+                .marked_command(Event::SetUp(set_up), Some(first.mark()), None);
+        }
+    }
+
     /// A leadership begins. If the topic is unused, nothing is proposed before its channels are known.
     pub(super) fn ask_for_channels(&mut self) {
         if self.context.settings.asks_for_channels && self.topic.state.is_untouched() {

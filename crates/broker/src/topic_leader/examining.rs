@@ -8,34 +8,57 @@ use nsquorum_consensus::TopicLog;
 use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::GivenKeys;
 use nsquorum_storage::{KeyRow, StorageError};
-use nsquorum_topic::{KeyError, KeyRule, Keys, MessageView, NewMessage, NoKey, Seq, Settings};
+use nsquorum_topic::{Key, KeyError, KeyRule, Keys, MessageKeys, MessageView, NewMessage, Seq, Settings};
 
 use super::log_part::{ReadError, Source, batch_at, message_of, missing};
+use crate::forwarding::Forwarding;
 
 /// Reading more bytes of bodies takes too long for an async worker.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 /// What the lookup of a key costs, in such bytes.
 const LOOKUP_BYTES: usize = 512;
 
-/// The keys of a message, and what the index has under its dedup key.
+/// The keys of a message, and what the index has under them.
 #[derive(Debug)]
 pub(crate) struct Examined {
     pub(super) keys: Keys,
-    pub(super) row: Option<KeyRow>,
     pub(super) is_doubtful: bool,
+    /// Under `missing_key=store`: why `refuse` would have refused it.
+    pub(super) fault: Option<KeyError>,
+    /// Of its dedup key. `None` if it has none, and at a forwarding node.
+    pub(super) first: Option<Lookup>,
+    /// Of its [second key](Key::second), if the topic may have such keys.
+    pub(super) second: Option<Lookup>,
+}
+
+/// What the index has under one key.
+#[derive(Debug)]
+pub(super) struct Lookup {
+    pub(super) key: Key,
+    pub(super) row: Option<KeyRow>,
     /// Whether the row's message is the same. An error counts only if the row does: an expired one may have no entry.
     pub(super) is_same: Result<bool, Arc<ReadError>>,
 }
 
-/// The messages of one publish, or why one of them has no key.
-pub(super) type ExaminedPublish = Result<Vec<Examined>, KeyError>;
+/// The messages of one publish, each with its keys or why it has none. A publish that is refused as a whole has that
+/// one error and nothing else.
+pub(super) type ExaminedPublish = Vec<Result<Examined, KeyError>>;
+
+/// What an examination needs of a publish.
+#[derive(Clone, Debug)]
+pub(super) struct UnexaminedPublish {
+    pub(super) messages: Vec<NewMessage>,
+    pub(super) given: GivenKeys,
+    pub(super) forwarding: Option<Forwarding>,
+}
 
 /// Publishes, in their order, and the settings under which they will be stored.
 #[derive(Clone, Debug)]
 pub(crate) struct Examination {
     pub(super) settings: Settings,
-    pub(super) publishes: Vec<(GivenKeys, Vec<NewMessage>)>,
+    pub(super) publishes: Vec<UnexaminedPublish>,
     pub(super) level: FeatureLevel,
+    pub(super) has_second_keys: bool,
 }
 
 impl Examination {
@@ -43,7 +66,7 @@ impl Examination {
         let bytes = self
             .publishes
             .iter()
-            .flat_map(|(_, messages)| messages)
+            .flat_map(|publish| &publish.messages)
             .map(|message| message.body.len() + LOOKUP_BYTES);
         !self.settings.has_key_rule() || bytes.sum::<usize>() <= INLINE_BYTES_MAX
     }
@@ -54,63 +77,92 @@ impl Examination {
         if source == Source::Memory && !self.is_quick() {
             return None;
         }
-        let look_up = |(keys, doubt): (Keys, Option<NoKey>)| {
-            let row = match (&keys.dedup, source) {
-                (None, _) => Ok(None),
-                (Some(key), Source::Memory) => Ok(log.key_cached(key.bytes())?),
-                (Some(key), Source::Disk) => log.key(key.bytes()),
-            };
-            Some(row.map(|row| Examined {
-                keys,
-                row,
-                is_doubtful: doubt.is_some(),
-                is_same: Ok(false),
-            }))
-        };
         let mut examined = Vec::with_capacity(self.publishes.len());
-        for (given, messages) in &self.publishes {
-            let keys = messages
-                .iter()
-                .map(|message| self.settings.keys_of(&message.body, given, self.level));
-            examined.push(match keys.collect::<Result<Vec<_>, NoKey>>() {
-                Err(why) => Err(why.error),
-                Ok(keys) => match keys.into_iter().map(look_up).collect::<Option<_>>()? {
-                    Ok(found) => Ok(found),
-                    Err(error) if examined.is_empty() => return Some(Err(error)),
-                    Err(_) => break,
-                },
-            });
+        for publish in &self.publishes {
+            let mut messages = self.find_keys(publish);
+            match look_up(&mut messages, log, source)? {
+                Ok(()) => examined.push(messages),
+                Err(error) if examined.is_empty() => return Some(Err(error)),
+                Err(_) => break,
+            }
         }
         self.compare(&mut examined, log, source)?;
         Some(Ok(examined))
     }
 
+    fn find_keys(&self, publish: &UnexaminedPublish) -> ExaminedPublish {
+        let messages = publish.messages.iter();
+        let all: Result<Vec<Examined>, KeyError> = match &publish.forwarding {
+            None => messages.map(|message| self.keys_of(message, &publish.given)).collect(),
+            Some(Forwarding::Outbound) => messages.map(|_| unjudged(&publish.given)).collect(),
+            Some(Forwarding::Inbound(forwarded)) => {
+                let with_sources = messages.zip(&forwarded.sources);
+                return with_sources
+                    .map(|(message, source)| self.keys_of(message, &self.expected(&source.given)))
+                    .collect();
+            }
+        };
+        match all {
+            Ok(all) => all.into_iter().map(Ok).collect(),
+            Err(why) => vec![Err(why)],
+        }
+    }
+
+    /// The given keys that the rules take. A forwarding node passes on any, also a header that middleware has added.
+    fn expected(&self, given: &GivenKeys) -> GivenKeys {
+        let mut expected = GivenKeys::default();
+        if self.settings.dedup_key().is_some_and(KeyRule::is_given) {
+            expected.dedup.clone_from(&given.dedup);
+        }
+        if self.settings.order_key().is_some_and(KeyRule::is_given) {
+            expected.order.clone_from(&given.order);
+        }
+        expected
+    }
+
+    fn keys_of(&self, message: &NewMessage, given: &GivenKeys) -> Result<Examined, KeyError> {
+        let found = self.settings.keys_of(&message.body, given, self.level);
+        let MessageKeys { keys, doubt, fault } = found.map_err(|why| why.error)?;
+        let mut second = None;
+        if self.has_second_keys {
+            let given_order = given_order(&self.settings, &keys);
+            second = keys.dedup.as_ref().map(|key| key.second(given_order, &message.body));
+        }
+        Ok(Examined {
+            first: keys.dedup.clone().map(Lookup::of),
+            second: second.map(Lookup::of),
+            keys,
+            is_doubtful: doubt.is_some(),
+            fault: fault.map(|fault| fault.error),
+        })
+    }
+
     /// Reads the stored messages that have the length and the checksum of these: each entry once, and one at a time.
     fn compare(&self, examined: &mut [ExaminedPublish], log: &dyn TopicLog, source: Source) -> Option<()> {
         let mut by_entry = BTreeMap::<_, Vec<_>>::new();
-        for (examined, (_, messages)) in examined.iter_mut().zip(&self.publishes) {
-            for (examined, message) in examined.iter_mut().flatten().zip(messages) {
+        for (examined, publish) in examined.iter_mut().zip(&self.publishes) {
+            for (examined, message) in examined.iter_mut().zip(&publish.messages) {
+                let Ok(examined) = examined else { continue };
                 let is_alike = |row: &KeyRow| (row.length as usize, row.crc32c) == (message.body.len(), message.crc32c);
-                if let Some(row) = examined.row.filter(is_alike) {
-                    by_entry
-                        .entry(row.index)
-                        .or_default()
-                        .push((Seq::new(row.seq), &message.body, examined));
+                for lookup in examined.first.iter_mut().chain(&mut examined.second) {
+                    if let Some(row) = lookup.row.filter(is_alike) {
+                        let own = (&message.body, &examined.keys);
+                        by_entry
+                            .entry(row.index)
+                            .or_default()
+                            .push((Seq::new(row.seq), own, lookup));
+                    }
                 }
             }
         }
         for (index, alike) in by_entry {
             let batch = batch_at(log, source, index)?.map_err(Arc::new);
-            for (seq, body, examined) in alike {
-                examined.is_same = batch.as_ref().map_err(Arc::clone).and_then(|batch| {
+            for (seq, own, lookup) in alike {
+                lookup.is_same = batch.as_ref().map_err(Arc::clone).and_then(|batch| {
                     let stored = message_of(batch, seq)
                         .filter(MessageView::is_intact)
                         .ok_or_else(|| missing(seq, index.next()))?;
-                    Ok(is_same(
-                        &self.settings,
-                        (body, &examined.keys),
-                        (&stored.body, &stored.keys),
-                    ))
+                    Ok(is_same(&self.settings, own, (&stored.body, &stored.keys)))
                 });
             }
         }
@@ -118,10 +170,60 @@ impl Examination {
     }
 }
 
-/// Whether two messages with one dedup key are the same. An order key that a rule finds follows from the bytes, and
-/// differs only after the rule was changed.
+impl Lookup {
+    const fn of(key: Key) -> Self {
+        Self {
+            key,
+            row: None,
+            is_same: Ok(false),
+        }
+    }
+}
+
+/// Finds the rows of all keys. `None` if the disk is needed.
+fn look_up(messages: &mut ExaminedPublish, log: &dyn TopicLog, source: Source) -> Option<Result<(), StorageError>> {
+    for examined in messages.iter_mut().flatten() {
+        for lookup in examined.first.iter_mut().chain(&mut examined.second) {
+            lookup.row = match source {
+                Source::Memory => log.key_cached(lookup.key.bytes())?,
+                Source::Disk => match log.key(lookup.key.bytes()) {
+                    Ok(row) => row,
+                    Err(error) => return Some(Err(error)),
+                },
+            };
+        }
+    }
+    Some(Ok(()))
+}
+
+/// At a forwarding node: the keys as they were given. Most topics ignore the header, so one that is no key is dropped.
+fn unjudged(given: &GivenKeys) -> Result<Examined, KeyError> {
+    let dedup = given.dedup.as_deref().map(Key::copied).transpose()?;
+    let header = given.header.as_deref().and_then(|header| Key::copied(header).ok());
+    let keys = Keys {
+        dedup: dedup.or(header),
+        order: given.order.as_deref().map(Key::copied).transpose()?,
+    };
+    Ok(Examined {
+        keys,
+        is_doubtful: false,
+        fault: None,
+        first: None,
+        second: None,
+    })
+}
+
+/// The order key, unless a rule has found it: such a key follows from the body, and differs only under another rule.
+fn given_order<'a>(settings: &Settings, keys: &'a Keys) -> Option<&'a Key> {
+    if settings.order_key().is_some_and(KeyRule::is_given) {
+        keys.order.as_ref()
+    } else {
+        None
+    }
+}
+
+/// Whether two messages with one dedup key are the same.
 pub(super) fn is_same(settings: &Settings, one: (&Bytes, &Keys), other: (&Bytes, &Keys)) -> bool {
-    let orders = one.1.order.as_ref().zip(other.1.order.as_ref());
-    let given = orders.filter(|_| settings.order_key().is_some_and(KeyRule::is_given));
+    let given = given_order(settings, one.1).zip(given_order(settings, other.1));
     one.0 == other.0 && given.is_none_or(|(one, other)| one == other)
 }

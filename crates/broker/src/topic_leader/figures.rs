@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use nsquorum_api::Timestamp;
 use nsquorum_environment::{Monotonic, WallTime};
 use nsquorum_topic::Seq;
 
 use super::leader::TopicLeader;
 use super::oldest::LOOKED_AT_MAX;
 use super::served_channel::ServedChannel;
-use crate::figures::{ChannelFigures, Holder, Oldest, TopicFigures};
+use crate::figures::{ChannelFigures, Holder, KeyFaultFigures, Oldest, TopicFigures};
 use crate::stats::ChannelStats;
 
 /// Consumers of a channel of which the oldest message is told.
@@ -99,10 +100,23 @@ impl TopicLeader {
             entries: self.topic.applied_end.get().saturating_sub(state.purge_index().get()),
             duplicates: stats.keys.map(|keys| keys.duplicates),
             ignored_conflicts: stats.keys.map_or(0, |keys| keys.ignored_conflicts),
-            doubtful_key: self.judging.doubtful,
-            dropped_retry: self.judging.dropped_retry,
+            doubtful_key: self.judging.observations.doubtful,
+            dropped_retry: self.judging.observations.dropped_retry,
+            key_faults: self.key_faults(),
+            forwarding_failure: self.outbox.failure(now, wall),
             channels: stats.channels.iter().filter_map(of_channel).collect(),
         }
+    }
+
+    fn key_faults(&self) -> Option<KeyFaultFigures> {
+        let faults = self.topic.state.key_faults();
+        let (_, last) = faults.recent().next()?;
+        Some(KeyFaultFigures {
+            count: faults.count(),
+            recent: faults.recent().map(|(seq, _)| self.id_of(seq)).collect(),
+            last_cause: last.to_string(),
+            last_at: Timestamp(faults.last_at().get()),
+        })
     }
 
     /// Looks at the unfinished message that is due last.

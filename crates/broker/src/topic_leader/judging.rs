@@ -7,21 +7,15 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use bytes::Bytes;
-use nsquorum_api::{Id, Timestamp};
 use nsquorum_ids::FeatureLevel;
-use nsquorum_storage::KeyRow;
-use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
-use nsquorum_topic::{Key, Keys, MessageIds, Seq, SessionVerdict, TopicState};
+use nsquorum_topic::{Key, Seq, SessionVerdict, TopicState};
 
 use super::batch_content::Verdict;
-use super::channels::Channels;
-use super::examining::{Examination, Examined, ExaminedPublish, is_same};
+use super::examining::{Examination, ExaminedPublish, UnexaminedPublish};
 use super::log_part::ReadError;
 use super::pipeline::Pipeline;
-use crate::figures::Incident;
+use super::verdict_draft::{Holder, Known, Observations, VerdictDraft};
 use crate::publish::{PublishError, Receipt};
-use crate::stats::KeyCounts;
 use crate::topic_input::Publish;
 
 /// One examination takes publishes until they have so many bytes, so that the first of them do not wait long.
@@ -29,14 +23,6 @@ const EXAMINED_BYTES_MAX: usize = 1 << 20;
 
 /// The same for messages: each costs a lookup.
 const EXAMINED_MESSAGES_MAX: usize = 2048;
-
-/// An admitted message that has a dedup key. The pipeline holds its body anyway.
-#[derive(Debug)]
-struct Holder {
-    seq: Seq,
-    body: Bytes,
-    keys: Keys,
-}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Job {
@@ -55,11 +41,7 @@ pub(super) struct Judging {
     /// The same, by their numbers.
     in_order: VecDeque<(Seq, Key)>,
     job: Job,
-    counts: KeyCounts,
-    /// The last message that was stored with a doubtful key.
-    pub(super) doubtful: Option<Incident>,
-    /// The last deferred duplicate of a message in flight. That is how some frameworks retry, and then they finish it.
-    pub(super) dropped_retry: Option<Incident>,
+    pub(super) observations: Observations,
 }
 
 /// Whether a publish for one channel is refused: the log does not note its channel, and an import sends equal bodies to
@@ -69,10 +51,6 @@ pub(super) fn refuses_one_channel(state: &TopicState) -> bool {
 }
 
 impl Judging {
-    pub(super) const fn counts(&self) -> KeyCounts {
-        self.counts
-    }
-
     /// The next examination, if none runs and publishes wait for one.
     pub(super) fn begin(
         &mut self,
@@ -90,7 +68,11 @@ impl Judging {
         for publish in pipeline.to_judge() {
             bytes += publish.messages.iter().map(|message| message.body.len()).sum::<usize>();
             count += publish.messages.len();
-            publishes.push((publish.given.clone(), publish.messages.clone()));
+            publishes.push(UnexaminedPublish {
+                messages: publish.messages.clone(),
+                given: publish.given.clone(),
+                forwarding: publish.forwarding.clone(),
+            });
             if bytes >= EXAMINED_BYTES_MAX || count >= EXAMINED_MESSAGES_MAX {
                 break;
             }
@@ -104,6 +86,7 @@ impl Judging {
             settings,
             publishes,
             level,
+            has_second_keys: state.may_have_second_keys(),
         })
     }
 
@@ -134,14 +117,14 @@ impl Judging {
         };
         let origin = publish.messages.first().and_then(|message| message.origin);
         let is_stored = origin.is_some_and(|origin| known.state.session_verdict(&origin) == SessionVerdict::Stored);
-        let verdict = match examined {
-            examined if is_stored => Verdict::only(Ok(known.receipt_of_stored(examined))),
-            _ if publish.is_behind_refusal() => Verdict::only(Err(PublishError::BehindRefusal)),
-            _ if publish.only.is_some() && refuses_one_channel(known.state) => {
-                Verdict::only(Err(PublishError::TopicHasSettings))
-            }
-            Err(why) => Verdict::only(Err(why.into())),
-            Ok(examined) => self.verdict(publish, examined, pipeline.admitted_end(), known)?,
+        let verdict = if is_stored {
+            Verdict::only(Ok(receipt_of_stored(&examined, known)))
+        } else if publish.is_behind_refusal() {
+            Verdict::only(Err(PublishError::BehindRefusal))
+        } else if publish.only.is_some() && refuses_one_channel(known.state) {
+            Verdict::only(Err(PublishError::TopicHasSettings))
+        } else {
+            self.verdict(publish, examined, pipeline.admitted_end(), known)?
         };
         pipeline.judged(verdict);
         Ok(())
@@ -151,90 +134,23 @@ impl Judging {
     fn verdict(
         &mut self,
         publish: &Publish,
-        examined: Vec<Examined>,
+        examined: ExaminedPublish,
         begin: Seq,
         known: &mut Known<'_>,
     ) -> Result<Verdict, Arc<ReadError>> {
-        let settings = known.state.settings();
-        let (mut keys, mut new) = (Vec::with_capacity(examined.len()), BTreeMap::new());
-        let (mut next, mut first, mut bytes) = (begin, None, 0);
-        let (mut counts, mut is_checked) = (self.counts, true);
-        let (mut doubtful, mut dropped_retry) = (self.doubtful, self.dropped_retry);
-        for (message, examined) in publish.messages.iter().zip(examined) {
-            let admitted = examined
-                .keys
-                .dedup
-                .as_ref()
-                .and_then(|key| new.get(key).or(self.admitted.get(key)));
-            let holder = match admitted {
-                Some(Holder { seq, body, keys }) => Some((
-                    *seq,
-                    Ok(is_same(settings, (body, keys), (&message.body, &examined.keys))),
-                )),
-                None => examined
-                    .row
-                    .and_then(|row| known.holder(row))
-                    .map(|seq| (seq, examined.is_same)),
-            };
-            let seq = holder.as_ref().map_or(next, |(seq, _)| *seq);
-            let incident = || Incident {
-                id: known.id(seq),
-                at: Timestamp(message.published_at.get()),
-            };
-            first.get_or_insert(seq);
-            is_checked &= examined.keys.dedup.is_some();
-            let Some((_, is_same)) = holder else {
-                if settings
-                    .max_defer()
-                    .is_some_and(|max| u128::from(message.defer_ms) > max.as_millis())
-                {
-                    return Ok(Verdict::only(Err(PublishError::DeferTooLong)));
-                }
-                if known.room_bytes == 0 {
-                    return Ok(Verdict::only(Err(PublishError::TopicFull)));
-                }
-                bytes += (message.body.len() + MESSAGE_ROW_BYTES) as u64;
-                counts.without_key += u64::from(settings.misses_a_key(&examined.keys));
-                if examined.is_doubtful {
-                    (counts.doubtful, doubtful) = (counts.doubtful + 1, Some(incident()));
-                }
-                if let Some(key) = examined.keys.dedup.clone() {
-                    let (body, keys) = (message.body.clone(), examined.keys.clone());
-                    new.insert(key, Holder { seq, body, keys });
-                }
-                keys.push(Some(examined.keys));
-                next = next.next();
-                continue;
-            };
-            counts.ignored_conflicts += u64::from(matches!(is_same, Ok(false)));
-            if !settings.ignores_conflicts() && !is_same? {
-                return Ok(Verdict::only(Err(match seq < begin {
-                    true => PublishError::KeyReused(known.id(seq)),
-                    false => PublishError::KeyReusedWithin,
-                })));
-            }
-            if message.defer_ms > 0
-                && known
-                    .channels
-                    .iter()
-                    .any(|(_, served)| served.in_flight.contains_key(&seq))
-            {
-                dropped_retry = Some(incident());
-            }
-            counts.duplicates += 1;
-
-            keys.push(None);
-        }
-        let duplicates = u32::try_from(counts.duplicates - self.counts.duplicates).unwrap_or(u32::MAX);
-        (self.counts, self.doubtful, self.dropped_retry) = (counts, doubtful, dropped_retry);
-        known.room_bytes = known.room_bytes.saturating_sub(bytes);
-        self.remember(new);
-        let checked = |first| Receipt::Checked {
-            id: known.id(first),
-            duplicates,
+        let mut draft = VerdictDraft::new(known, &self.admitted, begin, self.observations);
+        let result = match publish.forwarded() {
+            Some(forwarded) => draft.judge_forwarded(&publish.messages, examined, forwarded)?,
+            None => draft.judge_whole(&publish.messages, examined)?,
         };
-        let result = Ok(first.filter(|_| is_checked).map_or(Receipt::Unchecked, checked));
-        Ok(Verdict { keys, result })
+        let Ok(receipt) = result else {
+            return Ok(Verdict::only(result));
+        };
+        let (verdict, changes) = draft.finish(receipt);
+        self.observations = changes.observations;
+        known.room_bytes = known.room_bytes.saturating_sub(changes.bytes);
+        self.remember(changes.holders);
+        Ok(verdict)
     }
 
     fn remember(&mut self, new: BTreeMap<Key, Holder>) {
@@ -245,39 +161,21 @@ impl Judging {
     }
 }
 
-/// What verdicts go by, beside the examination.
-#[derive(Debug)]
-pub(super) struct Known<'a> {
-    pub(super) state: &'a TopicState,
-    pub(super) channels: &'a Channels,
-    pub(super) ids: &'a MessageIds,
-    /// Of the kept log, now.
-    pub(super) age: std::time::Duration,
-    /// What is left of `max_bytes`. The publish that uses it up may have more.
-    pub(super) room_bytes: u64,
-}
-
-impl Known<'_> {
-    fn id(&self, seq: Seq) -> Id {
-        Id(self.ids.of(seq))
-    }
-
-    /// A row counts while its message is kept, not released, and younger than the window.
-    fn holder(&self, row: KeyRow) -> Option<Seq> {
-        let seq = Seq::new(row.seq);
-        let is_young = self.age.saturating_sub(row.age) < self.state.settings().dedup_window();
-        (seq >= self.state.kept_from() && is_young && !self.state.is_released(seq)).then_some(seq)
-    }
-
-    /// For a publish that its session has stored: only its answer was lost. Of several messages nobody knows any more
-    /// which were duplicates.
-    fn receipt_of_stored(&self, examined: ExaminedPublish) -> Receipt {
-        match examined.as_deref() {
-            Ok([Examined { row: Some(row), .. }]) => Receipt::Checked {
-                id: self.id(Seq::new(row.seq)),
-                duplicates: 0,
-            },
-            _ => Receipt::Unchecked,
-        }
+/// For a publish that its session has stored: only its answer was lost. Of several messages nobody knows any more
+/// which were duplicates.
+fn receipt_of_stored(examined: &ExaminedPublish, known: &Known<'_>) -> Receipt {
+    let [Ok(examined)] = &examined[..] else {
+        return Receipt::Unchecked;
+    };
+    let second = examined
+        .second
+        .as_ref()
+        .filter(|second| matches!(second.is_same, Ok(true)));
+    match second.or(examined.first.as_ref()).and_then(|lookup| lookup.row) {
+        Some(row) => Receipt::Checked {
+            id: known.id(Seq::new(row.seq)),
+            duplicates: 0,
+        },
+        None => Receipt::Unchecked,
     }
 }

@@ -16,6 +16,7 @@ use super::judging::Judging;
 use super::node_association::NodeAssociation;
 use super::old_log::Retaining;
 use super::operations::{Asker, Operations};
+use super::outbox::OutboxState;
 use super::pipeline::Pipeline;
 use super::reader::{Found, Reader, ReaderDone, ReaderJob};
 use super::releasing::Releasing;
@@ -108,6 +109,7 @@ pub(crate) struct TopicLeader {
     pub(super) judging: Judging,
     pub(super) operations: Operations,
     pub(super) settlements: Settlements,
+    pub(super) outbox: OutboxState,
     /// Consumers whose channel is being created.
     pub(super) attaching: BTreeMap<ChannelName, Vec<Attaching>>,
     pub(super) orphans: Vec<Orphans>,
@@ -158,6 +160,7 @@ impl TopicLeader {
             judging: Judging::default(),
             operations: Operations::default(),
             settlements: Settlements::default(),
+            outbox: OutboxState::new(),
             attaching: BTreeMap::new(),
             orphans: Vec::new(),
             is_confirmed: true,
@@ -171,6 +174,7 @@ impl TopicLeader {
             held_back: BTreeSet::new(),
             budget_recheck_at: None,
         };
+        leader.propose_first_set_up();
         leader.ask_for_channels();
         leader.end_unused_ephemeral_topic();
         leader.open_all(now);
@@ -311,6 +315,7 @@ impl TopicLeader {
             ClientRequest::Operation { operation, answer } => self.operate(operation, Asker::Client(answer), now),
             ClientRequest::Channels { answer } => drop(answer.send(self.channels())),
             ClientRequest::Stats { channel, answer } => drop(answer.send(self.stats(channel.as_ref(), None, now))),
+            ClientRequest::Outbox(request) => self.outbox_request(request, now),
         }
     }
 
@@ -321,6 +326,7 @@ impl TopicLeader {
             _ if self.topic.term != term => {}
             (Reader::Queue(channel, renewals), found) => return self.found_for_queue(channel, renewals, found),
             (Reader::Retaining, found) => return self.retained_found(found),
+            (Reader::Outbox, found) => return self.outbox_found(found),
             (Reader::Judging, Found::Examined(examined)) => return self.examined(examined),
             // Nothing of the kind was asked for.
             (Reader::Judging, _) => {}
@@ -439,6 +445,7 @@ impl TopicLeader {
         self.retain(now);
         self.releasing.step(&self.topic, &mut self.pipeline, now);
         self.step_operations(now);
+        self.step_outbox(now);
         self.propose(now);
         self.trim_window();
         std::mem::take(&mut self.outputs)
@@ -498,6 +505,7 @@ impl TopicLeader {
             self.settlements.deadlines.first(),
             self.pipeline.is_held().then(|| self.stepped_at + HOLD_RECHECK),
             self.budget_recheck_at,
+            self.outbox.wake_at(),
             self.compares_clocks_at(),
             self.retaining.next_look(),
             self.releasing.due_at(&self.topic),

@@ -7,15 +7,17 @@
 //! - [`served_topic`]: its copy of the topic's state;
 //! - [`publishing`]: which publishes are taken; [`pipeline`]: what waits, what is proposed, and what happens when a
 //!   proposal is refused; [`batch_content`]: one batch; [`sessions`]: why nothing is stored twice;
-//! - [`judging`]: which messages are new, by the keys that [`examining`] finds and looks up;
-//! - [`applying`]: the effects of applied batches; [`channel_bootstrap`]: which channels a topic has before its first
-//!   message;
+//! - [`judging`]: which messages are new, by the keys that [`examining`] finds and looks up; [`verdict_draft`]: the
+//!   same for one publish;
+//! - [`applying`]: the effects of applied batches; [`channel_bootstrap`]: which settings and channels a topic has
+//!   before its first message;
 //! - [`consumers`]: subscribing, lease events, disconnecting; [`settling`]: the same over HTTP;
 //! - [`channels`], each a [`served_channel`]: which message is the next, and which consumer gets it; [`delivering`]:
 //!   how it gets there; [`published_deferrals`]: which messages are not due; [`schedule`]: which channels have work;
 //! - [`associations`] with the other nodes; [`claims`]: what consumers hold when a leadership begins, or a link is
 //!   back; [`questions`]: what the other nodes' clients ask;
 //! - [`ephemeral`]: when ephemeral topics and channels end, and which messages they drop;
+//! - [`outbox`]: what a forwarding node hands to its cluster;
 //! - [`operations`]: what administrators change and read; [`statistics`];
 //! - [`window`]: the newest entries in memory; [`reader`]: older ones from the log, [`read_ahead`] of deliveries;
 //! - [`old_log`]: when its unfinished messages are written into the log again, so that it can go; [`log_sizes`]: how
@@ -44,6 +46,7 @@ mod node_association;
 mod old_log;
 mod oldest;
 mod operations;
+mod outbox;
 mod pipeline;
 mod published_deferrals;
 mod publishing;
@@ -62,6 +65,7 @@ mod settling;
 mod sieve;
 mod spared;
 mod statistics;
+mod verdict_draft;
 mod window;
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use nsquorum_environment::Monotonic;
 use nsquorum_ids::Term;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
-use nsquorum_topic::{BatchBuilder, ChannelIncarnation, Event, LogTime, RequestMark, Seq, SeqRange, SessionId};
+use nsquorum_topic::{BatchBuilder, ChannelIncarnation, Event, LogTime, RequestMark, RunId, Seq, SeqRange, SessionId};
 use tokio::sync::oneshot;
 
 use super::batch_content::{BatchContent, CommandResult, Mark, Request, Stored, Verdict, deferred_in, number_of};
@@ -108,6 +108,8 @@ pub(super) struct Pipeline {
     long_count: usize,
     /// Publishes of sessions that wait or are under way.
     numbers: BTreeSet<(SessionId, u64)>,
+    /// The runs of the forwarded requests that wait or are under way.
+    runs: BTreeSet<RunId>,
     /// Marks whose events wait.
     marks: Vec<Mark>,
     /// To be answered for the commands of the batch that was accepted last.
@@ -118,7 +120,10 @@ pub(super) struct Pipeline {
 pub(super) type Done = (Event, oneshot::Sender<CommandResult>);
 
 const fn changes_verdicts(event: &Event) -> bool {
-    matches!(event, Event::Configure { .. } | Event::ReleaseKey { .. })
+    matches!(
+        event,
+        Event::Configure { .. } | Event::SetUp(_) | Event::ReleaseKey { .. }
+    )
 }
 
 const fn creates_channel(event: &Event) -> bool {
@@ -155,7 +160,7 @@ impl Pipeline {
 
     /// Refuses a publish by the topic's state, once a batch has proved that the state was current.
     pub(super) fn refuse(&mut self, publish: Publish, why: PublishError) {
-        publish.note(Err(why));
+        publish.note(&Err(why));
         let mut request = self.counted(publish);
         if let Request::Publish { verdict, .. } = &mut request {
             *verdict = Some(Box::new(Verdict::only(Err(why))));
@@ -198,6 +203,7 @@ impl Pipeline {
         self.deferred_waiting += deferred_in(&publish);
         self.long_count += usize::from(publish.is_long());
         self.numbers.extend(number_of(&publish));
+        self.runs.extend(publish.forwarded().map(|forwarded| forwarded.run));
         Request::Publish {
             publish,
             bytes,
@@ -210,6 +216,9 @@ impl Pipeline {
         self.long_count -= usize::from(publish.is_long());
         if let Some(number) = number_of(publish) {
             self.numbers.remove(&number);
+        }
+        if let Some(forwarded) = publish.forwarded() {
+            self.runs.remove(&forwarded.run);
         }
     }
 
@@ -246,9 +255,10 @@ impl Pipeline {
     /// Admits the first of them.
     pub(super) fn judged(&mut self, verdict: Verdict) {
         if let Some(Request::Publish { publish, bytes, .. }) = self.unjudged.pop_front() {
-            publish.note(verdict.result);
+            publish.note(&verdict.result);
             let keys = verdict.keys.iter().flatten();
-            let bytes = bytes + keys.map(nsquorum_topic::batch::key_bytes_max).sum::<usize>();
+            let event_bytes: usize = verdict.events.iter().map(Event::encoded_len).sum();
+            let bytes = bytes + event_bytes + keys.map(nsquorum_topic::batch::key_bytes_max).sum::<usize>();
             let verdict = Some(Box::new(verdict));
             self.admit(Request::Publish {
                 publish,
@@ -318,15 +328,24 @@ impl Pipeline {
         self.enter(Request::Command { event, mark, answer });
     }
 
-    /// Commands that go before everything that waits.
+    /// Commands that go before everything that waits. A set-up at the front stays there, and they join its batch.
     pub(super) fn commands_first(&mut self, events: impl DoubleEndedIterator<Item = Event>) {
+        let front = self.requests.front();
+        let is_behind_set_up = matches!(
+            front,
+            Some(Request::Command {
+                event: Event::SetUp(_),
+                ..
+            })
+        );
         for event in events.rev() {
             self.creating += usize::from(creates_channel(&event));
-            self.requests.push_front(Request::Command {
+            let command = Request::Command {
                 event,
                 mark: None,
                 answer: None,
-            });
+            };
+            self.requests.insert(usize::from(is_behind_set_up), command);
         }
     }
 
@@ -359,6 +378,21 @@ impl Pipeline {
     /// Whether a channel, or the end of the topic, waits or is under way.
     pub(super) fn has_channel_or_end(&self) -> bool {
         self.has_command(|event| matches!(event, Event::CreateChannel { .. } | Event::DeleteTopic))
+    }
+
+    /// Whether a set-up is admitted and not applied.
+    pub(super) fn is_setting_up(&self) -> bool {
+        self.is_configuring && self.has_command(|event| matches!(event, Event::SetUp(_)))
+    }
+
+    /// Whether no publish or command waits, and no batch is under way.
+    pub(super) fn is_idle(&self) -> bool {
+        self.requests.is_empty() && self.unjudged.is_empty() && self.under_way.is_empty()
+    }
+
+    /// Whether a forwarded request of this run waits or is under way.
+    pub(super) fn has_run(&self, run: RunId) -> bool {
+        self.runs.contains(&run)
     }
 
     fn has_command(&self, is_it: impl Fn(&Event) -> bool) -> bool {
@@ -557,6 +591,7 @@ impl Pipeline {
                     if matches!(
                         event,
                         Event::Retain { .. }
+                            | Event::SetUp(_)
                             | Event::Redrive { .. }
                             | Event::Finish { .. }
                             | Event::Withdraw { .. }
@@ -568,7 +603,9 @@ impl Pipeline {
                     },
                     *event == Event::DeleteTopic,
                     match event {
-                        Event::EndSession { .. } | Event::Configure { .. } | Event::Seek { .. } => true,
+                        Event::EndSession { .. } | Event::Configure { .. } | Event::SetUp(_) | Event::Seek { .. } => {
+                            true
+                        }
                         Event::PauseTopic | Event::DeleteChannel { .. } => has_some_for_one,
                         _ => false,
                     },

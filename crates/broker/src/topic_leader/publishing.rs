@@ -5,11 +5,13 @@ use std::ops::ControlFlow;
 use nsquorum_environment::Monotonic;
 use nsquorum_protocol::ChannelName;
 use nsquorum_storage::{ENTRY_HEADER_BYTES, SpaceState, StorageError};
+use nsquorum_topic::Event;
 
 use super::examining::ExaminedPublish;
-use super::judging::{Known, refuses_one_channel};
+use super::judging::refuses_one_channel;
 use super::leader::{LeaderOutput, LeadershipEnd, TopicLeader};
 use super::reader::ReaderJob;
+use super::verdict_draft::Known;
 use crate::publish::{PublishError, PublishResult};
 use crate::topic_input::{Publish, PublishAnswer};
 
@@ -25,13 +27,23 @@ impl TopicLeader {
         };
         let settings = self.topic.state.settings();
         let has_limits = settings.max_bytes().is_some() || settings.max_defer().is_some();
-        let needs_verdict = has_limits || settings.has_key_rule() || publish.given.has_parameter();
+        // A forwarding node cannot know whether the cluster takes the header as a key.
+        let keeps_header = publish.forwarding.is_some() && publish.given.header.is_some();
+        let has_keys = settings.has_key_rule() || publish.given.has_parameter() || keeps_header;
+        let needs_verdict = has_limits || has_keys || publish.forwarded().is_some();
+        if publish.forwarded().is_some() {
+            // The node that took the request has seen the cluster at this level.
+            self.context.feature_level = self.context.feature_level.max(Event::MOVING_IN_LEVEL);
+        }
         match self.publish_refusal(&publish) {
             None if needs_verdict => self.pipeline.publish_unjudged(publish),
             None => self.pipeline.publish(publish),
-            Some(why @ (PublishError::DiskFull | PublishError::TooManyDeferred | PublishError::BehindRefusal)) => {
-                self.answer_publish(publish, Err(why))
-            }
+            Some(
+                why @ (PublishError::DiskFull
+                | PublishError::TooManyDeferred
+                | PublishError::BehindRefusal
+                | PublishError::RunBusy),
+            ) => self.answer_publish(publish, Err(why)),
             Some(why) => self.pipeline.refuse(publish, why),
         }
     }
@@ -84,7 +96,7 @@ impl TopicLeader {
     }
 
     pub(super) fn answer_publish(&mut self, publish: Publish, result: PublishResult) {
-        publish.note(result);
+        publish.note(&result);
         match publish.answer {
             PublishAnswer::Client(answer) => drop(answer.send(result)),
             PublishAnswer::Node { session, number } => self.answer_node(session, number, result),
@@ -94,6 +106,13 @@ impl TopicLeader {
     fn publish_refusal(&self, publish: &Publish) -> Option<PublishError> {
         if publish.is_behind_refusal() {
             return Some(PublishError::BehindRefusal);
+        }
+        // The state shows what a request has accepted only when that request is applied.
+        if publish
+            .forwarded()
+            .is_some_and(|forwarded| self.pipeline.has_run(forwarded.run))
+        {
+            return Some(PublishError::RunBusy);
         }
         if self.context.space != SpaceState::Ok {
             return Some(PublishError::DiskFull);

@@ -22,6 +22,8 @@ pub(crate) enum Reader {
     /// Whoever writes old messages into the log again.
     Retaining,
     Judging,
+    /// The forwarder of a forwarding node.
+    Outbox,
     /// An administrator's request, by its number.
     Operation(u64),
 }

@@ -4,6 +4,7 @@ use nsquorum_ids::{NodeId, NodeIncarnation};
 use nsquorum_topic::{Event, Origin, SessionId, SessionVerdict};
 
 use super::leader::TopicLeader;
+use crate::forwarding::Forwarding;
 use crate::publish::{PublishError, PublishResult, Receipt};
 use crate::topic_input::{BodyRoom, Publish, PublishAnswer};
 use crate::wire::{FromLeader, PublishFrame};
@@ -28,6 +29,7 @@ impl TopicLeader {
             base,
             only,
             given,
+            forwarded,
             connection,
             mut messages,
         } = frame;
@@ -37,8 +39,10 @@ impl TopicLeader {
             number,
             base,
         };
-        for message in &mut messages {
-            message.origin = Some(origin);
+        if forwarded.is_none() {
+            for message in &mut messages {
+                message.origin = Some(origin);
+            }
         }
         let publishers = &mut self.associations.entry(session.node).or_default().publishers;
         let turn = connection.map(|connection| publishers.turn(connection, &origin));
@@ -47,6 +51,7 @@ impl TopicLeader {
             messages,
             only,
             given,
+            forwarding: forwarded.map(Forwarding::Inbound),
             answer: PublishAnswer::Node { session, number },
             place: None,
             _room: room,
@@ -55,7 +60,8 @@ impl TopicLeader {
 
     /// Answers a publish that needs no storing; otherwise gives it back, with its place in its session.
     pub(super) fn place_in_session(&mut self, mut publish: Publish) -> Option<Publish> {
-        if !self.is_replicated() {
+        // A forwarded request is recognised by its run. A session would answer its repetition without the refusals.
+        if !self.is_replicated() || publish.forwarded().is_some() {
             return Some(publish);
         }
         if let Some(place) = publish.place {

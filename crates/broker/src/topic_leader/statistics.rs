@@ -27,7 +27,7 @@ impl TopicLeader {
                 .state
                 .settings()
                 .has_key_rule()
-                .then(|| self.judging.counts()),
+                .then_some(self.judging.observations.counts),
         };
         let topic = &self.topic;
         let measured = |channels: &mut dyn Iterator<Item = &ServedChannel>| {

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use nsquorum_consensus::{Hold, LeaderLocation, TopicEvent};
+use nsquorum_consensus::{FirstSetUp, Hold, LeaderLocation, TopicEvent};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{FeatureLevel, GroupId, NodeId, Term};
 use nsquorum_links::Received;
@@ -308,6 +308,13 @@ impl TopicRoles {
     pub(crate) fn set_message_ids(&mut self, ids: MessageIds) {
         if let Some(context) = self.context_mut() {
             context.ids = ids;
+        }
+    }
+
+    /// The set-up that the topic was created with. To be called before a leadership begins.
+    pub(crate) fn set_first_set_up(&mut self, set_up: Option<FirstSetUp>) {
+        if let Some(context) = self.context_mut() {
+            context.first_set_up = set_up.map(Box::new);
         }
     }
 

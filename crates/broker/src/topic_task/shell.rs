@@ -418,7 +418,9 @@ impl TopicTask {
     fn event(&self, event: TopicEvent, log: &dyn TopicLog, roles: &mut TopicRoles, timer: &WorkTimer) {
         if let TopicEvent::LeaderStarted { .. } = event {
             roles.set_clocks_read_at(log.clocks_read_at());
-            roles.set_message_ids(self.cluster.metadata().borrow().message_ids(&self.name));
+            let metadata = Arc::clone(&self.cluster.metadata().borrow());
+            roles.set_message_ids(metadata.message_ids(&self.name));
+            roles.set_first_set_up(metadata.first_set_up(&self.name, self.group).cloned());
         }
         let has_many =
             matches!(&event, TopicEvent::Applied { batch, .. } if batch.header().count as usize >= MANY_MESSAGES);

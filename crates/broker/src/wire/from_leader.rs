@@ -25,7 +25,7 @@ impl Framed<FromLeader> {
         };
         let content = match &self.content {
             FromLeader::Lead => Content::Lead(messages::Nothing {}),
-            FromLeader::Answer { number, result } => Content::PublishAnswer(publish_answer_to_wire(*number, *result)),
+            FromLeader::Answer { number, result } => Content::PublishAnswer(publish_answer_to_wire(*number, result)),
             FromLeader::EventsStored { last } => Content::EventsStored(messages::EventsStored { last: *last }),
             FromLeader::Subscribed { subscription, result } => Content::Subscribed(messages::Subscribed {
                 subscription: subscription.0,

@@ -44,6 +44,7 @@ fn bytes_of(frame: &Frame) -> Bytes {
 pub fn frame_seeds() -> Vec<Bytes> {
     let header = Header::default();
     let publish = ToLeader::Publish(PublishFrame {
+        forwarded: None,
         connection: Some(7),
         number: 8,
         base: 6,

@@ -31,11 +31,14 @@ pub(crate) use association::{Association, FrameOrder};
 pub(crate) use bundle::{Bundles, Parcel, unbundle};
 pub(crate) use head::TopicFrame;
 
+use std::sync::Arc;
+
 use nsquorum_ids::Term;
 use nsquorum_links::Class;
 use nsquorum_topic::{ChannelIncarnation, NewMessage, Seq};
 use thiserror::Error;
 
+use crate::forwarding::Forwarded;
 use crate::leases::{Delivery, DeliveryToken, LeaseEvent};
 use crate::operation::{Operation, OperationResult};
 use crate::publish::PublishResult;
@@ -152,6 +155,8 @@ pub(crate) struct PublishFrame {
     pub(crate) only: Option<ChannelName>,
     /// Keys that the producer gave.
     pub(crate) given: GivenKeys,
+    /// Set if a forwarding node has sent them.
+    pub(crate) forwarded: Option<Arc<Forwarded>>,
     pub(crate) connection: Option<u64>,
     /// The messages, without origins.
     pub(crate) messages: Vec<NewMessage>,

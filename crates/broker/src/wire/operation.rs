@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use nsquorum_api::export::{ExportedMessage, Page};
 use nsquorum_api::{
-    Bound, ChangeOptions, Death, Effect, Error, ErrorCode, FailureReason, Id, MESSAGES_MAX, Message, MessageState,
-    Peek, Position, Read, Selection, SettingValues, Timestamp, TopicChange, TopicSettings,
+    Bound, ChangeOptions, ChannelSetUp, Death, Effect, Error, ErrorCode, FailureReason, Id, MESSAGES_MAX, Message,
+    MessageState, Peek, Position, Read, Selection, SetUp, SettingValues, Timestamp, TopicChange, TopicSettings,
 };
 use nsquorum_ids::GroupId;
 
@@ -125,10 +125,11 @@ fn kind_to_wire(change: TopicChange) -> Kind {
         TopicChange::DropWaiting(_) => Kind::DropWaiting(Nothing {}),
         TopicChange::DeleteTopic | TopicChange::DeleteChannel(_) => Kind::Delete(Nothing {}),
         TopicChange::Release => Kind::Release(Nothing {}),
-        TopicChange::Configure { settings, force, .. } => {
-            let settings = values_to_wire(settings.into_iter().map(|(name, value)| (name, Some(value))));
-            Kind::Configure(messages::Configure { settings, force })
-        }
+        TopicChange::Configure { settings, force, .. } => Kind::Configure(messages::Configure {
+            settings: changes_to_wire(settings),
+            force,
+        }),
+        TopicChange::SetUp(set_up) => Kind::SetUp(set_up_to_wire(set_up)),
         TopicChange::Seek {
             to,
             may_drop,
@@ -160,17 +161,12 @@ pub(super) fn change_from_wire(wire: messages::Change) -> Result<Operation, Wire
         (Kind::Delete(_), channel) => channel.map_or(TopicChange::DeleteTopic, TopicChange::DeleteChannel),
         (Kind::ReleaseKey(id), _) => TopicChange::ReleaseKey(Id(id)),
         (Kind::Release(_), _) => TopicChange::Release,
-        (Kind::Configure(messages::Configure { settings, force }), channel) => {
-            let settings = settings
-                .into_iter()
-                .map(|set| (set.name, set.value.unwrap_or_default()))
-                .collect();
-            TopicChange::Configure {
-                channel,
-                settings,
-                force,
-            }
-        }
+        (Kind::Configure(messages::Configure { settings, force }), channel) => TopicChange::Configure {
+            channel,
+            settings: changes_from_wire(settings),
+            force,
+        },
+        (Kind::SetUp(set_up), _) => TopicChange::SetUp(set_up_from_wire(set_up)?),
         (_, None) => return Err(WireError::Missing("channel")),
         (Kind::Create(_), Some(channel)) => TopicChange::CreateChannel(channel),
         (Kind::DropWaiting(_), Some(channel)) => TopicChange::DropWaiting(channel),
@@ -192,6 +188,45 @@ pub(super) fn change_from_wire(wire: messages::Change) -> Result<Operation, Wire
         request: wire.request,
     };
     Ok(Operation::Change(change, options))
+}
+
+fn changes_to_wire(changes: Vec<(String, String)>) -> Vec<messages::Setting> {
+    values_to_wire(changes.into_iter().map(|(name, value)| (name, Some(value))))
+}
+
+fn changes_from_wire(changes: Vec<messages::Setting>) -> Vec<(String, String)> {
+    let pairs = changes.into_iter().map(|set| (set.name, set.value.unwrap_or_default()));
+    pairs.collect()
+}
+
+fn set_up_to_wire(set_up: SetUp) -> messages::SetUp {
+    let channels = set_up.channels.into_iter().map(|channel| messages::ChannelSettings {
+        channel: channel.name.to_string(),
+        settings: changes_to_wire(channel.settings),
+    });
+    messages::SetUp {
+        topic: Some(messages::Configure {
+            settings: changes_to_wire(set_up.settings),
+            force: set_up.force,
+        }),
+        channels: channels.collect(),
+    }
+}
+
+fn set_up_from_wire(set_up: messages::SetUp) -> Result<SetUp, WireError> {
+    let topic = set_up.topic.ok_or(WireError::Missing("topic"))?;
+    let mut channels = Vec::with_capacity(set_up.channels.len());
+    for channel in set_up.channels {
+        channels.push(ChannelSetUp {
+            name: channel_name(&channel.channel)?,
+            settings: changes_from_wire(channel.settings),
+        });
+    }
+    Ok(SetUp {
+        settings: changes_from_wire(topic.settings),
+        channels,
+        force: topic.force,
+    })
 }
 
 pub(super) fn peek_from_wire(peek: messages::Peek) -> Result<Peek, WireError> {
@@ -226,6 +261,7 @@ pub(super) fn result_to_wire(result: OperationResult) -> Reply {
             last_id: effect.last_id.map(|id| id.0),
             dropped: effect.dropped,
             withdrawn: effect.withdrawn,
+            missed: effect.missed,
             channels: effect.channels,
             kept: effect.kept,
             keys: effect.keys,
@@ -270,6 +306,7 @@ pub(super) fn result_from_wire(reply: Reply) -> Result<OperationResult, WireErro
             last_id: effect.last_id.map(Id),
             dropped: effect.dropped,
             withdrawn: effect.withdrawn,
+            missed: effect.missed,
             channels: effect.channels,
             kept: effect.kept,
             keys: effect.keys,

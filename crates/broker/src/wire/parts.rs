@@ -13,6 +13,7 @@ use nsquorum_topic::{Attempts, ChannelIncarnation, KeyError, Seq};
 use super::WireError;
 use super::messages::{self, subscribed};
 use crate::client_description::ClientDescription;
+use crate::forwarding::ForwardRefusal;
 use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::nearness::Nearness;
 use crate::publish::{PublishError, PublishResult, Receipt};
@@ -154,7 +155,8 @@ pub(super) fn client_from_wire(client: Option<messages::Client>) -> Result<Arc<C
 }
 
 /// Errors that carry nothing, and how they travel.
-const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 22] = [
+const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 23] = [
+    (PublishError::RunBusy, messages::PublishResult::RunBusy),
     (PublishError::BehindRefusal, messages::PublishResult::BehindRefusal),
     (
         PublishError::Key(KeyError::Ambiguous),
@@ -206,27 +208,35 @@ const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 22] = [
     (PublishError::KeyReusedWithin, messages::PublishResult::KeyReused),
 ];
 
-pub(super) fn publish_answer_to_wire(number: u64, result: PublishResult) -> messages::PublishAnswer {
-    let (result, id, duplicates) = match result {
-        Ok(Receipt::Unchecked) => (messages::PublishResult::Stored, None, 0),
-        Ok(Receipt::Checked { id, duplicates }) => (messages::PublishResult::Stored, Some(id.0), duplicates),
-        Err(PublishError::KeyReused(id)) => (messages::PublishResult::KeyReused, Some(id.0), 0),
+pub(super) fn publish_answer_to_wire(number: u64, result: &PublishResult) -> messages::PublishAnswer {
+    let mut answer = messages::PublishAnswer {
+        number,
+        ..messages::PublishAnswer::default()
+    };
+    let kind = match result {
+        Ok(Receipt::Unchecked) => messages::PublishResult::Stored,
+        Ok(Receipt::Checked { id, duplicates }) => {
+            answer.id = Some(id.0);
+            answer.duplicates = *duplicates;
+            messages::PublishResult::Stored
+        }
+        Ok(Receipt::Forwarded(refused)) => {
+            let to_wire = |refusal: &ForwardRefusal| publish_answer_to_wire(refusal.number, &Err(refusal.why));
+            answer.refused = refused.iter().map(to_wire).collect();
+            messages::PublishResult::Forwarded
+        }
+        Err(PublishError::KeyReused(id)) => {
+            answer.id = Some(id.0);
+            messages::PublishResult::KeyReused
+        }
         Err(error) => {
             // The others are refused where the client is: no other node is asked.
-            let known = PUBLISH_ERRORS.into_iter().find(|(known, _)| *known == error);
-            (
-                known.map_or(messages::PublishResult::TopicDeleted, |(_, result)| result),
-                None,
-                0,
-            )
+            let known = PUBLISH_ERRORS.into_iter().find(|(known, _)| known == error);
+            known.map_or(messages::PublishResult::TopicDeleted, |(_, result)| result)
         }
     };
-    messages::PublishAnswer {
-        number,
-        result: result as i32,
-        id,
-        duplicates,
-    }
+    answer.set_result(kind);
+    answer
 }
 
 pub(super) fn publish_result_from_wire(answer: messages::PublishAnswer) -> Result<PublishResult, WireError> {
@@ -234,12 +244,26 @@ pub(super) fn publish_result_from_wire(answer: messages::PublishAnswer) -> Resul
     Ok(match (answer.result(), answer.id.map(Id)) {
         (messages::PublishResult::Stored, None) => Ok(Receipt::Unchecked),
         (messages::PublishResult::Stored, Some(id)) => Ok(Receipt::Checked { id, duplicates }),
-        (messages::PublishResult::KeyReused, Some(id)) => Err(PublishError::KeyReused(id)),
-        (result, _) => {
-            let known = PUBLISH_ERRORS.into_iter().find(|(_, known)| *known == result);
-            Err(known.ok_or(WireError::Value("publish result"))?.0)
+        (messages::PublishResult::Forwarded, _) => {
+            let mut refused = Vec::with_capacity(answer.refused.len());
+            for refusal in &answer.refused {
+                refused.push(ForwardRefusal {
+                    number: refusal.number,
+                    why: publish_error_from_wire(refusal)?,
+                });
+            }
+            Ok(Receipt::Forwarded(refused))
         }
+        _ => Err(publish_error_from_wire(&answer)?),
     })
+}
+
+fn publish_error_from_wire(answer: &messages::PublishAnswer) -> Result<PublishError, WireError> {
+    if let (messages::PublishResult::KeyReused, Some(id)) = (answer.result(), answer.id) {
+        return Ok(PublishError::KeyReused(Id(id)));
+    }
+    let known = PUBLISH_ERRORS.into_iter().find(|(_, known)| *known == answer.result());
+    Ok(known.ok_or(WireError::Value("publish result"))?.0)
 }
 
 pub(super) fn subscribe_result_to_wire(result: &Result<ChannelIncarnation, SubscribeError>) -> subscribed::Result {

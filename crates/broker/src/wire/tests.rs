@@ -127,6 +127,7 @@ fn every_to_leader() -> Vec<ToLeader> {
                 message(Bytes::from_static(b"bc")),
             ],
             given: Default::default(),
+            forwarded: None,
         }),
         ToLeader::Publish(PublishFrame {
             connection: Some(7),
@@ -135,7 +136,9 @@ fn every_to_leader() -> Vec<ToLeader> {
             only: Some(subscriber(None).channel),
             messages: vec![message(Bytes::from_static(b"a")), message(big)],
             given: Default::default(),
+            forwarded: None,
         }),
+        ToLeader::Publish(forwarded_publish()),
         ToLeader::Subscribe(subscriber(None)),
         ToLeader::Ready {
             subscription: SUBSCRIPTION,
@@ -173,7 +176,7 @@ fn every_to_leader() -> Vec<ToLeader> {
 }
 
 /// Those that earlier releases have no form for.
-fn later_operations() -> [Operation; 5] {
+fn later_operations() -> [Operation; 6] {
     let [lease, lease_max] = [1, 2].map(Duration::from_secs);
     let items = [
         LeaseStep::Begin { lease, lease_max },
@@ -191,6 +194,7 @@ fn later_operations() -> [Operation; 5] {
         Operation::Consume(name("a"), Consumption::Settle(items.into())),
         Operation::Consume(name("a"), Consumption::NoteFailure(Id(7), "why".into())),
         Operation::Change(among, Default::default()),
+        Operation::Change(set_up(), Default::default()),
         earlier::parse("/channel/retry?topic=t&channel=c&id=0000000000000007").unwrap(),
         earlier::parse("/channel/seek?topic=t&channel=c&to=begin&with_withdrawn=true").unwrap(),
     ]
@@ -220,6 +224,43 @@ fn operations() -> Vec<Operation> {
         .map(|change| Operation::Change(change, nsquorum_api::ChangeOptions::OF_NSQD))
         .chain(others)
         .collect()
+}
+
+fn forwarded_publish() -> PublishFrame {
+    let source = crate::forwarding::ForwardedSource {
+        number: Seq::new(4),
+        given: nsquorum_protocol::GivenKeys {
+            dedup: Some(Box::from(*b"RE-17")),
+            order: Some(Box::from(*b"acme")),
+            header: None,
+        },
+    };
+    let forwarded = crate::forwarding::Forwarded {
+        run: nsquorum_topic::RunId::new(u64::MAX),
+        account: 3,
+        sources: vec![source],
+    };
+    PublishFrame {
+        connection: None,
+        number: 10,
+        base: 6,
+        only: None,
+        messages: vec![message(Bytes::from_static(b"a"))],
+        given: Default::default(),
+        forwarded: Some(Arc::new(forwarded)),
+    }
+}
+
+fn set_up() -> nsquorum_api::TopicChange {
+    let channel = nsquorum_api::ChannelSetUp {
+        name: subscriber(None).channel,
+        settings: vec![("max_attempts".to_owned(), String::new())],
+    };
+    nsquorum_api::TopicChange::SetUp(nsquorum_api::SetUp {
+        settings: vec![("keep".to_owned(), "1h".to_owned())],
+        channels: vec![channel],
+        force: true,
+    })
 }
 
 #[test]
@@ -296,6 +337,12 @@ fn every_from_leader() -> Vec<FromLeader> {
             duplicates: 2,
         }),
         Err(PublishError::KeyReused(Id(7))),
+        Ok(crate::Receipt::Forwarded(Vec::new())),
+        Ok(crate::Receipt::Forwarded(vec![crate::ForwardRefusal {
+            number: 4,
+            why: PublishError::KeyReused(Id(7)),
+        }])),
+        Err(PublishError::RunBusy),
         Err(PublishError::KeyReusedWithin),
         Err(PublishError::Key(nsquorum_topic::KeyError::Dtd)),
         Err(PublishError::TopicHasSettings),
@@ -403,6 +450,7 @@ fn bodies_are_slices_of_the_frame_and_keep_their_crc() {
             only: None,
             messages: vec![message(body.clone())],
             given: Default::default(),
+            forwarded: None,
         }),
     };
     let frame = publish.encode();

@@ -1,11 +1,13 @@
 //! Frames from a proxy to the leader.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use nsquorum_api::export::PageStart;
 use nsquorum_api::{Id, Read};
 use nsquorum_links::Frame;
 use nsquorum_protocol::GivenKeys;
-use nsquorum_topic::{ChannelIncarnation, LogTime, NewMessage, Seq};
+use nsquorum_topic::{ChannelIncarnation, LogTime, NewMessage, RunId, Seq};
 
 use super::head::frame;
 use super::messages::head::Content;
@@ -16,6 +18,7 @@ use super::parts::{
     token_to_wire,
 };
 use super::{Asked, Claim, Framed, PublishFrame, Question, Subscriber, ToLeader, WireError, earlier};
+use crate::forwarding::{Forwarded, ForwardedSource};
 use crate::operation::{Consumption, Operation};
 use crate::subscription::SubscriptionId;
 
@@ -108,10 +111,46 @@ fn publish_to_wire(publish: &PublishFrame) -> messages::Publish {
         dedup_key: publish.given.dedup.as_deref().map(Bytes::copy_from_slice),
         order_key: publish.given.order.as_deref().map(Bytes::copy_from_slice),
         header_key: publish.given.header.as_deref().map(Bytes::copy_from_slice),
+        forwarded: publish.forwarded.as_deref().map(forwarded_to_wire),
     }
 }
 
+fn forwarded_to_wire(forwarded: &Forwarded) -> messages::Forwarded {
+    let sources = forwarded.sources.iter().map(|source| messages::ForwardedSource {
+        number: source.number.get(),
+        dedup_key: source.given.dedup.as_deref().map(Bytes::copy_from_slice),
+        order_key: source.given.order.as_deref().map(Bytes::copy_from_slice),
+    });
+    messages::Forwarded {
+        run: forwarded.run.get(),
+        account: forwarded.account,
+        sources: sources.collect(),
+    }
+}
+
+fn forwarded_from_wire(forwarded: messages::Forwarded, message_count: usize) -> Result<Arc<Forwarded>, WireError> {
+    if forwarded.sources.len() != message_count {
+        return Err(WireError::Length("sources"));
+    }
+    let sources = forwarded.sources.into_iter().map(|source| ForwardedSource {
+        number: Seq::new(source.number),
+        given: GivenKeys {
+            dedup: source.dedup_key.as_deref().map(Box::from),
+            order: source.order_key.as_deref().map(Box::from),
+            header: None,
+        },
+    });
+    Ok(Arc::new(Forwarded {
+        run: RunId::new(forwarded.run),
+        account: forwarded.account,
+        sources: sources.collect(),
+    }))
+}
+
 fn publish_from_wire(publish: messages::Publish, bodies: &mut Bytes) -> Result<PublishFrame, WireError> {
+    let forwarded = publish
+        .forwarded
+        .map(|forwarded| forwarded_from_wire(forwarded, publish.messages.len()));
     let messages = publish.messages.into_iter().map(|row| {
         Ok(NewMessage {
             body: split_body(bodies, row.body_bytes as usize)?,
@@ -131,6 +170,7 @@ fn publish_from_wire(publish: messages::Publish, bodies: &mut Bytes) -> Result<P
             order: publish.order_key.as_deref().map(Box::from),
             header: publish.header_key.as_deref().map(Box::from),
         },
+        forwarded: forwarded.transpose()?,
         messages: messages.collect::<Result<_, WireError>>()?,
     })
 }

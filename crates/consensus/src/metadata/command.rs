@@ -8,6 +8,7 @@ use nsquorum_protocol::TopicName;
 use nsquorum_storage::{ENTRY_HEADER_BYTES, EntryKind};
 use serde::{Deserialize, Serialize};
 
+use super::first_set_up::FirstSetUp;
 use super::nodes::NodeDescription;
 use crate::raft::Proposal;
 
@@ -34,6 +35,16 @@ pub(crate) enum MetadataCommand {
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         avoid: BTreeSet<u64>,
     },
+    /// Creates the topic as [`CreateTopic`](Self::CreateTopic) does, and keeps the set-up for its first leader. Nothing
+    /// if the topic exists.
+    CreateWithSetUp {
+        name: String,
+        at: Option<u64>,
+        avoid: BTreeSet<u64>,
+        set_up: FirstSetUp,
+    },
+    /// The topic has applied the set-up that it was created with, if it still is this group.
+    ForgetSetUp { name: String, group: u64 },
     /// Deletes the topic if it still is this group. `last_seq` is the last number that its messages used.
     DeleteTopic { name: String, group: u64, last_seq: u64 },
     /// A storage node says how clients reach it.
@@ -159,7 +170,8 @@ impl MetadataCommand {
             // Never proposed: a stopped node's directory gets it, when no other node is left.
             Self::BeginAnew { .. } => FeatureLevel::FIRST,
             Self::AnnounceTopicLimit { .. } => FeatureLevel::new(2),
-            Self::Once { .. } => nsquorum_topic::Event::REQUESTS_LEVEL,
+            Self::Once { command, .. } => command.feature_level().max(nsquorum_topic::Event::REQUESTS_LEVEL),
+            Self::CreateWithSetUp { .. } | Self::ForgetSetUp { .. } => nsquorum_topic::Event::MOVING_IN_LEVEL,
             Self::AdmitNode { .. }
             | Self::DrainNode { .. }
             | Self::RemoveNode { .. }
@@ -202,11 +214,15 @@ impl MetadataCommand {
             | Self::ForgetReplica { .. }
             | Self::ReplaceDamaged { .. }
             | Self::NoteDamage { .. }
+            | Self::ForgetSetUp { .. }
             | Self::ForgetDamage { .. } => Ok(()),
-            Self::CreateTopic { name, .. } => match TopicName::try_from(name.as_str()) {
-                Ok(_) => Ok(()),
-                Err(error) => Err(format!("topic name {name:?}: {error}")),
-            },
+            Self::CreateWithSetUp { set_up, .. } if set_up.set_up().is_none() => Err("an invalid set-up".to_owned()),
+            Self::CreateTopic { name, .. } | Self::CreateWithSetUp { name, .. } => {
+                match TopicName::try_from(name.as_str()) {
+                    Ok(_) => Ok(()),
+                    Err(error) => Err(format!("topic name {name:?}: {error}")),
+                }
+            }
             Self::AnnounceNode { description, .. } => {
                 let NodeDescription {
                     hostname,

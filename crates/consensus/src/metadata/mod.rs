@@ -5,6 +5,7 @@
 
 mod choosing;
 mod command;
+mod first_set_up;
 mod machine;
 mod moving;
 mod nodes;
@@ -16,6 +17,7 @@ mod replay;
 mod state;
 
 pub(crate) use command::{MetadataBatch, MetadataCommand};
+pub use first_set_up::FirstSetUp;
 pub(crate) use machine::MetadataMachine;
 pub(crate) use moving::Moving;
 pub use nodes::NodeDescription;

@@ -13,6 +13,7 @@ use nsquorum_topic::{MessageIds, Seq};
 use serde::{Deserialize, Serialize};
 
 use super::command::MetadataCommand;
+use super::first_set_up::FirstSetUp;
 use super::nodes::NodeDescription;
 use super::placements::Placements;
 use crate::replica_id::ReplicaId;
@@ -43,6 +44,9 @@ struct StoredTopic {
     seq_base: u64,
     replicas: Vec<u64>,
     first_leader: u64,
+    /// Until its leader has applied it. A copy that is left behind does no harm.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    set_up: Option<Box<FirstSetUp>>,
 }
 
 /// For how long a replica is hidden, in wall time, ns since 1970.
@@ -178,6 +182,16 @@ impl MetadataState {
     /// One topic.
     pub fn topic(&self, name: &TopicName) -> Option<TopicRecord> {
         self.record_of(name.as_str())
+    }
+
+    /// The set-up that the topic was created with, if it still is this group and the set-up is not forgotten.
+    pub fn first_set_up(&self, name: &TopicName, group: GroupId) -> Option<&FirstSetUp> {
+        let topic = self.topics.get(name.as_str())?;
+        if topic.group == group.get() {
+            topic.set_up.as_deref()
+        } else {
+            None
+        }
     }
 
     pub(super) fn record_of(&self, name: &str) -> Option<TopicRecord> {
@@ -434,7 +448,20 @@ impl MetadataState {
         match command {
             MetadataCommand::Barrier => {}
             MetadataCommand::Once { request, command } => self.apply_once(*request, command)?,
-            MetadataCommand::CreateTopic { name, at, avoid } => self.create_topic(name, *at, avoid)?,
+            MetadataCommand::CreateTopic { name, at, avoid } => self.create_topic(name, *at, avoid, None)?,
+            MetadataCommand::CreateWithSetUp {
+                name,
+                at,
+                avoid,
+                set_up,
+            } => {
+                self.create_topic(name, *at, avoid, Some(set_up))?;
+            }
+            MetadataCommand::ForgetSetUp { name, group } => {
+                if let Some(topic) = self.topics.get_mut(name).filter(|topic| topic.group == *group) {
+                    topic.set_up = None;
+                }
+            }
             MetadataCommand::DeleteTopic { name, group, last_seq } => self.delete_topic(name, *group, *last_seq),
             MetadataCommand::AnnounceNode { node, description } => {
                 self.nodes.insert(*node, description.clone());
@@ -513,7 +540,13 @@ impl MetadataState {
         Ok(())
     }
 
-    fn create_topic(&mut self, name: &str, at: Option<u64>, avoid: &BTreeSet<u64>) -> Result<(), String> {
+    fn create_topic(
+        &mut self,
+        name: &str,
+        at: Option<u64>,
+        avoid: &BTreeSet<u64>,
+        set_up: Option<&FirstSetUp>,
+    ) -> Result<(), String> {
         if self.topics.contains_key(name) {
             return Ok(());
         }
@@ -528,6 +561,7 @@ impl MetadataState {
             seq_base,
             replicas,
             first_leader,
+            set_up: set_up.cloned().map(Box::new),
         };
         self.topics.insert(name.to_owned(), topic);
         Ok(())

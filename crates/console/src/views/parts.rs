@@ -197,6 +197,10 @@ pub(super) fn problems(context: &Context<'_>, problems: &[Problem], last: Option
                 (channel_href("dead", topic, channel), "Review")
             }
             (Some(topic), Some(channel)) => (channel_href("channel", topic, channel), "Open channel"),
+            (Some(topic), None) if let Some(id) = subject.id => (
+                href("message", &[("topic", topic), ("id", &id.to_string())]),
+                "Open message",
+            ),
             (Some(topic), None) => (topic_href(topic, ""), "Open topic"),
             _ => (href("nodes", &[]), "Open nodes"),
         };

@@ -36,12 +36,12 @@ pub(crate) const SETTINGS: [(&str, &str, &str); 17] = [
     ("dedup_window", "7d", "How long a dedup key is remembered"),
     (
         "dedup_conflict",
-        "refuse or ignore",
+        "refuse, ignore or store",
         "What happens to another body under a known key",
     ),
     (
         "missing_key",
-        "refuse or accept",
+        "refuse, accept or store",
         "What happens to a message without its key",
     ),
     ("order_key", "json:/customer, or given", "Where order keys come from"),

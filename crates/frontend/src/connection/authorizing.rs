@@ -115,7 +115,12 @@ impl Machine {
         let grants = match result {
             Ok(grants) => grants,
             // Logged where it was asked.
-            Err(_) => return self.refuse(ProtocolError::auth_failed(), now),
+            Err(_) => {
+                return match self.held.take() {
+                    Some(command) => self.refuse_command(&command, ProtocolError::auth_failed(), now),
+                    None => self.refuse(ProtocolError::auth_failed(), now),
+                };
+            }
         };
         self.record.set_identity(&grants.identity, &grants.identity_url);
         let answer = match &asking {

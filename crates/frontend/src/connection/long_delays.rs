@@ -38,7 +38,7 @@ impl Machine {
         } else {
             let error = ProtocolError::delay_out_of_range(defer_ms, max_ms);
             self.note_refusal(Some(&topic), &error, now);
-            self.refuse(error, now);
+            self.refuse(self.failures.told(error), now);
         }
     }
 }

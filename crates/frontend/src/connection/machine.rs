@@ -100,7 +100,7 @@ pub(crate) struct Machine {
     /// When the large command that is arriving has to be complete.
     pub(super) command_by: Option<Monotonic>,
     /// A command that was read and may not be executed yet.
-    held: Option<Command>,
+    pub(super) held: Option<Command>,
     /// A publish that waits for admission.
     admitting: Option<PendingPublish>,
     /// A SUB that waits for the broker, and until when.
@@ -184,7 +184,7 @@ impl Machine {
                     return Some(question);
                 }
                 Judgement::Refused(error) => {
-                    self.refuse(error, now.monotonic);
+                    self.refuse_command(&command, error, now.monotonic);
                     return None;
                 }
             }
@@ -301,6 +301,13 @@ impl Machine {
                 if self.decoder.has_refused_publish() {
                     self.note_refusal(self.decoder.refused_topic(), &error, now);
                 }
+                // Where TLS is required, the decoder refuses a command before it looks at its kind.
+                let may_be_publish = self.decoder.has_refused_publish() || context.tls_missing;
+                let error = if may_be_publish {
+                    self.failures.told(error)
+                } else {
+                    error
+                };
                 self.refuse(error, now);
                 None
             }
@@ -505,6 +512,16 @@ impl Machine {
             self.finish(End::Linger, now);
         }
         self.settle(now);
+    }
+
+    /// Refuses a command that was read. A publish is refused in the words that its client understands.
+    pub(super) fn refuse_command(&mut self, command: &Command, error: ProtocolError, now: Monotonic) {
+        let is_publish = matches!(
+            command,
+            Command::Pub { .. } | Command::Mpub { .. } | Command::Dpub { .. } | Command::LongDelay { .. }
+        );
+        let error = if is_publish { self.failures.told(error) } else { error };
+        self.refuse(error, now);
     }
 
     /// Reads no more commands and ends when everything owed is written.

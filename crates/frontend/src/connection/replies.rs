@@ -9,7 +9,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use nsquorum_environment::Monotonic;
-use nsquorum_protocol::{InFlightError, MessageId, ProtocolError, TopicName};
+use nsquorum_protocol::{ErrorCode, InFlightError, MessageId, ProtocolError, TopicName};
 use nsquorum_topic::Seq;
 
 /// What one answer weighs beside the bytes of its messages: commands without bodies are bounded too.
@@ -46,7 +46,7 @@ impl PublishKind {
     }
 }
 
-/// How a client is told that a publish has failed.
+/// How a client is told that a publish has failed or is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Failures {
     /// With nsqd's codes.
@@ -66,9 +66,11 @@ impl Failures {
     }
 
     pub(crate) fn told(self, error: ProtocolError) -> ProtocolError {
-        match self {
-            Self::AsNsqd => error,
-            Self::AsBadMessage => ProtocolError::bad_message(error),
+        let is_understood = matches!(error.code(), None | Some(ErrorCode::BadTopic | ErrorCode::BadMessage));
+        if self == Self::AsNsqd || is_understood {
+            error
+        } else {
+            ProtocolError::bad_message(error)
         }
     }
 }

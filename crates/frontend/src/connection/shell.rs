@@ -460,25 +460,17 @@ impl Shell {
     }
 
     fn admit(&mut self, publish: PublishRequest, cx: &mut Context<'_>, now: Now) {
-        let (bytes, set_up_time_left) = (publish.admission_bytes, self.broker.set_up_time_left(&publish.topic));
-        let mut admitted: Waiting<Admitted> = match self.room.take() {
+        let bytes = publish.admission_bytes;
+        let admitted: Waiting<Admitted> = match self.room.take() {
             Some(room) => Box::pin(room.arrived(bytes)),
             None => {
-                if set_up_time_left.is_none()
-                    && let Some(admitted) = self.broker.admission().try_admit(bytes)
-                {
+                if let Some(admitted) = self.broker.admission().try_admit(bytes) {
                     return self.submit(publish, admitted, now);
                 }
                 let admission = self.broker.admission().clone();
                 Box::pin(async move { admission.admit(bytes).await })
             }
         };
-        if let Some(left) = set_up_time_left {
-            admitted = Box::pin(async move {
-                tokio::time::sleep(left).await;
-                admitted.await
-            });
-        }
         self.admitting = Some(Admitting { publish, admitted });
         self.poll_admission(cx, now);
     }

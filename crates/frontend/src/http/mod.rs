@@ -4,6 +4,7 @@ mod bodies;
 mod clients;
 mod configuration;
 mod debugging;
+mod forward;
 mod go_format;
 mod info;
 pub(crate) mod memory;
@@ -26,7 +27,7 @@ use nsquorum_admin::{Admin, Backups, channel_argument, nsqd_refusal, query, refu
 use nsquorum_api::export::{Page, PageStart};
 use nsquorum_api::v1::Route;
 use nsquorum_api::{Effect, Parameters};
-use nsquorum_broker::{Broker, ClientDescription, Health, NodeDescription};
+use nsquorum_broker::{Broker, ClientDescription, FORWARDER_AGENT, Health, NodeDescription};
 use nsquorum_http::{
     Described, HttpError, Method, Refusal, RemoteClient, Reply, Request, Resolution, Response, RoutedReply, Service,
     StatusCode, account_of, team_of,
@@ -151,10 +152,12 @@ impl HttpFrontend {
     /// Of an HTTP client only the address is known.
     fn client_of(&self, request: &Request) -> ClientDescription {
         let address = address_of(request);
+        let is_forwarder = request.uri().path() == nsquorum_api::forward::FORWARD;
+        let user_agent = if is_forwarder { FORWARDER_AGENT } else { "HTTP" };
         ClientDescription {
             client_id: address.to_string(),
             hostname: address.to_string(),
-            user_agent: "HTTP".to_owned(),
+            user_agent: user_agent.to_owned(),
             remote_address: SocketAddr::new(address, 0).to_string(),
             connected_at: self.broker.environment().clock.wall(),
             ..ClientDescription::default()
@@ -190,6 +193,7 @@ impl HttpFrontend {
                 .publish_many(request)
                 .await
                 .inspect_err(|error| self.note_malformed(request, error)),
+            Endpoint::Forward => Box::pin(self.accept_forwarded(request)).await,
             Endpoint::OperatorPub => Box::pin(self.publish_as_operator(request)).await,
             Endpoint::PreviewKeys => Box::pin(self.preview_keys(request)).await,
             Endpoint::ChannelMpub => self.publish_to_channel(request).await,

@@ -5,6 +5,7 @@ use nsquorum_admin::{nsqd_refusal, query, refusal, topic_argument};
 use nsquorum_api::{Effect, ErrorCode};
 use nsquorum_http::{Reply, Request};
 use nsquorum_protocol::GivenKeys;
+use nsquorum_topic::MessageKeys;
 
 use super::publish::key_code;
 use super::{HttpFrontend, HttpResult};
@@ -50,10 +51,10 @@ impl HttpFrontend {
         let (body, level) = (self.one_body(request).await?, self.broker.feature_level());
         let extract = move || settings.keys_of(&body.bytes, &given, level);
         match self.broker.environment().run_blocking(extract).await {
-            Ok((keys, doubt)) => Reply::serialized(&serde_json::json!({
+            Ok(MessageKeys { keys, doubt, fault }) => Reply::serialized(&serde_json::json!({
                 "dedup_key": keys.dedup.map(|key| key.to_string()),
                 "order_key": keys.order.map(|key| key.to_string()),
-                "warning": doubt.map(|doubt| doubt.to_string()),
+                "warning": fault.or(doubt).map(|why| why.to_string()),
             })),
             Err(why) => Ok(refusal(&key_code(why.error).because(why))),
         }

@@ -8,7 +8,9 @@ use nsquorum_api::Effect;
 use nsquorum_api::{
     DUPLICATE_HEADER, DUPLICATES_HEADER, Error, ErrorCode, IDEMPOTENCY_KEY_HEADER, Id, MESSAGE_ID_HEADER,
 };
-use nsquorum_broker::{Admitted, Arriving, CreateError, MANY_MESSAGES, PublishError, Receipt, publish_bytes};
+use nsquorum_broker::{
+    Admitted, Arriving, CreateError, MANY_MESSAGES, PublishError, PublishTicket, Receipt, publish_bytes,
+};
 use nsquorum_environment::run_long;
 use nsquorum_http::{BodyError, Described, HttpError, Query, Reply, Request, Scope, StatusCode};
 use nsquorum_protocol::{
@@ -141,7 +143,7 @@ impl HttpFrontend {
     }
 
     /// Room for a publish that has arrived.
-    async fn admit(&self, room: Option<Arriving>, bytes: usize) -> Admitted {
+    pub(super) async fn admit(&self, room: Option<Arriving>, bytes: usize) -> Admitted {
         match room {
             Some(room) => room.arrived(bytes).await,
             None => self.broker.admission().admit(bytes).await,
@@ -181,7 +183,7 @@ impl HttpFrontend {
         refusal(&ErrorCode::InvalidKey.because(why))
     }
 
-    fn note_refusal(&self, request: &Request, cause: impl std::fmt::Display) {
+    pub(super) fn note_refusal(&self, request: &Request, cause: impl std::fmt::Display) {
         // An operator sees the refusal, so nobody needs to be paged.
         if request.uri().path() == "/topic/publish" {
             return;
@@ -219,8 +221,7 @@ impl HttpFrontend {
         admitted: Admitted,
         defer_ms: u32,
     ) -> Result<Receipt, PublishError> {
-        let clock = &self.broker.environment().clock;
-        let (received, published_at) = (clock.now(), LogTime::new(clock.wall().as_nanos()));
+        let published_at = LogTime::new(self.broker.environment().clock.wall().as_nanos());
         let count = bodies.len() as u64;
         let bytes: usize = bodies.iter().map(Bytes::len).sum();
         let message = |body: Bytes| NewMessage {
@@ -233,14 +234,24 @@ impl HttpFrontend {
         let is_long = bodies.len() >= MANY_MESSAGES;
         let messages = run_long(is_long, || bodies.into_iter().map(message).collect());
         let broker = self.broker_for(request);
-        if let Some(left) = broker.set_up_time_left(topic) {
-            tokio::time::sleep(left).await;
-        }
         let ticket = match only {
             None => broker.publish_with_keys(topic, keys, messages, Some(admitted), None),
             Some(channel) => broker.publish_to_channel(topic, channel, messages, Some(admitted)),
         };
         self.metrics.published_bytes.increment(bytes as u64);
+        self.await_receipt(request, topic, ticket, count).await
+    }
+
+    /// Waits for the outcome of a publish of `count` messages, and counts and reports it.
+    pub(super) async fn await_receipt(
+        &self,
+        request: &Request,
+        topic: &TopicName,
+        ticket: PublishTicket,
+        count: u64,
+    ) -> Result<Receipt, PublishError> {
+        let clock = &self.broker.environment().clock;
+        let received = clock.now();
         let result = tokio::time::timeout(self.config.publish_timeout, ticket.receipt()).await;
         match result.unwrap_or(Err(PublishError::TimedOut)) {
             Ok(receipt) => {
@@ -255,7 +266,7 @@ impl HttpFrontend {
             Err(error) => {
                 self.metrics.publishes_failed.increment(1);
                 if error == PublishError::NoRightToCreate
-                    && let Some(missing) = broker.missing_right(topic, None)
+                    && let Some(missing) = self.broker_for(request).missing_right(topic, None)
                 {
                     Box::pin(
                         self.config
@@ -276,7 +287,7 @@ impl HttpFrontend {
 }
 
 /// Mostly 503: the same request may succeed later. Tools look at the status; the code tells people why.
-fn publish_error(error: PublishError) -> HttpResult {
+pub(super) fn publish_error(error: PublishError) -> HttpResult {
     let refused = |code: ErrorCode| Ok(refusal(&code.because(error)));
     Err(HttpError::unavailable(match error {
         PublishError::Key(why) => return refused(key_code(why)),
@@ -292,13 +303,16 @@ fn publish_error(error: PublishError) -> HttpResult {
             ));
         }
         PublishError::TopicHasSettings => return refused(ErrorCode::TopicHasSettings),
-        PublishError::UpgradeNotFinished => return refused(ErrorCode::UpgradeNotFinished),
+        PublishError::UpgradeNotFinished | PublishError::ForwardingNeedsUpgrade => {
+            return refused(ErrorCode::UpgradeNotFinished);
+        }
         PublishError::NoRightToCreate => return refused(ErrorCode::MissingRight),
         PublishError::AuditTopic => return refused(ErrorCode::AuditTopic),
         PublishError::ChannelNotFound => return Err(HttpError::not_found("CHANNEL_NOT_FOUND")),
         PublishError::TopicNotFound => return Err(HttpError::not_found("TOPIC_NOT_FOUND")),
         PublishError::TopicFull => return refused(ErrorCode::TopicFull),
         PublishError::DeferTooLong => return Err(HttpError::bad_request("INVALID_DEFER")),
+        PublishError::RunBusy => return refused(ErrorCode::Unavailable),
         PublishError::TooManyTopics => "TOO_MANY_TOPICS",
         PublishError::TooManyNewTopics => "TOO_MANY_NEW_TOPICS",
         PublishError::NoMemoryForTopic => "NO_MEMORY_FOR_TOPIC",
@@ -328,7 +342,7 @@ pub(super) const fn key_code(why: KeyError) -> ErrorCode {
 fn ok(receipt: Receipt, headers: impl FnOnce(Id, u32) -> Vec<(&'static str, String)>) -> Reply {
     let reply = Reply::Text("OK".to_owned());
     match receipt {
-        Receipt::Unchecked => reply,
+        Receipt::Unchecked | Receipt::Forwarded(_) => reply,
         Receipt::Checked { id, duplicates } => Reply::WithHeaders(reply.into(), headers(id, duplicates)),
     }
 }

@@ -1,7 +1,7 @@
 //! The table of endpoints.
 
 use nsquorum_admin::ChangeRoute;
-use nsquorum_api::{Change, Route, TopicChange, cluster, receiving};
+use nsquorum_api::{Change, Route, TopicChange, cluster, forward, receiving};
 use nsquorum_http::{Action, Method, Router, Scope};
 
 /// Where a route leads.
@@ -25,6 +25,8 @@ pub(super) enum Endpoint {
     Mpub,
     /// For one channel: nsqd has no such thing.
     ChannelMpub,
+    /// The messages of a forwarding node.
+    Forward,
     OperatorPub,
     PreviewKeys,
     Receive,
@@ -49,7 +51,7 @@ impl Endpoint {
             Self::Metrics | Self::Setting(SettingAction::Show) => (Action::Show, Scope::Cluster),
             Self::Read(_) => (Action::Inspect, Scope::Channel),
             Self::Export => (Action::Inspect, Scope::Topic),
-            Self::Pub | Self::Mpub => (Action::Publish, Scope::Topic),
+            Self::Pub | Self::Mpub | Self::Forward => (Action::Publish, Scope::Topic),
             Self::Receive | Self::Settle | Self::Failure => (Action::Publish, Scope::Channel),
             Self::OperatorPub | Self::PreviewKeys => (Action::Administer, Scope::Topic),
             Self::ChannelMpub => (Action::Administer, Scope::TopicAndChannel),
@@ -96,7 +98,7 @@ const fn operation(route: Route) -> Row {
 
 pub(super) static ROUTER: Router<Target> = Router::new(&ROUTES);
 
-static ROUTES: [Row; 49] = [
+static ROUTES: [Row; 50] = [
     other(Method::GET, "/ping", Endpoint::Ping),
     other(Method::GET, "/ready", Endpoint::Ready),
     other(Method::GET, "/info", Endpoint::Info),
@@ -123,6 +125,7 @@ static ROUTES: [Row; 49] = [
     other(Method::POST, "/pub", Endpoint::Pub),
     other(Method::POST, "/mpub", Endpoint::Mpub),
     other(Method::POST, "/channel/mpub", Endpoint::ChannelMpub),
+    other(Method::POST, forward::FORWARD, Endpoint::Forward),
     change(cluster::DRAIN, ChangeRoute::Node(Change::DrainNode)),
     change(cluster::UNDRAIN, ChangeRoute::Node(Change::UndrainNode)),
     change(cluster::REMOVE, ChangeRoute::Node(Change::RemoveNode)),

@@ -27,6 +27,7 @@ fn warning(
         node: None,
         topic: Some(topic.to_owned()),
         channel: channel.map(str::to_owned),
+        id: None,
     };
     Problem {
         subject,
@@ -80,7 +81,11 @@ pub(crate) fn of_topic(known: &Known<'_>, channels: &[Channel]) -> Vec<Problem> 
     }
     for ((figures, observed, _), row) in entry.channels().zip(channels) {
         let (channel, names) = (row.channel.as_str(), (topic, Some(row.channel.as_str())));
-        problems.extend(lateness(known, row, figures, observed));
+        if known.settings.forwards() {
+            problems.extend(of_forwarding(known, row, figures));
+        } else {
+            problems.extend(lateness(known, row, figures, observed));
+        }
         if figures.is_full {
             let text = format!("channel {channel} of topic {topic} reads no further");
             let advice =
@@ -120,7 +125,53 @@ fn of_keys(known: &Known<'_>, figures: &TopicFigures) -> impl Iterator<Item = Pr
         );
         warning(Code::RetryDropped, (topic, None), Some(at), text, advice)
     });
-    doubtful.into_iter().chain(dropped)
+    doubtful.into_iter().chain(dropped).chain(of_key_faults(known, figures))
+}
+
+fn of_key_faults(known: &Known<'_>, figures: &TopicFigures) -> Option<Problem> {
+    let faults = figures.key_faults.as_ref()?;
+    if known.now.age_of(faults.last_at) >= INCIDENT_SHOWN_SECONDS {
+        return None;
+    }
+    let topic = known.name;
+    let last = *faults.recent.first()?;
+    let text = format!(
+        "topic {topic} has stored {} that `refuse` would have refused (last cause: {})",
+        counted(faults.count, "message"),
+        faults.last_cause
+    );
+    let recent: Vec<String> = faults.recent.iter().map(ToString::to_string).collect();
+    let advice = format!(
+        "Fix the producers before you set `refuse`. `nsquorum peek {topic} --id {last}` shows the last one. The \
+         latest ids: {}.",
+        recent.join(", ")
+    );
+    let mut problem = warning(Code::KeyFaults, (topic, None), Some(faults.last_at), text, advice);
+    problem.subject.id = Some(last);
+    Some(problem)
+}
+
+/// At a forwarding node: why a backlog does not leave. No flag excuses that, since its messages are on one disk only.
+fn of_forwarding(known: &Known<'_>, row: &Channel, figures: &ChannelFigures) -> Option<Problem> {
+    let topic = known.name;
+    let oldest = time_of(figures.oldest_due()).filter(|oldest| known.now.age_of(*oldest) > GRACE_SECONDS);
+    let failure = known.not_forwarding(figures);
+    let since = failure.map(|failure| failure.since).or(oldest)?;
+    let cause = match failure {
+        _ if row.state == ChannelState::Paused => "forwarding is paused".to_owned(),
+        Some(failure) => visible(&failure.cause).into_owned(),
+        None => "they arrive faster than the cluster takes them".to_owned(),
+    };
+    let text = format!(
+        "messages of {topic} have not reached the cluster for {}: {cause}",
+        duration(known.now.age_of(since))
+    );
+    let advice = format!(
+        "{} on this node's disk alone. The node keeps trying.",
+        waiting(figures.waiting + figures.deferred)
+    );
+    let names = (topic, Some(row.channel.as_str()));
+    Some(warning(Code::NotForwarding, names, Some(since), text, advice))
 }
 
 fn of_limits(topic: &str, figures: &TopicFigures) -> impl Iterator<Item = Problem> {
@@ -162,10 +213,12 @@ pub(crate) fn of_refusals<'a>(all: impl Iterator<Item = &'a RefusedPublishes>) -
             visible(&last.producer),
             visible(&last.cause)
         );
-        let advice = format!(
-            "That was {} s ago. They are not stored: fix the cause, and publish them again.",
-            last.age_seconds
-        );
+        let what_to_do = if last.is_forwarded {
+            "That is a forwarding node, which keeps them: see `nsquorum status` there."
+        } else {
+            "They are not stored: fix the cause, and publish them again."
+        };
+        let advice = format!("That was {} s ago. {what_to_do}", last.age_seconds);
         let mut problem = warning(Code::ProducerRefused, (topic, None), None, text, advice);
         problem.subject.topic.take_if(|topic| topic.is_empty());
         problem

@@ -48,6 +48,10 @@ impl Snapshot {
         let (warnings, first) = (self.problems.len() as u64, self.problems.first());
         let verb = |count: u64, one, many| if count == 1 { one } else { many };
         let (verdict, advice) = match self.state() {
+            State::Ok if self.settings().forwards() => (
+                "This node forwards its messages to a cluster".to_owned(),
+                "Its OK means one disk until the cluster has the message.",
+            ),
             State::Ok if warnings == 0 => (
                 "Everything works".to_owned(),
                 "No node, topic or channel needs attention.",

@@ -15,6 +15,7 @@ use nsquorum_broker::{ClusterStatus, Health, LateChannel};
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::ChannelName;
 
+pub use self::nodes::why_forwarding_node_must_stay;
 use crate::problems::{line, of_cluster, of_late_finishes, of_refusals, of_replacement, of_topic, problem};
 use crate::rows::Known;
 use crate::settings::Settings;
@@ -268,6 +269,11 @@ impl Snapshot {
     /// The status that it was made from.
     pub fn status(&self) -> &ClusterStatus {
         &self.sources.status
+    }
+
+    /// What this node was told.
+    pub fn settings(&self) -> &Settings {
+        &self.sources.settings
     }
 
     /// What a node is called.

@@ -1,7 +1,7 @@
 //! The rows of nodes, and whether each may be stopped.
 
 use nsquorum_api::v1::{Node, NodeState};
-use nsquorum_broker::{ClusterStatus, GroupStatus, Liveness, NodeStatus};
+use nsquorum_broker::{ClusterStatus, GroupStatus, Liveness, NodeStatus, Unforwarded};
 use nsquorum_display::counted;
 use nsquorum_ids::NodeId;
 use nsquorum_protocol::join_host_port;
@@ -37,7 +37,11 @@ fn row(snapshot: &Snapshot, node: &NodeStatus) -> Node {
         draining: node.is_draining,
         leaving: node.is_leaving,
         unfit_to_lead: node.unfit.map(|why| why.name().to_owned()),
-        must_stay: must_stay(&sources.status, id),
+        must_stay: if sources.settings.forwards() {
+            why_forwarding_node_must_stay(unforwarded_of(snapshot))
+        } else {
+            must_stay(&sources.status, id)
+        },
         http_address: description.map(|node| join_host_port(&node.broadcast_address, node.http_port)),
         zone: description
             .map(|node| node.topology_zone.clone())
@@ -63,6 +67,33 @@ fn row(snapshot: &Snapshot, node: &NodeStatus) -> Node {
         measured_at: entry.map(|entry| entry.received.wall),
         current,
     }
+}
+
+/// By the last figures; `None` if those of some topic are not current.
+fn unforwarded_of(snapshot: &Snapshot) -> Option<Unforwarded> {
+    let mut sum = Unforwarded::default();
+    for topic in &snapshot.topics {
+        if !topic.current {
+            return None;
+        }
+        sum.waiting += topic.waiting?;
+        sum.dead += topic.dead?;
+    }
+    let deferred = snapshot.channels.iter().map(|channel| channel.deferred);
+    sum.waiting += deferred.sum::<Option<u64>>()?;
+    Some(sum)
+}
+
+/// A forwarding node may stop for good if it is known to have no message that the cluster lacks.
+pub fn why_forwarding_node_must_stay(unforwarded: Option<Unforwarded>) -> Option<String> {
+    let Some(Unforwarded { waiting, dead }) = unforwarded else {
+        return Some("it cannot tell whether the cluster has all its messages".to_owned());
+    };
+    (waiting + dead > 0).then(|| {
+        let waiting = counted(waiting, "message");
+        let dead = counted(dead, "dead letter");
+        format!("it has {waiting} to forward and {dead}")
+    })
 }
 
 /// A node may stop if each of its groups has a majority of replicas in sync on other nodes that answer.

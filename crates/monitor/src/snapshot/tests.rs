@@ -322,6 +322,7 @@ fn refusals_of_all_nodes_and_a_recent_replacement_are_warnings() {
     let mut table = Table::default();
     for node in [2, 3] {
         let refused = nsquorum_broker::RefusedPublishes {
+            is_forwarded: false,
             topic: "orders".into(),
             count: node,
             age_seconds: node,
@@ -365,4 +366,48 @@ fn a_topic_warns_at_four_fifths_of_max_bytes() {
         .pop()
     };
     assert_eq!([79, 80].map(problem), [None, Some(ProblemCode::TopicFull)]);
+}
+
+#[test]
+fn a_forwarding_node_names_why_its_backlog_stays_and_misses_no_consumer() {
+    let at_host = |seconds, forwarding_failure| {
+        let figures = TopicFigures {
+            forwarding_failure,
+            ..backlog(0, false)
+        };
+        let settings = Settings {
+            forward_to: vec!["http://queue1:4151".to_owned()],
+            ..Settings::default()
+        };
+        after(seconds, figures, settings)
+    };
+    let failure = nsquorum_broker::ForwardingFailure {
+        since: Timestamp(0),
+        cause: "connection\nrefused".to_owned(),
+    };
+    assert_eq!(codes(&at_host(5, Some(failure.clone()))), []);
+    let failing = at_host(15, Some(failure));
+    assert_eq!(codes(&failing), [ProblemCode::NotForwarding]);
+    assert!(failing.problems[0].text.ends_with(": connection<U+000A>refused"));
+    assert_eq!(codes(&at_host(15, None)), []);
+    assert_eq!(codes(&at_host(3600, None)), [ProblemCode::NotForwarding]);
+}
+
+#[test]
+fn key_faults_lead_to_the_last_message_for_a_day() {
+    let faults = nsquorum_broker::KeyFaultFigures {
+        count: 7,
+        recent: vec![Id(9), Id(4)],
+        last_cause: "key reused".to_owned(),
+        last_at: Timestamp(0),
+    };
+    let figures = TopicFigures {
+        key_faults: Some(faults),
+        ..TopicFigures::default()
+    };
+    let fresh = after(1, figures.clone(), Settings::default());
+    assert_eq!(codes(&fresh), [ProblemCode::KeyFaults]);
+    assert!(fresh.problems[0].text.contains("7 messages"));
+    assert_eq!(fresh.problems[0].subject.id, Some(Id(9)));
+    assert_eq!(codes(&after(24 * 3600, figures, Settings::default())), []);
 }

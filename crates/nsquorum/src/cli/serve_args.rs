@@ -21,9 +21,20 @@ use super::metrics_args::MetricsArgs;
 use super::session_args::SessionArgs;
 use super::tls_args::TlsArgs;
 use super::{address, bytes, heading};
+use crate::node_address;
 
 fn parse_copy_rate(text: &str) -> Result<CopyRate, String> {
     CopyRate::new(bytes::parse(text)?).ok_or_else(|| "it has to be at least 1MiB".to_owned())
+}
+
+/// A URL with its scheme and its port.
+fn parse_forward_url(text: &str) -> Result<String, String> {
+    let address = node_address::parse(text)?;
+    if node_address::is_tls(&address) {
+        Ok(address)
+    } else {
+        Ok(format!("http://{address}"))
+    }
 }
 
 /// What a node is told: by the flags of `serve`, or by those of nsqd under that name.
@@ -107,6 +118,14 @@ pub(crate) struct ServeArgs {
     /// A file with a second secret that is accepted but not used, while the cluster's secret is changed node by node.
     #[arg(long, value_name = "FILE", help_heading = heading::CLUSTER)]
     pub(crate) cluster_other_secret_file: Option<PathBuf>,
+    /// Forward all messages to the cluster with these HTTP addresses, and serve only producers. OK then means one disk
+    /// until the cluster has the message. The node listens on 127.0.0.1 unless it is given other addresses.
+    #[arg(long, value_name = "URL,...", value_delimiter = ',', value_parser = parse_forward_url,
+        help_heading = heading::FORWARDING)]
+    pub(crate) forward_to: Vec<String>,
+    /// A file with the token that this node shows to that cluster. Its account needs the right publish.
+    #[arg(long, value_name = "FILE", help_heading = heading::FORWARDING)]
+    pub(crate) forward_token_file: Option<PathBuf>,
     /// Encrypt a new data directory, and open an encrypted one. Each line is a key from `openssl rand -hex 32`: the
     /// first encrypts, all decrypt.
     #[arg(long, value_name = "FILE", help_heading = heading::ACCESS)]
@@ -218,6 +237,11 @@ impl ServeArgs {
         !self.cluster_seeds.is_empty() || !self.join.is_empty()
     }
 
+    /// Whether it is a forwarding node.
+    pub(crate) const fn forwards(&self) -> bool {
+        !self.forward_to.is_empty()
+    }
+
     /// What clients are held to.
     pub(crate) fn limits(&self) -> Limits {
         Limits {
@@ -242,7 +266,19 @@ impl ServeArgs {
             .peer_broadcast_address
             .as_ref()
             .is_some_and(|address| address.starts_with("0.0.0.0:"));
+        let is_found = !self.lookup.lookupd_tcp_address.is_empty()
+            || !self.lookup.lookup_http_address.is_empty()
+            || !self.lookup.lookup_tcp_address.is_empty();
+        let has_plain_url = self.forward_to.iter().any(|url| !node_address::is_tls(url));
         let checks = [
+            (
+                self.forwards() && is_found,
+                "a forwarding node has no consumers, so it ignores --lookupd-tcp-address and the lookup addresses",
+            ),
+            (
+                self.forward_token_file.is_some() && has_plain_url,
+                "--forward-to has an http:// address, so the token travels in clear text",
+            ),
             (
                 has_port,
                 "--broadcast-address is a host; its port belongs in --broadcast-tcp-port",
@@ -314,6 +350,21 @@ impl ServeArgs {
                 &["require-accounts", "auth-http-address"],
                 self.access.require_accounts && !self.session.auth_addresses().is_empty(),
                 "excludes --auth-http-address",
+            ),
+            (
+                &["forward-to", "join", "cluster-seeds"],
+                self.forwards() && self.has_company(),
+                "excludes --join and --cluster-seeds: a forwarding node is no member of the cluster",
+            ),
+            (
+                &["forward-to", "audit-topic"],
+                self.forwards() && self.console.audit_topic.is_some(),
+                "excludes --audit-topic: a forwarding node keeps no topic for itself",
+            ),
+            (
+                &["forward-token-file", "forward-to"],
+                self.forward_token_file.is_some() && !self.forwards(),
+                "needs --forward-to",
             ),
             (
                 &["cluster-other-secret-file", "cluster-secret-file"],

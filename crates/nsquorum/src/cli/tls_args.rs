@@ -21,7 +21,8 @@ pub(crate) struct TlsArgs {
     #[arg(long, value_name = "POLICY", default_value = "", value_parser = parse_policy,
         help_heading = heading::ACCESS)]
     pub(crate) tls_client_auth_policy: ClientAuth,
-    /// Root certificates as PEM: of clients, and of auth servers with https, which default to the system's roots.
+    /// Root certificates as PEM: of clients, and of the https addresses of auth servers and --forward-to, which default
+    /// to the system's roots.
     #[arg(long, value_name = "FILE", help_heading = heading::ACCESS)]
     pub(crate) tls_root_ca_file: Option<PathBuf>,
     /// Whether clients must use TLS: `true` (plain HTTP answers 403, except for /ready), `false`, or `tcp-https` for

@@ -235,6 +235,7 @@ fn serve_node(flags: &ServeFlags) -> Exit {
         return checked.map_or(Exit::Usage, Exit::from);
     }
     let log_filter = start_logging(configuration.args.log_level, &configuration.args.log_style);
+    crate::forwarding::announce(&configuration.args);
     match serve::run(&configuration, log_filter) {
         Ok(()) => Exit::Ok,
         Err(stopped) => {

@@ -35,7 +35,8 @@ enum NodeCommand {
         #[command(flatten)]
         common: Common,
     },
-    /// Say whether a node may be stopped now. The exit code is 0 if so, and 3 if not.
+    /// Say whether a node may be stopped now. The exit code is 0 if so, and 3 if not. For a forwarding node it says
+    /// whether the cluster has all its messages, so that its disk may be deleted.
     Check {
         /// The node's id or name.
         node: String,
@@ -188,10 +189,22 @@ fn page(node: &v1::Node) -> String {
 }
 
 async fn check(common: &Common, wanted: &str) -> anyhow::Result<Exit> {
-    let v1::Node { node, must_stay, .. } = figures_of(common, wanted).await?;
+    let nodes = common.nodes()?;
+    let report = nodes.report().await?;
+    let node = find(&report, wanted)?.id.to_string();
+    let v1::Node { node, must_stay, .. } = nodes.answer(&GetNode { node }).await?.content;
+    // A forwarding node may restart at any time.
+    let stopped = if report.forward_to.is_empty() {
+        "stopped"
+    } else {
+        "retired"
+    };
     let (text, exit) = match &must_stay {
-        None => (format!("{} may be stopped", node.name), Exit::Ok),
-        Some(why) => (format!("{} must not be stopped now: {why}", node.name), Exit::Degraded),
+        None => (format!("{} may be {stopped}", node.name), Exit::Ok),
+        Some(why) => (
+            format!("{} must not be {stopped} now: {why}", node.name),
+            Exit::Degraded,
+        ),
     };
     let json = serde_json::json!({
         "id": node.id, "name": node.name, "may_stop": must_stay.is_none(), "must_stay": must_stay,

@@ -24,6 +24,15 @@ pub(crate) use sources::{Mistakes, Origin, Sources};
 
 use crate::cli::ServeArgs;
 
+/// A forwarding node lends its token to its callers, so by default only its own machine reaches it.
+const FORWARDING_DEFAULTS: [(&str, &str); 5] = [
+    ("tcp-address", "127.0.0.1:4150"),
+    ("http-address", "127.0.0.1:4151"),
+    ("https-address", "127.0.0.1:4152"),
+    ("lookup-http-address", ""),
+    ("lookup-tcp-address", ""),
+];
+
 /// The settings that a node runs with.
 #[derive(Debug)]
 pub(crate) struct Configuration {
@@ -36,6 +45,11 @@ pub(crate) struct Configuration {
 impl Configuration {
     /// `capacity` is asked with the data path.
     pub(crate) fn of(mut sources: Sources, capacity: impl FnOnce(&Path) -> Capacity) -> Result<Self, Mistakes> {
+        if sources.has("forward-to") {
+            for (flag, value) in FORWARDING_DEFAULTS {
+                sources.default_to(flag, value);
+            }
+        }
         let given = Self::parse(&sources).args;
         for (flags, complaint) in given.contradictions() {
             let values: Vec<_> = flags.iter().filter_map(|flag| sources.values.get(flag)).collect();

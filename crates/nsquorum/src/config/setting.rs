@@ -19,13 +19,14 @@ const SIMILARITY_MIN: f64 = 0.8;
 
 /// A template's missing value must not drop a guard or move the data, so the parsers of these judge an empty text.
 /// For the peer address it closes the port.
-const EMPTY_IS_A_VALUE: [&str; 9] = [
+const EMPTY_IS_A_VALUE: [&str; 10] = [
     "admin-networks",
     "admin-tokens-file",
     "audit-topic",
     "auth-http-address",
     "cluster-secret-file",
     "data-path",
+    "forward-to",
     "peer-address",
     "tls-required",
     "tls-root-ca-file",

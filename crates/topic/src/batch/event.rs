@@ -5,9 +5,11 @@ use nsquorum_protocol::ChannelName;
 
 use crate::failure::{read_reason, write_reason};
 use crate::format::{FormatError, Reader};
+use crate::key_faults::KeyFault;
 use crate::requests::RequestMark;
+use crate::set_up::SetUp;
 use crate::settings::Setting;
-use crate::{Attempts, ChannelIncarnation, LogTime, MedianTime, Seq, SeqRange, SessionId, levels};
+use crate::{Attempts, ChannelIncarnation, LogTime, MedianTime, RunId, Seq, SeqRange, SessionId, levels};
 use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation};
 
 use super::EVENT_HEADER_BYTES;
@@ -155,6 +157,29 @@ pub enum Event {
         /// The message.
         seq: Seq,
     },
+    /// Changes the topic and its channels together, or nothing. New channels get what the topic was holding back.
+    SetUp(SetUp),
+    /// A message of this batch is stored although `refuse` would have refused it.
+    KeyFault {
+        /// The message.
+        seq: Seq,
+        /// Why.
+        fault: KeyFault,
+    },
+    /// At a forwarding node: the messages without a run, and all later ones of this leader, belong to this run.
+    BeginRun {
+        /// The run.
+        run: RunId,
+    },
+    /// Messages of a forwarding node are accepted: stored with this batch, or found to be duplicates.
+    Forwarded {
+        /// Their run.
+        run: RunId,
+        /// Stands for the account that has sent them.
+        account: u64,
+        /// Their numbers at the forwarding node; at least one range.
+        ranges: Vec<SeqRange>,
+    },
 }
 
 /// Where a channel begins after a seek.
@@ -246,6 +271,10 @@ mod kind {
     pub(super) const NOTE_FAILURE: u8 = 23;
     pub(super) const SEEK_WITH_WITHDRAWN: u8 = 24;
     pub(super) const RELEASE_KEY: u8 = 25;
+    pub(super) const SET_UP: u8 = 26;
+    pub(super) const KEY_FAULT: u8 = 27;
+    pub(super) const BEGIN_RUN: u8 = 28;
+    pub(super) const FORWARDED: u8 = 29;
 }
 
 const RANGE_BYTES: usize = 16;
@@ -266,6 +295,8 @@ impl Event {
     pub const KEYS_LEVEL: FeatureLevel = levels::KEYS;
     /// The level from which every node can take part in a cut, and export a topic.
     pub const BACKUPS_LEVEL: FeatureLevel = levels::COMPRESSION;
+    /// The level that the cluster must have for set-ups, key faults and forwarded messages.
+    pub const MOVING_IN_LEVEL: FeatureLevel = levels::MOVING_IN;
 
     /// The level that the cluster must have before a leader puts this into a batch: a replica that does not know the
     /// event could not read the batch.
@@ -276,6 +307,9 @@ impl Event {
                 .map(Setting::feature_level)
                 .fold(Self::SETTINGS_LEVEL, Ord::max),
             Self::ReleaseKey { .. } => Self::KEYS_LEVEL,
+            Self::SetUp(_) | Self::KeyFault { .. } | Self::BeginRun { .. } | Self::Forwarded { .. } => {
+                Self::MOVING_IN_LEVEL
+            }
             Self::Withdraw { .. }
             | Self::RetryNow { .. }
             | Self::NoteFailure { .. }
@@ -334,6 +368,10 @@ impl Event {
             Self::Release { .. } => kind::RELEASE,
             Self::ReleaseKey { .. } => kind::RELEASE_KEY,
             Self::Request(_) => kind::REQUEST,
+            Self::SetUp(_) => kind::SET_UP,
+            Self::KeyFault { .. } => kind::KEY_FAULT,
+            Self::BeginRun { .. } => kind::BEGIN_RUN,
+            Self::Forwarded { .. } => kind::FORWARDED,
         }
     }
 
@@ -346,7 +384,10 @@ impl Event {
             | Self::UnpauseChannel { .. }
             | Self::SetClocks { .. }
             | Self::ReleaseKey { .. }
+            | Self::BeginRun { .. }
             | Self::Release { .. } => 8,
+            Self::KeyFault { .. } => 9,
+            Self::Forwarded { ranges, .. } => 16 + ranges.len() * RANGE_BYTES,
             Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic => 0,
             Self::Finish { ranges, .. }
             | Self::Redrive { ranges, .. }
@@ -357,7 +398,7 @@ impl Event {
             Self::EndSession { .. } => 16,
             Self::Retain { messages, .. } => RANGE_BYTES + RetainedMessage::encoded_len(messages),
             Self::Seek { name, .. } => 9 + name.as_str().len(),
-            Self::Configure { .. } | Self::Request(_) => {
+            Self::Configure { .. } | Self::SetUp(_) | Self::Request(_) => {
                 let mut content = Vec::new();
                 self.write_content(&mut content);
                 content.len()
@@ -401,12 +442,8 @@ impl Event {
             | Self::Redrive { channel, ranges }
             | Self::Withdraw { channel, ranges }
             | Self::RetryNow { channel, ranges } => {
-                assert!(!ranges.is_empty(), "the event names at least one range");
                 out.put_u64_le(channel.get());
-                for range in ranges {
-                    out.put_u64_le(range.first().get());
-                    out.put_u64_le(range.last().get());
-                }
+                write_ranges(ranges, out);
             }
             Self::Requeue {
                 channel,
@@ -459,6 +496,17 @@ impl Event {
             }
             Self::Release { below: seq } | Self::ReleaseKey { seq } => out.put_u64_le(seq.get()),
             Self::Request(mark) => mark.encode(out),
+            Self::SetUp(set_up) => set_up.encode(out),
+            Self::KeyFault { seq, fault } => {
+                out.put_u64_le(seq.get());
+                out.put_u8(fault.code());
+            }
+            Self::BeginRun { run } => out.put_u64_le(run.get()),
+            Self::Forwarded { run, account, ranges } => {
+                out.put_u64_le(run.get());
+                out.put_u64_le(*account);
+                write_ranges(ranges, out);
+            }
         }
     }
 
@@ -560,6 +608,19 @@ impl Event {
                 seq: Seq::new(content.u64("released number")?),
             },
             kind::REQUEST => Self::Request(RequestMark::decode(content)?),
+            kind::SET_UP => Self::SetUp(SetUp::decode(content)?),
+            kind::KEY_FAULT => Self::KeyFault {
+                seq: Seq::new(content.u64("key fault")?),
+                fault: KeyFault::read(content)?,
+            },
+            kind::BEGIN_RUN => Self::BeginRun {
+                run: RunId::new(content.u64("run")?),
+            },
+            kind::FORWARDED => Self::Forwarded {
+                run: RunId::new(content.u64("run")?),
+                account: content.u64("account")?,
+                ranges: read_ranges(content)?,
+            },
             unknown => return Err(FormatError::EventKind(unknown)),
         })
     }
@@ -572,6 +633,14 @@ pub(crate) fn read_name(reader: &mut Reader<'_>, len: usize) -> Result<ChannelNa
 
 fn read_channel(content: &mut Reader<'_>) -> Result<ChannelIncarnation, FormatError> {
     Ok(ChannelIncarnation::new(content.u64("channel incarnation")?))
+}
+
+fn write_ranges(ranges: &[SeqRange], out: &mut Vec<u8>) {
+    assert!(!ranges.is_empty(), "the event names at least one range");
+    for range in ranges {
+        out.put_u64_le(range.first().get());
+        out.put_u64_le(range.last().get());
+    }
 }
 
 fn read_ranges(content: &mut Reader<'_>) -> Result<Vec<SeqRange>, FormatError> {

@@ -69,6 +69,8 @@
 //!  19 Release         u64 first number that stays kept
 //! ```
 //!
+//! `docs/internals/format.md` has the later kinds.
+//!
 //! Extension fields (of messages, events and leader starts): `u16 tag, u32 length, value`, one after the other. Unknown
 //! tags are skipped, so that a field can be added without a new version; whatever changes the meaning of apply needs a
 //! higher feature level instead.

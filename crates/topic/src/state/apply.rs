@@ -1,7 +1,7 @@
 //! Folding entries into the state.
 
 use super::channels::Channels;
-use super::encoding::{VERSION_FAILURES, VERSION_REQUESTS, VERSION_RETAINED};
+use super::encoding::{VERSION_FAILURES, VERSION_MOVING_IN, VERSION_REQUESTS, VERSION_RETAINED};
 use super::{Accepted, Applied, Effect, Impossible, TopicState};
 use crate::acceptance::Acceptance;
 use crate::batch::{BatchHeader, BatchView, Event, LeaderStart};
@@ -62,6 +62,7 @@ impl TopicState {
         if let Some(kept) = &mut self.kept {
             kept.skip(before, self.clock.time);
         }
+        self.runs.end(self.next_seq());
         // The margin is not encoded. Without it, a decoded state equals this one.
         self.leader = Some(LeaderStart { margin_ms: 0, ..*start });
         self.settle();
@@ -98,6 +99,7 @@ impl TopicState {
         let exists = |seq: Seq| seq.get() > 0 && seq < self.next_seq();
         match event {
             _ if self.version < VERSION_FAILURES && event.feature_level() >= Event::FAILURES_LEVEL => false,
+            _ if self.version < VERSION_MOVING_IN && event.feature_level() >= Event::MOVING_IN_LEVEL => false,
             Event::Finish { ranges, .. } | Event::Withdraw { ranges, .. } => {
                 ranges.iter().all(|range| exists(range.first()) && exists(range.last()))
             }
@@ -115,6 +117,9 @@ impl TopicState {
         }
         if header.feature_level >= Event::FAILURES_LEVEL {
             self.move_to_failures_version();
+        }
+        if header.feature_level >= Event::MOVING_IN_LEVEL {
+            self.version = VERSION_MOVING_IN;
         }
         let mut effects = Vec::new();
         let mut contradictions = 0;
@@ -255,6 +260,13 @@ impl TopicState {
                 };
                 effects.push(Effect::Decided(decision));
             }
+            Event::SetUp(set_up) => {
+                let decision = self.set_up(&set_up, effects);
+                effects.push(Effect::Decided(decision));
+            }
+            Event::KeyFault { seq, fault } => self.key_faults.note(seq, fault, self.wall_time_at(self.time())),
+            Event::BeginRun { run } => self.begin_run(run),
+            Event::Forwarded { run, account, ranges } => self.forwarded.add(run, account, &ranges),
             Event::Redrive { channel, ranges } => {
                 let decision = self.redrive(channel, &ranges, effects);
                 effects.push(Effect::Decided(decision));

@@ -2,17 +2,17 @@
 
 use nsquorum_protocol::ChannelName;
 
-use super::encoding::{VERSION_REQUESTS, VERSION_SETTINGS};
+use super::encoding::{VERSION_MOVING_IN, VERSION_REQUESTS, VERSION_SETTINGS};
 use super::{Decision, Effect, Refusal, TopicState};
 use crate::channel::Channel;
 use crate::kept::Kept;
 use crate::settings::{ChannelRules, ChannelSettings, Setting, Settings};
 use crate::{ChannelIncarnation, Seq};
 
-const VIEW_SUFFIX: &str = ".dead";
+pub(super) const VIEW_SUFFIX: &str = ".dead";
 
 /// `None` if it would be too long.
-fn view_name(source: &ChannelName) -> Option<ChannelName> {
+pub(super) fn view_name(source: &ChannelName) -> Option<ChannelName> {
     format!("{source}{VIEW_SUFFIX}").parse().ok()
 }
 
@@ -94,11 +94,21 @@ impl TopicState {
     }
 
     pub(super) fn add_channel(&mut self, name: ChannelName, settings: ChannelSettings, effects: &mut Vec<Effect>) {
-        let Some(id) = self.mint_incarnation() else { return };
-        let is_first = self.channels.is_empty();
         // The first channel takes over where the topic accumulates from, which is its readable end; for later ones that
         // is the next number, or where the pause holds messages back.
-        let mut channel = Channel::new(name, id, self.readable_end());
+        self.add_channel_at(self.readable_end(), name, settings, effects);
+    }
+
+    pub(super) fn add_channel_at(
+        &mut self,
+        begin: Seq,
+        name: ChannelName,
+        settings: ChannelSettings,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(id) = self.mint_incarnation() else { return };
+        let is_first = self.channels.is_empty();
+        let mut channel = Channel::new(name, id, begin);
         channel.settings = settings;
         self.insert_channel(channel, effects);
         if is_first {
@@ -118,9 +128,28 @@ impl TopicState {
         force: bool,
         deliverable: Seq,
     ) -> Result<Settings, Refusal> {
+        let settings = self.settings_with(changes);
+        self.check_topic_settings(&settings, force, deliverable)?;
+        for channel in self.channels.iter().filter(|channel| channel.takes_settings()) {
+            self.check_rules(channel.name(), channel.settings.over(settings.of_channels))?;
+        }
+        Ok(settings)
+    }
+
+    pub(super) fn settings_with(&self, changes: &[Setting]) -> Settings {
         let mut settings = self.settings.clone();
         changes.iter().for_each(|change| settings.set(change));
-        let settings = settings.normalized();
+        settings.normalized()
+    }
+
+    /// Checks new settings of the topic, without its channels. Messages from `unkeyable_from` on cannot get the keys of
+    /// a new order rule.
+    pub(super) fn check_topic_settings(
+        &self,
+        settings: &Settings,
+        force: bool,
+        unkeyable_from: Seq,
+    ) -> Result<(), Refusal> {
         if settings.dedup_key().is_some() && settings.max_defer() >= Some(settings.dedup_window()) {
             return Err(Refusal::WindowWithinDeferral);
         }
@@ -131,25 +160,14 @@ impl TopicState {
         let old = &self.settings;
         let has_dedup_keys = old.dedup_key().is_some() && self.kept_from() < self.next_seq();
         let mixes_dedup_keys = has_dedup_keys && old.dedup_key() != settings.dedup_key();
-        let mixes_order_keys = deliverable < self.next_seq() && old.order_key() != settings.order_key();
+        let mixes_order_keys = unkeyable_from < self.next_seq() && old.order_key() != settings.order_key();
         if (mixes_dedup_keys || mixes_order_keys) && !force {
             return Err(Refusal::KeysInUse);
         }
         if has_dedup_keys && settings.dedup_window() < old.dedup_window() && !force {
             return Err(Refusal::KeysForgotten);
         }
-        for channel in self.channels.iter().filter(|channel| channel.takes_settings()) {
-            self.check_rules(channel.name(), channel.settings.over(settings.of_channels))?;
-        }
-        Ok(settings)
-    }
-
-    /// Changes settings without an entry. Only for a state that is no replica's, to try several changes in a row.
-    pub fn rehearse(&mut self, channel: Option<ChannelName>, changes: &[Setting]) -> Result<Decision, Refusal> {
-        match channel {
-            Some(name) => self.configure_channel(name, changes, &mut Vec::new()),
-            None => self.configure_topic(changes, false, &mut Vec::new()),
-        }
+        Ok(())
     }
 
     pub(super) fn configure_topic(
@@ -165,14 +183,36 @@ impl TopicState {
             self.purge_floor()
         };
         let settings = self.settings_after(changes, force, deliverable)?;
+        self.adopt_settings(settings, effects);
+        Ok(Decision::Configured)
+    }
+
+    /// Takes settings that are checked, and lets the channels follow them.
+    pub(super) fn adopt_settings(&mut self, settings: Settings, effects: &mut Vec<Effect>) {
         let ids: Vec<_> = self.channels.iter().map(Channel::incarnation).collect();
+        if self.version >= VERSION_MOVING_IN && settings.order_key() != self.settings.order_key() {
+            self.switch_order_rule(&settings, effects);
+        }
+        if !settings.stores_key_faults() {
+            self.key_faults.reset();
+        }
         self.version = self.version.max(VERSION_SETTINGS);
         let kept = self.kept.take().unwrap_or(Kept::new(self.next_seq(), self.time()));
         self.kept = settings.span().map(|_| kept);
         self.settings = settings;
         self.trim_withdrawn();
         ids.into_iter().for_each(|id| self.follow_settings(id, effects));
-        Ok(Decision::Configured)
+    }
+
+    /// A new order rule holds for stored messages too. Only given keys cannot be found afterwards.
+    fn switch_order_rule(&mut self, settings: &Settings, effects: &mut Vec<Effect>) {
+        self.order_rule_from = if settings.order_key().is_some_and(|rule| rule.is_given()) {
+            Seq::default()
+        } else {
+            self.next_seq()
+        };
+        let ordered = self.channels.iter().filter(|channel| channel.rules().is_ordered);
+        effects.extend(ordered.map(|channel| Effect::OrderSwitched(channel.incarnation())));
     }
 
     /// The settings of a channel, which may be missing, with these changes, unless they are refused.
@@ -225,7 +265,7 @@ impl TopicState {
     }
 
     /// Whether the channel of this name, which may be missing, can have these rules.
-    fn check_rules(&self, name: &ChannelName, rules: ChannelRules) -> Result<(), Refusal> {
+    pub(super) fn check_rules(&self, name: &ChannelName, rules: ChannelRules) -> Result<(), Refusal> {
         let dead = self
             .channel_by_name(name)
             .and_then(|channel| self.dead_letters(channel));

@@ -5,7 +5,8 @@
 //!
 //! ```text
 //! u32  magic "NSQt"
-//! u16  version = 7 from the first released key on; else 6 from the first batch of feature level 10 on;
+//! u16  version = 8 from the first batch of feature level 13 on;
+//!      else 7 from the first released key on; else 6 from the first batch of feature level 10 on;
 //!      else 5 from the first request on; else 4 from the first settings on;
 //!      else 3 as soon as a batch of feature level 3 was accepted; else 2
 //! u64  seq_base
@@ -27,6 +28,8 @@
 //!      version 5: all of version 4, executed requests (`requests`), u32 names of ended views, each u8 length and name
 //!      version 6: all of version 5, failures behind each channel, and at the end the bytes of the index points
 //!      version 7: all of version 6, and the number set of messages whose keys are released
+//!      version 8: all of version 7, u8 1 if it was set up, u64 first number under the present order rule,
+//!      key faults (`key_faults`), its own runs (`runs`), and the runs that were forwarded to it (`forwarded`)
 //! ```
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
@@ -40,11 +43,14 @@ use crate::batch::{LeaderStart, read_name};
 use crate::channel::Channel;
 use crate::deferral::Deferrals;
 use crate::format::{FormatError, Reader};
+use crate::forwarded::Forwarded;
 use crate::index_points::IndexPoints;
 use crate::kept::Kept;
+use crate::key_faults::KeyFaults;
 use crate::log_clock::LogClock;
 use crate::requests::Requests;
 use crate::retained::Retained;
+use crate::runs::Runs;
 use crate::seq_set::SeqSet;
 use crate::session::Sessions;
 use crate::settings::{Setting, Settings};
@@ -66,6 +72,8 @@ pub(super) const VERSION_REQUESTS: u16 = 5;
 pub(super) const VERSION_FAILURES: u16 = 6;
 /// With released keys.
 pub(super) const VERSION_RELEASED: u16 = 7;
+/// With set-ups, key faults and forwarded messages.
+pub(super) const VERSION_MOVING_IN: u16 = 8;
 /// Of releases with directory format 1.
 const VERSION_FIRST: u16 = 1;
 
@@ -105,7 +113,7 @@ pub(super) fn estimate(
 }
 
 impl TopicState {
-    /// What versions 4 to 7 add to the [`estimate`].
+    /// What versions 4 to 8 add to the [`estimate`].
     pub(super) fn settings_bytes(&self) -> u64 {
         /// Two rules of 1 KiB, and 1,024 slices of the kept log.
         const FIXED: u64 = 32 << 10;
@@ -113,8 +121,9 @@ impl TopicState {
         let of_failures = totals.exceptions + totals.withdrawn_bytes + 272 * totals.failures as u64;
         let of_parts = 320 * self.channels.len() as u64 + 16 * self.points.len() as u64 + of_failures;
         let remembered = self.requests.encoded_bytes_max() + 65 * self.ended_views.len() as u64;
+        let of_runs = self.runs.encoded_bytes() + self.forwarded.bytes();
         if self.is_configured() {
-            FIXED + of_parts + remembered + self.released.encoded_bytes_max()
+            FIXED + of_parts + remembered + of_runs + self.released.encoded_bytes_max()
         } else {
             0
         }
@@ -200,7 +209,27 @@ impl TopicState {
         if version >= VERSION_RELEASED {
             self.released.encode(&mut out);
         }
+        if version >= VERSION_MOVING_IN {
+            self.encode_moving_in(&mut out);
+        }
         out
+    }
+
+    fn encode_moving_in(&self, out: &mut Vec<u8>) {
+        out.put_u8(u8::from(self.is_set_up));
+        out.put_u64_le(self.order_rule_from.get());
+        self.key_faults.encode(out);
+        self.runs.encode(out);
+        self.forwarded.encode(out);
+    }
+
+    fn read_moving_in(&mut self, reader: &mut Reader<'_>) -> Result<(), FormatError> {
+        self.is_set_up = reader.flag("set up")?;
+        self.order_rule_from = Seq::new(reader.u64("order rule")?);
+        self.key_faults = KeyFaults::decode(reader)?;
+        self.runs = Runs::decode(reader)?;
+        self.forwarded = Forwarded::decode(reader)?;
+        Ok(())
     }
 
     /// Reads an encoded state. Never panics.
@@ -228,7 +257,7 @@ impl TopicState {
             return Err(FormatError::Value { what: "state magic" });
         }
         let version = reader.u16("state version")?;
-        if !(VERSION_FIRST..=VERSION_RELEASED).contains(&version) {
+        if !(VERSION_FIRST..=VERSION_MOVING_IN).contains(&version) {
             return Err(FormatError::Version { what: "state", version });
         }
         let mut state = Self::new(Seq::default());
@@ -308,6 +337,9 @@ impl TopicState {
         }
         if version >= VERSION_RELEASED {
             state.released = SeqSet::decode(reader)?;
+        }
+        if version >= VERSION_MOVING_IN {
+            state.read_moving_in(reader)?;
         }
         Ok((Layout { version, last_term }, state))
     }

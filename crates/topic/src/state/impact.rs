@@ -67,6 +67,10 @@ impl TopicState {
                     now,
                 ),
             },
+            Event::SetUp(set_up) => {
+                let settings = self.check_set_up(set_up)?.settings;
+                self.with_loss(self.impact_on_new_channels(set_up), &settings, now)
+            }
             Event::Seek {
                 name,
                 target,
@@ -79,11 +83,14 @@ impl TopicState {
             | Event::SetClocks { .. }
             | Event::Retain { .. }
             | Event::Release { .. }
+            | Event::KeyFault { .. }
+            | Event::BeginRun { .. }
+            | Event::Forwarded { .. }
             | Event::Request(_) => Impact::default(),
         })
     }
 
-    fn held(&self) -> Impact {
+    pub(super) fn held(&self) -> Impact {
         Impact {
             messages: self.held_count(),
             first: self.readable_end(),

@@ -6,11 +6,14 @@ mod configuring;
 mod dead;
 mod encoding;
 mod failures;
+mod forwarding;
 mod impact;
 mod keeping;
+mod keys;
 mod outcome;
 mod released_keys;
 mod retaining;
+mod setting_up;
 
 use std::collections::VecDeque;
 
@@ -21,11 +24,14 @@ use crate::batch::{LeaderStart, Origin};
 use crate::channel::Channel;
 use crate::deferral::Deferrals;
 use crate::digest::Digest;
+use crate::forwarded::Forwarded;
 use crate::index_points::{IndexPoint, IndexPoints};
 use crate::kept::Kept;
+use crate::key_faults::KeyFaults;
 use crate::log_clock::LogClock;
 use crate::requests::Requests;
 use crate::retained::Retained;
+use crate::runs::Runs;
 use crate::seq_set::SeqSet;
 use crate::session::{SessionVerdict, Sessions};
 use crate::settings::Settings;
@@ -34,6 +40,7 @@ use channels::{Channels, Totals};
 use nsquorum_ids::{FEATURE_LEVEL, FeatureLevel, LogIndex, NodeId, NodeIncarnation, Term};
 
 pub use outcome::{Accepted, Applied, Decision, Effect, Impossible, Refusal, Usage};
+pub use setting_up::RefusedPart;
 
 /// The state of one topic.
 ///
@@ -71,6 +78,15 @@ pub struct TopicState {
     ended_views: VecDeque<ChannelName>,
     /// Kept messages whose dedup keys count no more.
     released: SeqSet,
+    /// Whether an event `SetUp` was applied.
+    is_set_up: bool,
+    /// Messages below it were stored under another order rule than the present one, or under none.
+    order_rule_from: Seq,
+    key_faults: KeyFaults,
+    /// At a forwarding node: the runs of its own messages.
+    runs: Runs,
+    /// What it has accepted from forwarding nodes.
+    forwarded: Forwarded,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -109,6 +125,11 @@ impl TopicState {
             requests: Requests::default(),
             ended_views: VecDeque::new(),
             released: SeqSet::default(),
+            is_set_up: false,
+            order_rule_from: Seq::default(),
+            key_faults: KeyFaults::default(),
+            runs: Runs::default(),
+            forwarded: Forwarded::default(),
         }
     }
 

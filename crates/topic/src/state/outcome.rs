@@ -116,7 +116,7 @@ pub enum Effect {
         /// Why not.
         why: Refusal,
     },
-    /// Order was switched on or off for a channel.
+    /// Order was switched on or off for a channel, or an ordered channel has another order rule.
     OrderSwitched(ChannelIncarnation),
     /// A message became a dead letter.
     Died {
@@ -139,7 +139,7 @@ pub enum Effect {
         /// Where they lie.
         ranges: Vec<SeqRange>,
     },
-    /// What became of a `Configure`, `Redrive`, `Seek` or `ReleaseKey`: one for each, behind its other effects.
+    /// What became of a `Configure`, `SetUp`, `Redrive`, `Seek` or `ReleaseKey`: one for each, behind its other effects.
     Decided(Result<Decision, Refusal>),
 }
 

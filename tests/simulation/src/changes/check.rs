@@ -81,10 +81,7 @@ pub(super) fn check(request: &Request, all: &[Request], logs: &Logs) -> Result<(
         .map(|effect| effect.count.map(|count| count + effect.dropped))
         .map_err(|code| *code);
     let gives_it = |state| said == expected(change, state);
-    let (is_deletion, is_of_settings) = (
-        *change == TopicChange::DeleteTopic,
-        matches!(change, TopicChange::Configure { .. }),
-    );
+    let (is_deletion, is_of_settings) = (*change == TopicChange::DeleteTopic, change.is_of_settings());
     if let Some((before, after)) = executed.first() {
         require(
             !options.dry_run && answer.as_ref().is_ok_and(|effect| !effect.skipped),
@@ -104,7 +101,10 @@ pub(super) fn check(request: &Request, all: &[Request], logs: &Logs) -> Result<(
         require(is_in_effect(change, before, after), "is in the log, without its effect")?;
         // Another channel may come or go earlier in the batch, and a leader may end with its topic.
         let is_uncertain = before.channels().len() <= 1
-            && matches!(change, TopicChange::Seek { .. } | TopicChange::CreateChannel(_))
+            && matches!(
+                change,
+                TopicChange::Seek { .. } | TopicChange::CreateChannel(_) | TopicChange::SetUp(_)
+            )
             || is_deletion && said == Ok(None);
         return require(is_uncertain || gives_it(before), "has a wrong count");
     }
@@ -157,6 +157,16 @@ fn expected(change: &TopicChange, state: &TopicState) -> Result<Option<u64>, Err
             return Ok(None);
         }
         Configure { .. } | ReleaseKey(_) | Release => return unprotected.and(Ok(None)),
+        SetUp(set_up) => {
+            if !has_settings(&set_up.settings, state) {
+                unprotected?;
+            }
+            let mut names = set_up.channels.iter().map(|channel| &channel.name);
+            if names.all(|name| state.channel_by_name(name).is_some()) {
+                return Ok(None);
+            }
+            state.paused_at().map_or(state.held_count(), |_| 0)
+        }
         PauseTopic | UnpauseTopic => all,
         DeleteTopic => unprotected.and(Ok(all))?,
         EmptyTopic => unprotected.and(Ok(state.held_count()))?,
@@ -182,15 +192,23 @@ fn expected(change: &TopicChange, state: &TopicState) -> Result<Option<u64>, Err
     }))
 }
 
+fn has_settings(wanted: &[(String, String)], state: &TopicState) -> bool {
+    let present = state.settings().all();
+    wanted.iter().all(|(name, value)| {
+        let mut same_name = present.iter().filter(|set| set.name() == name);
+        same_name.any(|set| set.value().as_ref() == Some(value))
+    })
+}
+
 fn is_in_effect(change: &TopicChange, before: &TopicState, after: &TopicState) -> bool {
     use TopicChange::*;
     let channel = change.channel().and_then(|name| after.channel_by_name(name));
     match change {
-        Configure { settings, .. } => after
-            .settings()
-            .all()
-            .iter()
-            .any(|set| set.name() == settings[0].0 && set.value().as_ref() == Some(&settings[0].1)),
+        Configure { settings, .. } => has_settings(settings, after),
+        SetUp(set_up) => {
+            let is_there = |name| after.channel_by_name(name).is_some();
+            has_settings(&set_up.settings, after) && set_up.channels.iter().all(|channel| is_there(&channel.name))
+        }
         PauseTopic | UnpauseTopic => after.paused_at().is_some() == (*change == PauseTopic),
         ReleaseKey(id) => after.is_released(Seq::new(id.0)),
         DeleteTopic => after.is_deleted(),

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::Duration;
 
-use nsquorum_api::{Change, ChangeOptions, Effect, ErrorCode, Id, Position, Selection, TopicChange};
+use nsquorum_api::{
+    Change, ChangeOptions, ChannelSetUp, Effect, ErrorCode, Id, Position, Selection, SetUp, TopicChange,
+};
 use nsquorum_consensus::Cluster as _;
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::TopicName;
@@ -139,6 +141,14 @@ impl Changes {
                 with_withdrawn: false,
             },
             60 => TopicChange::Retry(channel, None),
+            61..66 => TopicChange::SetUp(SetUp {
+                settings: vec![("dedup_key".to_owned(), "body".to_owned())],
+                channels: vec![ChannelSetUp {
+                    name: channel,
+                    settings: Vec::new(),
+                }],
+                force: false,
+            }),
             _ => return Asked::Publish(format!("body {group}/{}", dice.below(BODIES)).into()),
         };
         let dry_run = dice.percent(25);

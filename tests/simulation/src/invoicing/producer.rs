@@ -114,11 +114,11 @@ fn send(connection: &Connection, invoices: Vec<Invoice>, publisher: Option<&mut 
 async fn await_answer(connection: &Connection, Sent(place, ticket): Sent) -> Result<Receipt, PublishError> {
     let answer = ticket.receipt().await;
     trace::line(format_args!("invoices/{place} is answered: {answer:?}"));
-    if answer.is_err_and(|error| !PublishError::is_of_message(error)) {
+    if answer.as_ref().is_err_and(|error| !error.is_of_message()) {
         return answer;
     }
     let record = &mut *connection.record.lock();
-    record.publishes[place].answer = Some((record.next_moment(), answer));
+    record.publishes[place].answer = Some((record.next_moment(), answer.clone()));
     let invoices = &record.publishes[place].invoices;
     if answer.is_ok() || invoices.len() == 1 {
         record.outbox.retain(|unsure| !invoices.contains(unsure));

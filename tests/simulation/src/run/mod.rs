@@ -23,6 +23,7 @@ use crate::growth::Growth;
 use crate::history::{Acknowledgement, History, TopicHistory};
 use crate::invoicing::{self, Invoicing, Tally};
 use crate::lost_majority;
+use crate::moving::Moving;
 use crate::paying::Paying;
 use crate::relaying::{self, Freezing, Relaying};
 use crate::replicated::ReplicatedLog;
@@ -46,6 +47,8 @@ pub(crate) struct Plan {
     /// Whether one topic has settings.
     pub(crate) settings: Option<bool>,
     pub(crate) cuts: Option<Freezing>,
+    /// Whether hosts forward to one more topic.
+    pub(crate) moving: bool,
     pub(crate) length: Duration,
     pub(crate) faults: Option<Vec<Fault>>,
 }
@@ -59,6 +62,7 @@ pub(crate) struct Outcome {
     pub(crate) answers: usize,
     pub(crate) finishes_in_cuts: Option<usize>,
     pub(crate) paying: Option<String>,
+    pub(crate) moving: Option<String>,
 }
 
 struct Run {
@@ -90,6 +94,9 @@ pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
     let mut growth = run.world.grows().then(|| Growth::new(seed, run.world.newcomers()));
     run.found();
     let end = run.world.now() + plan.length;
+    if plan.moving {
+        return run.move_in(Moving::new(seed), faults, end);
+    }
     let mut relaying = plan.cuts.map(|freezing| Relaying::new(seed, freezing));
     // Among many nodes the other clients would take most of the time.
     if let (Some(relaying), Some(growth)) = (&mut relaying, &mut growth) {
@@ -161,6 +168,7 @@ pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
         answers: run.changes.check(),
         finishes_in_cuts: relaying.map(|relaying| relaying.finishes),
         paying: run.paying.check(),
+        moving: None,
     }
 }
 
@@ -227,6 +235,24 @@ impl Run {
             self.logs
                 .entry(topic)
                 .or_insert_with(|| ReplicatedLog::new(record.group, record.seq_base));
+        }
+    }
+
+    /// A whole run with only these clients, which leaves more time for their seeds.
+    fn move_in(mut self, mut moving: Moving, mut faults: Faults, end: Duration) -> Outcome {
+        while self.world.now() < end && !trace::has_failed() {
+            faults.act(&mut self.world);
+            moving.act(&self.world);
+            self.world.tick();
+        }
+        faults.stop(&mut self.world);
+        self.until("all invoices are forwarded and consumed", |run| {
+            moving.drain(&run.world)
+        });
+        Outcome {
+            virtual_time: self.world.now(),
+            moving: moving.check(&self.world),
+            ..Outcome::default()
         }
     }
 

@@ -1,15 +1,15 @@
 //! Carries a change out. A dry run takes the same steps, and stops before it proposes.
 
-use nsquorum_api::{Bound, ChangeOptions, Effect, Error, ErrorCode, Position, TopicChange};
+use nsquorum_api::{Bound, ChangeOptions, Effect, Error, ErrorCode, Position, SettingValues, TopicChange};
 use nsquorum_ids::NodeId;
-use nsquorum_topic::{ChannelIncarnation, Decision, Event, Executed, Impact, RequestMark, Seq};
+use nsquorum_topic::{ChannelIncarnation, ChannelSetUp, Decision, Event, Executed, Impact, RequestMark, Seq};
 use tokio::sync::oneshot;
 
 use super::plan::{Plan, outdated, plan};
 use super::search::Search;
 use super::step::{Leader, Next};
 use super::sweep::Sweep;
-use crate::operation::{Answer, parse_settings, values};
+use crate::operation::{Answer, parse_set_up, values, values_of_set_up};
 use crate::refusals::{explained, no_channel, unavailable};
 use crate::repeated_actions::{click_of, is_repeated};
 use crate::topic_leader::batch_content::CommandResult;
@@ -60,6 +60,10 @@ impl RunningChange {
 
     /// The steps before the first event.
     pub(super) fn begin(&mut self, reader: Reader, leader: &mut Leader<'_>) -> Result<Next, Error> {
+        // The set-up that the topic was created with may be this very request.
+        if leader.pipeline.is_setting_up() {
+            return Ok(Next::Claims);
+        }
         if let Some(answer) = self.answer_repetition(leader) {
             return answer;
         }
@@ -159,9 +163,8 @@ impl RunningChange {
         let (topic, now) = (&*leader.topic, leader.topic.clock(leader.now));
         if let Some(Executed { mark, impact, .. }) = self.executed(topic) {
             (self.impact, self.effect.repeated) = (*impact, true);
-            if let TopicChange::Configure { channel, settings, .. } = &self.change {
-                let changes = parse_settings(&leader.context.settings.name, channel.as_ref(), settings);
-                self.effect.values = values(&changes.unwrap_or_default());
+            if let Ok(Some(set_up)) = parse_set_up(&leader.context.settings.name, &self.change) {
+                self.effect.values = values_of_set_up(&set_up, &self.change);
             }
             return Some(match mark.is_complete {
                 true => Ok(self.answer(leader)),
@@ -200,22 +203,43 @@ impl RunningChange {
                 0
             }
             Event::Configure { channel, changes, .. } => {
-                let loses = impact.kept > 0 || impact.keys > 0;
-                if loses && self.options.as_of.is_some_and(|bound| bound.end == 0) {
-                    return Err(outdated());
-                }
-                self.effect.values = values(changes);
-                self.effect.previous = match channel {
+                let present = match channel {
                     Some(name) => values(&state.rules_for(name).shown()),
                     None => values(&state.settings().all()),
                 };
-                self.effect
-                    .previous
-                    .retain(|name, _| self.effect.values.contains_key(name));
-                loses.into()
+                self.foresee_settings(values(changes), present, impact)?
+            }
+            Event::SetUp(set_up) => {
+                let mut present = values(&state.settings().all());
+                for ChannelSetUp { name, .. } in &set_up.channels {
+                    if state.channel_by_name(name).is_none() {
+                        self.effect.channels.push(name.to_string());
+                        continue;
+                    }
+                    let own = values(&state.rules_for(name).shown()).into_iter();
+                    present.extend(own.map(|(setting, value)| (format!("{name}/{setting}"), value)));
+                }
+                self.foresee_settings(values_of_set_up(set_up, &self.change), present, impact)?
             }
             _ => leader.id(state.next_seq()).0,
         })
+    }
+
+    /// Notes new and present values. Returns the end for the change's [`Bound`]: 1 if it gives something up, else 0.
+    fn foresee_settings(
+        &mut self,
+        new: SettingValues,
+        mut present: SettingValues,
+        impact: Impact,
+    ) -> Result<u64, Error> {
+        let loses = impact.kept > 0 || impact.keys > 0;
+        if loses && self.options.as_of.is_some_and(|bound| bound.end == 0) {
+            return Err(outdated());
+        }
+        present.retain(|name, _| new.contains_key(name));
+        self.effect.values = new;
+        self.effect.previous = present;
+        Ok(loses.into())
     }
 
     /// The target of a previewed seek was kept, or was the end.
@@ -270,10 +294,14 @@ impl RunningChange {
             first,
             end,
         } = self.impact;
-        let is_of_settings = matches!(self.change, TopicChange::Configure { .. });
+        let is_of_settings = self.change.is_of_settings();
+        let has_count = !matches!(self.change, TopicChange::Configure { .. });
+        // Where the new channels of a set-up begin; 0 if it creates none.
+        let begin = if is_of_settings { first.get() } else { 0 };
         let has_first = messages > 0 || matches!(self.change, TopicChange::Seek { .. });
         Next::Answer(Answer::Effect(Box::new(Effect {
-            count: (!is_of_settings).then_some(messages),
+            count: has_count.then_some(messages),
+            missed: begin.saturating_sub(leader.topic.state.seq_base().next().get()),
             first_id: has_first.then(|| leader.id(first)),
             last_id: (messages > 0).then(|| leader.id(Seq::new(end.get().saturating_sub(1)))),
             dropped,

@@ -5,6 +5,7 @@
 //! [`plan`] for its kind; [`search`] finds messages; [`sweep`] goes through many of them.
 
 mod change;
+mod configure;
 mod export;
 mod plan;
 mod search;

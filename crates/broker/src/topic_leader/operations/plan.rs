@@ -2,16 +2,15 @@
 
 use nsquorum_api::{Bound, Error, ErrorCode, Id, Position, Selection, TopicChange};
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{
-    Channel, ChannelIncarnation, Event, LogTime, Refusal, SeekTarget, Seq, SeqRange, Setting, TopicState,
-};
+use nsquorum_topic::{Channel, ChannelIncarnation, Event, LogTime, Refusal, SeekTarget, Seq, SeqRange};
 
+use super::configure::configure;
 use super::search::Search;
 use super::step::Leader;
 use super::sweep::{Sweep, SweepKind};
-use crate::operation::parse_settings;
+use crate::operation::parse_set_up;
 use crate::refusals::{check_unprotected, explained, no_channel, unavailable};
-use crate::topic_leader::new_channels::{ended_view_refusal, has_lasting_channel, limit_refusal, protection_refusal};
+use crate::topic_leader::new_channels::{ended_view_refusal, limit_refusal, protection_refusal};
 
 #[derive(Debug)]
 pub(super) enum Plan {
@@ -42,10 +41,7 @@ pub(super) fn plan(change: &TopicChange, bound: Option<Bound>, leader: &Leader<'
         )
     };
     let sweep = |kind, name, selection: &Selection| Sweep::new(kind, name, selection, bound, leader).map(Plan::Sweep);
-    if let TopicChange::Seek { channel, .. }
-    | TopicChange::Configure {
-        channel: Some(channel), ..
-    } = change
+    if let TopicChange::Seek { channel, .. } = change
         && let Some(why) = ended_view_refusal(channel, state)
     {
         return Err(ErrorCode::DeadLetterChannel.because(why));
@@ -70,14 +66,9 @@ pub(super) fn plan(change: &TopicChange, bound: Option<Bound>, leader: &Leader<'
             true if state.held_count() > 0 => Event::EmptyTopic,
             _ => return Ok(Plan::Nothing),
         },
-        TopicChange::Configure {
-            channel,
-            settings,
-            force,
-        } => {
-            channel.iter().try_for_each(|name| check_creation(name, leader))?;
-            let changes = parse_settings(&leader.context.settings.name, channel.as_ref(), settings)?;
-            return Ok(configure(channel.clone(), changes, *force, state)?.map_or(Plan::Nothing, Plan::Event));
+        TopicChange::Configure { .. } | TopicChange::SetUp(_) => {
+            let set_up = parse_set_up(&leader.context.settings.name, change)?.unwrap_or_default();
+            return Ok(configure(change, set_up, leader)?.map_or(Plan::Nothing, Plan::Event));
         }
         TopicChange::CreateChannel(name) => {
             check_creation(name, leader).map(|()| Event::CreateChannel { name: name.clone() })?
@@ -168,33 +159,6 @@ fn seek(
         target,
         may_drop,
         with_withdrawn,
-    }))
-}
-
-/// `None` if the topic is protected and all is as asked: a script may set the same again.
-fn configure(
-    channel: Option<ChannelName>,
-    changes: Vec<Setting>,
-    force: bool,
-    state: &TopicState,
-) -> Result<Option<Event>, Error> {
-    let is_unprotecting = matches!(changes[..], [Setting::Protect(None | Some(false))]);
-    if let (Err(protected), false) = (check_unprotected(state), is_unprotecting) {
-        let present = match &channel {
-            None => Some(state.settings().all().to_vec()),
-            Some(name) => state.channel_by_name(name).map(|found| found.rules().shown().to_vec()),
-        };
-        let is_so = present.is_some_and(|present| changes.iter().all(|change| present.contains(change)));
-        return is_so.then_some(None).ok_or(protected);
-    }
-    if changes.contains(&Setting::Protect(Some(true))) && state.channels().len() > 0 && !has_lasting_channel(state) {
-        let why = "the topic has only ephemeral channels, which drop its messages: create a lasting one first";
-        return Err(ErrorCode::Ephemeral.because(why));
-    }
-    Ok(Some(Event::Configure {
-        channel,
-        changes,
-        force,
     }))
 }
 

@@ -324,7 +324,7 @@ fn shown(
         id: Id(ids.of(seq)),
         timestamp: Timestamp(message.published_at.get()),
         dedup_key: message.keys.dedup.as_ref().map(ToString::to_string),
-        order_key: message.keys.order.as_ref().map(ToString::to_string),
+        order_key: topic.state.order_key_of(message).map(|key| key.to_string()),
         state,
         attempts: attempts.map(|attempts| attempts.get()),
         death: death.map(|death| Death {

@@ -31,7 +31,7 @@ pub(in crate::topic_leader) struct Leader<'a> {
 pub(super) enum Next {
     Apply(oneshot::Receiver<CommandResult>),
     Read(ReaderJob),
-    /// The claims, or a majority's confirmation.
+    /// The claims, a majority's confirmation, or the end of a set-up.
     Claims,
     /// Another step, after other work has had its turn.
     Yield,

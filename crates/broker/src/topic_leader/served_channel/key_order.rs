@@ -104,6 +104,8 @@ pub(super) struct KeyOrder {
     is_full: bool,
     /// A message that cannot be read. Its key is unknown, so reading stands there until it is finished.
     pub(super) unreadable: Option<Seq>,
+    /// Of the bodies from before the order rule that were read since other work last had its turn.
+    pub(super) parsed_bytes: usize,
 }
 
 impl KeyOrder {

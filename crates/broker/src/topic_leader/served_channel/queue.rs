@@ -24,6 +24,9 @@ use crate::topic_leader::window::Window;
 /// Messages that an ordered channel reads before other work has its turn.
 const READ_PER_STEP_MAX: usize = 8192;
 
+/// Bytes of bodies in which an ordered channel looks for keys before other work has its turn.
+const PARSED_PER_STEP_MAX: usize = 128 << 10;
+
 /// Unfinished messages that an ordered channel fetches behind the one that it needs. Otherwise each would cost a read
 /// of a whole entry.
 const FETCHED_AHEAD: usize = 1024;
@@ -398,6 +401,10 @@ impl ChannelQueue {
             let Some(order) = self.order.as_mut().filter(|order| may_read && order.unreadable != at) else {
                 return Next::Nothing;
             };
+            if order.parsed_bytes >= PARSED_PER_STEP_MAX {
+                order.parsed_bytes = 0;
+                return Next::More;
+            }
             if !order.may_read(room.for_blocked, state.deferred().len() + channel.exceptions().len()) {
                 return Next::Full;
             }
@@ -405,10 +412,12 @@ impl ChannelQueue {
                 Next::Message { message, .. } => message,
                 other => return other,
             };
-            let turn = self
-                .order
-                .as_mut()
-                .and_then(|order| order.read(message.seq, message.keys.order.as_ref()));
+            let turn = self.order.as_mut().and_then(|order| {
+                if state.predates_order_rule(message.seq) {
+                    order.parsed_bytes += message.body.len();
+                }
+                order.read(message.seq, state.order_key_of(&message).as_ref())
+            });
             if let Some(attempts) = turn.and_then(|turn| self.take_turn(message.seq, turn, deferrals)) {
                 return Next::Message { message, attempts };
             }

@@ -30,6 +30,7 @@ fn publish(pipeline: &mut Pipeline, bodies: &[&str]) -> PublishAnswer {
     let (answer, receiver) = oneshot::channel();
     let messages = bodies.iter().map(|body| message((*body).to_owned())).collect();
     pipeline.publish(Publish {
+        forwarding: None,
         messages,
         only: None,
         answer: answer.into(),
@@ -44,6 +45,7 @@ fn publish(pipeline: &mut Pipeline, bodies: &[&str]) -> PublishAnswer {
 fn publish_to(pipeline: &mut Pipeline, name: &str, bodies: &[&str]) -> PublishAnswer {
     let (answer, receiver) = oneshot::channel();
     pipeline.publish(Publish {
+        forwarding: None,
         messages: bodies.iter().map(|body| message((*body).to_owned())).collect(),
         only: Some(channel(name)),
         answer: answer.into(),
@@ -409,6 +411,7 @@ fn deferred_messages_count_until_they_are_applied() {
     let mut deferred = message("a");
     deferred.defer_ms = 1;
     pipeline.publish(Publish {
+        forwarding: None,
         messages: vec![deferred, message("b")],
         only: None,
         answer: answer.into(),

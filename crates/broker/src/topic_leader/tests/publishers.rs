@@ -82,6 +82,7 @@ impl Publishers {
             answer: receiver,
         });
         Publish {
+            forwarding: None,
             messages,
             only: None,
             answer: answer.into(),
@@ -140,6 +141,8 @@ impl Publishers {
                     | PublishError::TopicFull
                     | PublishError::DeferTooLong
                     | PublishError::BehindRefusal
+                    | PublishError::RunBusy
+                    | PublishError::ForwardingNeedsUpgrade
                     | PublishError::UpgradeNotFinished),
                 )) => panic!("the topic has no settings: {why}"),
                 Ok(Err(PublishError::Quarantined)) => panic!("the leader has given up on an intact log"),

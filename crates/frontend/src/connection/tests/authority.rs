@@ -204,3 +204,12 @@ fn permission_is_judged_behind_names_sizes_and_bodies() {
     assert_eq!(script.send(b"y"), None);
     script.assert_ends_with_error(r#"E_UNAUTHORIZED AUTH failed for PUB on "u" """#);
 }
+
+#[test]
+fn a_client_that_takes_most_errors_for_success_hears_that_it_may_not_publish() {
+    let mut script = open();
+    script.send(&identify(r#"{"user_agent":"JavaNSQClient"}"#));
+    script.take_frames();
+    script.send(&publish(b"x"));
+    script.assert_ends_with_error("E_BAD_MESSAGE E_AUTH_FIRST AUTH required before PUB");
+}

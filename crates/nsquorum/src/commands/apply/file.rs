@@ -86,7 +86,7 @@ impl Parser<'_> {
         self.mistakes.insert((line, why.to_string()));
     }
 
-    /// In the order of their lines: a topic's first channel gets the messages that have waited for one.
+    /// In the order of their lines.
     fn tables<'t, Name: FromStr<Err: Display>>(
         &mut self,
         line: usize,

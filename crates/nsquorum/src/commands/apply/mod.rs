@@ -2,20 +2,21 @@
 
 mod file;
 mod plan;
+mod previewing;
+mod requests;
 
 use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use nsquorum_api::v1::{Action, ActionKind, GetOverview};
+use nsquorum_api::v1::GetOverview;
 use nsquorum_api::{ErrorCode, Read, TopicSettings};
 use nsquorum_display::{counted, visible};
 use nsquorum_protocol::TopicName;
-use nsquorum_topic::Setting;
 
-use self::file::{Mistakes, Section, WantedTopic};
 use self::plan::Plan;
-use super::changing::{Changing, on_topic};
+use self::previewing::{Previewed, Previewer, tell_of_new_channels};
+use super::changing::Changing;
 use super::output::{paragraphs, print};
 use super::reaching::{Nodes, Refusal, parse};
 use super::reading::ask;
@@ -30,7 +31,8 @@ pub(super) const HELP: &str = r#"The file has the settings of `topic set` and `c
   [topics.invoices.channels.billing]
   max_attempts = 8
 
-What it does not name stays as it is. Exit codes: 1 for a difference with --check, or a failure; 2 for mistakes."#;
+What it does not name stays as it is. Each topic changes with its channels in one step, or not at all.
+Exit codes: 1 for a difference with --check, or a failure; 2 for mistakes."#;
 
 /// Flags of `apply`.
 #[derive(Debug, Args)]
@@ -93,7 +95,10 @@ pub(crate) async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
         return Ok(Exit::Usage);
     };
     let (topics, mut mistakes) = file::parse(&text);
-    let (nodes, mut actions, mut differences) = (changing.common.nodes()?, Vec::new(), Vec::new());
+    let nodes = changing.common.nodes()?;
+    let mut previewer = Previewer::new(changing, &nodes);
+    let mut actions = Vec::new();
+    let mut differences = Vec::new();
     for wanted in topics {
         let (present, known) = match settings_of(&nodes, &wanted.name).await {
             Err(_) if !mistakes.is_empty() => break,
@@ -103,12 +108,10 @@ pub(crate) async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
         plan.others
             .iter()
             .for_each(|other| complain(&format!("not in the file, and left as it is: {}", visible(other))));
-        differences.extend(plan.differences);
         if !args.check && mistakes.len() == known {
-            for step in &plan.steps {
-                actions.push(previewed((changing, &nodes), &wanted, present.as_ref(), step, &mut mistakes).await?);
-            }
+            actions.extend(Box::pin(previewer.preview(&wanted, present.as_ref(), &plan, &mut mistakes)).await?);
         }
+        differences.extend(plan.differences);
     }
     if !mistakes.is_empty() {
         mistakes
@@ -122,12 +125,17 @@ pub(crate) async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
         .filter(|_| !changing.common.json)
         .try_for_each(|line| print(&visible(line)))?;
     let done = !args.check && !changing.dry_run;
-    for action in actions.into_iter().filter(|_| done) {
-        let stopped = format!(
-            "stopped at `{}`; run apply again for the rest",
-            visible(&action.command())
-        );
-        changing.post(&nodes, action, false).await.context(stopped)?;
+    for Previewed { action, mut outcome } in actions {
+        if done {
+            let stopped = format!(
+                "stopped at `{:.400}`; run apply again for the rest",
+                visible(&action.command())
+            );
+            outcome = Some(changing.post(&nodes, action.clone(), false).await.context(stopped)?);
+        }
+        if let Some(outcome) = &outcome {
+            tell_of_new_channels(&action, outcome);
+        }
     }
     let summary = match differences.len() {
         0 => "The cluster has all that the file says.".to_owned(),
@@ -145,51 +153,4 @@ pub(crate) async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
     } else {
         Exit::Ok
     })
-}
-
-/// The action for a step. What its topic's leader would refuse, or what would lose data, is a mistake.
-async fn previewed(
-    (changing, nodes): (&Changing, &Nodes),
-    wanted: &WantedTopic,
-    present: Option<&TopicSettings>,
-    step: &Section,
-    mistakes: &mut Mistakes,
-) -> anyhow::Result<Action> {
-    let pair = |setting: &Setting| (setting.name().to_owned(), setting.value().unwrap_or_default());
-    let kind = match step.channel {
-        None => ActionKind::ConfigureTopic,
-        Some(_) if step.settings.is_empty() && present.is_some() => ActionKind::CreateChannel,
-        Some(_) => ActionKind::ConfigureChannel,
-    };
-    let mut action = Action {
-        channel: step.channel.as_ref().map(ToString::to_string),
-        settings: step.settings.iter().map(pair).collect(),
-        ..on_topic(kind, &wanted.name)
-    };
-    let is_protected = present.and_then(|topic| topic.settings.get("protect")?.as_deref()) == Some("on");
-    let why = match changing.post(nodes, action.clone(), true).await {
-        _ if is_protected && !step.settings.is_empty() => format!(
-            "the topic is protected; first run `nsquorum topic set {} protect=off`",
-            wanted.name
-        ),
-        Ok(outcome) if outcome.details.kept + outcome.details.keys > 0 => {
-            "that gives up kept messages or dedup keys; use `nsquorum topic set`".to_owned()
-        }
-        Ok(outcome) => {
-            action.as_of = outcome.as_of;
-            return Ok(action);
-        }
-        Err(error) => match error.downcast::<Refusal>()? {
-            // The leader lacks the earlier steps. The model has had them.
-            refusal if refusal.code == ErrorCode::InvalidSetting && step.channel.is_some() => return Ok(action),
-            refusal if refusal.code == ErrorCode::KeysInUse => {
-                "stored messages have keys of the present settings; use `nsquorum topic set --force` (KEYS_IN_USE)"
-                    .to_owned()
-            }
-            refusal if refusal.status.is_server_error() => return Err(refusal.into()),
-            refusal => refusal.to_string(),
-        },
-    };
-    mistakes.insert((step.line, why));
-    Ok(action)
 }

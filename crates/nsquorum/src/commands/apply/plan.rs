@@ -1,25 +1,46 @@
-//! The steps from what a topic has to what the file says, tried on a model of it.
+//! What has to change so that a topic is as the file says, tried on a model of it.
 
 use nsquorum_api::TopicSettings;
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Seq, Setting, TopicState};
+use nsquorum_topic::{ChannelSetUp, Seq, SetUp, Setting, TopicState};
 
 use super::file::{Mistakes, Section, WantedTopic, own_values};
 
 #[derive(Default)]
 pub(super) struct Plan {
-    pub(super) steps: Vec<Section>,
+    /// What is sent; `None` if the topic is as the file says.
+    pub(super) set_up: Option<SetUp>,
+    /// The settings of channels that are sent only because the topic's value changes.
+    pub(super) unchanged: Vec<ChannelSetUp>,
     /// For people, one for each topic, channel and value.
     pub(super) differences: Vec<String>,
     /// What the topic has beside what the file says.
     pub(super) others: Vec<String>,
 }
 
-fn value(state: &TopicState, channel: Option<&ChannelName>, name: &str) -> Option<String> {
-    let all = channel.map_or(state.settings().all().to_vec(), |channel| {
-        state.rules_for(channel).shown().to_vec()
-    });
-    all.iter().find(|setting| setting.name() == name)?.value()
+/// A topic before and after the file.
+struct Models {
+    is_new: bool,
+    before: TopicState,
+    after: TopicState,
+}
+
+/// As it is shown to people.
+fn value(state: &TopicState, channel: Option<&ChannelName>, name: &str) -> String {
+    let all = match channel {
+        Some(channel) => state.rules_for(channel).shown().to_vec(),
+        None => state.settings().all().to_vec(),
+    };
+    let setting = all.iter().find(|setting| setting.name() == name);
+    setting.and_then(Setting::value).unwrap_or("-".to_owned())
+}
+
+/// Adds the settings of the topic, or of one of its channels.
+fn add_part(set_up: &mut SetUp, channel: Option<ChannelName>, changes: Vec<Setting>) {
+    match channel {
+        Some(name) => set_up.channels.push(ChannelSetUp { name, changes }),
+        None => set_up.changes = changes,
+    }
 }
 
 impl Plan {
@@ -28,81 +49,110 @@ impl Plan {
         present: Option<&TopicSettings>,
         mistakes: &mut Mistakes,
     ) -> anyhow::Result<Self> {
-        let (mut plan, sections) = (Self::default(), || [&wanted.own].into_iter().chain(&wanted.channels));
-        let subject = |channel: &Option<ChannelName>| {
-            channel
-                .as_ref()
-                .map_or(wanted.name.to_string(), |name| format!("{}/{name}", wanted.name))
-        };
-        let mut before = TopicState::new(Seq::default());
-        for (channel, values) in present.map(own_values).unwrap_or_default() {
-            let channel = channel.map(|name| name.parse()).transpose()?;
-            let settings = values
-                .iter()
-                .map(|(name, value)| Setting::parse(name, value))
-                .collect::<Result<Vec<_>, _>>()?;
-            before.rehearse(channel.clone(), &settings)?;
-            match sections().find(|section| section.channel == channel) {
-                None => plan.others.push(subject(&channel)),
-                Some(section) => plan.others.extend(
-                    values
-                        .iter()
-                        .filter(|(name, _)| !section.names(name))
-                        .map(|(name, value)| format!("{} {name}={value}", subject(&channel))),
-                ),
-            }
+        let mut plan = Self::default();
+        let before = plan.model_of(wanted, present)?;
+        let mut whole_file = SetUp::default();
+        for section in wanted.sections() {
+            add_part(&mut whole_file, section.channel.clone(), section.settings.clone());
         }
-        let (mut after, mut last) = (before.clone(), None);
-        for section in sections() {
-            let (channel, previous) = (section.channel.as_ref(), after.clone());
-            if let Err(why) = after.rehearse(channel.cloned(), &section.settings) {
-                mistakes.insert((section.line, why.to_string()));
+        let mut after = before.clone();
+        if let Err(refused) = after.rehearse(&whole_file) {
+            for part in refused {
+                let section = wanted.section(part.channel.as_ref()).unwrap_or(&wanted.own);
+                mistakes.insert((section.line, part.why.to_string()));
+            }
+            return Ok(plan);
+        }
+        let is_new = present.is_none();
+        let models = Models { is_new, before, after };
+        let mut set_up = SetUp::default();
+        for section in wanted.sections() {
+            plan.compare(wanted, section, &models, &mut set_up);
+        }
+        plan.set_up = (!plan.differences.is_empty()).then_some(set_up);
+        Ok(plan)
+    }
+
+    /// A topic with the present settings and channels. Notes what it has beside the file.
+    fn model_of(&mut self, wanted: &WantedTopic, present: Option<&TopicSettings>) -> anyhow::Result<TopicState> {
+        let mut set_up = SetUp::default();
+        for (channel, values) in present.map(own_values).unwrap_or_default() {
+            let channel: Option<ChannelName> = channel.map(|name| name.parse()).transpose()?;
+            let subject = wanted.subject(channel.as_ref());
+            match wanted.section(channel.as_ref()) {
+                None => self.others.push(subject),
+                Some(section) => {
+                    let unnamed = values.iter().filter(|(name, _)| !section.names(name));
+                    self.others
+                        .extend(unnamed.map(|(name, value)| format!("{subject} {name}={value}")));
+                }
+            }
+            let settings = values.iter().map(|(name, value)| Setting::parse(name, value));
+            add_part(&mut set_up, channel, settings.collect::<Result<_, _>>()?);
+        }
+        let mut model = TopicState::new(Seq::default());
+        model.rehearse(&set_up).map_err(|mut refused| refused.remove(0).why)?;
+        Ok(model)
+    }
+
+    /// Adds what differs in one section to the differences and to `set_up`. The topic's own section comes first.
+    fn compare(&mut self, wanted: &WantedTopic, section: &Section, models: &Models, set_up: &mut SetUp) {
+        let channel = section.channel.as_ref();
+        let subject = wanted.subject(channel);
+        let is_new = channel.map_or(models.is_new, |name| models.before.channel_by_name(name).is_none());
+        if is_new {
+            self.differences.push(format!("+ {subject}"));
+        }
+        let mut changes = Vec::new();
+        let mut unchanged = Vec::new();
+        for setting in &section.settings {
+            let name = setting.name();
+            let old = value(&models.before, channel, name);
+            let new = value(&models.after, channel, name);
+            if is_new {
+                self.differences.push(format!("+ {subject} {name}={new}"));
+            } else if old != new {
+                self.differences.push(format!("~ {subject} {name}={new} (now {old})"));
+            } else if set_up.changes.iter().any(|change| change.name() == name) {
+                // The channel may have inherited its value, and would follow the topic.
+                unchanged.push(setting.clone());
+            } else {
                 continue;
             }
-            let is_new = channel.map_or(present.is_none(), |name| before.channel_by_name(name).is_none());
-            plan.differences
-                .extend(is_new.then(|| format!("+ {}", subject(&section.channel))));
-            let (mut step, mut pins) = (section.with(Vec::new()), Vec::new());
-            for setting in &section.settings {
-                let [old, meanwhile, new] = [&before, &previous, &after]
-                    .map(|state| value(state, channel, setting.name()).unwrap_or("-".to_owned()));
-                if old == new && !is_new {
-                    // The channel must not follow its topic's change even for a moment.
-                    pins.extend((meanwhile != new).then(|| setting.clone()));
-                    continue;
-                }
-                let (sign, old) = if is_new {
-                    ('+', String::new())
-                } else {
-                    ('~', format!(" (now {old})"))
-                };
-                plan.differences.push(format!(
-                    "{sign} {} {}={new}{old}",
-                    subject(&section.channel),
-                    setting.name()
-                ));
-                match setting {
-                    Setting::Protect(Some(true)) => last = Some(section.with(vec![setting.clone()])),
-                    _ => step.settings.push(setting.clone()),
-                }
-            }
-            plan.steps.splice(..0, (!pins.is_empty()).then(|| section.with(pins)));
-            plan.steps.extend((is_new || !step.settings.is_empty()).then_some(step));
+            changes.push(setting.clone());
         }
-        plan.steps.extend(last);
-        Ok(plan)
+        if let Some(name) = channel.filter(|_| !unchanged.is_empty()) {
+            self.unchanged.push(ChannelSetUp {
+                name: name.clone(),
+                changes: unchanged,
+            });
+        }
+        if is_new || !changes.is_empty() {
+            add_part(set_up, channel.cloned(), changes);
+        }
+    }
+}
+
+impl WantedTopic {
+    fn sections(&self) -> impl Iterator<Item = &Section> {
+        [&self.own].into_iter().chain(&self.channels)
+    }
+
+    /// Of a channel, or the topic's own.
+    pub(super) fn section(&self, channel: Option<&ChannelName>) -> Option<&Section> {
+        self.sections().find(|section| section.channel.as_ref() == channel)
+    }
+
+    fn subject(&self, channel: Option<&ChannelName>) -> String {
+        match channel {
+            Some(channel) => format!("{}/{channel}", self.name),
+            None => self.name.to_string(),
+        }
     }
 }
 
 impl Section {
     fn names(&self, name: &str) -> bool {
         self.settings.iter().any(|setting| setting.name() == name)
-    }
-
-    fn with(&self, settings: Vec<Setting>) -> Self {
-        Self {
-            settings,
-            ..self.clone()
-        }
     }
 }

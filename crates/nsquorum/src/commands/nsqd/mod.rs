@@ -19,6 +19,7 @@ use options::{MEANS_SOMETHING_ELSE, NsqdOptions};
 pub(crate) fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
     let served = read(arguments).and_then(|(configuration, given)| {
         let log_filter = logging::start(configuration.args.log_level, &configuration.args.log_style);
+        crate::forwarding::announce(&configuration.args);
         tracing::info!("{}", go::version_line(NsqdOptions::PROGRAM));
         for (name, meaning) in MEANS_SOMETHING_ELSE.iter().filter(|(name, _)| given.has(name)) {
             tracing::info!("--{name}: {meaning}");

@@ -6,12 +6,13 @@ use std::time::Duration;
 use anyhow::anyhow;
 use clap::Args;
 
-use super::address;
-use super::link::{Link, TlsFiles, read_token};
+use super::link::{Link, TlsFiles};
 use super::nodes::Nodes;
 use super::tcp::TcpNodes;
 use crate::cli::parse_duration;
 use crate::commands::up;
+use crate::credentials::read_token;
+use crate::node_address as address;
 
 /// The manual describes the flags below this heading once, for all commands.
 const HEADING: &str = "Reaching the nodes";

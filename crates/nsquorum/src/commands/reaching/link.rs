@@ -1,26 +1,26 @@
 //! One request to one node, over HTTP or HTTPS. Certificates are always verified.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow, ensure};
+use anyhow::{Context as _, anyhow};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::Request;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use nsquorum_api::v1;
-use nsquorum_frontend::tls::{certified_key, server_verifier};
+use nsquorum_frontend::tls::server_verifier;
 use nsquorum_http::{ExchangeError, Method, ServerAnswer, StatusCode, exchange};
 use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
-use rustls::sign::SingleCertAndKey;
 use rustls::{CertificateError, ClientConfig};
 use tokio_rustls::TlsConnector;
 
-use super::address;
 use super::trouble::{Refusal, Trouble};
+use crate::credentials::client_config;
+use crate::node_address as address;
 
 /// The status of thousands of topics, or a part of a backup.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
@@ -39,27 +39,8 @@ impl TlsFiles {
     fn load(&self) -> anyhow::Result<Arc<ClientConfig>> {
         let verifier =
             server_verifier(self.authorities.as_deref()).context("--tls-ca must name the nodes' authorities")?;
-        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-        let builder = builder
-            .with_safe_default_protocol_versions()?
-            .dangerous()
-            .with_custom_certificate_verifier(verifier);
-        Ok(Arc::new(match &self.own {
-            None => builder.with_no_client_auth(),
-            Some((chain, key)) => {
-                let own = certified_key(chain, key).context("--tls-cert and --tls-key cannot be used")?;
-                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own)))
-            }
-        }))
+        Ok(Arc::new(client_config(verifier, self.own.as_ref())?))
     }
-}
-
-pub(super) fn read_token(file: &Path) -> anyhow::Result<String> {
-    let text = crate::config::read_text(file).with_context(|| format!("cannot read {}", file.display()))?;
-    let token = text.trim();
-    let is_line = !token.is_empty() && !token.contains(char::is_control);
-    ensure!(is_line, "{} must have one line, with the token alone", file.display());
-    Ok(token.to_owned())
 }
 
 /// What a command shows to nodes, and what it has learned of their ports.

@@ -1,13 +1,12 @@
 //! How the client commands reach the nodes: addresses, TLS, tokens, and what a refusal means.
 
-mod address;
 mod flags;
 mod link;
 mod nodes;
 mod tcp;
 mod trouble;
 
-pub(super) use address::in_query;
+pub(super) use crate::node_address::in_query;
 pub(super) use flags::{AskedArgs, LinkArgs, NodeArgs, ServerArgs};
 pub(super) use link::Link;
 pub(super) use nodes::{Nodes, PAGE_ROWS, Repeat, if_supported, parse};

@@ -7,10 +7,10 @@ use nsquorum_display::visible;
 use nsquorum_http::Method;
 use serde::Deserialize;
 
-use super::address;
 use super::link::{Link, tls_failure};
 use super::nodes::{Nodes, parse};
 use super::trouble::Unreached;
+use crate::node_address as address;
 
 /// The nodes that `pub` and `tail` connect to, in this order.
 #[derive(Default)]

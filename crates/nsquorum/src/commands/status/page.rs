@@ -30,6 +30,17 @@ pub(super) fn text(report: &Report, all: bool) -> String {
     };
     // Writing to a String does not fail; so below.
     _ = writeln!(text, "{says}");
+    if !report.forward_to.is_empty() {
+        _ = writeln!(
+            text,
+            "This node forwards to {}.",
+            visible(&report.forward_to.join(", "))
+        );
+        _ = writeln!(
+            text,
+            "Its OK to a producer means one disk until the cluster has the message."
+        );
+    }
     for problem in &report.problems {
         wrap(&mut text, &visible(&names.in_sentence(problem)));
     }
@@ -221,6 +232,7 @@ mod tests {
             ..Node::default()
         };
         Report {
+            forward_to: Vec::new(),
             last_restore_point: None,
             state: State::Degraded,
             details: Vec::new(),

@@ -6,5 +6,7 @@ mod configuring;
 mod dead_letters;
 mod failures;
 mod format;
+mod forwarding;
 mod kept_log;
+mod set_ups;
 mod topic;

@@ -30,6 +30,14 @@ impl Topic {
         }
     }
 
+    /// Its batches have the feature level of set-ups and forwarding.
+    pub(super) fn of_moving_in() -> Self {
+        Self {
+            level: Event::MOVING_IN_LEVEL,
+            ..Self::new()
+        }
+    }
+
     /// With these settings, and the channel `billing`.
     pub(super) fn with(settings: &str) -> Self {
         let mut topic = Self::new();

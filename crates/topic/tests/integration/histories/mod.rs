@@ -9,7 +9,7 @@
 mod administering;
 mod compare;
 mod content;
-mod dice;
+pub(crate) mod dice;
 mod history;
 mod naive;
 mod proxies;

@@ -64,7 +64,12 @@ impl<'a> Evidence<'a> {
 
     pub(crate) fn tally(&self) -> Tally {
         let (record, journal) = (self.record, self.journal);
-        let answers = || record.publishes.iter().filter_map(|publish| Some(publish.answer?.1));
+        let answers = || {
+            record
+                .publishes
+                .iter()
+                .filter_map(|publish| Some(publish.answer.clone()?.1))
+        };
         let is_duplicate = |answer: &_| matches!(answer, Ok(Receipt::Checked { duplicates: 1.., .. }));
         let fates = |wanted| {
             journal

@@ -65,7 +65,7 @@ impl Evidence<'_> {
 
     pub(super) fn check_answer(&self, publish: &Publish) -> Result<(), &'static str> {
         let (setup, invoices) = (self.setup, &publish.invoices);
-        let Some((at, answer)) = publish.answer else {
+        let Some((at, answer)) = publish.answer.clone() else {
             return Ok(());
         };
         let misses_a_key = invoices.iter().any(|invoice| invoice.misses_a_key(setup));
@@ -94,6 +94,7 @@ impl Evidence<'_> {
             // Of several messages that a session has stored, nobody knows any more which were duplicates.
             Ok(Receipt::Unchecked) if setup.dedup_key.is_none() || invoices.len() > 1 || setup.expires() => Ok(()),
             Ok(Receipt::Unchecked) => Err("answered without an id"),
+            Ok(Receipt::Forwarded(_)) => Err("answered as if it was forwarded"),
             Err(PublishError::Key(KeyError::Missing | KeyError::OrderMissing)) if misses_a_key => Ok(()),
             Err(PublishError::KeyReused(id)) if self.invoice_at(id).is_some_and(conflicts_with) => Ok(()),
             Err(PublishError::KeyReusedWithin) if invoices.iter().copied().any(conflicts_with) => Ok(()),

@@ -32,6 +32,7 @@ fn publish_through_other(rig: &mut Rig, number: u64, words: &str) {
         base: 1,
         only: None,
         given: GivenKeys::default(),
+        forwarded: None,
         messages: rig.messages(words, 0),
     };
     let leader = rig.roles.leader().expect("it leads");
@@ -237,7 +238,7 @@ fn a_full_disk_frees_the_keys_that_wait_and_not_those_that_are_proposed() {
         .map(|answer| answer.try_recv().expect("answered"))
         .collect();
     assert_eq!(results[..2], [checked(1, 0), checked(2, 0)]);
-    assert_eq!(results[2..5], [Err(PublishError::DiskFull); 3]);
+    assert_eq!(results[2..5], [const { Err(PublishError::DiskFull) }; 3]);
     assert_eq!(
         results[5..],
         [checked(3, 0), checked(2, 1), checked(4, 0), checked(5, 0)]

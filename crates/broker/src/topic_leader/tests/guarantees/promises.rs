@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nsquorum_api::TopicChange;
 use nsquorum_environment::Monotonic;
-use nsquorum_topic::{Channel, ChannelIncarnation, Seq, TopicState};
+use nsquorum_topic::{Channel, ChannelIncarnation, DedupConflict, Seq, TopicState};
 
 use crate::leases::{Delivery, DeliveryToken, LeaseOutcome, LeaseStep};
 use crate::operation::{Consumption, Operation};
@@ -19,10 +19,12 @@ pub(super) fn field(body: &[u8], name: &str) -> Option<String> {
 #[derive(Debug, Default)]
 pub(super) struct Promises {
     order_keys: BTreeMap<Seq, Option<String>>,
+    /// The order keys under the rule `json:/d`.
+    other_order_keys: BTreeMap<Seq, Option<String>>,
     /// When each dedup key was stored last, and under which number.
     dedup_keys: BTreeMap<String, (Monotonic, Seq)>,
     fins: BTreeSet<(ChannelIncarnation, Seq)>,
-    /// Ids that an administrator has asked to finish.
+    /// Ids that an administrator has asked to finish, or that a forwarding node's cluster has accepted.
     cancelled: BTreeSet<u64>,
     may_discard: bool,
     /// Deliveries on ordered channels that had to wait for an earlier message of their key.
@@ -33,6 +35,11 @@ pub(super) struct Promises {
 impl Promises {
     pub(super) fn fin(&mut self, token: &DeliveryToken) {
         self.fins.insert((token.channel, token.seq));
+    }
+
+    pub(super) fn forwarded(&mut self, numbers: &[u64], refused: &[u64]) {
+        self.cancelled
+            .extend(numbers.iter().filter(|number| !refused.contains(number)));
     }
 
     pub(super) fn asked(&mut self, operation: &Operation) {
@@ -58,9 +65,12 @@ impl Promises {
     pub(super) fn applied(&mut self, before: &TopicState, group: &FakeGroup, now: Monotonic) {
         let (state, settings) = (&group.state, group.state.settings());
         for (seq, message) in group.stored.range(before.next_seq()..) {
-            let order_key = settings.order_key().and_then(|_| field(&message.body, "o"));
-            self.order_keys.insert(*seq, order_key);
-            if let Some(key) = settings.dedup_key().and_then(|_| field(&message.body, "d")) {
+            self.order_keys.insert(*seq, field(&message.body, "o"));
+            self.other_order_keys.insert(*seq, field(&message.body, "d"));
+            if let Some(mut key) = settings.dedup_key().and_then(|_| field(&message.body, "d")) {
+                if settings.dedup_conflict() == DedupConflict::Store {
+                    key.push_str(&String::from_utf8_lossy(&message.body));
+                }
                 let earlier = self.dedup_keys.insert(key.clone(), (now, *seq));
                 let is_forgotten =
                     earlier.is_none_or(|(at, seq)| before.is_released(seq) || now.since(at) >= settings.dedup_window());
@@ -122,8 +132,14 @@ impl Promises {
             "{name} has too many in flight"
         );
         if channel.rules().is_ordered {
-            let key = &self.order_keys[&seq];
-            let earlier = self.order_keys.range(..seq).rev().filter(|(_, other)| *other == key);
+            let rule = state.settings().order_key().map(ToString::to_string);
+            let keys = if rule.as_deref() == Some("json:/d") {
+                &self.other_order_keys
+            } else {
+                &self.order_keys
+            };
+            let shares_key = |(_, other): &(&Seq, &Option<String>)| rule.is_none() || **other == keys[&seq];
+            let earlier = keys.range(..seq).rev().filter(shares_key);
             self.successors += u64::from(earlier.clone().next().is_some());
             for (earlier, _) in earlier {
                 assert!(channel.is_finished(*earlier), "{seq} overtakes {earlier} in {name}");

@@ -58,6 +58,7 @@ fn a_refusal_is_remembered_among_many_connections_of_another_node() {
             .chain([(1, "c"), (2, "d")]),
     ) {
         let frame = PublishFrame {
+            forwarded: None,
             connection: Some(connection),
             number,
             base: 1,

@@ -17,6 +17,7 @@ use super::promises::Promises;
 use crate::client_description::ClientDescription;
 use crate::dice::Dice;
 use crate::figures::TopicFigures;
+use crate::forwarding::Forwarding;
 use crate::leases::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::operation::{Answer, Operation, OperationResult};
 use crate::publish::{PublishResult, Receipt};
@@ -83,6 +84,7 @@ pub(super) struct Rig {
     /// The connection of the next publishes, and the keys that they give.
     pub(super) publisher: Option<Publisher>,
     pub(super) given: GivenKeys,
+    pub(super) forwarding: Option<Forwarding>,
     pub(super) jobs: VecDeque<ReaderJob>,
     /// Their places are their subscriptions.
     pub(super) consumers: Vec<Consumer>,
@@ -102,8 +104,20 @@ impl Rig {
     }
 
     pub(super) fn with(settings: &str, limits: LeaderLimits, window_bytes_max: usize) -> Self {
+        let mut rig = Self::unled(limits, window_bytes_max);
+        rig.lead_again();
+        rig.command(TopicChange::CreateChannel(channel("billing")));
+        rig.settle();
+        if !settings.is_empty() {
+            rig.set(settings);
+        }
+        rig
+    }
+
+    /// A new topic without a leader or a channel.
+    pub(super) fn unled(limits: LeaderLimits, window_bytes_max: usize) -> Self {
         let group = FakeGroup::new();
-        let mut rig = Self {
+        Self {
             roles: Self::roles(&group, limits, window_bytes_max),
             group,
             promises: Promises::default(),
@@ -114,20 +128,14 @@ impl Rig {
             program: None,
             publisher: None,
             given: GivenKeys::default(),
+            forwarding: None,
             jobs: VecDeque::new(),
             consumers: Vec::new(),
             to_nodes: Vec::new(),
             unreadable: 0,
             limits,
             window_bytes_max,
-        };
-        rig.lead_again();
-        rig.command(TopicChange::CreateChannel(channel("billing")));
-        rig.settle();
-        if !settings.is_empty() {
-            rig.set(settings);
         }
-        rig
     }
 
     fn roles(group: &FakeGroup, limits: LeaderLimits, window_bytes_max: usize) -> TopicRoles {
@@ -175,7 +183,7 @@ impl Rig {
         self.look();
     }
 
-    fn request(&mut self, request: ClientRequest) {
+    pub(super) fn request(&mut self, request: ClientRequest) {
         self.tell(|roles, now| roles.request(request, now));
     }
 
@@ -311,6 +319,7 @@ impl Rig {
             messages: self.messages(words, defer_ms),
             only: None,
             given: self.given.clone(),
+            forwarding: self.forwarding.clone(),
             answer: answer.into(),
             place: None,
             turn,

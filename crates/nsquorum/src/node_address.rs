@@ -9,7 +9,7 @@ const HTTPS: &str = "https://";
 const PORT_DEFAULT: u16 = 4151;
 
 /// The normal form of a URL or of `HOST[:PORT]`.
-pub(super) fn parse(text: &str) -> Result<String, String> {
+pub(crate) fn parse(text: &str) -> Result<String, String> {
     let text = text.trim();
     let (scheme, rest, port) = match text.split_once("://") {
         None => ("", text, PORT_DEFAULT),
@@ -28,27 +28,27 @@ pub(super) fn parse(text: &str) -> Result<String, String> {
     }
 }
 
-pub(super) fn is_tls(address: &str) -> bool {
+pub(crate) fn is_tls(address: &str) -> bool {
     address.starts_with(HTTPS)
 }
 
 /// `HOST:PORT`.
-pub(super) fn authority(address: &str) -> &str {
+pub(crate) fn authority(address: &str) -> &str {
     address.strip_prefix(HTTPS).unwrap_or(address)
 }
 
 /// An IPv6 address keeps its brackets.
-pub(super) fn host(address: &str) -> &str {
+pub(crate) fn host(address: &str) -> &str {
     let authority = authority(address);
     authority.rsplit_once(':').map_or(authority, |(host, _)| host)
 }
 
-pub(super) fn port(address: &str) -> Option<u16> {
+pub(crate) fn port(address: &str) -> Option<u16> {
     address.rsplit_once(':')?.1.parse().ok()
 }
 
 /// The same host at its HTTPS port.
-pub(super) fn with_tls(address: &str, port: u16) -> String {
+pub(crate) fn with_tls(address: &str, port: u16) -> String {
     format!("{HTTPS}{}:{port}", host(address))
 }
 

@@ -1,0 +1,260 @@
+//! `POST /forward`: a forwarding node hands messages of one topic to its cluster.
+//!
+//! The body is little-endian:
+//!
+//! ```text
+//! 4    "NSQf"
+//! u64  run
+//! u64  dead letters at the forwarding node, if it reports them now; else 0
+//! then the messages, ascending by number:
+//!   u64  number
+//!   u32  remaining delay in milliseconds
+//!   u32  CRC32C of the body
+//!   u8   bytes of the given dedup key, the key
+//!   u8   bytes of the given order key, the key
+//!   u32  bytes of the body, the body
+//! ```
+
+use bytes::{BufMut, Bytes};
+use nsquorum_reader::Reader;
+use serde::{Deserialize, Serialize};
+
+/// POST with `topic` and a [`ForwardRequest`] answers a [`ForwardAnswer`].
+pub const FORWARD: &str = "/forward";
+
+/// The most messages of one request.
+pub const MESSAGES_MAX: usize = 8192;
+
+/// What a request with one message has beside that message's body, at most.
+pub const OVERHEAD_BYTES_MAX: usize = HEADER_BYTES + MESSAGE_HEADER_BYTES + 2 * u8::MAX as usize;
+
+const MAGIC: &[u8] = b"NSQf";
+const HEADER_BYTES: usize = 20;
+const MESSAGE_HEADER_BYTES: usize = 22;
+
+/// Messages of one run of a forwarding node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ForwardRequest {
+    /// Together with its number it identifies a message. Never show it: it lets anyone make the cluster skip messages.
+    pub run: u64,
+    /// How many dead letters the node reports with this request.
+    pub dead_letters: u64,
+    /// Ascending by number. May be empty.
+    pub messages: Vec<ForwardedMessage>,
+}
+
+/// One message of a [`ForwardRequest`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ForwardedMessage {
+    /// Its number at the forwarding node.
+    pub number: u64,
+    /// What is left of its delay.
+    pub defer_ms: u32,
+    /// Of the body, made where the producer's bytes arrived.
+    pub crc32c: u32,
+    /// The key that its producer gave, at most 255 bytes; empty for none.
+    pub dedup_key: Bytes,
+    /// The key that its producer gave, at most 255 bytes; empty for none.
+    pub order_key: Bytes,
+    /// Never empty.
+    pub body: Bytes,
+}
+
+/// The cluster's answer. It has every message of the request that is not named as refused.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForwardAnswer {
+    /// Messages that are stored now, were stored before, or are duplicates.
+    pub accepted: u64,
+    /// The other messages.
+    pub refused: Vec<RefusedMessage>,
+    /// The `--max-msg-size` of the node that answers.
+    pub max_msg_size: u64,
+}
+
+/// A message that the cluster does not take.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefusedMessage {
+    /// Its number at the forwarding node.
+    pub number: u64,
+    /// Why, in words.
+    pub reason: String,
+}
+
+/// Why a body is no [`ForwardRequest`]. Messages are counted from 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidRequest {
+    /// It lacks the header.
+    #[error("the body is not a request of a forwarding node; producers publish at /pub or /mpub")]
+    Header,
+    /// It ends within a message.
+    #[error("message {0} is cut short")]
+    Truncated(usize),
+    /// A number is 0, too high, or not above the one before it.
+    #[error("message {0} has an invalid number; numbers ascend from 1")]
+    Number(usize),
+    /// A body is empty.
+    #[error("message {0} is empty")]
+    Empty(usize),
+    /// A body has changed on its way.
+    #[error("message {0} does not match its checksum")]
+    Checksum(usize),
+    /// There are more than [`MESSAGES_MAX`].
+    #[error("a request has at most {MESSAGES_MAX} messages")]
+    TooMany,
+}
+
+impl ForwardRequest {
+    /// The body of the HTTP request.
+    pub fn encode(&self) -> Bytes {
+        let bytes: usize = self.messages.iter().map(ForwardedMessage::encoded_len).sum();
+        let mut out = Vec::with_capacity(HEADER_BYTES + bytes);
+        out.put_slice(MAGIC);
+        out.put_u64_le(self.run);
+        out.put_u64_le(self.dead_letters);
+        for message in &self.messages {
+            out.put_u64_le(message.number);
+            out.put_u32_le(message.defer_ms);
+            out.put_u32_le(message.crc32c);
+            for key in [&message.dedup_key, &message.order_key] {
+                out.put_u8(u8::try_from(key.len()).expect("a key has at most 255 bytes"));
+                out.put_slice(key);
+            }
+            out.put_u32_le(u32::try_from(message.body.len()).expect("a message has at most 1 GiB"));
+            out.put_slice(&message.body);
+        }
+        out.into()
+    }
+
+    /// Checks a body completely, and never panics. Keys and bodies are slices of it.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn parse(body: &Bytes) -> Result<Self, InvalidRequest> {
+        let mut reader = Reader::new(body);
+        if reader.take(MAGIC.len()) != Some(MAGIC) {
+            return Err(InvalidRequest::Header);
+        }
+        let run = reader.u64().ok_or(InvalidRequest::Header)?;
+        let dead_letters = reader.u64().ok_or(InvalidRequest::Header)?;
+        let mut messages: Vec<ForwardedMessage> = Vec::new();
+        while !reader.is_empty() {
+            if messages.len() == MESSAGES_MAX {
+                return Err(InvalidRequest::TooMany);
+            }
+            let place = messages.len() + 1;
+            let message = ForwardedMessage::read(&mut reader, body).ok_or(InvalidRequest::Truncated(place))?;
+            let previous = messages.last().map_or(0, |last| last.number);
+            // Ranges of numbers need room behind their last one.
+            if message.number <= previous || message.number > u64::MAX / 2 {
+                return Err(InvalidRequest::Number(place));
+            }
+            if message.body.is_empty() {
+                return Err(InvalidRequest::Empty(place));
+            }
+            if crc32c::crc32c(&message.body) != message.crc32c {
+                return Err(InvalidRequest::Checksum(place));
+            }
+            messages.push(message);
+        }
+        Ok(Self {
+            run,
+            dead_letters,
+            messages,
+        })
+    }
+}
+
+impl RefusedMessage {
+    /// The reason for a body of so many bytes, where the cluster takes only `max_msg_size`.
+    pub fn too_big(bytes: usize, max_msg_size: u64) -> String {
+        format!("message too big: {bytes} bytes, and the cluster's --max-msg-size is {max_msg_size}")
+    }
+}
+
+impl ForwardedMessage {
+    /// The bytes that it takes in a request.
+    pub const fn encoded_len(&self) -> usize {
+        MESSAGE_HEADER_BYTES + self.dedup_key.len() + self.order_key.len() + self.body.len()
+    }
+
+    fn read(reader: &mut Reader<'_>, whole: &Bytes) -> Option<Self> {
+        let number = reader.u64()?;
+        let defer_ms = reader.u32()?;
+        let crc32c = reader.u32()?;
+        let dedup_bytes = reader.u8()?.into();
+        let dedup_key = whole.slice_ref(reader.take(dedup_bytes)?);
+        let order_bytes = reader.u8()?.into();
+        let order_key = whole.slice_ref(reader.take(order_bytes)?);
+        let body_bytes = reader.u32()? as usize;
+        let body = whole.slice_ref(reader.take(body_bytes)?);
+        Some(Self {
+            number,
+            defer_ms,
+            crc32c,
+            dedup_key,
+            order_key,
+            body,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn message(number: u64, body: &'static str) -> ForwardedMessage {
+        ForwardedMessage {
+            number,
+            defer_ms: 7,
+            crc32c: crc32c::crc32c(body.as_bytes()),
+            dedup_key: "RE-17".into(),
+            order_key: Bytes::new(),
+            body: body.into(),
+        }
+    }
+
+    fn encoded(messages: Vec<ForwardedMessage>) -> Bytes {
+        let request = ForwardRequest {
+            run: 9,
+            dead_letters: 2,
+            messages,
+        };
+        request.encode()
+    }
+
+    #[test]
+    fn a_request_is_read_as_it_was_written() {
+        let messages = vec![message(3, "a"), message(8, "bc")];
+        let request = ForwardRequest::parse(&encoded(messages.clone())).unwrap();
+        assert_eq!((request.run, request.dead_letters, request.messages), (9, 2, messages));
+    }
+
+    #[test]
+    fn a_bad_request_is_refused_with_its_cause_and_place() {
+        let whole = encoded(vec![message(1, "a"), message(2, "b")]);
+        let changed = ForwardedMessage {
+            body: "x".into(),
+            ..message(1, "a")
+        };
+        let too_many = (1..=MESSAGES_MAX as u64 + 1).map(|number| message(number, "a"));
+        for (body, why) in [
+            (
+                Bytes::from("an invoice that is longer than a header"),
+                InvalidRequest::Header,
+            ),
+            (whole.slice(..HEADER_BYTES - 1), InvalidRequest::Header),
+            (whole.slice(..whole.len() - 1), InvalidRequest::Truncated(2)),
+            (encoded(vec![message(0, "a")]), InvalidRequest::Number(1)),
+            (encoded(vec![message(u64::MAX, "a")]), InvalidRequest::Number(1)),
+            (
+                encoded(vec![message(2, "a"), message(2, "b")]),
+                InvalidRequest::Number(2),
+            ),
+            (encoded(vec![message(1, "")]), InvalidRequest::Empty(1)),
+            (encoded(vec![changed]), InvalidRequest::Checksum(1)),
+            (encoded(too_many.collect()), InvalidRequest::TooMany),
+        ] {
+            assert_eq!(ForwardRequest::parse(&body), Err(why));
+        }
+    }
+}

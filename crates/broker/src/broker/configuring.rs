@@ -1,0 +1,114 @@
+//! Changes of settings, which create their topic if it is missing. Such a topic stores no message before them.
+
+use nsquorum_api::{Bound, ChangeOptions, Effect, Error, ErrorCode, TopicChange};
+use nsquorum_consensus::FirstSetUp;
+use nsquorum_ids::GroupId;
+use nsquorum_protocol::TopicName;
+use nsquorum_topic::{Event, MessageIds, Seq, SetUp, Setting, TopicState};
+
+use super::Broker;
+use crate::operation::{parse_set_up, values_of_set_up};
+use crate::refusals::{explained, unavailable};
+use crate::topic_context::LeaderLimits;
+
+impl Broker {
+    pub(super) async fn configure(
+        &self,
+        topic: &TopicName,
+        change: TopicChange,
+        options: ChangeOptions,
+    ) -> Result<Effect, Error> {
+        let set_up = parse_set_up(topic, &change)?.unwrap_or_default();
+        let mut changes = set_up.changes.iter();
+        let limits_bytes = changes.any(|change| matches!(change, Setting::MaxBytes(Some(_))));
+        if limits_bytes && self.0.audit_topic.get() == Some(topic) {
+            return Err(ErrorCode::InvalidSetting.because("max_bytes: a full audit topic would stop all changes"));
+        }
+        match self.configure_existing(topic, &change, options).await {
+            Err(error) if error.code == ErrorCode::TopicNotFound => {}
+            result => return result,
+        }
+        // First, so that a mistake creates no topic.
+        self.check_first_set_up(&set_up)?;
+        options.as_of.unwrap_or_default().check_subject(&Bound::default())?;
+        let mut new_channels = Vec::new();
+        if change.channel().is_none() {
+            new_channels.extend(set_up.channels.iter().map(|channel| channel.name.to_string()));
+        }
+        if options.dry_run {
+            return Ok(Effect {
+                values: values_of_set_up(&set_up, &change),
+                channels: new_channels,
+                created: true,
+                as_of: Some(Bound::default()),
+                ..Effect::default()
+            });
+        }
+        self.create_with_set_up(topic, &set_up, options).await?;
+        // Under the same id, so it does nothing more unless a client has created the topic first.
+        let mut effect = self.configure_existing(topic, &change, options).await?;
+        effect.created = true;
+        if std::mem::take(&mut effect.repeated) {
+            effect.channels = new_channels;
+        }
+        Ok(effect)
+    }
+
+    async fn configure_existing(
+        &self,
+        topic: &TopicName,
+        change: &TopicChange,
+        options: ChangeOptions,
+    ) -> Result<Effect, Error> {
+        let group = self.group_of(topic);
+        let effect = self.change_topic(topic, change.clone(), options).await?;
+        // A leader answers no change before it has applied the topic's first set-up.
+        if let Some(group) = group
+            && !options.dry_run
+        {
+            self.forget_first_set_up(topic, group)?;
+        }
+        Ok(effect)
+    }
+
+    fn check_first_set_up(&self, set_up: &SetUp) -> Result<(), Error> {
+        let new = TopicState::new(Seq::default());
+        let checked = new.impact_of(&Event::SetUp(set_up.clone()), new.time());
+        checked.map_err(|why| explained(&why, &MessageIds::default()))?;
+        let limits = LeaderLimits::default();
+        let of_node = self.started_cluster()?.channel_names().count();
+        let room = limits
+            .channels_max
+            .min(limits.node_channels_max.saturating_sub(of_node));
+        if set_up.channels.len() > room {
+            return Err(unavailable(format!("too many channels: there is room for {room}")));
+        }
+        Ok(())
+    }
+
+    /// While the cluster is being upgraded, the topic is created without its set-up.
+    async fn create_with_set_up(&self, topic: &TopicName, set_up: &SetUp, options: ChangeOptions) -> Result<(), Error> {
+        let cluster = self.started_cluster()?;
+        let created = match options.request {
+            Some(request) if self.has_level(Event::MOVING_IN_LEVEL) => {
+                let first = FirstSetUp::new(set_up, request, cluster.identity().node);
+                cluster.create_with_set_up(topic.clone(), first)
+            }
+            request => cluster.create_topic_once(topic.clone(), request),
+        };
+        created.await.map_err(unavailable)
+    }
+
+    fn forget_first_set_up(&self, topic: &TopicName, group: GroupId) -> Result<(), Error> {
+        let cluster = self.started_cluster()?;
+        let has_copy = cluster.metadata().borrow().first_set_up(topic, group).is_some();
+        if has_copy {
+            let forgetting = cluster.forget_set_up(topic.clone(), group);
+            // A copy that stays does no harm, and the next change of settings tries again.
+            self.environment()
+                .spawn
+                .spawn(Box::pin(async { drop(forgetting.await) }));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,91 @@
+//! The two ends of forwarding: what a forwarding node hands out, and what the cluster is handed.
+
+use std::sync::Arc;
+
+use nsquorum_api::forward::{ForwardRequest, RefusedMessage};
+use nsquorum_environment::Monotonic;
+use nsquorum_protocol::{ChannelName, GivenKeys};
+use nsquorum_topic::{RunId, Seq};
+use tokio::sync::oneshot;
+
+use crate::publish::PublishError;
+
+/// The name of the one channel that each topic of a forwarding node has.
+pub const FORWARD_CHANNEL: &str = "forward";
+
+pub(crate) fn forward_channel() -> ChannelName {
+    FORWARD_CHANNEL.parse().expect("a valid name")
+}
+
+/// Which end of forwarding a publish is at.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Forwarding {
+    /// At a forwarding node, which stores the given keys for the cluster to judge.
+    Outbound,
+    /// At the cluster.
+    Inbound(Arc<Forwarded>),
+}
+
+/// Where the messages of a forwarded request come from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Forwarded {
+    pub(crate) run: RunId,
+    /// Stands for the account that has sent them.
+    pub(crate) account: u64,
+    /// One for each message, ascending by number.
+    pub(crate) sources: Vec<ForwardedSource>,
+}
+
+/// What a forwarding node knows of one message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ForwardedSource {
+    pub(crate) number: Seq,
+    pub(crate) given: GivenKeys,
+}
+
+/// A forwarded message that the topic does not take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ForwardRefusal {
+    /// Its number at the forwarding node.
+    pub number: u64,
+    /// Why.
+    pub why: PublishError,
+}
+
+/// What a topic of a forwarding node has for the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Backlog {
+    /// Whether messages can be read now.
+    pub has_messages: bool,
+    /// Messages that the cluster has refused.
+    pub dead_letters: u64,
+}
+
+/// What a forwarder asks of a topic's leader, on the same node.
+#[derive(Debug)]
+pub(crate) enum OutboxRequest {
+    Wait(OutboxWait),
+    /// The oldest messages, as one request. It has none if there are none.
+    Read {
+        count_max: usize,
+        answer: oneshot::Sender<ForwardRequest>,
+    },
+    /// The cluster has answered for these messages, which are ascending.
+    Settle {
+        numbers: Vec<u64>,
+        refused: Vec<RefusedMessage>,
+    },
+    /// The cluster has taken nothing.
+    Fail {
+        cause: String,
+    },
+}
+
+/// Answered as soon as there are messages, and at `until` in any case.
+#[derive(Debug)]
+pub(crate) struct OutboxWait {
+    pub(crate) until: Monotonic,
+    /// A random id, in case the topic has no open run.
+    pub(crate) new_run: RunId,
+    pub(crate) answer: oneshot::Sender<Backlog>,
+}

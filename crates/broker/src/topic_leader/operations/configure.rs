@@ -1,0 +1,87 @@
+//! What a change of settings checks at the leader, and which event it needs. The state checks the settings themselves.
+
+use nsquorum_api::{Error, ErrorCode, TopicChange};
+use nsquorum_topic::{ChannelSetUp, Event, SetUp, Setting, TopicState};
+
+use super::step::Leader;
+use crate::refusals::{check_unprotected, unavailable};
+use crate::topic_leader::new_channels::{ended_view_refusal, has_lasting_channel, limit_refusal};
+
+/// `None` if the topic is protected and all is as asked: a script may set the same again.
+pub(super) fn configure(change: &TopicChange, set_up: SetUp, leader: &Leader<'_>) -> Result<Option<Event>, Error> {
+    let state = &leader.topic.state;
+    // A set-up creates a channel without settings as `channel create` does.
+    let is_only_created = |channel: &ChannelSetUp| change.channel().is_none() && channel.changes.is_empty();
+    let mut new_count = 0;
+    for channel in &set_up.channels {
+        if !is_only_created(channel)
+            && let Some(why) = ended_view_refusal(&channel.name, state)
+        {
+            return Err(ErrorCode::DeadLetterChannel.because(why));
+        }
+        new_count += usize::from(state.channel_by_name(&channel.name).is_none());
+    }
+    if new_count > 0
+        && let Some(why) = limit_refusal(state, leader.pipeline.creating() + new_count - 1, leader.context)
+    {
+        return Err(unavailable(why));
+    }
+    let is_unprotecting =
+        set_up.channels.is_empty() && matches!(set_up.changes[..], [Setting::Protect(None | Some(false))]);
+    if !is_unprotecting && let Err(protected) = check_unprotected(state) {
+        let present = state.settings().all();
+        let is_topic_so = set_up.changes.iter().all(|change| present.contains(change));
+        let mut channels = set_up.channels.iter();
+        if !is_topic_so || !channels.all(|channel| is_only_created(channel) || is_as_asked(channel, state)) {
+            return Err(protected);
+        }
+        return Ok(only_new_channels(set_up, state));
+    }
+    let has_only_ephemeral = state.channels().len() > 0 && !has_lasting_channel(state) && new_count == 0;
+    if has_only_ephemeral && set_up.changes.contains(&Setting::Protect(Some(true))) {
+        let why = "the topic has only ephemeral channels, which drop its messages: create a lasting one first";
+        return Err(ErrorCode::Ephemeral.because(why));
+    }
+    Ok(Some(event_for(change, set_up, leader)))
+}
+
+fn is_as_asked(channel: &ChannelSetUp, state: &TopicState) -> bool {
+    state.channel_by_name(&channel.name).is_some_and(|found| {
+        let present = found.rules().shown();
+        channel.changes.iter().all(|change| present.contains(change))
+    })
+}
+
+/// What is left of a set-up that changes no setting.
+fn only_new_channels(set_up: SetUp, state: &TopicState) -> Option<Event> {
+    let mut channels = set_up.channels;
+    channels.retain(|channel| state.channel_by_name(&channel.name).is_none());
+    if channels.is_empty() {
+        return None;
+    }
+    Some(Event::SetUp(SetUp {
+        channels,
+        ..SetUp::default()
+    }))
+}
+
+/// `Configure` serves one channel, because it looks at no other, and serves a cluster that is being upgraded.
+fn event_for(change: &TopicChange, mut set_up: SetUp, leader: &Leader<'_>) -> Event {
+    if change.channel().is_some()
+        && let Some(ChannelSetUp { name, changes }) = set_up.channels.pop()
+    {
+        return Event::Configure {
+            channel: Some(name),
+            changes,
+            force: false,
+        };
+    }
+    if leader.context.feature_level < Event::MOVING_IN_LEVEL {
+        return Event::Configure {
+            channel: None,
+            changes: set_up.changes,
+            force: set_up.force,
+        };
+    }
+    Event::SetUp(set_up)
+}

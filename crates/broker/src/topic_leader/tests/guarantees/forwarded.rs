@@ -1,0 +1,115 @@
+//! Forwarded requests at the cluster.
+
+use std::sync::Arc;
+
+use nsquorum_api::Id;
+use nsquorum_protocol::GivenKeys;
+use nsquorum_topic::{RunId, Seq};
+use tokio::sync::oneshot;
+
+use super::rig::{DEDUP, Rig};
+use crate::forwarding::{ForwardRefusal, Forwarded, ForwardedSource, Forwarding};
+use crate::publish::{PublishError, PublishResult, Receipt};
+
+const ALL_ACCEPTED: PublishResult = Ok(Receipt::Forwarded(Vec::new()));
+
+/// One message for each word, numbered from `first`. Each has the rig's given keys.
+fn start_forward(rig: &mut Rig, run: u64, first: u64, words: &str) -> oneshot::Receiver<PublishResult> {
+    let given = std::mem::take(&mut rig.given);
+    let source = |number| ForwardedSource {
+        number: Seq::new(number),
+        given: given.clone(),
+    };
+    let forwarded = Forwarded {
+        run: RunId::new(run),
+        account: 0,
+        sources: (first..).take(words.split(' ').count()).map(source).collect(),
+    };
+    rig.forwarding = Some(Forwarding::Inbound(Arc::new(forwarded)));
+    let answer = rig.start_publish(words, 0);
+    rig.forwarding = None;
+    answer
+}
+
+fn forward(rig: &mut Rig, run: u64, first: u64, words: &str) -> PublishResult {
+    let mut answer = start_forward(rig, run, first, words);
+    rig.settle();
+    answer.try_recv().expect("answered")
+}
+
+#[test]
+fn repeated_overlapping_and_late_requests_store_each_message_once() {
+    let mut rig = Rig::new("");
+    assert_eq!(forward(&mut rig, 7, 1, "a b"), ALL_ACCEPTED);
+    rig.lead_again();
+    assert_eq!(forward(&mut rig, 7, 1, "a b c"), ALL_ACCEPTED);
+    assert_eq!(forward(&mut rig, 7, 4, "d"), ALL_ACCEPTED);
+    assert_eq!(forward(&mut rig, 7, 1, "a b"), ALL_ACCEPTED);
+    assert_eq!(rig.stored(), "a b c d");
+}
+
+#[test]
+fn another_run_may_give_the_same_numbers_to_other_messages() {
+    let mut rig = Rig::new("");
+    assert_eq!(forward(&mut rig, 7, 1, "a"), ALL_ACCEPTED);
+    assert_eq!(forward(&mut rig, 8, 1, "b"), ALL_ACCEPTED);
+    assert_eq!(rig.stored(), "a b");
+}
+
+#[test]
+fn a_refusal_is_named_again_after_a_lost_answer_and_can_be_redriven() {
+    let mut rig = Rig::new(DEDUP);
+    let refusal = ForwardRefusal {
+        number: 2,
+        why: PublishError::KeyReused(Id(1)),
+    };
+    for _ in 0..2 {
+        assert_eq!(
+            forward(&mut rig, 7, 1, "a a//2 b"),
+            Ok(Receipt::Forwarded(vec![refusal]))
+        );
+        assert_eq!(rig.stored(), "a b");
+    }
+    rig.set("dedup_conflict=store");
+    assert_eq!(forward(&mut rig, 7, 2, "a//2"), ALL_ACCEPTED);
+    assert_eq!(rig.stored(), "a b a");
+}
+
+#[test]
+fn a_run_has_one_request_under_way() {
+    let mut rig = Rig::new("");
+    let mut first = start_forward(&mut rig, 7, 1, "a");
+    rig.propose();
+    let mut copy = start_forward(&mut rig, 7, 1, "a");
+    let mut of_another_run = start_forward(&mut rig, 8, 1, "b");
+    rig.settle();
+    assert_eq!(first.try_recv(), Ok(ALL_ACCEPTED));
+    assert_eq!(copy.try_recv(), Ok(Err(PublishError::RunBusy)));
+    assert_eq!(of_another_run.try_recv(), Ok(ALL_ACCEPTED));
+    assert_eq!(rig.stored(), "a b");
+}
+
+#[test]
+fn a_request_whose_batch_does_not_count_is_stored_once_with_the_next() {
+    let mut rig = Rig::new("");
+    rig.refusals = 1;
+    let mut answer = start_forward(&mut rig, 7, 1, "a b");
+    rig.rest();
+    assert_eq!(answer.try_recv(), Ok(ALL_ACCEPTED));
+    assert_eq!(forward(&mut rig, 7, 1, "a b"), ALL_ACCEPTED);
+    assert_eq!(rig.stored(), "a b");
+}
+
+#[test]
+fn given_keys_count_under_a_rule_and_are_ignored_without_one() {
+    for (settings, stored) in [("dedup_key=given", "a"), ("", "a a")] {
+        let mut rig = Rig::new(settings);
+        rig.given = GivenKeys {
+            dedup: Some(Box::from(*b"RE-17")),
+            order: Some(Box::from(*b"acme")),
+            header: None,
+        };
+        assert_eq!(forward(&mut rig, 7, 1, "a a"), ALL_ACCEPTED);
+        assert_eq!(rig.stored(), stored);
+    }
+}

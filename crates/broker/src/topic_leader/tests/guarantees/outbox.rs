@@ -1,0 +1,103 @@
+//! The outbox of a forwarding node.
+
+use nsquorum_api::forward::{ForwardRequest, RefusedMessage};
+use nsquorum_topic::RunId;
+use tokio::sync::oneshot;
+
+use super::rig::{NOTHING, Rig};
+use crate::forwarding::{Forwarding, OutboxRequest, OutboxWait};
+use crate::topic_context::LeaderLimits;
+use crate::topic_input::ClientRequest;
+
+fn host(window_bytes_max: usize) -> Rig {
+    let mut rig = Rig::unled(LeaderLimits::default(), window_bytes_max);
+    rig.forwarding = Some(Forwarding::Outbound);
+    rig.lead_again();
+    rig
+}
+
+/// What the forwarder would send next. It offers `new_run` in case the topic needs one.
+fn read(rig: &mut Rig, new_run: u64) -> ForwardRequest {
+    let wait = OutboxWait {
+        until: rig.now + std::time::Duration::from_secs(60),
+        new_run: RunId::new(new_run),
+        answer: oneshot::channel().0,
+    };
+    rig.request(ClientRequest::Outbox(OutboxRequest::Wait(wait)));
+    rig.settle();
+    let (answer, mut answered) = oneshot::channel();
+    rig.request(ClientRequest::Outbox(OutboxRequest::Read { count_max: 100, answer }));
+    rig.settle();
+    answered.try_recv().expect("answered")
+}
+
+fn numbers(request: &ForwardRequest) -> Vec<u64> {
+    request.messages.iter().map(|message| message.number).collect()
+}
+
+fn settle(rig: &mut Rig, request: &ForwardRequest, refused: &[u64]) {
+    rig.promises.forwarded(&numbers(request), refused);
+    let refusal = |number: &u64| RefusedMessage {
+        number: *number,
+        reason: "too big".to_owned(),
+    };
+    rig.request(ClientRequest::Outbox(OutboxRequest::Settle {
+        numbers: numbers(request),
+        refused: refused.iter().map(refusal).collect(),
+    }));
+    rig.rest();
+}
+
+#[test]
+fn messages_stay_until_the_cluster_has_answered_for_them() {
+    // From memory, and from the log.
+    for window_bytes_max in [4 << 20, 0] {
+        let mut rig = host(window_bytes_max);
+        rig.publish("a b");
+        let request = read(&mut rig, 7);
+        assert_eq!((request.run, numbers(&request)), (7, vec![1, 2]));
+        assert_eq!(read(&mut rig, 8), request);
+        settle(&mut rig, &request, &[]);
+        assert_eq!(rig.unfinished("forward"), NOTHING);
+    }
+}
+
+#[test]
+fn a_message_keeps_its_run_over_a_restart_and_later_ones_get_a_new_run() {
+    let mut rig = host(4 << 20);
+    rig.publish("a");
+    assert_eq!(read(&mut rig, 7).run, 7);
+    rig.restart();
+    rig.lead_again();
+    rig.publish("b");
+    let old = read(&mut rig, 8);
+    assert_eq!((old.run, numbers(&old)), (7, vec![1]));
+    settle(&mut rig, &old, &[]);
+    let new = read(&mut rig, 9);
+    assert_eq!((new.run, numbers(&new)), (8, vec![2]));
+}
+
+#[test]
+fn a_refused_message_is_dead_until_it_is_redriven_under_its_old_run() {
+    let mut rig = host(4 << 20);
+    rig.publish("a b c");
+    let request = read(&mut rig, 7);
+    settle(&mut rig, &request, &[2]);
+    assert_eq!(rig.unfinished("forward.dead"), [2]);
+    rig.lead_again();
+    assert_eq!(numbers(&read(&mut rig, 8)), NOTHING);
+    assert_eq!(rig.count("/channel/redrive?channel=forward&id=0000000000000002"), 1);
+    let again = read(&mut rig, 9);
+    assert_eq!((again.run, numbers(&again)), (7, vec![2]));
+}
+
+#[test]
+fn a_message_travels_with_its_given_keys_and_the_rest_of_its_delay() {
+    let mut rig = host(4 << 20);
+    read(&mut rig, 7);
+    rig.given.dedup = Some(Box::from(*b"RE-17"));
+    rig.try_publish("a", 5000).expect("stored");
+    rig.pass_ms(2000);
+    let message = read(&mut rig, 8).messages.remove(0);
+    assert_eq!((message.defer_ms, &message.dedup_key[..]), (3000, &b"RE-17"[..]));
+}

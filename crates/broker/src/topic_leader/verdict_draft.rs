@@ -1,0 +1,300 @@
+//! The verdict on one publish while it is made, message by message. Nothing of it counts before it is finished.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use nsquorum_api::{Id, Timestamp};
+use nsquorum_storage::KeyRow;
+use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
+use nsquorum_topic::{DedupConflict, Event, Key, KeyFault, Keys, MessageIds, NewMessage, Seq, SeqSet, TopicState};
+
+use super::batch_content::Verdict;
+use super::channels::Channels;
+use super::examining::{Examined, ExaminedPublish, Lookup, is_same};
+use super::log_part::ReadError;
+use crate::figures::Incident;
+use crate::forwarding::{ForwardRefusal, Forwarded};
+use crate::publish::{PublishError, PublishResult, Receipt};
+use crate::stats::KeyCounts;
+
+/// An admitted message that has a dedup key. The pipeline holds its body anyway.
+#[derive(Debug)]
+pub(super) struct Holder {
+    pub(super) seq: Seq,
+    body: Bytes,
+    keys: Keys,
+}
+
+/// What a leader tells operators of its verdicts.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Observations {
+    pub(super) counts: KeyCounts,
+    /// The last message that was stored with a doubtful key.
+    pub(super) doubtful: Option<Incident>,
+    /// The last deferred duplicate of a message in flight. That is how some frameworks retry, and then they finish it.
+    pub(super) dropped_retry: Option<Incident>,
+}
+
+/// What verdicts go by, beside the examination.
+#[derive(Debug)]
+pub(super) struct Known<'a> {
+    pub(super) state: &'a TopicState,
+    pub(super) channels: &'a Channels,
+    pub(super) ids: &'a MessageIds,
+    /// Of the kept log, now.
+    pub(super) age: std::time::Duration,
+    /// What is left of `max_bytes`. The publish that uses it up may have more.
+    pub(super) room_bytes: u64,
+}
+
+impl Known<'_> {
+    pub(super) fn id(&self, seq: Seq) -> Id {
+        Id(self.ids.of(seq))
+    }
+
+    /// A row counts while its message is kept, not released, and younger than the window.
+    fn holder(&self, row: KeyRow) -> Option<Seq> {
+        let seq = Seq::new(row.seq);
+        let is_young = self.age.saturating_sub(row.age) < self.state.settings().dedup_window();
+        (seq >= self.state.kept_from() && is_young && !self.state.is_released(seq)).then_some(seq)
+    }
+}
+
+/// The earlier message that has a key.
+struct Earlier {
+    seq: Seq,
+    is_same: Result<bool, Arc<ReadError>>,
+}
+
+/// What becomes of one message.
+enum Fate {
+    /// It is stored with this number, now or before.
+    Accepted(Seq),
+    Refused(PublishError),
+}
+
+/// See the module documentation.
+pub(super) struct VerdictDraft<'a> {
+    known: &'a Known<'a>,
+    /// The keys of earlier publishes that the index may not show yet.
+    admitted: &'a BTreeMap<Key, Holder>,
+    /// The number of its first new message.
+    begin: Seq,
+    /// The number of its next new message.
+    next: Seq,
+    keys: Vec<Option<Keys>>,
+    events: Vec<Event>,
+    duplicates: u32,
+    changes: Changes,
+}
+
+/// What a verdict that stores its publish changes at the leader.
+pub(super) struct Changes {
+    /// The dedup keys of the new messages.
+    pub(super) holders: BTreeMap<Key, Holder>,
+    /// What the new messages count towards `max_bytes`.
+    pub(super) bytes: u64,
+    pub(super) observations: Observations,
+}
+
+impl<'a> VerdictDraft<'a> {
+    pub(super) const fn new(
+        known: &'a Known<'a>,
+        admitted: &'a BTreeMap<Key, Holder>,
+        begin: Seq,
+        observations: Observations,
+    ) -> Self {
+        Self {
+            known,
+            admitted,
+            begin,
+            next: begin,
+            keys: Vec::new(),
+            events: Vec::new(),
+            duplicates: 0,
+            changes: Changes {
+                holders: BTreeMap::new(),
+                bytes: 0,
+                observations,
+            },
+        }
+    }
+
+    /// Judges a producer's publish, which is stored whole or not at all.
+    pub(super) fn judge_whole(
+        &mut self,
+        messages: &[NewMessage],
+        examined: ExaminedPublish,
+    ) -> Result<PublishResult, Arc<ReadError>> {
+        let mut first = None;
+        let mut is_checked = true;
+        for (message, examined) in messages.iter().zip(examined) {
+            let examined = match examined {
+                Ok(examined) => examined,
+                Err(why) => return Ok(Err(why.into())),
+            };
+            is_checked &= examined.first.is_some();
+            match self.judge_message(message, examined)? {
+                Fate::Accepted(seq) => _ = first.get_or_insert(seq),
+                // The message with that id is refused too.
+                Fate::Refused(PublishError::KeyReused(id)) if id >= self.known.id(self.begin) => {
+                    return Ok(Err(PublishError::KeyReusedWithin));
+                }
+                Fate::Refused(why) => return Ok(Err(why)),
+            }
+        }
+        Ok(Ok(match first {
+            Some(first) if is_checked => Receipt::Checked {
+                id: self.known.id(first),
+                duplicates: self.duplicates,
+            },
+            _ => Receipt::Unchecked,
+        }))
+    }
+
+    /// Judges a forwarded request. Messages that were accepted before are skipped, and a bad one is refused alone.
+    pub(super) fn judge_forwarded(
+        &mut self,
+        messages: &[NewMessage],
+        examined: ExaminedPublish,
+        forwarded: &Forwarded,
+    ) -> Result<PublishResult, Arc<ReadError>> {
+        let accepted_before = self.known.state.accepted_of(forwarded.run);
+        let mut accepted = SeqSet::default();
+        let mut refused = Vec::new();
+        for ((message, examined), source) in messages.iter().zip(examined).zip(&forwarded.sources) {
+            if accepted_before.is_some_and(|numbers| numbers.contains(source.number)) {
+                self.keys.push(None);
+                continue;
+            }
+            let fate = match examined {
+                Ok(examined) => self.judge_message(message, examined)?,
+                Err(why) => Fate::Refused(why.into()),
+            };
+            match fate {
+                Fate::Accepted(_) => _ = accepted.add(source.number),
+                Fate::Refused(why) if why.is_of_message() => {
+                    let number = source.number.get();
+                    refused.push(ForwardRefusal { number, why });
+                    self.keys.push(None);
+                }
+                Fate::Refused(why) => return Ok(Err(why)),
+            }
+        }
+        if !accepted.is_empty() {
+            self.events.push(Event::Forwarded {
+                run: forwarded.run,
+                account: forwarded.account,
+                ranges: accepted.ranges().collect(),
+            });
+        }
+        Ok(Ok(Receipt::Forwarded(refused)))
+    }
+
+    /// The verdict that stores the messages which were judged to be new.
+    pub(super) fn finish(self, receipt: Receipt) -> (Verdict, Changes) {
+        let verdict = Verdict {
+            keys: self.keys,
+            events: self.events,
+            result: Ok(receipt),
+        };
+        (verdict, self.changes)
+    }
+
+    /// A refusal changes nothing.
+    fn judge_message(&mut self, message: &NewMessage, mut examined: Examined) -> Result<Fate, Arc<ReadError>> {
+        // The second key comes first: the first one may have expired, or the topic may refuse conflicts by now.
+        let under_second = self.earlier(examined.second.as_ref(), message, &examined.keys);
+        if let Some(earlier) = &under_second
+            && earlier.is_same.clone()?
+        {
+            return Ok(self.duplicate(message, earlier.seq));
+        }
+        let Some(earlier) = self.earlier(examined.first.as_ref(), message, &examined.keys) else {
+            let fault = examined.fault.map(KeyFault::NoKey);
+            return Ok(self.store(message, examined, fault));
+        };
+        Ok(match self.known.state.settings().dedup_conflict() {
+            DedupConflict::Ignore => {
+                let counts = &mut self.changes.observations.counts;
+                counts.ignored_conflicts += u64::from(matches!(earlier.is_same, Ok(false)));
+                self.duplicate(message, earlier.seq)
+            }
+            _ if earlier.is_same? => self.duplicate(message, earlier.seq),
+            DedupConflict::Refuse => Fate::Refused(PublishError::KeyReused(self.known.id(earlier.seq))),
+            DedupConflict::Store => {
+                examined.first = examined.second.take();
+                if under_second.is_some() {
+                    // A producer has given this very key to another message, which keeps it.
+                    examined.first = None;
+                }
+                examined.keys.dedup = examined.first.as_ref().map(|lookup| lookup.key.clone());
+                self.store(message, examined, Some(KeyFault::Reused))
+            }
+        })
+    }
+
+    fn earlier(&self, lookup: Option<&Lookup>, message: &NewMessage, keys: &Keys) -> Option<Earlier> {
+        let lookup = lookup?;
+        if let Some(holder) = self.changes.holders.get(&lookup.key).or(self.admitted.get(&lookup.key)) {
+            let settings = self.known.state.settings();
+            return Some(Earlier {
+                seq: holder.seq,
+                is_same: Ok(is_same(settings, (&holder.body, &holder.keys), (&message.body, keys))),
+            });
+        }
+        Some(Earlier {
+            seq: self.known.holder(lookup.row?)?,
+            is_same: lookup.is_same.clone(),
+        })
+    }
+
+    fn store(&mut self, message: &NewMessage, examined: Examined, fault: Option<KeyFault>) -> Fate {
+        let settings = self.known.state.settings();
+        let max_defer = settings.max_defer();
+        if max_defer.is_some_and(|max| u128::from(message.defer_ms) > max.as_millis()) {
+            return Fate::Refused(PublishError::DeferTooLong);
+        }
+        if self.known.room_bytes == 0 {
+            return Fate::Refused(PublishError::TopicFull);
+        }
+        let seq = self.next;
+        self.next = seq.next();
+        self.changes.bytes += (message.body.len() + MESSAGE_ROW_BYTES) as u64;
+        self.changes.observations.counts.without_key += u64::from(settings.misses_a_key(&examined.keys));
+        if examined.is_doubtful {
+            self.changes.observations.counts.doubtful += 1;
+            self.changes.observations.doubtful = Some(self.incident(message, seq));
+        }
+        self.events.extend(fault.map(|fault| Event::KeyFault { seq, fault }));
+        if let Some(lookup) = examined.first {
+            let holder = Holder {
+                seq,
+                body: message.body.clone(),
+                keys: examined.keys.clone(),
+            };
+            self.changes.holders.insert(lookup.key, holder);
+        }
+        self.keys.push(Some(examined.keys));
+        Fate::Accepted(seq)
+    }
+
+    fn duplicate(&mut self, message: &NewMessage, seq: Seq) -> Fate {
+        let mut channels = self.known.channels.iter();
+        if message.defer_ms > 0 && channels.any(|(_, served)| served.in_flight.contains_key(&seq)) {
+            self.changes.observations.dropped_retry = Some(self.incident(message, seq));
+        }
+        self.changes.observations.counts.duplicates += 1;
+        self.duplicates = self.duplicates.saturating_add(1);
+        self.keys.push(None);
+        Fate::Accepted(seq)
+    }
+
+    fn incident(&self, message: &NewMessage, seq: Seq) -> Incident {
+        Incident {
+            id: self.known.id(seq),
+            at: Timestamp(message.published_at.get()),
+        }
+    }
+}

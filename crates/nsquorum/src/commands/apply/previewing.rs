@@ -1,0 +1,143 @@
+//! Asks the nodes what the actions of a plan would do. What they refuse, or what would lose data, is a mistake.
+
+use nsquorum_api::v1::{Action, Outcome};
+use nsquorum_api::{ErrorCode, TopicSettings};
+use nsquorum_display::visible;
+
+use super::file::{Mistakes, WantedTopic};
+use super::plan::Plan;
+use super::requests::{in_one_step, in_parts};
+use crate::commands::changing::Changing;
+use crate::commands::reaching::{Nodes, Refusal};
+use crate::complaint::complain;
+
+pub(super) struct Previewer<'a> {
+    changing: &'a Changing,
+    nodes: &'a Nodes,
+    /// Nodes of an earlier release take no topic together with its channels.
+    is_upgrading: bool,
+}
+
+/// An action that the nodes would carry out.
+pub(super) struct Previewed {
+    pub(super) action: Action,
+    /// What they have said of it, if they could try it.
+    pub(super) outcome: Option<Outcome>,
+}
+
+impl<'a> Previewer<'a> {
+    pub(super) const fn new(changing: &'a Changing, nodes: &'a Nodes) -> Self {
+        Self {
+            changing,
+            nodes,
+            is_upgrading: false,
+        }
+    }
+
+    /// The actions for one topic, each bound to its preview.
+    pub(super) async fn preview(
+        &mut self,
+        wanted: &WantedTopic,
+        present: Option<&TopicSettings>,
+        plan: &Plan,
+        mistakes: &mut Mistakes,
+    ) -> anyhow::Result<Vec<Previewed>> {
+        let Some(set_up) = &plan.set_up else {
+            return Ok(Vec::new());
+        };
+        let topic = &wanted.name;
+        if present.is_some_and(is_protected) {
+            let channels = set_up.channels.iter().filter(|channel| !channel.changes.is_empty());
+            let own = (!set_up.changes.is_empty()).then_some(None);
+            let changed = own.into_iter().chain(channels.map(|channel| Some(&channel.name)));
+            let lines: Vec<usize> = changed
+                .filter_map(|channel| Some(wanted.section(channel)?.line))
+                .collect();
+            if !lines.is_empty() {
+                let why = format!("the topic is protected; first run `nsquorum topic set {topic} protect=off`");
+                mistakes.extend(lines.into_iter().map(|line| (line, why.clone())));
+                return Ok(Vec::new());
+            }
+        }
+        if !self.is_upgrading || set_up.channels.is_empty() {
+            let action = in_one_step(topic, set_up);
+            match self.dry_run(&action).await? {
+                Err(refusal) if !set_up.channels.is_empty() && needs_parts(&refusal) => {
+                    self.is_upgrading = refusal.code == ErrorCode::UpgradeNotFinished;
+                }
+                answer => return Ok(Vec::from_iter(judge(action, answer, wanted.own.line, mistakes))),
+            }
+        }
+        complain(&format!(
+            "the nodes cannot change {topic} and its channels in one step (they need an upgrade, or it is over 1 MiB); \
+             each part is a request of its own"
+        ));
+        let mut previewed = Vec::new();
+        for action in in_parts(topic, set_up, &plan.unchanged, present.is_none()) {
+            let channel = action.channel.as_deref().map(str::parse).transpose()?;
+            let line = wanted.section(channel.as_ref()).unwrap_or(&wanted.own).line;
+            match self.dry_run(&action).await? {
+                // The leader lacks the earlier parts. The model has had them.
+                Err(refusal) if refusal.code == ErrorCode::InvalidSetting && channel.is_some() => {
+                    previewed.push(Previewed { action, outcome: None });
+                }
+                answer => previewed.extend(judge(action, answer, line, mistakes)),
+            }
+        }
+        Ok(previewed)
+    }
+
+    /// An error means that the nodes could not answer.
+    async fn dry_run(&self, action: &Action) -> anyhow::Result<DryRun> {
+        match self.changing.post(self.nodes, action.clone(), true).await {
+            Ok(outcome) => Ok(Ok(outcome)),
+            Err(error) => match error.downcast::<Refusal>()? {
+                refusal if refusal.status.is_server_error() => Err(refusal.into()),
+                refusal => Ok(Err(refusal)),
+            },
+        }
+    }
+}
+
+/// What the nodes say of an action.
+type DryRun = Result<Outcome, Refusal>;
+
+fn is_protected(topic: &TopicSettings) -> bool {
+    topic
+        .settings
+        .get("protect")
+        .is_some_and(|value| value.as_deref() == Some("on"))
+}
+
+/// A node of an earlier release does not know the field `channels`, and no node reads an action of any length.
+const fn needs_parts(refusal: &Refusal) -> bool {
+    matches!(refusal.code, ErrorCode::UpgradeNotFinished | ErrorCode::InvalidRequest)
+}
+
+/// Binds the action to its preview, or notes a mistake in this line.
+fn judge(mut action: Action, answer: DryRun, line: usize, mistakes: &mut Mistakes) -> Option<Previewed> {
+    let why = match answer {
+        Ok(outcome) if outcome.details.kept + outcome.details.keys > 0 => {
+            "that gives up kept messages or dedup keys; use `nsquorum topic set`".to_owned()
+        }
+        Ok(outcome) => {
+            action.as_of.clone_from(&outcome.as_of);
+            let outcome = Some(outcome);
+            return Some(Previewed { action, outcome });
+        }
+        Err(refusal) if refusal.code == ErrorCode::KeysInUse => {
+            "stored messages have keys of the present settings; use `nsquorum topic set --force` (KEYS_IN_USE)"
+                .to_owned()
+        }
+        Err(refusal) => refusal.to_string(),
+    };
+    mistakes.insert((line, why));
+    None
+}
+
+/// Says which stored messages the channels get that an action creates.
+pub(super) fn tell_of_new_channels(action: &Action, outcome: &Outcome) {
+    if let Some((topic, sentence)) = action.topic.as_ref().zip(outcome.details.start_of_new_channels()) {
+        complain(&visible(&format!("{topic}: {sentence}")));
+    }
+}

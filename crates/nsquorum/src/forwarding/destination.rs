@@ -1,0 +1,265 @@
+//! The cluster that a node forwards to: its addresses, what the node shows there, and one request.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use nsquorum_api::forward::{FORWARD, ForwardAnswer, ForwardRequest};
+use nsquorum_display::shortened;
+use nsquorum_environment::Environment;
+use nsquorum_frontend::tls::server_verifier;
+use nsquorum_protocol::TopicName;
+use parking_lot::Mutex;
+use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
+use reqwest::{Client, StatusCode};
+use rustls::{ClientConfig, RootCertStore};
+use serde::Deserialize;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use crate::cli::ServeArgs;
+use crate::credentials::{client_config, read_token};
+use crate::node_address::in_query;
+
+/// Requests of all topics that are under way. Each holds its messages in memory, and a connection.
+const REQUESTS_MAX: usize = 32;
+const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
+/// Twice the usual `--publish-timeout`. A request gets more time for its bytes.
+const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
+const BYTES_PER_SECOND_MIN: usize = 100_000;
+/// Below the time after which nodes and usual proxies close an idle connection.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(30);
+/// Enough for a reason for every message of a request.
+const ANSWER_BYTES_MAX: usize = 4 << 20;
+/// Of a cause, which may quote the error page of a proxy.
+const CAUSE_CHARS_MAX: usize = 300;
+/// While requests fail, the token and the certificates are read again so often.
+const FILES_READ_EVERY: Duration = Duration::from_secs(5);
+
+/// Why the cluster has not answered for a request's messages. It may have stored them all the same.
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// It was refused for its size.
+    TooLarge(String),
+    Other(String),
+}
+
+/// The files from which the HTTP client is made.
+#[derive(Clone)]
+struct Files {
+    token: Option<PathBuf>,
+    uses_tls: bool,
+    authorities: Option<PathBuf>,
+    /// A certificate and its key.
+    own: Option<(PathBuf, PathBuf)>,
+}
+
+struct Loaded {
+    client: Client,
+    at: Instant,
+}
+
+/// See the module documentation.
+pub(crate) struct Destination {
+    urls: Vec<String>,
+    /// Random, so that the hosts spread over the cluster's nodes.
+    first_address: usize,
+    files: Files,
+    loaded: Mutex<Loaded>,
+    turns: Semaphore,
+    environment: Environment,
+}
+
+impl Destination {
+    /// Reads the files. `None` without `--forward-to`.
+    pub(crate) fn of(args: &ServeArgs, environment: &Environment) -> anyhow::Result<Option<Self>> {
+        if !args.forwards() {
+            return Ok(None);
+        }
+        let urls = args.forward_to.clone();
+        let files = Files {
+            token: args.forward_token_file.clone(),
+            uses_tls: urls.iter().any(|url| url.starts_with("https://")),
+            authorities: args.tls.tls_root_ca_file.clone(),
+            own: args.tls.tls_cert.clone().zip(args.tls.tls_key.clone()),
+        };
+        let loaded = Loaded {
+            client: files.client()?,
+            at: Instant::now(),
+        };
+        Ok(Some(Self {
+            first_address: environment.random.below(urls.len() as u64) as usize,
+            urls,
+            files,
+            loaded: Mutex::new(loaded),
+            turns: Semaphore::new(REQUESTS_MAX),
+            environment: environment.clone(),
+        }))
+    }
+
+    pub(super) const fn address_count(&self) -> usize {
+        self.urls.len()
+    }
+
+    pub(super) const fn first_address(&self) -> usize {
+        self.first_address
+    }
+
+    /// Waits until another request may be under way.
+    pub(super) async fn turn(&self) -> SemaphorePermit<'_> {
+        self.turns.acquire().await.expect("the semaphore is never closed")
+    }
+
+    /// Takes a renewed token or certificate into use, unless the files were just read.
+    pub(super) async fn read_files_again(&self) {
+        {
+            let mut loaded = self.loaded.lock();
+            if loaded.at.elapsed() < FILES_READ_EVERY {
+                return;
+            }
+            loaded.at = Instant::now();
+        }
+        let files = self.files.clone();
+        match self.environment.run_blocking(move || files.client()).await {
+            Ok(client) => self.loaded.lock().client = client,
+            Err(error) => tracing::warn!("{error:#}; forwarding goes on with what was read before"),
+        }
+    }
+
+    /// Returns an answer only if it accounts for every message.
+    pub(super) async fn send(
+        &self,
+        address: usize,
+        topic: &TopicName,
+        request: &ForwardRequest,
+    ) -> Result<ForwardAnswer, Failure> {
+        let url = &self.urls[address];
+        let at_url = |cause: &str| format!("{url}: {}", shortened(cause, CAUSE_CHARS_MAX));
+        let posted = self.post(url, topic, request).await;
+        let (status, body) = posted.map_err(|error| Failure::Other(at_url(&error.root_cause().to_string())))?;
+        match status {
+            StatusCode::OK => answer_for(request, &body)
+                .ok_or_else(|| Failure::Other(at_url("the answer is not that of an nsquorum node"))),
+            StatusCode::PAYLOAD_TOO_LARGE => Err(Failure::TooLarge(at_url(&refusal_text(status, &body)))),
+            _ => Err(Failure::Other(at_url(&refusal_text(status, &body)))),
+        }
+    }
+
+    async fn post(
+        &self,
+        url: &str,
+        topic: &TopicName,
+        request: &ForwardRequest,
+    ) -> anyhow::Result<(StatusCode, Vec<u8>)> {
+        let client = self.loaded.lock().client.clone();
+        let body = request.encode();
+        let time_max = ANSWER_TIME_MAX + Duration::from_secs((body.len() / BYTES_PER_SECOND_MIN) as u64);
+        let url = format!("{url}{FORWARD}?topic={}", in_query(topic.as_str()));
+        let mut response = client.post(url).timeout(time_max).body(body).send().await?;
+        let mut answer = Vec::new();
+        while let Some(chunk) = response.chunk().await? {
+            anyhow::ensure!(answer.len() + chunk.len() <= ANSWER_BYTES_MAX, "the answer is too long");
+            answer.extend_from_slice(&chunk);
+        }
+        Ok((response.status(), answer))
+    }
+}
+
+impl Files {
+    fn client(&self) -> anyhow::Result<Client> {
+        let mut headers = HeaderMap::new();
+        if let Some(file) = &self.token {
+            let token = read_token(file).context("--forward-token-file")?;
+            let mut value = HeaderValue::from_bytes(format!("Bearer {token}").as_bytes())?;
+            value.set_sensitive(true);
+            headers.insert(AUTHORIZATION, value);
+        }
+        let builder = Client::builder()
+            .tls_backend_preconfigured(self.tls()?)
+            .default_headers(headers)
+            // Messages and token go to the named addresses and nowhere else.
+            .no_proxy()
+            .redirect(reqwest::redirect::Policy::none())
+            .connect_timeout(CONNECT_TIME_MAX)
+            .pool_idle_timeout(IDLE_TIME_MAX);
+        Ok(builder.build()?)
+    }
+
+    fn tls(&self) -> anyhow::Result<ClientConfig> {
+        if self.uses_tls {
+            let verifier = server_verifier(self.authorities.as_deref());
+            let verifier = verifier.context("--tls-root-ca-file must name the cluster's authorities")?;
+            return client_config(verifier, self.own.as_ref());
+        }
+        // The client wants a configuration in any case, and the system may have no authorities.
+        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let builder = builder.with_safe_default_protocol_versions()?;
+        Ok(builder
+            .with_root_certificates(RootCertStore::empty())
+            .with_no_client_auth())
+    }
+}
+
+/// Any web server may answer 200, and that must finish no message.
+fn answer_for(request: &ForwardRequest, body: &[u8]) -> Option<ForwardAnswer> {
+    let answer: ForwardAnswer = serde_json::from_slice(body).ok()?;
+    let refused: BTreeSet<u64> = answer.refused.iter().map(|message| message.number).collect();
+    let others = request
+        .messages
+        .iter()
+        .filter(|message| !refused.contains(&message.number));
+    let accepted = others.count();
+    let is_complete = answer.accepted == accepted as u64 && accepted + answer.refused.len() == request.messages.len();
+    is_complete.then_some(answer)
+}
+
+fn refusal_text(status: StatusCode, body: &[u8]) -> String {
+    #[derive(Deserialize)]
+    struct Refusal {
+        message: String,
+        #[serde(default)]
+        detail: String,
+    }
+    let Ok(Refusal { message, detail }) = serde_json::from_slice(body) else {
+        return format!("status {status}");
+    };
+    match message.as_str() {
+        "NOT_FOUND" => "it has no route /forward: upgrade that node, or name its HTTP port".to_owned(),
+        _ if detail.is_empty() => message,
+        _ => format!("{detail} ({message})"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nsquorum_api::forward::ForwardedMessage;
+
+    use super::*;
+
+    #[test]
+    fn only_an_answer_that_accounts_for_every_message_counts() {
+        let message = |number| ForwardedMessage {
+            number,
+            ..ForwardedMessage::default()
+        };
+        let request = ForwardRequest {
+            messages: vec![message(4), message(5)],
+            ..ForwardRequest::default()
+        };
+        let counts = |accepted: u64, refused: &[u64]| {
+            let refused = Vec::from_iter(
+                refused
+                    .iter()
+                    .map(|number| serde_json::json!({"number": number, "reason": ""})),
+            );
+            let answer = serde_json::json!({"accepted": accepted, "refused": refused, "max_msg_size": 1});
+            answer_for(&request, answer.to_string().as_bytes()).is_some()
+        };
+        assert!(counts(2, &[]) && counts(1, &[5]) && counts(0, &[5, 4]));
+        assert!(!counts(1, &[]) && !counts(1, &[6]) && !counts(2, &[6]) && !counts(1, &[5, 5]));
+        for foreign in ["OK", "{}", "<html>Welcome</html>", ""] {
+            assert!(answer_for(&request, foreign.as_bytes()).is_none());
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! The task that hands one topic's messages to the cluster, one request at a time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nsquorum_api::forward::{ForwardRequest, RefusedMessage};
+use nsquorum_broker::{Broker, Outbox};
+use nsquorum_protocol::TopicName;
+use tokio::time::Instant;
+
+use super::destination::{Destination, Failure};
+use super::retry::Retry;
+
+/// How often the cluster hears of dead letters. An ephemeral topic ends when it has been idle for so long.
+const REPORT_EVERY: Duration = Duration::from_secs(60);
+
+/// The pause while the topic has no leader here. It doubles, because a damaged topic never gets one.
+const FIRST_LEADER_PAUSE: Duration = Duration::from_millis(2);
+const LEADER_PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// One failure is usual when a leader changes or an idle connection was closed.
+const FAILURES_LOGGED_FROM: usize = 2;
+
+/// A node may close the connection before it has read a larger message, and its refusal is lost then.
+const UNANNOUNCED_BYTES_MAX: usize = 1 << 20;
+
+pub(super) struct Forwarder {
+    topic: TopicName,
+    outbox: Outbox,
+    destination: Arc<Destination>,
+    retry: Retry,
+    reported_at: Option<Instant>,
+}
+
+impl Forwarder {
+    pub(super) fn new(broker: &Broker, topic: TopicName, destination: Arc<Destination>) -> Self {
+        Self {
+            outbox: broker.outbox(topic.clone()),
+            retry: Retry::new(destination.address_count(), destination.first_address()),
+            topic,
+            destination,
+            reported_at: None,
+        }
+    }
+
+    /// Never returns.
+    pub(super) async fn run(mut self) {
+        let mut leader_pause = FIRST_LEADER_PAUSE;
+        loop {
+            let Some(backlog) = self.outbox.wait(REPORT_EVERY).await else {
+                tokio::time::sleep(leader_pause).await;
+                leader_pause = (2 * leader_pause).min(LEADER_PAUSE_MAX);
+                continue;
+            };
+            leader_pause = FIRST_LEADER_PAUSE;
+            let mut dead_letters = 0;
+            if backlog.dead_letters > 0 && self.reported_at.is_none_or(|at| at.elapsed() >= REPORT_EVERY) {
+                dead_letters = backlog.dead_letters;
+                self.reported_at = Some(Instant::now());
+            }
+            if backlog.has_messages || dead_letters > 0 {
+                let pause = self.forward_once(dead_letters).await;
+                if !pause.is_zero() {
+                    tokio::time::sleep(pause).await;
+                }
+            }
+        }
+    }
+
+    /// Sends the oldest messages. Returns how long to wait before the next request.
+    async fn forward_once(&mut self, dead_letters: u64) -> Duration {
+        let destination = Arc::clone(&self.destination);
+        let _turn = destination.turn().await;
+        let mut request = self.outbox.read(self.retry.count_max()).await.unwrap_or_default();
+        request.dead_letters = dead_letters;
+        if request.messages.is_empty() && dead_letters == 0 {
+            return Duration::ZERO;
+        }
+        match self.send(&request).await {
+            Ok(refused) => self.settle(&request, refused),
+            Err(Failure::TooLarge(_)) if request.messages.len() > 1 => self.retry.was_too_large(request.messages.len()),
+            Err(Failure::TooLarge(reason)) if let [message] = &request.messages[..] => {
+                let number = message.number;
+                self.settle(&request, vec![RefusedMessage { number, reason }]);
+            }
+            Err(Failure::TooLarge(cause) | Failure::Other(cause)) => {
+                let pause = self.retry.failed();
+                if self.retry.failures() == FAILURES_LOGGED_FROM {
+                    tracing::warn!(topic = %self.topic, cause, "the cluster takes no messages; they wait on this disk");
+                }
+                self.outbox.fail(cause);
+                destination.read_files_again().await;
+                return pause;
+            }
+        }
+        Duration::ZERO
+    }
+
+    /// Returns the messages that the cluster refuses. It has all others.
+    async fn send(&self, request: &ForwardRequest) -> Result<Vec<RefusedMessage>, Failure> {
+        let address = self.retry.address();
+        if let [message] = &request.messages[..]
+            && message.body.len() > UNANNOUNCED_BYTES_MAX
+        {
+            let limits = self
+                .destination
+                .send(address, &self.topic, &ForwardRequest::default())
+                .await?;
+            if message.body.len() as u64 > limits.max_msg_size {
+                let reason = RefusedMessage::too_big(message.body.len(), limits.max_msg_size);
+                return Err(Failure::TooLarge(reason));
+            }
+        }
+        Ok(self.destination.send(address, &self.topic, request).await?.refused)
+    }
+
+    fn settle(&mut self, request: &ForwardRequest, refused: Vec<RefusedMessage>) {
+        if self.retry.failures() >= FAILURES_LOGGED_FROM {
+            tracing::info!(topic = %self.topic, "the cluster takes messages again");
+        }
+        if let Some(last) = refused.last() {
+            tracing::warn!(topic = %self.topic, count = refused.len(), last.reason, "the cluster refuses messages");
+        }
+        self.retry.succeeded();
+        self.outbox.settle(request, refused);
+    }
+}

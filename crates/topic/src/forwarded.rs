@@ -1,0 +1,140 @@
+//! At the cluster: which messages of forwarding nodes it has accepted, so that a repeated request stores none twice.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::BufMut;
+
+use crate::format::{FormatError, Reader};
+use crate::{RunId, SeqRange, SeqSet};
+
+/// For all runs of a topic. Forgetting a run loses nothing, but its last request would be stored again if repeated.
+const BYTES_MAX: u64 = 1 << 20;
+/// A run counts at least this much, so a topic remembers up to 4,096 runs.
+const RUN_BYTES_MIN: u64 = 256;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct ForwardedRun {
+    id: RunId,
+    /// Stands for the account that sent its first request.
+    account: u64,
+    accepted: SeqSet,
+    bytes: u64,
+}
+
+impl ForwardedRun {
+    fn new(id: RunId, account: u64, accepted: SeqSet) -> Self {
+        Self {
+            id,
+            account,
+            bytes: accepted.size_estimate().max(RUN_BYTES_MIN),
+            accepted,
+        }
+    }
+}
+
+/// The least recently used run comes first.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Forwarded(VecDeque<ForwardedRun>);
+
+impl Forwarded {
+    pub(crate) fn accepted(&self, id: RunId) -> Option<&SeqSet> {
+        self.0.iter().rfind(|run| run.id == id).map(|run| &run.accepted)
+    }
+
+    pub(crate) fn add(&mut self, id: RunId, account: u64, ranges: &[SeqRange]) {
+        let mut accepted = SeqSet::default();
+        for range in ranges {
+            accepted.insert(*range);
+        }
+        let mut run = ForwardedRun::new(id, account, accepted);
+        let place = self.0.iter().rposition(|known| known.id == id);
+        if let Some(mut known) = place.and_then(|place| self.0.remove(place)) {
+            known.accepted.append(&run.accepted);
+            let joined = ForwardedRun::new(id, known.account, known.accepted);
+            // A run that outgrows the bound alone keeps its latest request, which is the one that may be repeated.
+            if joined.bytes <= BYTES_MAX {
+                run = joined;
+            }
+        }
+        self.0.push_back(run);
+        self.evict();
+    }
+
+    /// Forgets the least recently used runs of the account that takes the most room, so that one account cannot crowd
+    /// out the others.
+    fn evict(&mut self) {
+        while self.bytes() > BYTES_MAX {
+            let mut by_account = BTreeMap::<u64, u64>::new();
+            for run in &self.0 {
+                *by_account.entry(run.account).or_default() += run.bytes;
+            }
+            let most = by_account.values().max().copied();
+            let is_of_largest = |run: &ForwardedRun| by_account.get(&run.account).copied() == most;
+            let place = self.0.iter().position(is_of_largest);
+            self.0.remove(place.expect("some account has the most"));
+        }
+    }
+
+    /// About what the runs take, encoded or in memory.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.0.iter().map(|run| run.bytes).sum()
+    }
+
+    /// `u32 runs, each u64 id, u64 account, the number set`.
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        out.put_u32_le(self.0.len() as u32);
+        for run in &self.0 {
+            out.put_u64_le(run.id.get());
+            out.put_u64_le(run.account);
+            run.accepted.encode(out);
+        }
+    }
+
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
+        let what = "forwarded runs";
+        let mut runs = VecDeque::new();
+        for _ in 0..reader.u32(what)? {
+            let id = RunId::new(reader.u64(what)?);
+            let account = reader.u64(what)?;
+            runs.push_back(ForwardedRun::new(id, account, SeqSet::decode(reader)?));
+        }
+        Ok(Self(runs))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Seq;
+
+    fn single(number: u64) -> [SeqRange; 1] {
+        [SeqRange::single(Seq::new(number))]
+    }
+
+    #[test]
+    fn an_account_with_many_runs_loses_its_own_oldest_ones() {
+        let mut forwarded = Forwarded::default();
+        forwarded.add(RunId::new(1), 1, &single(7));
+        for id in 2..=4200 {
+            forwarded.add(RunId::new(id), 2, &single(1));
+            // This one stays in use.
+            forwarded.add(RunId::new(2), 2, &single(id));
+        }
+        let is_known = |id| forwarded.accepted(RunId::new(id)).is_some();
+        assert_eq!([1, 2, 3, 4200].map(is_known), [true, true, false, true]);
+        assert_eq!(forwarded.0.len(), 4096);
+    }
+
+    #[test]
+    fn a_run_of_scattered_numbers_stays_bounded_and_knows_its_latest_request() {
+        let mut forwarded = Forwarded::default();
+        for request in 0..10_u64 {
+            let numbers = (1..=4000).map(|number| (request * 4000 + number) << 20);
+            let ranges: Vec<SeqRange> = numbers.flat_map(single).collect();
+            forwarded.add(RunId::new(1), 1, &ranges);
+            assert!(forwarded.bytes() <= BYTES_MAX);
+            let accepted = forwarded.accepted(RunId::new(1)).unwrap();
+            assert!(ranges.iter().all(|range| accepted.contains(range.first())));
+        }
+    }
+}

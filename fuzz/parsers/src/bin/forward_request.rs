@@ -1,0 +1,39 @@
+//! The body of `POST /forward`.
+#![no_main]
+
+use bytes::Bytes;
+use libfuzzer_sys::fuzz_target;
+use nsquorum_api::forward::{ForwardRequest, ForwardedMessage};
+use nsquorum_fuzz_parsers::{bounded, write_seeds};
+use nsquorum_topic::{LogTime, NewMessage};
+
+fuzz_target!(
+    init: write_seeds([seed(0), seed(1), seed(3)]),
+    |data: &[u8]| {
+        let body = Bytes::copy_from_slice(data);
+        let Ok(request) = bounded(16 * body.len() + 4096, || ForwardRequest::parse(&body)) else {
+            return;
+        };
+        let mut pairs = request.messages.array_windows();
+        assert!(pairs.all(|[one, next]| one.number < next.number), "numbers ascend");
+        assert_eq!(request.encode(), body, "every byte has a meaning");
+    }
+);
+
+fn seed(message_count: u64) -> Bytes {
+    let stored = NewMessage::new(Bytes::from_static(b"invoice"), LogTime::new(0));
+    let message = |number| ForwardedMessage {
+        number,
+        defer_ms: 500,
+        crc32c: stored.crc32c,
+        dedup_key: Bytes::from_static(b"RE-17"),
+        order_key: Bytes::from_static(b"acme"),
+        body: stored.body.clone(),
+    };
+    let request = ForwardRequest {
+        run: 7,
+        dead_letters: 1,
+        messages: (1..=message_count).map(message).collect(),
+    };
+    request.encode()
+}
