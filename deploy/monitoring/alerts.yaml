@@ -1,4 +1,5 @@
 # Prometheus' alert rules. A job is a cluster, and its name begins with "nsquorum".
+# Forwarding nodes have a job of their own, whose name begins with "nsquorum-forwarding".
 # Every node reports nsquorum_problems for the whole cluster, so rules take the maximum and not the sum.
 # After a change, make the copy for Kubernetes again: see the program prometheus-rule.
 groups:
@@ -42,6 +43,15 @@ groups:
         annotations:
           summary: "Messages of {{ $labels.job }} do not get finished"
           manual: docs/operating/monitoring.md#nsquorumchannellate
+
+      # A forwarding node reports only its own problems, so this rule names the instance.
+      - alert: NsquorumNotForwarding
+        expr: max by (job, instance) (nsquorum_problems{code="not_forwarding"}) > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "Messages wait on the disk of {{ $labels.instance }}, and do not reach the cluster"
+          manual: docs/operating/monitoring.md#nsquorumnotforwarding
 
       - alert: NsquorumDiskFilling
         expr: |
@@ -153,12 +163,14 @@ groups:
           summary: "The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
           manual: docs/operating/monitoring.md#nsquorumclockwrong
 
-      # While no backup is known, the two days count from the earliest start of a node.
+      # While no backup is known, the two days count from the earliest start of a node. Forwarding nodes need none.
       - alert: NsquorumBackupOld
         expr: |
           time() - (
             max by (job) (nsquorum_last_backup_timestamp_seconds)
-            or min by (job) (process_start_time_seconds and on (job, instance) nsquorum_build_info)
+            or min by (job) (
+              process_start_time_seconds and on (job, instance) nsquorum_build_info{job!~"nsquorum-forwarding.*"}
+            )
           ) > 2 * 86400
         for: 15m
         labels: {severity: ticket}

@@ -15,3 +15,10 @@ scrape_configs:
     # With --tls-required=true, scrape port 4152 and add:
     # scheme: https
     # tls_config: {ca_file: ca.pem, cert_file: client.pem, key_file: client.key}
+
+  # Forwarding nodes share a job whose name begins with "nsquorum-forwarding". Only they know that a backlog is stuck.
+  # They listen on 127.0.0.1: scrape each with an agent on its host, or give it an --http-address that Prometheus
+  # reaches. Every client that reaches that address can publish with the node's token.
+  # - job_name: nsquorum-forwarding
+  #   static_configs:
+  #     - targets: [shop1.example:4151, shop2.example:4151]

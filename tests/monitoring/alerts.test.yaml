@@ -171,6 +171,30 @@ tests:
         exp_samples:
           - {labels: '{job="nsquorum",severity="page"}', value: 1}
 
+  - name: a backlog that does not leave pages for its host until it has left, and a short outage does not
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_problems{job="nsquorum-forwarding",instance="a",code="not_forwarding",severity="warning"}'
+        values: '2x9 stale'
+      - series: 'nsquorum_problems{job="nsquorum-forwarding",instance="b",code="not_forwarding",severity="warning"}'
+        values: '1x3 stale'
+      - series: 'nsquorum_problems{job="nsquorum-forwarding",instance="c",code="dead_letters",severity="warning"}'
+        values: '1x15'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumNotForwarding",alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumNotForwarding",alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{job="nsquorum-forwarding",instance="a",severity="page"}', value: 1}
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumChannelLate",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumNotForwarding",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+
   - name: a disk that fills in five hours pages, as does a full one, and one that fills in a day does not
     interval: 1m
     input_series:
@@ -488,6 +512,18 @@ tests:
         eval_time: 50m
         exp_samples:
           - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
+
+  - name: forwarding nodes need no backup
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_build_info{job="nsquorum-forwarding",instance="a"}'
+        values: '1x60'
+      - series: 'process_start_time_seconds{job="nsquorum-forwarding",instance="a"}'
+        values: '-900000+0x60'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumBackupOld",alertstate="firing"})
+        eval_time: 50m
+        exp_samples: []
 
   - name: restore points that end make a ticket, also when the nodes forget them. A cluster without any makes none
     interval: 1m

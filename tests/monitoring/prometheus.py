@@ -43,7 +43,8 @@ class Prometheus(Server):
     def __init__(self, folder, nodes, interval_s=1):
         """Changes the sample's targets and intervals. Each minute of a rule's `for` becomes a second."""
         targets = json.dumps([node.http for node in nodes])
-        config, count = re.subn(r"targets: \[.*\]", f"targets: {targets}", (DEPLOY / "prometheus.yaml").read_text())
+        sample = re.sub(r"(?m)^ *#.*\n", "", (DEPLOY / "prometheus.yaml").read_text())
+        config, count = re.subn(r"targets: \[.*\]", f"targets: {targets}", sample)
         assert count == 1, "the sample has one list of targets"
         (folder / "prometheus.yaml").write_text(re.sub(r"_interval: \w+", f"_interval: {interval_s}s", config))
         (folder / "alerts.yaml").write_text(re.sub(r"(for: \d+)m", r"\1s", (DEPLOY / "alerts.yaml").read_text()))

@@ -15,7 +15,7 @@ import unittest
 from harness import nsq_tcp
 from harness.checks import Failed
 from harness.nodes import Node, seed_flags
-from harness.ports import port_of
+from harness.ports import Ports, port_of
 from harness.processes import PATIENCE_S
 from harness.waiting import attempts, read_or_report_exit, wait_for
 
@@ -41,8 +41,14 @@ class Cluster(contextlib.ExitStack):
 
     def start(self, count, *flags, topic="keep=1h", channel="max_attempts=100", interval_s=1):
         """Returns when the cluster is OK and every node has been scraped."""
-        folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="monitoring-")))
-        self.nodes = [Node(BINARY, folder, f"node{number}") for number in range(count)]
+        self.start_nodes(count, *flags)
+        self.post(f"/topic/configure?topic=invoices&{topic}")
+        self.post(f"/channel/configure?{BILLING}&{channel}")
+        self.start_prometheus(interval_s)
+
+    def start_nodes(self, count, *flags):
+        self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="monitoring-")))
+        self.nodes = [Node(BINARY, self.folder, f"node{number}") for number in range(count)]
         self.flags = [*seed_flags(self.nodes), *NO_LOOKUP, "--worker-threads=1", *flags]
         for node in self.nodes:
             node.start(self.flags)
@@ -50,13 +56,13 @@ class Cluster(contextlib.ExitStack):
             self.callback(self.kill, node)
         self.published = 0
         until_ready(self.nodes)
-        self.post(f"/topic/configure?topic=invoices&{topic}")
-        self.post(f"/channel/configure?{BILLING}&{channel}")
-        until_matches("^OK\n\n", self.status)
-        self.prometheus = Prometheus(folder, self.nodes, interval_s)
+
+    def start_prometheus(self, interval_s=1):
+        until_matches("^OK\n(\n|This node forwards)", self.status)
+        self.prometheus = Prometheus(self.folder, self.nodes, interval_s)
         self.callback(self.prometheus.stop)
         self.prometheus.wait_until_ready()
-        wait_for("the first scrapes", lambda: self.prometheus.values(f"sum(up) == {count}"))
+        wait_for("the first scrapes", lambda: self.prometheus.values(f"sum(up) == {len(self.nodes)}"))
 
     def kill(self, *nodes):
         for node in nodes:
@@ -221,9 +227,21 @@ def a_damaged_node_rejoins_before_a_scrape(cluster):
     cluster.expect("NsquorumDataDamaged", "OK.*", r"joined\s+as\s+a\s+new\s+node")
 
 
+def a_forwarding_node_does_not_reach_its_cluster(host):
+    unused = host.enter_context(Ports())
+    # With these flags an ordinary channel would be late and stuck long before the alert.
+    host.start_nodes(1, f"--forward-to=http://{unused.address('http')}", "--late-after=1s", "--msg-timeout=1s")
+    host.start_prometheus()
+    host.publish(3)
+    host.expect("NsquorumNotForwarding", UNFINISHED, r"Connection\s+refused")
+    pending_or_firing = host.prometheus.get("query", query=f"{OF_THE_QUEUE}[1h]")["result"]
+    assert {alert["metric"]["alertname"] for alert in pending_or_firing} == {"NsquorumNotForwarding"}, pending_or_firing
+
+
 SCENES = [
     a_healthy_day,
     a_damaged_node_rejoins_before_a_scrape,
+    a_forwarding_node_does_not_reach_its_cluster,
     one_of_three_nodes_is_back,
     all_disks_are_full,
     all_of_a_few_deliveries_fail,

@@ -106,7 +106,7 @@ class Scraped(unittest.TestCase):
         schemas = json.loads(ask(self.addresses[0], "GET", "/api/v1/openapi.json"))["components"]["schemas"]
         named = "|".join(re.findall(r'code=~?"(.*?)"', (DEPLOY / "alerts.yaml").read_text())).split("|")
         by_severity_or_metric = {"no_leader", "no_metadata_leader", "disk_full", "clock_wrong", "dead_letters"}
-        chosen_by_operators = {"moving", "ignored_conflicts", "two_nodes", "node_setup", "sole_seed"}
+        chosen_by_operators = {"moving", "ignored_conflicts", "key_faults", "two_nodes", "node_setup", "sole_seed"}
         self.assertEqual(
             set(schemas["ProblemCode"]["enum"]) - {*named, "other"}, by_severity_or_metric | chosen_by_operators
         )

@@ -42,6 +42,13 @@ spec:
           annotations:
             summary: "Messages of {{ $labels.job }} do not get finished"
             manual: docs/operating/monitoring.md#nsquorumchannellate
+        - alert: NsquorumNotForwarding
+          expr: max by (job, instance) (nsquorum_problems{code="not_forwarding"}) > 0
+          for: 5m
+          labels: {severity: page}
+          annotations:
+            summary: "Messages wait on the disk of {{ $labels.instance }}, and do not reach the cluster"
+            manual: docs/operating/monitoring.md#nsquorumnotforwarding
         - alert: NsquorumDiskFilling
           expr: |
             predict_linear(nsquorum_storage_free_bytes[1h], 6 * 3600) < nsquorum_storage_reserve_bytes
@@ -142,7 +149,9 @@ spec:
           expr: |
             time() - (
               max by (job) (nsquorum_last_backup_timestamp_seconds)
-              or min by (job) (process_start_time_seconds and on (job, instance) nsquorum_build_info)
+              or min by (job) (
+                process_start_time_seconds and on (job, instance) nsquorum_build_info{job!~"nsquorum-forwarding.*"}
+              )
             ) > 2 * 86400
           for: 15m
           labels: {severity: ticket}
