@@ -15,7 +15,7 @@ heavy_stages=(nodes-rest clusters-rest)
 # These mostly wait, and run in parallel. Each takes its ports from tests/harness, and stage_install_rest must install
 # what it uses.
 script_stages=(console interop-rest stock-nsqd interop-nodes stock-tools ledger snippets backups-rest interop-kills
-    refusals migration nsqjs-suite stock-lookup s3 invoices monitoring script-tests)
+    refusals forwarding move migration nsqjs-suite stock-lookup s3 invoices monitoring script-tests)
 
 deploy_stages=(package docker kubernetes)
 split_stages=(install nodes clusters interop backups simulation)
@@ -270,6 +270,8 @@ stage_invoices() { step examples/invoices/run; }
 stage_tutorial() { step tests/tutorial/run; }
 stage_teams() { step tests/teams/run; }
 stage_snippets() { step tests/snippets/run; }
+stage_forwarding() { step tests/forwarding/run; }
+stage_move() { step tests/stock/move/run; }
 stage_refusals() { step tests/refusals/run; }
 stage_console() { step tests/console/run; }
 stage_monitoring() { step tests/monitoring/run; }
