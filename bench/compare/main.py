@@ -18,6 +18,7 @@ from fnmatch import fnmatch
 from pathlib import Path
 
 import chart
+import forwarding
 import invoices
 import protection
 import table
@@ -72,7 +73,8 @@ def parse() -> argparse.Namespace:
     soaking.add_argument("--minutes", type=at_least(0.1), default=20, help="length of the load (%(default)s)")
     protecting = commands.add_parser("protection", help="what encryption, accounts and restore points cost")
     protecting.add_argument("part", choices=protection.PARTS)
-    for each in (parser, soaking, protecting):
+    forwarder = commands.add_parser("forwarding", help="what a forwarding node costs")
+    for each in (parser, soaking, protecting, forwarder):
         text = "an empty or new folder on the disk to measure (a new one in the cache)"
         each.add_argument("--out", type=Path, default=argparse.SUPPRESS, help=text)
     for each in (parser, again):
@@ -160,6 +162,9 @@ def main() -> bool:
         return report(options.folder, "detail" in options, options.without)
     if options.command == "protection":
         protection.PARTS[options.part](main_program(), new_folder(options))
+        return True
+    if options.command == "forwarding":
+        forwarding.run(main_program(), new_folder(options))
         return True
     return soak(options) if options.command == "soak" else compare(options)
 
