@@ -8,8 +8,6 @@ use nsquorum_protocol::{ChannelName, GivenKeys};
 use nsquorum_topic::{RunId, Seq};
 use tokio::sync::oneshot;
 
-use crate::publish::PublishError;
-
 /// The name of the one channel that each topic of a forwarding node has.
 pub const FORWARD_CHANNEL: &str = "forward";
 
@@ -41,15 +39,6 @@ pub(crate) struct Forwarded {
 pub(crate) struct ForwardedSource {
     pub(crate) number: Seq,
     pub(crate) given: GivenKeys,
-}
-
-/// A forwarded message that the topic does not take.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ForwardRefusal {
-    /// Its number at the forwarding node.
-    pub number: u64,
-    /// Why.
-    pub why: PublishError,
 }
 
 /// What a topic of a forwarding node has for the cluster.

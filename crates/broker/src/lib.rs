@@ -56,7 +56,7 @@ pub use admission::{Admission, Admitted, Arriving, publish_bytes};
 pub use figures::{
     ChannelFigures, FigureBoard, ForwardingFailure, Holder, Incident, KeyFaultFigures, Oldest, Posts, TopicFigures,
 };
-pub use forwarding::{Backlog, FORWARD_CHANNEL, ForwardRefusal};
+pub use forwarding::{Backlog, FORWARD_CHANNEL};
 pub use hosted_topics::HostedTopics;
 pub use known_channels::ChannelSource;
 pub use late_finishes::LateChannel;
@@ -79,7 +79,7 @@ pub use client_description::ClientDescription;
 pub use nearness::{DeliveriesByNearness, Nearness, Topology};
 pub use nsquorum_ids::NodeId;
 pub use outages::Outages;
-pub use publish::{MANY_MESSAGES, PublishError, PublishTicket, Receipt};
+pub use publish::{ForwardRefusal, MANY_MESSAGES, PublishError, PublishTicket, Receipt};
 pub use publisher::Publisher;
 pub use refused::{FORWARDER_AGENT, Refusals, RefusedPublishes};
 pub use sifting::{SearchPlace, Sifted};

@@ -8,8 +8,6 @@ use nsquorum_api::Id;
 use nsquorum_topic::KeyError;
 use tokio::sync::oneshot;
 
-use crate::forwarding::ForwardRefusal;
-
 /// Whatever is done with so many messages at once takes milliseconds ([`nsquorum_environment::run_long`]).
 pub const MANY_MESSAGES: usize = 32_768;
 
@@ -109,6 +107,15 @@ pub enum Receipt {
     },
     /// The topic has all messages of a forwarded request but these.
     Forwarded(Vec<ForwardRefusal>),
+}
+
+/// A forwarded message that the topic does not take.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ForwardRefusal {
+    /// Its number at the forwarding node.
+    pub number: u64,
+    /// Why.
+    pub why: PublishError,
 }
 
 pub(crate) type PublishResult = Result<Receipt, PublishError>;

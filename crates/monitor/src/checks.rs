@@ -52,7 +52,12 @@ fn shown(figure: Option<f64>, otherwise: &str) -> String {
 impl Snapshot {
     /// All checks, the worst first.
     pub fn checks(&self) -> Vec<Finding> {
-        let mut findings = self.cluster_checks();
+        // A forwarding node has neither peers nor backups.
+        let mut findings = if self.settings().forwards() {
+            Vec::new()
+        } else {
+            self.cluster_checks()
+        };
         findings.extend(self.use_checks());
         findings.push(self.tokens_check());
         findings.extend(self.sole_seed().map(|node| {

@@ -206,10 +206,7 @@ async fn serve(
     }
     let registry = ConnectionRegistry::default();
     let broker = node.broker();
-    let mut forwarding = None;
-    if let Some(destination) = destination {
-        forwarding = Some(Box::pin(Forwarding::start(broker.clone(), destination)).await?);
-    }
+    let forwarding = Box::pin(start_forwarding(&broker, destination)).await?;
     let ports = (addresses.tcp.port(), addresses.http_port());
     let http = HttpFrontend::new(
         broker.clone(),
@@ -243,6 +240,27 @@ async fn serve(
     tracing::info!(data_path = %args.data_path.display(), "serving");
     systemd::started("serving");
 
+    let ending = wait_for_end(&mut signals, &node, args).await;
+    // First, because a supervisor may kill the process while it waits for its clients.
+    node.hand_over().await;
+    stop.stop();
+    while servers.join_next().await.is_some() {}
+    stop_node(node, forwarding).await?;
+    ending
+}
+
+async fn start_forwarding(
+    broker: &nsquorum_broker::Broker,
+    destination: Option<Destination>,
+) -> anyhow::Result<Option<Forwarding>> {
+    let Some(destination) = destination else {
+        return Ok(None);
+    };
+    Forwarding::start(broker.clone(), destination).await.map(Some)
+}
+
+/// Resolves when the node has to stop. An error says why, unless that was a signal.
+async fn wait_for_end(signals: &mut Signals, node: &Node, args: &ServeArgs) -> Result<(), Stopped> {
     let ending = tokio::select! {
         () = signals.received() => Ok(()),
         () = node.removed() => Err(was_removed()),
@@ -250,11 +268,6 @@ async fn serve(
     };
     tracing::info!("stopping");
     systemd::stopping();
-    // First, because a supervisor may kill the process while it waits for its clients.
-    node.hand_over().await;
-    stop.stop();
-    while servers.join_next().await.is_some() {}
-    stop_node(node, forwarding).await?;
     ending
 }
 

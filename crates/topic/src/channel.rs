@@ -9,10 +9,9 @@ use std::collections::BTreeMap;
 use bytes::BufMut;
 use nsquorum_protocol::ChannelName;
 
-use crate::batch::read_name;
 use crate::dead_letters::DeadLetters;
 use crate::failure::{Failure, read_reason, write_reason};
-use crate::format::{FormatError, Reader};
+use crate::format::{FormatError, Reader, read_name};
 use crate::seq_set::SeqSet;
 use crate::settings::{ChannelRules, ChannelSettings, Setting};
 use crate::{Attempts, ChannelIncarnation, LogTime, RequeueCause, Seq, SeqRange};

@@ -3,6 +3,7 @@
 //! Every length is checked before it is used, and no read allocates more than the input holds: the bytes may come from
 //! a damaged disk or a faulty peer.
 
+use nsquorum_protocol::ChannelName;
 use thiserror::Error;
 
 /// Bytes that are not what this version of the format describes.
@@ -103,4 +104,9 @@ impl<'a> Reader<'a> {
             Err(FormatError::Bounds { what })
         }
     }
+}
+
+/// Reads a channel name of `len` bytes.
+pub(crate) fn read_name(reader: &mut Reader<'_>, len: usize) -> Result<ChannelName, FormatError> {
+    ChannelName::try_from(reader.take(len, "channel name")?).map_err(|_| FormatError::Value { what: "channel name" })
 }

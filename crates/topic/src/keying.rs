@@ -1,35 +1,12 @@
-//! The keys that a topic's settings give a message, and what becomes of a message whose key is missing or reused.
+//! The keys that a topic's settings give a message.
 
 use nsquorum_ids::FeatureLevel;
 use nsquorum_keys::{Encodings, Extracted, Key, KeyError, KeyRule, Keys, NoKey, extract};
 use nsquorum_protocol::GivenKeys;
 
+use crate::key_policies::{DedupConflict, MissingKey};
 use crate::levels;
 use crate::settings::Settings;
-
-/// The setting `missing_key`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum MissingKey {
-    /// A message without a key is refused.
-    #[default]
-    Refuse,
-    /// It is stored if the key is absent, and refused if the key cannot be read or used.
-    Accept,
-    /// It is stored in every case, and counted as a key fault.
-    Store,
-}
-
-/// The setting `dedup_conflict`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum DedupConflict {
-    /// Another body under a known key is refused.
-    #[default]
-    Refuse,
-    /// It is dropped as a duplicate.
-    Ignore,
-    /// It is stored once under a [second key](Key::second), and counted as a key fault.
-    Store,
-}
 
 /// What the rules make of one message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

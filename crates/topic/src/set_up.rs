@@ -3,8 +3,7 @@
 use bytes::BufMut;
 use nsquorum_protocol::ChannelName;
 
-use crate::batch::read_name;
-use crate::format::{FormatError, Reader};
+use crate::format::{FormatError, Reader, read_name};
 use crate::settings::Setting;
 
 /// One step that changes a topic and its channels.

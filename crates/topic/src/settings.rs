@@ -10,7 +10,7 @@ use nsquorum_keys::KeyRule;
 
 use crate::Attempts;
 use crate::format::{FormatError, Reader};
-use crate::keying::{DedupConflict, MissingKey};
+use crate::key_policies::{DedupConflict, MissingKey};
 use crate::levels;
 use crate::pacing::{Rate, RetrySchedule, parse_count};
 use crate::spans::{DAY, parse_span, span_text};

@@ -16,7 +16,7 @@ use super::judging::Judging;
 use super::node_association::NodeAssociation;
 use super::old_log::Retaining;
 use super::operations::{Asker, Operations};
-use super::outbox::OutboxState;
+use super::outbox_state::OutboxState;
 use super::pipeline::Pipeline;
 use super::reader::{Found, Reader, ReaderDone, ReaderJob};
 use super::releasing::Releasing;

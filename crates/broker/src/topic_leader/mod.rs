@@ -47,6 +47,7 @@ mod old_log;
 mod oldest;
 mod operations;
 mod outbox;
+mod outbox_state;
 mod pipeline;
 mod published_deferrals;
 mod publishing;

@@ -5,9 +5,8 @@
 
 use std::ops::ControlFlow;
 
-use nsquorum_api::Timestamp;
 use nsquorum_api::forward::{ForwardRequest, ForwardedMessage, MESSAGES_MAX, OVERHEAD_BYTES_MAX, RefusedMessage};
-use nsquorum_environment::{Monotonic, WallTime};
+use nsquorum_environment::Monotonic;
 use nsquorum_topic::{
     Attempts, Channel, ChannelSetUp, Event, Failure, Key, MessageView, RequeueCause, RunId, Seq, SeqRange, SetUp,
     Setting,
@@ -15,64 +14,16 @@ use nsquorum_topic::{
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-use super::batch_content::CommandResult;
 use super::leader::{LeaderOutput, LeadershipEnd, TopicLeader};
 use super::log_part::LogPart;
 use super::reader::{FetchRequest, Found, Reader, ReaderJob};
-use crate::figures::ForwardingFailure;
-use crate::forwarding::{Backlog, OutboxRequest, OutboxWait, forward_channel};
+use crate::forwarding::{Backlog, OutboxRequest, forward_channel};
 
 /// Of a request with several messages. nginx takes no more by default.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
 
 /// Nothing is read while so many finished numbers wait for an entry.
 const FINISHES_WAITING_MAX: usize = 8 * MESSAGES_MAX;
-
-#[derive(Debug)]
-pub(super) struct OutboxState {
-    /// Every message below it is finished or dead, or on its way there.
-    cursor: Seq,
-    /// Dead letters may have been redriven below the cursor.
-    must_rewind: bool,
-    waiting: Option<OutboxWait>,
-    /// Who waits for the messages that are being read from the log.
-    reading: Option<oneshot::Sender<ForwardRequest>>,
-    /// The command that creates the channel or begins a run.
-    preparing: Option<oneshot::Receiver<CommandResult>>,
-    /// Since when the cluster has taken nothing, and the latest cause.
-    failing: Option<(Monotonic, String)>,
-}
-
-impl OutboxState {
-    pub(super) fn new() -> Self {
-        Self {
-            cursor: Seq::default(),
-            must_rewind: true,
-            waiting: None,
-            reading: None,
-            preparing: None,
-            failing: None,
-        }
-    }
-
-    pub(super) const fn redriven(&mut self) {
-        self.must_rewind = true;
-    }
-
-    pub(super) fn wake_at(&self) -> Option<Monotonic> {
-        self.waiting.as_ref().map(|wait| wait.until)
-    }
-
-    /// `wall` is what the clocks show `now`.
-    pub(super) fn failure(&self, now: Monotonic, wall: WallTime) -> Option<ForwardingFailure> {
-        let (since, cause) = self.failing.as_ref()?;
-        let age = u64::try_from(now.since(*since).as_nanos()).unwrap_or(u64::MAX);
-        Some(ForwardingFailure {
-            since: Timestamp(wall.as_nanos().saturating_sub(age)),
-            cause: cause.clone(),
-        })
-    }
-}
 
 impl TopicLeader {
     pub(super) fn outbox_request(&mut self, request: OutboxRequest, now: Monotonic) {

@@ -14,8 +14,8 @@ use super::channels::Channels;
 use super::examining::{Examined, ExaminedPublish, Lookup, is_same};
 use super::log_part::ReadError;
 use crate::figures::Incident;
-use crate::forwarding::{ForwardRefusal, Forwarded};
-use crate::publish::{PublishError, PublishResult, Receipt};
+use crate::forwarding::Forwarded;
+use crate::publish::{ForwardRefusal, PublishError, PublishResult, Receipt};
 use crate::stats::KeyCounts;
 
 /// An admitted message that has a dedup key. The pipeline holds its body anyway.

@@ -13,10 +13,9 @@ use nsquorum_topic::{Attempts, ChannelIncarnation, KeyError, Seq};
 use super::WireError;
 use super::messages::{self, subscribed};
 use crate::client_description::ClientDescription;
-use crate::forwarding::ForwardRefusal;
 use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::nearness::Nearness;
-use crate::publish::{PublishError, PublishResult, Receipt};
+use crate::publish::{ForwardRefusal, PublishError, PublishResult, Receipt};
 use crate::subscription::{SubscribeError, SubscriptionOptions};
 
 /// The next body: a slice, not a copy.

@@ -51,12 +51,20 @@ pub(crate) fn of_topic(known: &Known<'_>, channels: &[Channel]) -> Vec<Problem> 
     };
     let (topic, figures, mut problems) = (known.name, &entry.row.figures, Vec::new());
     let is_exempt = known.settings.audit_topic.as_deref() == Some(topic) || known.may_be_late("");
+    let is_exempt = is_exempt && !known.settings.forwards();
     if let Some(since) = time_of(figures.oldest).filter(|_| !is_exempt) {
         let (age, wait) = (known.now.age_of(since), waiting(figures.held));
         if channels.is_empty() && age > GRACE_SECONDS {
             let text = format!("topic {topic} has had no channel for {}", duration(age));
             let advice = format!("{wait}. Start a consumer, or delete the topic if its name is a mistake.");
             problems.push(warning(Code::NoChannel, (topic, None), Some(since), text, advice));
+        } else if figures.paused && known.settings.forwards() && age > GRACE_SECONDS {
+            let text = format!(
+                "messages of {topic} have not reached the cluster for {}: it is paused",
+                duration(age)
+            );
+            let advice = format!("{wait} on this node's disk alone. `nsquorum topic unpause {topic}` lets them go on.");
+            problems.push(warning(Code::NotForwarding, (topic, None), Some(since), text, advice));
         } else if figures.paused && age > known.settings.late_after.as_secs_f64() {
             let text = format!(
                 "topic {topic} is paused, and its oldest message is {} old",
@@ -166,8 +174,13 @@ fn of_forwarding(known: &Known<'_>, row: &Channel, figures: &ChannelFigures) -> 
         "messages of {topic} have not reached the cluster for {}: {cause}",
         duration(known.now.age_of(since))
     );
+    let what_to_do = if figures.paused {
+        format!("`nsquorum channel unpause {topic} {}` lets them go on.", row.channel)
+    } else {
+        "The node keeps trying.".to_owned()
+    };
     let advice = format!(
-        "{} on this node's disk alone. The node keeps trying.",
+        "{} on this node's disk alone. {what_to_do}",
         waiting(figures.waiting + figures.deferred)
     );
     let names = (topic, Some(row.channel.as_str()));

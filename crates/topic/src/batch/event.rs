@@ -4,7 +4,7 @@ use bytes::{BufMut, Bytes};
 use nsquorum_protocol::ChannelName;
 
 use crate::failure::{read_reason, write_reason};
-use crate::format::{FormatError, Reader};
+use crate::format::{FormatError, Reader, read_name};
 use crate::key_faults::KeyFault;
 use crate::requests::RequestMark;
 use crate::set_up::SetUp;
@@ -624,11 +624,6 @@ impl Event {
             unknown => return Err(FormatError::EventKind(unknown)),
         })
     }
-}
-
-/// Reads a channel name of `len` bytes.
-pub(crate) fn read_name(reader: &mut Reader<'_>, len: usize) -> Result<ChannelName, FormatError> {
-    ChannelName::try_from(reader.take(len, "channel name")?).map_err(|_| FormatError::Value { what: "channel name" })
 }
 
 fn read_channel(content: &mut Reader<'_>) -> Result<ChannelIncarnation, FormatError> {

@@ -109,7 +109,6 @@ mod retained_message;
 mod view;
 
 pub use builder::{BatchBuilder, NewMessage};
-pub(crate) use event::read_name;
 pub use event::{Event, RequeueCause, SeekTarget};
 pub use extension::Origin;
 pub use header::BatchHeader;

@@ -39,10 +39,10 @@
 use bytes::BufMut;
 
 use crate::acceptance::BatchWalk;
-use crate::batch::{LeaderStart, read_name};
+use crate::batch::LeaderStart;
 use crate::channel::Channel;
 use crate::deferral::Deferrals;
-use crate::format::{FormatError, Reader};
+use crate::format::{FormatError, Reader, read_name};
 use crate::forwarded::Forwarded;
 use crate::index_points::IndexPoints;
 use crate::kept::Kept;

@@ -139,7 +139,7 @@ pub enum Effect {
         /// Where they lie.
         ranges: Vec<SeqRange>,
     },
-    /// What became of a `Configure`, `SetUp`, `Redrive`, `Seek` or `ReleaseKey`: one for each, behind its other effects.
+    /// What became of a `Configure`, `SetUp`, `Redrive`, `Seek` or `ReleaseKey`. It follows the event's other effects.
     Decided(Result<Decision, Refusal>),
 }
 

@@ -162,10 +162,8 @@ fn expected(change: &TopicChange, state: &TopicState) -> Result<Option<u64>, Err
                 unprotected?;
             }
             let mut names = set_up.channels.iter().map(|channel| &channel.name);
-            if names.all(|name| state.channel_by_name(name).is_some()) {
-                return Ok(None);
-            }
-            state.paused_at().map_or(state.held_count(), |_| 0)
+            let creates_none = names.all(|name| state.channel_by_name(name).is_some());
+            if creates_none { 0 } else { state.held_count() }
         }
         PauseTopic | UnpauseTopic => all,
         DeleteTopic => unprotected.and(Ok(all))?,

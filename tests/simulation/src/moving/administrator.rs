@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nsquorum_api::{Change, ChangeOptions, ChannelSetUp, ErrorCode, SetUp, TopicChange};
 
-use super::{archive, billing, topic};
+use super::names::{archive, billing, topic};
 use crate::dice::Dice;
 use crate::trace;
 use crate::world::World;
@@ -38,6 +38,7 @@ impl Step {
             Self::Keys => &[
                 ("dedup_key", "json:/host,json:/number"),
                 ("order_key", "json:/serial"),
+                ("order", "on"),
                 ("dedup_conflict", "store"),
                 ("missing_key", "store"),
             ],

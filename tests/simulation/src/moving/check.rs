@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nsquorum_topic::Seq;
 
-use super::archive;
 use super::consumer::Consumed;
 use super::host::Host;
 use super::invoice::Invoice;
+use super::names::archive;
 use crate::replicated::ReplicatedLog;
 
 /// Of a run that has drained.

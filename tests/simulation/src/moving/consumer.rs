@@ -6,7 +6,7 @@ use nsquorum_broker::{Broker, LeaseEvent, LeaseOutcome, SubscriptionEvent, Subsc
 use nsquorum_topic::Seq;
 use parking_lot::Mutex;
 
-use super::{billing, topic};
+use super::names::{billing, topic};
 use crate::dice::Dice;
 use crate::held_messages::MSG_TIMEOUT;
 

@@ -9,7 +9,7 @@ use nsquorum_broker::{ForwardRefusal, PublishError, Receipt};
 use nsquorum_topic::{LogTime, NewMessage};
 
 use super::invoice::Invoice;
-use super::topic;
+use super::names::topic;
 use crate::dice::Dice;
 use crate::trace;
 use crate::world::World;

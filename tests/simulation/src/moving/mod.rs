@@ -5,38 +5,25 @@ mod check;
 mod consumer;
 mod host;
 mod invoice;
+mod names;
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError};
 
 use nsquorum_consensus::Cluster as _;
-use nsquorum_protocol::{ChannelName, TopicName};
 use parking_lot::Mutex;
 
 use self::administrator::Administrator;
 use self::check::Evidence;
 use self::consumer::{Consumed, Consumer};
 use self::host::Host;
+use self::names::{billing, topic};
 use crate::dice::Dice;
 use crate::replicated::ReplicatedLog;
 use crate::trace;
 use crate::world::World;
 
 const HOSTS: u64 = 3;
-
-fn topic() -> TopicName {
-    "moving".parse().expect("a valid name")
-}
-
-/// The channel that is consumed.
-fn billing() -> ChannelName {
-    "billing".parse().expect("a valid name")
-}
-
-/// The channel that nobody consumes.
-fn archive() -> ChannelName {
-    "archive".parse().expect("a valid name")
-}
 
 pub(crate) struct Moving {
     dice: Dice,

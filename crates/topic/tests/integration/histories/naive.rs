@@ -426,9 +426,6 @@ impl Naive {
             Event::EndSession { last } => _ = self.ended.insert(*last),
             // Where a message is read changes nothing for anybody.
             Event::Retain { .. } => {}
-            Event::SetUp(_) | Event::KeyFault { .. } | Event::BeginRun { .. } | Event::Forwarded { .. } => {
-                unreachable!("histories end below the feature level of {event:?}")
-            }
             Event::Request(_) => (self.is_configured, self.has_requests) = (true, true),
             Event::Finish { channel, ranges } => self.finish(*channel, ranges, effects),
             Event::Requeue {
@@ -447,6 +444,7 @@ impl Naive {
                 };
                 effects.extend(self.requeue(*channel, *seq, *not_before, last));
             }
+            _ => unreachable!("histories end below the feature level of {event:?}"),
         }
     }
 

@@ -162,12 +162,12 @@ fn a_bound_spares_what_came_after_its_preview() {
 }
 
 #[test]
-fn another_order_key_needs_force_while_a_seek_could_replay_older_messages() {
+fn given_order_keys_need_force_while_a_seek_could_replay_older_messages() {
     let mut rig = Rig::new("keep=1h");
     rig.publish("a/x");
     rig.empty("billing");
-    assert_eq!(rig.refusal("/topic/configure?order_key=json:/o"), ErrorCode::KeysInUse);
-    rig.set("order_key=json:/o&force=true");
+    assert_eq!(rig.refusal("/topic/configure?order_key=given"), ErrorCode::KeysInUse);
+    rig.set("order_key=given&force=true");
 }
 
 fn subscribes(rig: &mut Rig, name: &str) -> bool {

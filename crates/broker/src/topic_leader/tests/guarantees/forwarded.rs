@@ -8,8 +8,8 @@ use nsquorum_topic::{RunId, Seq};
 use tokio::sync::oneshot;
 
 use super::rig::{DEDUP, Rig};
-use crate::forwarding::{ForwardRefusal, Forwarded, ForwardedSource, Forwarding};
-use crate::publish::{PublishError, PublishResult, Receipt};
+use crate::forwarding::{Forwarded, ForwardedSource, Forwarding};
+use crate::publish::{ForwardRefusal, PublishError, PublishResult, Receipt};
 
 const ALL_ACCEPTED: PublishResult = Ok(Receipt::Forwarded(Vec::new()));
 
@@ -102,14 +102,14 @@ fn a_request_whose_batch_does_not_count_is_stored_once_with_the_next() {
 
 #[test]
 fn given_keys_count_under_a_rule_and_are_ignored_without_one() {
-    for (settings, stored) in [("dedup_key=given", "a"), ("", "a a")] {
+    for (settings, words, stored) in [("dedup_key=given", "a a", "a"), ("", "a b", "a b")] {
         let mut rig = Rig::new(settings);
         rig.given = GivenKeys {
             dedup: Some(Box::from(*b"RE-17")),
             order: Some(Box::from(*b"acme")),
             header: None,
         };
-        assert_eq!(forward(&mut rig, 7, 1, "a a"), ALL_ACCEPTED);
+        assert_eq!(forward(&mut rig, 7, 1, words), ALL_ACCEPTED);
         assert_eq!(rig.stored(), stored);
     }
 }

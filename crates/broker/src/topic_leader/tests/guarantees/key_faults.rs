@@ -46,7 +46,8 @@ fn a_second_body_stays_known_when_the_first_has_expired() {
     rig.publish("a//2");
     rig.pass_ms(6000);
     assert_eq!(rig.try_publish("a//2", 0), checked(2, 1));
-    assert_eq!(rig.try_publish("a//1", 0), checked(3, 0));
+    assert_eq!(rig.try_publish("a//3", 0), checked(3, 0));
+    assert_eq!(faults(&rig), [(2, KeyFault::Reused)]);
 }
 
 #[test]
@@ -58,7 +59,8 @@ fn a_second_body_stays_known_when_the_first_is_released() {
     let release = TopicChange::ReleaseKey(Id(1));
     rig.change(release, ChangeOptions::default()).expect("released");
     assert_eq!(rig.try_publish("a//2", 0), checked(2, 1));
-    assert_eq!(rig.try_publish("a//1", 0), checked(3, 0));
+    assert_eq!(rig.try_publish("a//3", 0), checked(3, 0));
+    assert_eq!(faults(&rig), [(2, KeyFault::Reused)]);
 }
 
 #[test]

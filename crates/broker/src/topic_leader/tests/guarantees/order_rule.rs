@@ -50,13 +50,12 @@ fn the_last_of_two_rules_holds_for_all_messages_after_a_failover_and_in_a_replay
     rig.publish("a/x");
     rig.set("order_key=json:/d&order=on");
     rig.publish("b/x a/y");
-    let consumer = rig.subscribe("billing", 0);
+    rig.subscribe("billing", 0);
     rig.set(ORDER);
     rig.publish("c/y");
     rig.lead_again();
     for _ in 0..2 {
-        rig.ready(consumer, 10);
-        rig.settle();
+        let consumer = rig.subscribe("billing", 10);
         assert_eq!(rig.held(consumer), [1, 3]);
         assert_eq!(rig.drain(consumer), [1, 3, 2, 4]);
         let replay = TopicChange::Seek {
