@@ -6,6 +6,7 @@
     </DatiTrasmissione>
     <CedentePrestatore><DatiAnagrafici>
       <IdFiscaleIVA><IdPaese>IT</IdPaese><IdCodice>11111111111</IdCodice></IdFiscaleIVA>
+      <CodiceFiscale>44444444444</CodiceFiscale>
     </DatiAnagrafici></CedentePrestatore>
     <CessionarioCommittente>
       <DatiAnagrafici><CodiceFiscale>22222222222</CodiceFiscale></DatiAnagrafici>
