@@ -5,7 +5,9 @@ Neither chooses a delay or counts attempts: the channel's `retry` and `max_attem
 
 import base64
 import json
+import signal
 import sys
+import threading
 import time
 import urllib.error
 import urllib.request
@@ -67,12 +69,19 @@ def with_pynsq(nodes: Nodes, process: Process) -> None:
 
 
 def over_http(nodes: Nodes, process: Process) -> None:
-    while True:
+    stopping = threading.Event()
+    signal.signal(signal.SIGTERM, lambda *_: stopping.set())
+    while not stopping.is_set():
         answer = nodes.request(f"/receive?{CHANNEL}&count=10&lease={LEASE_S}s&client_id=http-worker", b"")
         items = []
         for message in json.loads(answer)["messages"]:
-            reason = process(base64.b64decode(message["body"]))
-            outcome = {"action": "retry", "reason": reason} if reason else {"action": "finish"}
+            if stopping.is_set():
+                # Left to its lease, an untried message would lose an attempt with every deployment.
+                outcome = {"action": "return"}
+            elif reason := process(base64.b64decode(message["body"])):
+                outcome = {"action": "retry", "reason": reason}
+            else:
+                outcome = {"action": "finish"}
             items.append({"receipt": message["receipt"], **outcome})
         if items:
             # The result `lost` needs no handling: an unfinished message comes again, and the inbox recognises it.
