@@ -11,6 +11,11 @@ pub(crate) fn status_of(code: ErrorCode) -> StatusCode {
     StatusCode::from_u16(code.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
 }
 
+/// Whether the caller's rights are those of its grants, and not those of an operator.
+fn is_limited(request: &Request) -> bool {
+    account_of(request).is_some_and(|account| account.role < Role::Operator)
+}
+
 /// What a caller needs the right to.
 struct Subject<'a> {
     scope: Scope,
@@ -45,8 +50,7 @@ impl Admin {
             };
             return vec![Subject { scope, channel: None }];
         };
-        let is_limited = account_of(request).is_some_and(|account| account.role < Role::Operator);
-        let creates_topic = is_limited && change.is_of_settings() && !self.broker.has_topic(topic);
+        let creates_topic = is_limited(request) && change.is_of_settings() && !self.broker.has_topic(topic);
         let TopicChange::SetUp(set_up) = change else {
             return vec![if creates_topic {
                 Subject::TOPIC
@@ -72,6 +76,8 @@ impl Admin {
     ) -> Result<Result<Effect, Error>, Refusal> {
         let mut subjects = self.subjects_of(change, request);
         let main = subjects.remove(0);
+        // The topic may go between this check and the change.
+        let may_create_topic = main.scope != Scope::Channel || !is_limited(request);
         described.about.topic = change.topic().map(ToString::to_string);
         for other in subjects {
             let part = other.in_description(described.clone());
@@ -85,7 +91,12 @@ impl Admin {
             .access
             .check_described(request, Action::Administer, described, !options.dry_run)
             .await?;
-        let result = match (self.broker.change(change.clone(), options).await, change) {
+        let result = if may_create_topic {
+            self.broker.change(change.clone(), options).await
+        } else {
+            self.broker.change_existing(change.clone(), options).await
+        };
+        let result = match (result, change) {
             (Err(error), Change::Topic(topic, change))
                 if error.code == ErrorCode::UpgradeNotFinished
                     && !self.broker.has_dry_runs()

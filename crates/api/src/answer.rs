@@ -62,6 +62,17 @@ pub struct Count {
 pub struct Sought {
     /// Its first message, which may be yet to come.
     pub id: Id,
+    /// Cancelled, discarded and released messages from there on, which it does not deliver.
+    #[serde(default)]
+    pub skipped: u64,
+}
+
+impl Sought {
+    /// Of a seek that has met so many withdrawn messages.
+    pub const fn of(id: Id, withdrawn: u64, with_withdrawn: bool) -> Self {
+        let skipped = if with_withdrawn { 0 } else { withdrawn };
+        Self { id, skipped }
+    }
 }
 
 /// Where a message is in a channel.

@@ -101,7 +101,12 @@ pub enum TopicChange {
     /// Makes all waiting retries due, or that of one message.
     Retry(ChannelName, Option<Id>),
     /// Lets the dedup key of a dead or withdrawn message be published again.
-    ReleaseKey(Id),
+    ReleaseKey {
+        /// The message.
+        id: Id,
+        /// Also if consumers have finished it on every channel.
+        force: bool,
+    },
 }
 
 /// Settings of a topic and of its channels that take effect together, or not at all.
@@ -286,7 +291,7 @@ impl TopicChange {
             | Self::DeleteTopic
             | Self::Release
             | Self::SetUp(_)
-            | Self::ReleaseKey(_) => None,
+            | Self::ReleaseKey { .. } => None,
             Self::Configure { channel, .. } => channel.as_ref(),
             Self::CreateChannel(channel)
             | Self::PauseChannel(channel)

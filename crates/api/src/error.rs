@@ -137,6 +137,8 @@ pub enum ErrorCode {
     InvalidReceipt,
     /// The body of the request is too long.
     BodyTooBig,
+    /// The body is compressed, and would have to be split into lines.
+    BodyCompressed,
     /// A rule finds several different values, or an element with children.
     KeyAmbiguous,
     /// A key is released while a channel can deliver its message, or although none has given it up.
@@ -187,6 +189,7 @@ impl ErrorCode {
             | Self::TopicHasSettings => 409,
             Self::KeyReused => 422,
             Self::BodyTooBig => 413,
+            Self::BodyCompressed => 415,
             Self::TooManySearches => 429,
             Self::Unavailable | Self::TopicFull => 503,
             Self::LastNode | Self::ReplicaNotThere | Self::OldReplicaThere => 400,

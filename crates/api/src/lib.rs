@@ -39,5 +39,8 @@ pub const DUPLICATE_HEADER: &str = "x-nsq-duplicate";
 /// Header of the answer to `/mpub`: how many of the messages were duplicates.
 pub const DUPLICATES_HEADER: &str = "x-nsq-duplicates";
 
+/// Header of the answer to `/mpub`: the header of the request that has had no effect.
+pub const IGNORED_HEADER: &str = "x-nsq-ignored";
+
 /// Header of a request to `/pub`: a dedup key.
 pub const IDEMPOTENCY_KEY_HEADER: &str = "idempotency-key";

@@ -146,9 +146,11 @@ pub struct SettleItem {
     pub receipt: String,
     /// What to do.
     pub action: SettleAction,
-    /// With `retry`: replaces the step of the schedule. It is cut to `--max-req-timeout`.
+    /// With `retry`: replaces the step of the schedule. It is cut to the longest of `--max-req-timeout`,
+    /// the schedule's steps and the topic's `max_defer`.
     pub delay: Option<String>,
-    /// With `extend`: the lease from now on. It ends `--max-msg-timeout` after the delivery at the latest.
+    /// With `extend`: the lease lasts at least so long from now. It is cut to `--max-msg-timeout` after the
+    /// delivery.
     pub lease: Option<String>,
     /// With `retry` and `bury`: why the message has failed. It is cut to 255 bytes.
     #[serde(default, deserialize_with = "lossy")]
@@ -192,6 +194,8 @@ pub enum SettleAction {
     Bury,
     /// It needs more time.
     Extend,
+    /// It was not tried. It comes again at once, in its place, and this costs no attempt.
+    Return,
 }
 as_word!(SettleAction);
 
@@ -200,13 +204,26 @@ as_word!(SettleAction);
 pub struct Settled {
     /// One for each item.
     pub results: Vec<SettleResult>,
+    /// The items that are done with a shorter `delay` or `lease` than they asked for. Absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub cut: Vec<CutDuration>,
+}
+
+/// A `delay` or `lease` that a limit has cut.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct CutDuration {
+    /// The item's place in `items`, from 0.
+    pub item: usize,
+    /// How long the delay or the lease lasts from now.
+    pub seconds: f64,
 }
 
 /// What came of an item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SettleResult {
-    /// It took effect. Except for `extend`, a majority has it on disk.
+    /// It took effect. Except for `extend` and `return`, a majority has it on disk.
     Done,
     /// The receipt's delivery does not hold the message any more.
     Lost,

@@ -160,7 +160,10 @@ impl Request {
                 with_withdrawn: given.flag("with_withdrawn")?,
             }),
             Route::Retry => Operation::Change(TopicChange::Retry(given.channel()?, given.optional("id")?)),
-            Route::ReleaseKey => Operation::Change(TopicChange::ReleaseKey(given.required("id")?)),
+            Route::ReleaseKey => Operation::Change(TopicChange::ReleaseKey {
+                id: given.required("id")?,
+                force: false,
+            }),
             Route::Finish => Operation::Change(TopicChange::Finish(given.channel()?, given.required("id")?)),
         };
         given.end().map(|()| Self { topic, operation })
@@ -228,7 +231,9 @@ impl Request {
                 _,
             ) => serde_json::to_vec(&all.of_channel(name.as_str())),
             (_, Some(all), _) => serde_json::to_vec(all),
-            (TopicChange::Seek { .. }, _, Some(id)) => serde_json::to_vec(&Sought { id }),
+            (TopicChange::Seek { with_withdrawn, .. }, _, Some(id)) => {
+                serde_json::to_vec(&Sought::of(id, effect.withdrawn, *with_withdrawn))
+            }
             _ => serde_json::to_vec(&Count {
                 count: effect.count.unwrap_or_default(),
             }),

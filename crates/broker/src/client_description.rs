@@ -25,6 +25,8 @@ pub struct ClientDescription {
     pub topology_region: String,
     /// Whether it is a request to `/receive`, and no connection.
     pub is_poll: bool,
+    /// Whether its account lacks the right to create its channel. The channel may go at any time, so the leader asks.
+    pub may_not_create: bool,
 }
 
 /// The bytes of a `client_id` that a leader gets, and a dead letter keeps.
@@ -42,6 +44,7 @@ impl ClientDescription {
             client_id: self.name().to_owned(),
             sample_rate: self.sample_rate,
             is_poll: self.is_poll,
+            may_not_create: self.may_not_create,
             ..Self::default()
         }
     }

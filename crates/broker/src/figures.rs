@@ -130,6 +130,8 @@ pub struct ChannelFigures {
     pub oldest: Oldest,
     /// The retry or deferred publish that has been due longest.
     pub oldest_delayed: Oldest,
+    /// The first message that is due, and waits behind an earlier one of its key.
+    pub oldest_blocked: Oldest,
     /// Only in the answer of [`Broker::figures`](crate::Broker::figures).
     pub holders: Vec<Holder>,
 }
@@ -192,7 +194,13 @@ impl TopicFigures {
     pub fn oldest_mut(&mut self) -> impl Iterator<Item = &mut Oldest> {
         let channels = self.channels.iter_mut();
         channels
-            .flat_map(|channel| [&mut channel.oldest, &mut channel.oldest_failed])
+            .flat_map(|channel| {
+                [
+                    &mut channel.oldest,
+                    &mut channel.oldest_failed,
+                    &mut channel.oldest_blocked,
+                ]
+            })
             .chain([&mut self.oldest])
     }
 }

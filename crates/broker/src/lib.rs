@@ -63,7 +63,7 @@ pub use late_finishes::LateChannel;
 pub use latency::{LatencyPercentile, LatencySettings, LatencySummary, Quantile};
 pub use leases::{
     Delivery, DeliveryToken, Emptied, LeaseEvent, LeaseOutcome, LeaseStep, LeaseTable, NotHeld, OrphanedLeases,
-    Settlement,
+    Settled, Settlement,
 };
 pub use nsquorum_api::{Error, ErrorCode, TopicChange};
 pub use nsquorum_consensus::{
@@ -79,7 +79,7 @@ pub use client_description::ClientDescription;
 pub use nearness::{DeliveriesByNearness, Nearness, Topology};
 pub use nsquorum_ids::NodeId;
 pub use outages::Outages;
-pub use publish::{ForwardRefusal, MANY_MESSAGES, PublishError, PublishTicket, Receipt};
+pub use publish::{BadMessage, ForwardRefusal, MANY_MESSAGES, PublishError, PublishTicket, Receipt};
 pub use publisher::Publisher;
 pub use refused::{FORWARDER_AGENT, Refusals, RefusedPublishes};
 pub use sifting::{SearchPlace, Sifted};

@@ -8,7 +8,7 @@ use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_topic::{ChannelSetUp, Event, SetUp, Setting};
 
-use crate::leases::{LeaseOutcome, LeaseStep, Settlement};
+use crate::leases::{LeaseOutcome, LeaseStep, Settled, Settlement};
 use crate::sifting::{SearchPlace, Sifted};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,8 +37,8 @@ pub(crate) enum Answer {
     Settings(TopicSettings),
     Messages(Vec<Message>),
     Effect(Box<Effect>),
-    /// Whether each item is done.
-    Settled(Vec<bool>),
+    /// For each item.
+    Settled(Vec<Settled>),
     Sifted(Sifted),
     Page(Page),
 }
@@ -55,7 +55,7 @@ impl Consumption {
 
     /// Whether it is only about leases, which are not in the log.
     pub(crate) fn writes_nothing(&self) -> bool {
-        matches!(self, Self::Settle(items) if !items.iter().any(|item| matches!(item.step, LeaseStep::End(_))))
+        matches!(self, Self::Settle(items) if !items.iter().any(|item| matches!(item.step, LeaseStep::End(_) | LeaseStep::LongDelay { .. })))
     }
 }
 
@@ -110,8 +110,8 @@ pub(crate) fn level_of(change: &TopicChange) -> FeatureLevel {
                 .map(|setting| setting.feature_level())
                 .fold(Event::SETTINGS_LEVEL, Ord::max)
         }
-        TopicChange::SetUp(_) => Event::MOVING_IN_LEVEL,
-        TopicChange::ReleaseKey(_) => Event::KEYS_LEVEL,
+        TopicChange::SetUp(_) | TopicChange::ReleaseKey { force: true, .. } => Event::MOVING_IN_LEVEL,
+        TopicChange::ReleaseKey { .. } => Event::KEYS_LEVEL,
         TopicChange::Retry(..)
         | TopicChange::Seek {
             with_withdrawn: true, ..

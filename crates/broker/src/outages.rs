@@ -57,7 +57,7 @@ impl Outages {
 
     /// A publish has failed. Returns how long to hold its answer back: zero if the topic is being deleted, the node is
     /// stopping, or the failure is no outage.
-    pub fn failed(&self, topic: &TopicName, error: PublishError, now: Monotonic) -> Duration {
+    pub fn failed(&self, topic: &TopicName, error: &PublishError, now: Monotonic) -> Duration {
         match error {
             PublishError::TopicDeleted
             | PublishError::EndedHere
@@ -65,6 +65,7 @@ impl Outages {
             | PublishError::Key(_)
             | PublishError::KeyReused(_)
             | PublishError::KeyReusedWithin
+            | PublishError::InBatch(_)
             | PublishError::DeferTooLong
             | PublishError::BehindRefusal
             | PublishError::RunBusy
@@ -148,7 +149,7 @@ mod tests {
         let mut delays = Vec::new();
         for _ in 0..5 {
             now = now + timeout;
-            let delay = outages.failed(&topic, PublishError::TimedOut, now);
+            let delay = outages.failed(&topic, &PublishError::TimedOut, now);
             delays.push(delay);
             now = now + delay;
         }
@@ -160,7 +161,7 @@ mod tests {
         let outages = Outages::default();
         let (mut now, mut attempts) = (at(0), 0);
         while now < at(60_000) {
-            now = now + ms(1) + outages.failed(&topic(1), PublishError::DiskFull, now);
+            now = now + ms(1) + outages.failed(&topic(1), &PublishError::DiskFull, now);
             attempts += 1;
         }
         assert!(attempts < 50, "{attempts} attempts of one client in a minute");
@@ -171,28 +172,28 @@ mod tests {
         let outages = Outages::default();
         let topic = topic(1);
         for _ in 0..1000 {
-            assert_eq!(outages.failed(&topic, PublishError::TimedOut, at(5_000)), ms(0));
+            assert_eq!(outages.failed(&topic, &PublishError::TimedOut, at(5_000)), ms(0));
         }
-        assert_eq!(outages.failed(&topic, PublishError::TimedOut, at(6_000)), ms(500));
+        assert_eq!(outages.failed(&topic, &PublishError::TimedOut, at(6_000)), ms(500));
     }
 
     #[test]
     fn a_stored_publish_ends_it_for_its_topic_only() {
         let outages = Outages::default();
         for number in [1, 2] {
-            outages.failed(&topic(number), PublishError::TimedOut, at(0));
+            outages.failed(&topic(number), &PublishError::TimedOut, at(0));
         }
         outages.stored(&topic(1), at(1_000));
-        assert_eq!(outages.failed(&topic(1), PublishError::TimedOut, at(2_000)), ms(0));
-        assert_eq!(outages.failed(&topic(2), PublishError::TimedOut, at(2_000)), ms(1_000));
+        assert_eq!(outages.failed(&topic(1), &PublishError::TimedOut, at(2_000)), ms(0));
+        assert_eq!(outages.failed(&topic(2), &PublishError::TimedOut, at(2_000)), ms(1_000));
     }
 
     #[test]
     fn an_old_failure_is_forgotten() {
         let outages = Outages::default();
-        outages.failed(&topic(1), PublishError::TimedOut, at(0));
+        outages.failed(&topic(1), &PublishError::TimedOut, at(0));
         let later = at(0) + FORGET_AFTER;
-        assert_eq!(outages.failed(&topic(1), PublishError::TimedOut, later), ms(0));
+        assert_eq!(outages.failed(&topic(1), &PublishError::TimedOut, later), ms(0));
     }
 
     #[test]
@@ -200,7 +201,7 @@ mod tests {
         let outages = Outages::default();
         for error in [PublishError::TopicDeleted, PublishError::EndedHere] {
             for now in [0, 10_000] {
-                assert_eq!(outages.failed(&topic(1), error, at(now)), ms(0));
+                assert_eq!(outages.failed(&topic(1), &error, at(now)), ms(0));
             }
         }
     }
@@ -209,13 +210,13 @@ mod tests {
     fn the_memory_is_bounded_and_beyond_it_everybody_waits() {
         let outages = Outages::default();
         for number in 0..TOPICS_MAX {
-            assert_eq!(outages.failed(&topic(number), PublishError::TimedOut, at(0)), ms(0));
+            assert_eq!(outages.failed(&topic(number), &PublishError::TimedOut, at(0)), ms(0));
         }
         let one_more = topic(TOPICS_MAX);
-        assert_eq!(outages.failed(&one_more, PublishError::TimedOut, at(1)), DELAY_MAX);
+        assert_eq!(outages.failed(&one_more, &PublishError::TimedOut, at(1)), DELAY_MAX);
         assert_eq!(outages.0.topics.lock().len(), TOPICS_MAX);
         let later = at(0) + FORGET_AFTER;
-        assert_eq!(outages.failed(&one_more, PublishError::TimedOut, later), ms(0));
+        assert_eq!(outages.failed(&one_more, &PublishError::TimedOut, later), ms(0));
         assert_eq!(outages.0.topics.lock().len(), 1, "what was quiet is gone");
     }
 }

@@ -1,5 +1,6 @@
 //! Publishing: a request, and the answer that resolves when the messages are safe.
 
+use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -13,7 +14,7 @@ pub const MANY_MESSAGES: usize = 32_768;
 
 /// Why a publish was not answered `OK`. The outcome is *unknown* unless the text says that nothing was stored: NSQ
 /// clients see it as the cause in `E_PUB_FAILED PUB failed <cause>` and decide themselves whether to send again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PublishError {
     /// The topic is being deleted; nothing was stored. NSQ's own word for it.
     #[error("exiting")]
@@ -90,6 +91,30 @@ pub enum PublishError {
     /// An earlier request of the same forwarding node is still under way; this one has stored nothing.
     #[error("an earlier request of this forwarding node is still under way")]
     RunBusy,
+    /// One of several messages is refused for a cause of its own; nothing was stored.
+    #[error("{0}")]
+    InBatch(Box<BadMessage>),
+}
+
+/// The message for which a batch is refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BadMessage {
+    /// Its place in the batch, from 1.
+    pub place: u32,
+    /// What it would be refused with alone.
+    pub why: PublishError,
+    /// The part of the key rule that finds no value, or several. Empty for other causes.
+    pub key_part: String,
+}
+
+impl fmt::Display for BadMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} (message {} of the batch", self.why, self.place)?;
+        if !self.key_part.is_empty() {
+            write!(f, ", for {}", self.key_part)?;
+        }
+        f.write_str(")")
+    }
 }
 
 /// What is known of a publish that is safe.
@@ -110,7 +135,7 @@ pub enum Receipt {
 }
 
 /// A forwarded message that the topic does not take.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForwardRefusal {
     /// Its number at the forwarding node.
     pub number: u64,
@@ -121,13 +146,21 @@ pub struct ForwardRefusal {
 pub(crate) type PublishResult = Result<Receipt, PublishError>;
 
 impl PublishError {
+    /// The same without the place in a batch.
+    pub fn cause(&self) -> &Self {
+        match self {
+            Self::InBatch(bad) => &bad.why,
+            other => other,
+        }
+    }
+
     /// Whether sending the same messages again may succeed.
-    pub fn is_retryable(self) -> bool {
+    pub fn is_retryable(&self) -> bool {
         !matches!(self, Self::Quarantined | Self::TopicHasSettings) && !self.is_of_message()
     }
 
     /// Whether the producer was turned away. The others follow another failure, or the end of a node or topic.
-    pub fn is_refusal(self) -> bool {
+    pub fn is_refusal(&self) -> bool {
         !matches!(
             self,
             Self::TimedOut | Self::EndedHere | Self::TopicDeleted | Self::BehindRefusal | Self::RunBusy
@@ -135,10 +168,10 @@ impl PublishError {
     }
 
     /// Whether the cause lies in a message, and not in the topic or the cluster.
-    pub fn is_of_message(self) -> bool {
+    pub fn is_of_message(&self) -> bool {
         matches!(
             self,
-            Self::Key(_) | Self::KeyReused(_) | Self::KeyReusedWithin | Self::DeferTooLong
+            Self::Key(_) | Self::KeyReused(_) | Self::KeyReusedWithin | Self::DeferTooLong | Self::InBatch(_)
         )
     }
 }

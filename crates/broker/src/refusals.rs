@@ -6,8 +6,11 @@ use nsquorum_topic::{MessageIds, Refusal, TopicState};
 pub(crate) fn explained(why: &Refusal, ids: &MessageIds) -> Error {
     let (code, advice) = match why {
         Refusal::ChannelNotFound => (ErrorCode::ChannelNotFound, ""),
-        Refusal::Ephemeral => (ErrorCode::Ephemeral, ""),
-        Refusal::DeadLetterChannel(_) => (ErrorCode::DeadLetterChannel, ""),
+        Refusal::Ephemeral | Refusal::OnlyEphemeralChannels | Refusal::WouldConsumeBacklog => {
+            (ErrorCode::Ephemeral, "")
+        }
+        Refusal::ProtectedWithoutChannel => (ErrorCode::Protected, ""),
+        Refusal::DeadLetterChannel(_) | Refusal::EndedView(_) => (ErrorCode::DeadLetterChannel, ""),
         Refusal::ViewNameUnusable(_) => (ErrorCode::DeadLetterNameUnusable, ""),
         Refusal::HasDeadLetters(_) => (ErrorCode::HasDeadLetters, ""),
         Refusal::KeysInUse | Refusal::KeysForgotten => (ErrorCode::KeysInUse, "; force the change if you accept that"),
@@ -19,8 +22,9 @@ pub(crate) fn explained(why: &Refusal, ids: &MessageIds) -> Error {
         ),
         Refusal::NotGivenUp => (
             ErrorCode::StillDeliverable,
-            ": give that another key, or wait for the dedup_window",
+            ": give that another key, wait for the dedup_window, or force the release",
         ),
+        Refusal::NoChannelHasFinished => (ErrorCode::StillDeliverable, ""),
         Refusal::TopicPaused => (ErrorCode::TopicPaused, ""),
         Refusal::WouldDrop(_) => (ErrorCode::WouldDrop, "; allow dropping them, or consume them first"),
         Refusal::NotKept(None) => (

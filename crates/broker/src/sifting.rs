@@ -8,6 +8,10 @@ use serde::{Deserialize, Serialize};
 pub enum SearchPlace {
     /// In the index of dedup keys, at this one. The text is a whole part of the keys that fit.
     Keys(Vec<u8>),
+    /// The same, and the text is anywhere in the last part. From feature level 13 on.
+    Numbers(Vec<u8>),
+    /// The same, and the text is a whole part but for its spelling. From feature level 13 on.
+    Similar(Vec<u8>),
     /// In the log, backwards from below this id. The text is anywhere in the bodies or keys that fit.
     Bodies(Id),
 }
@@ -23,4 +27,23 @@ pub struct Sifted {
     pub left: u64,
     /// `None` at the end.
     pub next: Option<SearchPlace>,
+}
+
+impl SearchPlace {
+    /// The key at which it goes on, if it is in the index.
+    pub(crate) fn key(&self) -> Option<&[u8]> {
+        match self {
+            Self::Keys(from) | Self::Numbers(from) | Self::Similar(from) => Some(from),
+            Self::Bodies(_) => None,
+        }
+    }
+
+    /// The same kind of search, from this key on.
+    pub(crate) fn at_key(&self, key: Vec<u8>) -> Self {
+        match self {
+            Self::Numbers(_) => Self::Numbers(key),
+            Self::Similar(_) => Self::Similar(key),
+            Self::Keys(_) | Self::Bodies(_) => Self::Keys(key),
+        }
+    }
 }

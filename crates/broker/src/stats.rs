@@ -72,6 +72,10 @@ pub struct KeyCounts {
     pub without_key: u64,
     /// Messages that were stored with a key that `xml:` took from an ambiguous or malformed body.
     pub doubtful: u64,
+    /// Messages whose declared encoding disagrees with their bytes, and which are not doubtful for that.
+    pub mislabelled: u64,
+    /// Messages whose `einvoice` key has a seller's identifier that another seller may have too.
+    pub weak_sellers: u64,
 }
 
 /// One topic.

@@ -131,6 +131,8 @@ pub(crate) struct TopicContext {
     pub(crate) next: NextNumbers,
     /// Whether no other node has the log at the moment, as last looked at.
     pub(crate) is_only_replica: bool,
+    /// Whether it is this node's `--audit-topic`, as last looked at.
+    pub(crate) is_audit: bool,
     /// Free disk space, as last looked at.
     pub(crate) space: SpaceState,
     /// The feature level at which a leader writes, as last looked at.
@@ -177,6 +179,7 @@ impl TopicContext {
                 proposal: 0,
             },
             is_only_replica: false,
+            is_audit: false,
             space: SpaceState::Ok,
             feature_level: FeatureLevel::FIRST,
             median: MedianTime::default(),

@@ -187,17 +187,17 @@ pub(crate) struct ClientState {
 impl ClientState {
     /// Another node may lead from now on. Publishes that came while this node was alone have no place in a session: if
     /// they were sent again they might be stored twice.
-    pub(crate) fn fail_without_session(&mut self, why: PublishError) {
+    pub(crate) fn fail_without_session(&mut self, why: &PublishError) {
         let has_no_session = |publish: &mut Publish| publish.place.is_some_and(|place| place.deadline.is_none());
         for publish in self.publishes.extract_if(.., has_no_session) {
-            publish.answer_client(Err(why));
+            publish.answer_client(Err(why.clone()));
         }
     }
 
     /// The topic ends on this node: publishers are told why, and consumers lose their subscriptions.
-    pub(crate) fn fail(self, why: PublishError) {
+    pub(crate) fn fail(self, why: &PublishError) {
         for publish in self.publishes {
-            publish.answer_client(Err(why));
+            publish.answer_client(Err(why.clone()));
         }
     }
 }

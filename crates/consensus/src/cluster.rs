@@ -36,9 +36,13 @@ pub enum NodeChange {
 pub enum PlacementChange {
     /// So many of them, at least one.
     Count(u8),
-    /// On these nodes and no others. Nothing happens if one of them is unknown, or still deletes what it had of the
-    /// topic before.
-    Nodes(BTreeSet<NodeId>),
+    /// The replicas on some nodes go to others. Nothing happens if that does not fit where the topic is to be by then.
+    Move {
+        /// Nodes that have the topic.
+        from: BTreeSet<NodeId>,
+        /// Nodes that do not.
+        to: BTreeSet<NodeId>,
+    },
 }
 
 /// The cluster, seen from one of its nodes.

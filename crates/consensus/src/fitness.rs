@@ -45,22 +45,21 @@ pub(crate) struct Fitness<'a> {
     pub(crate) spaces: &'a DiskSpaces,
     pub(crate) clocks: &'a WallClocks,
     pub(crate) metadata: &'a MetadataState,
-    /// The nodes whose clocks are compared.
-    pub(crate) nodes: &'a [NodeId],
 }
 
 impl Fitness<'_> {
     /// The first reason that holds for this group. `topic` is its name, unless it is the metadata group.
     pub(crate) fn unfit(&self, node: NodeId, group: GroupId, topic: Option<&TopicName>) -> Option<Unfit> {
+        let voters = self.metadata.voters();
         let is_hidden = |topic| {
-            let mut hidden = self.metadata.hidden_replicas(topic, self.clocks.now(self.nodes));
+            let mut hidden = self.metadata.hidden_replicas(topic, self.clocks.now(&voters));
             hidden.any(|(hidden, _)| hidden == node)
         };
         if !self.spaces.has_space(node) {
             Some(Unfit::FullDisk)
         } else if topic.is_some_and(is_hidden) {
             Some(Unfit::Tombstone)
-        } else if self.clocks.error_of(node, self.nodes).is_some() {
+        } else if self.clocks.error_of(node, &voters).is_some() {
             Some(Unfit::WrongClock)
         } else if self.metadata.is_damaged_on(group, node) {
             Some(Unfit::DamagedLog)

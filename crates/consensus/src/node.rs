@@ -560,9 +560,9 @@ impl Cluster for ClusterNode {
                 let (commands, metadata) = (self.commands.clone(), self.metadata.clone());
                 Box::pin(async move {
                     undrained.await?;
-                    let moves = metadata.borrow().moves_away_from(node);
-                    for place in moves.into_iter().filter(|_| was_draining) {
-                        commands.clone().submit(MetadataCommand::place(place)).await?;
+                    let state = Arc::clone(&metadata.borrow());
+                    for place in state.moves_away_from(node).into_iter().filter(|_| was_draining) {
+                        commands.clone().submit(state.command_for(place)).await?;
                     }
                     Ok(())
                 })
@@ -580,12 +580,11 @@ impl Cluster for ClusterNode {
         let (name, group) = (topic.as_str().to_owned(), group.get());
         let command = match change {
             PlacementChange::Count(replicas) => MetadataCommand::SetReplicas { name, group, replicas },
-            PlacementChange::Nodes(nodes) => MetadataCommand::PlaceTopic {
-                name,
-                group,
-                nodes: nodes.into_iter().map(NodeId::get).collect(),
-                is_by_hand: true,
-            },
+            PlacementChange::Move { from, to } => {
+                let numbers = |nodes: BTreeSet<NodeId>| nodes.into_iter().map(NodeId::get).collect();
+                let metadata = self.metadata.borrow();
+                metadata.move_command(&name, group, numbers(from), numbers(to), true)
+            }
         };
         self.command(command.once(request))
     }
@@ -648,7 +647,7 @@ impl Cluster for ClusterNode {
     }
 
     fn wall_time(&self) -> WallTime {
-        self.status.clocks.now(&self.status.metadata_group.voting_nodes())
+        self.status.clocks.now(&self.metadata.borrow().voters())
     }
 
     fn channel_names(&self) -> ChannelNames {

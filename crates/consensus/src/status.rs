@@ -348,7 +348,6 @@ impl StatusSources {
             spaces: &self.spaces,
             clocks: &self.clocks,
             metadata: &state,
-            nodes: &members,
         };
         let nodes = members.iter().map(|node| {
             let (liveness, incarnation) = match links.get(node) {
@@ -367,7 +366,7 @@ impl StatusSources {
                 incarnation,
                 description: state.node(*node).cloned(),
                 feature_level: state.level_of(*node),
-                clock_error: self.clocks.error_of(*node, &members),
+                clock_error: self.clocks.error_of(*node, &state.voters()),
                 is_short_of_space: !self.spaces.has_space(*node),
                 is_damaged: faults.contains_key(&(GroupId::METADATA, *node)),
                 is_draining: state.is_draining(*node),

@@ -197,10 +197,9 @@ impl WallClocks {
 }
 
 impl WallClocks {
-    /// By how many seconds this node's clock is ahead of the median of all that were heard; negative: behind.
-    pub(crate) fn own_error_secs(&self) -> f64 {
-        let nodes: Vec<NodeId> = self.heard.lock().keys().copied().chain([self.me]).collect();
-        let (own, median) = (self.clock.wall().as_nanos(), self.now(&nodes).as_nanos());
+    /// By how many seconds this node's clock is ahead of the median of these nodes' clocks; negative: behind.
+    pub(crate) fn own_error_secs(&self, nodes: &[NodeId]) -> f64 {
+        let (own, median) = (self.clock.wall().as_nanos(), self.now(nodes).as_nanos());
         let off = Duration::from_nanos(own.abs_diff(median)).as_secs_f64();
         if own < median { -off } else { off }
     }

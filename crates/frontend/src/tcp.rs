@@ -74,6 +74,7 @@ impl TcpServer {
         let (broker, config, metrics) = (self.broker.clone(), Arc::clone(&self.config), self.metrics.clone());
         let (seats, busy) = (self.seats.clone(), self.busy.clone());
         let registration = self.registry.register(ClientDescription {
+            may_not_create: false,
             is_poll: false,
             client_id: remote_ip.clone(),
             hostname: remote_ip.clone(),

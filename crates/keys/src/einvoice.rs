@@ -136,6 +136,8 @@ pub(crate) struct Invoice {
     number: Value,
     /// By role and form.
     parties: [[Value; 5]; 2],
+    /// By role and form: whether it has other values beside the one in `parties`.
+    has_others: [[bool; 5]; 2],
     /// Of the open party.
     role: Role,
     /// Of UBL's open tax registration, whose scheme follows its id.
@@ -174,7 +176,25 @@ impl Invoice {
         ])
     }
 
-    /// The same of the order key.
+    /// Whether the seller is known by a number that has no scheme, and so may be another seller's too.
+    pub(crate) fn is_seller_without_scheme(&self) -> bool {
+        let sellers = &self.parties[Role::Seller as usize];
+        let text = self.seller_form().map_or("", |form| &sellers[form].text);
+        text.starts_with("legal::") || text.starts_with("id::")
+    }
+
+    /// Whether the seller has several values of the form that it is known by, of which the key has one.
+    pub(crate) fn has_several_seller_ids(&self) -> bool {
+        self.seller_form()
+            .is_some_and(|form| self.has_others[Role::Seller as usize][form])
+    }
+
+    fn seller_form(&self) -> Option<usize> {
+        let mut forms = self.parties[Role::Seller as usize].iter();
+        forms.position(|form| !form.text.is_empty())
+    }
+
+    /// The parts of the order key, each with its name.
     pub(crate) fn buyer(&self) -> Result<Vec<(&'static str, String)>, NoKey> {
         Ok(vec![self.party(
             "the buyer (BT-44 or 46 to 49)",
@@ -205,9 +225,12 @@ impl Invoice {
             Term::Party(form) => (&mut party[form as usize], form.written(scheme, &text)),
         };
         value.is_ambiguous |= is_ambiguous;
-        if !matches!(term, Term::Party(Form::Legal | Form::Id | Form::Address)) {
-            value.add(&text);
-        } else if value.text.is_empty() || !text.is_empty() && text < value.text {
+        let Term::Party(form @ (Form::Legal | Form::Id | Form::Address)) = term else {
+            return value.add(&text);
+        };
+        let is_another = !value.text.is_empty() && !text.is_empty() && text != value.text;
+        self.has_others[self.role as usize][form as usize] |= is_another;
+        if value.text.is_empty() || is_another && text < value.text {
             value.text = text;
         }
     }

@@ -17,6 +17,22 @@ pub struct Extracted {
     pub key: Result<Key, NoKey>,
     /// Why the key may be wrong: `xpath:` would refuse what `xml:` takes, or the declared encoding seems untrue.
     pub doubt: Option<NoKey>,
+    /// Lesser doubts, which raise no problem at a node.
+    pub cautions: Vec<Caution>,
+}
+
+/// A reason to look at a body whose key is probably right.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+pub enum Caution {
+    /// The label and the bytes of XML disagree.
+    #[error("its bytes are not in the encoding that it declares, so letters beyond ASCII may be misread")]
+    Mislabelled,
+    /// `einvoice` knows the seller by a number without a scheme.
+    #[error("the seller is known by a number without a scheme, which another seller may have too")]
+    SellerWithoutScheme,
+    /// `einvoice` has chosen among several numbers of the seller.
+    #[error("the seller has several numbers of one kind, and the key has the lowest, which may be shared or left out")]
+    SeveralSellerIds,
 }
 
 /// The name and the value of each part of a key. A missing value is empty.
@@ -25,7 +41,7 @@ type Parts<'rule> = Result<Vec<(&'rule str, String)>, NoKey>;
 impl KeyRule {
     /// The key that the rule finds in a body.
     pub fn key_of(&self, body: &[u8]) -> Result<Key, KeyError> {
-        let [found] = extract([Some(self)], body, Encodings::Declared);
+        let [found] = extract([Some(self)], body, Encodings::All);
         found.ok_or(KeyError::Missing)?.key.map_err(|why| why.error)
     }
 }
@@ -73,12 +89,16 @@ pub fn extract<const N: usize>(
             Kind::Xml => as_xml.strictly(rule, paths).err(),
             Kind::Xpath | Kind::Einvoice | Kind::EinvoiceBuyer => None,
         };
+        let mut cautions = Vec::new();
+        if found.is_ok() && !matches!(rule.kind, Kind::Given | Kind::Body | Kind::Json) {
+            cautions = as_xml.cautions(rule, body);
+        }
         (pointers, paths) = (pointers + rule.pointers.len(), paths + rule.paths.len());
         let key = match found {
             Err(why) if why.error == KeyError::Missing && rule.or_body => digest.clone(),
             found => found,
         };
-        Some(Extracted { key, doubt })
+        Some(Extracted { key, doubt, cautions })
     })
 }
 
@@ -90,6 +110,19 @@ struct Document {
 }
 
 impl Document {
+    fn cautions(&self, rule: &Rule, body: &[u8]) -> Vec<Caution> {
+        let mut cautions = Vec::new();
+        if text::contradicts_label(body) {
+            cautions.push(Caution::Mislabelled);
+        }
+        if rule.kind == Kind::Einvoice && self.invoice.is_seller_without_scheme() {
+            cautions.push(Caution::SellerWithoutScheme);
+        } else if rule.kind == Kind::Einvoice && self.invoice.has_several_seller_ids() {
+            cautions.push(Caution::SeveralSellerIds);
+        }
+        cautions
+    }
+
     fn first(&self, path: usize) -> Result<String, NoKey> {
         match &self.matched[path] {
             matched if matched.is_first_malformed => Err(KeyError::Malformed.at("an unknown entity")),

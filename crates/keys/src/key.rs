@@ -33,6 +33,17 @@ impl Key {
         Self::new(Bytes::copy_from_slice(&bytes[..bytes.len().min(KEY_BYTES_MAX + 1)]))
     }
 
+    /// A key for bytes of any length: those that are too long keep their beginning and end in their digest.
+    /// `None` if there are none.
+    pub fn fitted(bytes: &[u8]) -> Option<Self> {
+        if bytes.len() <= KEY_BYTES_MAX {
+            return Self::copied(bytes).ok();
+        }
+        let mut fitted = bytes[..SECOND_KEY_PREFIX_BYTES].to_vec();
+        fitted.extend(format!(" {:x}", Sha256::digest(bytes)).bytes());
+        Some(Self(fitted.into()))
+    }
+
     /// Its bytes.
     pub const fn bytes(&self) -> &Bytes {
         &self.0

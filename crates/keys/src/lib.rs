@@ -9,12 +9,14 @@ mod json;
 mod key;
 mod rule;
 mod search;
+mod spelling;
 mod text;
 mod xml;
 mod xpath;
 
-pub use extraction::{Extracted, extract};
+pub use extraction::{Caution, Extracted, extract};
 pub use key::{KEY_BYTES_MAX, Key, KeyError, Keys, NESTING_MAX, NoKey, join_parts};
 pub use rule::{InvalidRule, KeyRule};
 pub use search::{SearchText, key_as_printed};
+pub use spelling::AnySpelling;
 pub use text::{Encodings, as_utf8};

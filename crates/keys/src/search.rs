@@ -71,6 +71,11 @@ impl SearchText {
             })
     }
 
+    /// Whether the last of a key's several parts has it. That is where `einvoice` has the invoice's number.
+    pub fn is_in_last_part(&self, key: &[u8]) -> bool {
+        memchr::memrchr(b'\n', key).is_some_and(|end| self.is_in(&key[end + 1..]))
+    }
+
     /// Whether a body has it, in any of the encodings of XML, and however JSON or XML may escape it.
     pub fn is_in_body(&self, body: &[u8]) -> bool {
         let text = text::as_utf8(body);

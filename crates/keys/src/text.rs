@@ -12,12 +12,28 @@ use crate::KeyError;
 pub(crate) const SPACE: [char; 4] = [' ', '\t', '\r', '\n'];
 
 /// The encodings in which XML is read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Encodings {
     /// What every release reads.
     Utf8,
     /// Also UTF-16, ISO-8859-x, Windows-125x, GBK and GB18030.
     Declared,
+    /// Also ASCII bytes under any label that agrees with ASCII.
+    All,
+}
+
+/// How writers spell encodings that agree with ASCII and that the library does not know, without punctuation.
+const ASCII_LABEL_STARTS: [&str; 10] = [
+    "ascii", "usascii", "ansix34", "iso646us", "iso8859", "latin", "cp125", "cp437", "cp850", "utf8",
+];
+
+/// Whether bytes below 128 mean what they do in ASCII under this label.
+pub(crate) fn agrees_with_ascii(label: &[u8]) -> bool {
+    let letters = label.iter().filter(|byte| byte.is_ascii_alphanumeric());
+    let letters: Vec<u8> = letters.map(u8::to_ascii_lowercase).collect();
+    let mut starts = ASCII_LABEL_STARTS.iter();
+    Encoding::for_label(label).is_some_and(Encoding::is_ascii_compatible)
+        || starts.any(|start| letters.starts_with(start.as_bytes()))
 }
 
 /// The body without a byte order mark.
@@ -50,6 +66,29 @@ pub fn as_utf8(body: &[u8]) -> Cow<'_, [u8]> {
 /// Whether it declares a single-byte encoding but is valid UTF-8 beyond ASCII, which hardly happens by chance.
 pub(crate) fn is_mislabelled(body: &[u8]) -> bool {
     other_encoding(body).is_some_and(Encoding::is_single_byte) && !body.is_ascii() && str::from_utf8(body).is_ok()
+}
+
+/// Whether the label and the bytes disagree in a way that [`is_mislabelled`] does not tell.
+pub(crate) fn contradicts_label(body: &[u8]) -> bool {
+    let has_utf8_mark = body.starts_with("\u{feff}".as_bytes());
+    let Some(label) = label(if has_utf8_mark { &body[3..] } else { body }) else {
+        return false;
+    };
+    if label == b"utf-8" || label == b"utf8" {
+        return false;
+    }
+    if label.ends_with(b"ascii") || has_utf8_mark {
+        return !body.is_ascii();
+    }
+    let Some(encoding) = other_encoding(body).filter(|_| !body.is_ascii()) else {
+        return false;
+    };
+    if str::from_utf8(body).is_ok() {
+        return !encoding.is_single_byte();
+    }
+    // ISO 8859 has only control characters there, and Windows has letters.
+    let is_iso = label.starts_with(b"iso") || label.starts_with(b"latin");
+    is_iso && body.iter().any(|byte| (0x80..0xa0).contains(byte))
 }
 
 fn other_encoding(body: &[u8]) -> Option<&'static Encoding> {

@@ -68,7 +68,7 @@ pub(crate) fn read(
     encodings: Encodings,
     listener: &mut impl Listener,
 ) -> Result<Option<&'static str>, NoKey> {
-    let decoded = text::decoded(body).filter(|_| encodings == Encodings::Declared);
+    let decoded = text::decoded(body).filter(|_| encodings >= Encodings::Declared);
     let text = decoded.as_deref().map_or_else(|| text::of(body), Ok)?;
     let mut reader = Reader::from_str(text);
     reader.config_mut().expand_empty_elements = true;
@@ -109,7 +109,7 @@ pub(crate) fn read(
                 }
                 listener.text(character.as_deref());
             }
-            Event::Decl(declaration) if decoded.is_none() && !is_utf8(&declaration)? => {
+            Event::Decl(declaration) if decoded.is_none() && !is_utf8(&declaration, body, encodings)? => {
                 return Err(KeyError::NotUtf8.into());
             }
             Event::Decl(_) if !may_declare => flaw = Some("something stands before the XML declaration"),
@@ -167,10 +167,16 @@ pub(crate) fn resolve(reference: &BytesRef<'_>) -> Option<Cow<'static, str>> {
     }
 }
 
-fn is_utf8(declaration: &BytesDecl<'_>) -> Result<bool, NoKey> {
-    let label = declaration.encoding().transpose().map_err(malformed)?;
+/// Whether the declaration allows reading this body as UTF-8.
+fn is_utf8(declaration: &BytesDecl<'_>, body: &[u8], encodings: Encodings) -> Result<bool, NoKey> {
+    let Some(label) = declaration.encoding().transpose().map_err(malformed)? else {
+        return Ok(true);
+    };
     let names = ["utf-8", "utf8", "us-ascii"];
-    Ok(label.is_none_or(|label| names.iter().any(|name| label.eq_ignore_ascii_case(name.as_bytes()))))
+    if names.iter().any(|name| label.eq_ignore_ascii_case(name.as_bytes())) {
+        return Ok(true);
+    }
+    Ok(encodings >= Encodings::All && body.is_ascii() && text::agrees_with_ascii(&label))
 }
 
 fn malformed(why: impl std::fmt::Display) -> NoKey {

@@ -52,7 +52,12 @@ pub(crate) fn age(oldest: Oldest, at: Now) -> Option<f64> {
 
 /// The oldest message that is due, or has failed.
 pub(crate) fn oldest_of(figures: &ChannelFigures) -> Oldest {
-    figures.oldest_due().or_older(figures.oldest_failed)
+    oldest_waiting(figures).or_older(figures.oldest_failed)
+}
+
+/// A message that is due ages, whatever it waits behind.
+fn oldest_waiting(figures: &ChannelFigures) -> Oldest {
+    figures.oldest_due().or_older(figures.oldest_blocked)
 }
 
 /// Whether only a few messages wait for a step of the schedule, with those behind them.
@@ -63,7 +68,7 @@ fn has_few_retries(figures: &ChannelFigures) -> bool {
 /// The message by which a channel is judged. A few retries within their schedule age only once they are due.
 pub(crate) fn judged_by(figures: &ChannelFigures) -> Oldest {
     if has_few_retries(figures) {
-        figures.oldest_due()
+        oldest_waiting(figures)
     } else {
         oldest_of(figures)
     }
@@ -188,6 +193,7 @@ impl Known<'_> {
             && idle_since(figures, observed).is_some_and(|since| self.is_too_long_ago(since, figures.patience_seconds));
         // At a forwarding node, the forwarder stands in for the consumers.
         let has_reader = figures.consumers > 0 || self.settings.forwards();
+        let is_only_parked = figures.parked > 0 && judged_by(figures) == figures.oldest_blocked;
         row.state = if figures.paused || self.entry.is_some_and(|entry| entry.row.figures.paused) {
             ChannelState::Paused
         } else if has_reader && is_idle
@@ -197,7 +203,7 @@ impl Known<'_> {
             ChannelState::Stuck
         } else if !has_reader && figures.waiting > figures.parked {
             ChannelState::NoConsumer
-        } else if self.is_late(figures) {
+        } else if self.is_late(figures) && !is_only_parked {
             ChannelState::Late
         } else if figures.parked > 0 {
             ChannelState::Parked

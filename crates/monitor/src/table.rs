@@ -196,6 +196,7 @@ impl Table {
                 let before = old.place_of(channel).map(|place| &old.row.figures.channels[place]);
                 keep_time(&mut channel.oldest, before.map(|before| before.oldest));
                 keep_time(&mut channel.oldest_failed, before.map(|before| before.oldest_failed));
+                keep_time(&mut channel.oldest_blocked, before.map(|before| before.oldest_blocked));
             }
         }
         figures

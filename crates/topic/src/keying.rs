@@ -1,7 +1,7 @@
 //! The keys that a topic's settings give a message.
 
 use nsquorum_ids::FeatureLevel;
-use nsquorum_keys::{Encodings, Extracted, Key, KeyError, KeyRule, Keys, NoKey, extract};
+use nsquorum_keys::{Caution, Encodings, Extracted, Key, KeyError, KeyRule, Keys, NoKey, extract};
 use nsquorum_protocol::GivenKeys;
 
 use crate::key_policies::{DedupConflict, MissingKey};
@@ -15,6 +15,8 @@ pub struct MessageKeys {
     pub keys: Keys,
     /// See [`Extracted::doubt`].
     pub doubt: Option<NoKey>,
+    /// Of both rules, each once.
+    pub cautions: Vec<Caution>,
     /// Under `missing_key=store`: why `refuse` would have refused it.
     pub fault: Option<NoKey>,
 }
@@ -22,8 +24,10 @@ pub struct MessageKeys {
 impl Settings {
     /// The keys of a message, by the rules and by what its producer gave.
     pub fn keys_of(&self, body: &[u8], given: &GivenKeys, level: FeatureLevel) -> Result<MessageKeys, NoKey> {
-        // A leader of an earlier release would refuse the retry of what this one has stored.
-        let encodings = if level >= levels::KEYS {
+        // Further encodings are read only when all nodes can, or an older leader would refuse a retry.
+        let encodings = if level >= levels::MOVING_IN {
+            Encodings::All
+        } else if level >= levels::KEYS {
             Encodings::Declared
         } else {
             Encodings::Utf8
@@ -33,24 +37,29 @@ impl Settings {
             doubt: dedup.iter().chain(&order).find_map(|found| found.doubt.clone()),
             ..MessageKeys::default()
         };
+        for extracted in dedup.iter().chain(&order) {
+            found.cautions.extend(&extracted.cautions);
+        }
+        found.cautions.sort_unstable();
+        found.cautions.dedup();
         let mut given_dedup = given.dedup.as_deref();
         if self.dedup_key().is_some_and(KeyRule::is_given) {
             given_dedup = given_dedup.or(given.header.as_deref());
         }
-        let dedup = self.candidate(self.dedup_key(), dedup, given_dedup, &mut found.fault)?;
-        found.keys.dedup = self.unless_excused(dedup, &mut found.fault)?;
-        let mut order = self.candidate(self.order_key(), order, given.order.as_deref(), &mut found.fault)?;
+        let dedup = self.given_or_extracted(self.dedup_key(), dedup, given_dedup, &mut found.fault)?;
+        found.keys.dedup = self.none_if_tolerated(dedup, &mut found.fault)?;
+        let mut order = self.given_or_extracted(self.order_key(), order, given.order.as_deref(), &mut found.fault)?;
         if let Some(Err(why)) = &mut order
             && why.error == KeyError::Missing
         {
             why.error = KeyError::OrderMissing;
         }
-        found.keys.order = self.unless_excused(order, &mut found.fault)?;
+        found.keys.order = self.none_if_tolerated(order, &mut found.fault)?;
         Ok(found)
     }
 
     /// The given key if the rule takes one, and else what the rule has found. `None` without a rule.
-    fn candidate(
+    fn given_or_extracted(
         &self,
         rule: Option<&KeyRule>,
         extracted: Option<Extracted>,
@@ -61,20 +70,24 @@ impl Settings {
             if rule.is_some_and(KeyRule::is_given) {
                 return Ok(Some(Key::copied(given).map_err(NoKey::from)));
             }
-            self.excuse(KeyError::NotExpected.into(), fault)?;
+            self.tolerate(KeyError::NotExpected.into(), fault)?;
         }
         Ok(extracted.map(|extracted| extracted.key))
     }
 
-    fn unless_excused(&self, key: Option<Result<Key, NoKey>>, fault: &mut Option<NoKey>) -> Result<Option<Key>, NoKey> {
+    fn none_if_tolerated(
+        &self,
+        key: Option<Result<Key, NoKey>>,
+        fault: &mut Option<NoKey>,
+    ) -> Result<Option<Key>, NoKey> {
         match key.transpose() {
-            Err(why) => self.excuse(why, fault).map(|()| None),
+            Err(why) => self.tolerate(why, fault).map(|()| None),
             key => key,
         }
     }
 
     /// Returns the error unless `missing_key` lets the message pass. Notes the first fault that `store` lets pass.
-    fn excuse(&self, why: NoKey, fault: &mut Option<NoKey>) -> Result<(), NoKey> {
+    fn tolerate(&self, why: NoKey, fault: &mut Option<NoKey>) -> Result<(), NoKey> {
         match self.missing_key() {
             MissingKey::Store => {
                 fault.get_or_insert(why);

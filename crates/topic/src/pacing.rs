@@ -31,6 +31,11 @@ impl RetrySchedule {
         self.seconds.into_iter().take_while(|step| *step > 0)
     }
 
+    /// Its longest step.
+    pub fn longest(self) -> Duration {
+        Duration::from_secs(self.steps().max().unwrap_or(0).into())
+    }
+
     /// The wait after so many failed attempts, with up to a tenth more by `random`. The last step repeats.
     pub fn delay_ms(self, attempts: Attempts, random: u32) -> u32 {
         let step_ms = 1000 * self.steps().take(attempts.get().into()).last().unwrap_or(0);

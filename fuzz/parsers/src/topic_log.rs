@@ -119,7 +119,7 @@ fn with_failures() -> Bytes {
         Event::Withdraw {
             channel,
             ranges: only(4),
-        }, Event::ReleaseKey { seq: Seq::new(4) },
+        }, Event::ReleaseKey { seq: Seq::new(4), force: false },
     ] {
         builder.push_event(&event);
     }

@@ -147,7 +147,7 @@ impl Connection {
                     "connection {} publish {topic}/{place}: {answer:?}",
                     self.number
                 ));
-                self.history.answered(topic, place, meaning(answer));
+                self.history.answered(topic, place, meaning(&answer));
             }
             tokio::time::sleep(self.dice.millis(0, 50)).await;
         }
@@ -232,7 +232,7 @@ impl Connection {
     }
 }
 
-const fn meaning(answer: Result<(), PublishError>) -> Acknowledgement {
+const fn meaning(answer: &Result<(), PublishError>) -> Acknowledgement {
     match answer {
         Ok(()) => Acknowledgement::Ok,
         Err(PublishError::DiskFull | PublishError::TooManyDeferred) => Acknowledgement::Refused,

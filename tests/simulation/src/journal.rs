@@ -70,7 +70,9 @@ impl Journal {
         for event in batch.events() {
             match event {
                 Event::Release { below } => self.expiries.push(Expiry { below, age, index }),
-                Event::ReleaseKey { seq } if accepted.effects.contains(&Effect::Decided(Ok(Decision::KeyReleased))) => {
+                Event::ReleaseKey { seq, .. }
+                    if accepted.effects.contains(&Effect::Decided(Ok(Decision::KeyReleased))) =>
+                {
                     self.released.entry(seq).or_insert(accepted.first_seq);
                 }
                 // A leader has one request under way, so a batch has one seek at most.

@@ -25,6 +25,7 @@ mod lost_majority;
 mod moving;
 mod node;
 mod paying;
+mod racing;
 mod relaying;
 mod replicated;
 mod run;
@@ -83,6 +84,9 @@ struct Arguments {
     /// Hosts forward invoices to one more topic, which is set up and gets its keys meanwhile.
     #[arg(long, conflicts_with = "joining")]
     moving: bool,
+    /// Only changes that exclude each other, and consumers whose retries wait for an hour.
+    #[arg(long, conflicts_with_all = ["joining", "moving"])]
+    racing: bool,
     /// Virtual seconds with faults.
     #[arg(long, default_value_t = 20)]
     seconds: u64,
@@ -114,6 +118,8 @@ impl Arguments {
         let mut line = vec![format!("--seed={seed}"), format!("--seconds={}", self.seconds)];
         if self.moving {
             line.push("--moving".to_owned());
+        } else if self.racing {
+            line.push("--racing".to_owned());
         } else {
             line.push(format!("--joining={}", self.joining));
         }
@@ -147,6 +153,7 @@ fn main() -> ExitCode {
         settings: arguments.settings,
         cuts: arguments.cuts,
         moving: arguments.moving,
+        racing: arguments.racing,
         length: Duration::from_secs(arguments.seconds),
         faults: arguments.faults.map(|faults| faults.into_iter().flatten().collect()),
     };
@@ -165,6 +172,9 @@ fn main() -> ExitCode {
     }
     if let Some(tally) = outcome.moving {
         println!("moving in: {tally}");
+    }
+    if let Some(tally) = outcome.racing {
+        println!("races: {tally}");
     }
     if let Some(finishes) = outcome.finishes_in_cuts {
         println!("FINs in cuts: {finishes}");

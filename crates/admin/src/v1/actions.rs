@@ -188,7 +188,13 @@ impl Admin {
             Kind::EmptyChannel => Change::Topic(topic()?, TopicChange::DropWaiting(channel()?)),
             Kind::DeleteChannel => Change::Topic(topic()?, TopicChange::DeleteChannel(channel()?)),
             Kind::Finish => Change::Topic(topic()?, TopicChange::Finish(channel()?, take(&mut action.id, "id")?)),
-            Kind::ReleaseKey => Change::Topic(topic()?, TopicChange::ReleaseKey(take(&mut action.id, "id")?)),
+            Kind::ReleaseKey => Change::Topic(
+                topic()?,
+                TopicChange::ReleaseKey {
+                    id: take(&mut action.id, "id")?,
+                    force: action.force,
+                },
+            ),
             Kind::Retry => Change::Topic(topic()?, TopicChange::Retry(channel()?, action.id.take())),
             Kind::Redrive | Kind::Discard => {
                 let sweep = if action.kind == Kind::Redrive {

@@ -168,8 +168,14 @@ impl Admin {
             .filter(|problem| problem.subject.topic.as_deref() == Some(name));
         let problems = problems.filter(|problem| channel.is_none() || problem.subject.channel == channel);
         let (settings, channel_settings) = settings.map(|shown| (shown.settings, shown.channels)).unzip();
+        let effective = settings
+            .as_ref()
+            .map(nsquorum_topic::Settings::of_values)
+            .unwrap_or_default();
         let detail = TopicDetail {
             topic: row.clone(),
+            kept_seconds: effective.span().map(|span| span.as_secs()),
+            dedup_window_seconds: effective.dedup_key().map(|_| effective.dedup_window().as_secs()),
             settings,
             channel_settings: channel_settings.unwrap_or_default(),
             channels,

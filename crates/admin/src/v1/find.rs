@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use nsquorum_api::v1::{Found, FoundBy, GetFound, Hit};
+use nsquorum_api::v1::{Found, FoundBy, GetFound, Hit, Suggestion};
 use nsquorum_api::{Error, ErrorCode, Id, Message, Peek, Right};
 use nsquorum_broker::{SearchPlace, Sifted};
 use nsquorum_display::counted;
@@ -23,6 +23,7 @@ use crate::admin::Admin;
 /// So many topics are searched last, if they have so many bytes. The cursor names them, since sizes change.
 const LARGE_TOPICS_MAX: usize = 16;
 const LARGE_BYTES_MIN: u64 = 1 << 20;
+const SUGGESTIONS_MAX: usize = 5;
 const FEW_TOPICS_MAX: usize = 5;
 /// A page ends after so many bodies, also if it has time left.
 const SCANNED_MAX: u64 = 200_000;
@@ -34,6 +35,8 @@ enum Stage {
     #[default]
     Id,
     Key,
+    /// Before the other parts, if the text could be the year or the type of thousands of invoices.
+    Numbers,
     KeyParts,
     /// Behind the keys, because every topic has the id 17.
     ShortId,
@@ -42,7 +45,17 @@ enum Stage {
     BodiesForwards,
     /// In place of [`Self::ShortId`] among many topics, whose ids would bury all other hits.
     LateShortId,
+    /// Only if nothing was found.
+    Similar,
     End,
+}
+
+/// Which stages a search has.
+#[derive(Clone, Copy)]
+struct Stages {
+    has_sieves: bool,
+    has_numbers: bool,
+    has_similar: bool,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -60,6 +73,11 @@ struct Cursor {
     /// About so many of its bodies are left; 0 if that is unknown.
     left: u64,
     gap: Option<String>,
+    /// Whether a page had a hit that is no short id.
+    #[serde(default)]
+    has_hit: bool,
+    #[serde(default)]
+    suggestions: Vec<Suggestion>,
 }
 
 impl Cursor {
@@ -68,30 +86,35 @@ impl Cursor {
     }
 
     /// Goes to the next of these topics, or to the next stage.
-    fn advance(&mut self, topics: &[TopicName], has_sieves: bool) {
+    fn advance(&mut self, topics: &[TopicName], stages: Stages) {
         let next = topics.get(topics.partition_point(|topic| self.rank(topic.as_str()) <= self.rank(&self.topic)));
         (self.topic, self.ids, self.left) = (next.map(TopicName::to_string).unwrap_or_default(), BTreeSet::new(), 0);
         self.has_many_topics |= self.stage == Stage::Id && topics.len() > FEW_TOPICS_MAX;
         self.stage = match self.stage {
             stage if next.is_some() => stage,
             Stage::Id => Stage::Key,
-            Stage::Key if has_sieves => Stage::KeyParts,
-            Stage::Key | Stage::KeyParts => Stage::ShortId,
-            Stage::ShortId if has_sieves => Stage::Bodies,
+            Stage::Key if stages.has_numbers => Stage::Numbers,
+            Stage::Key | Stage::Numbers if stages.has_sieves => Stage::KeyParts,
+            Stage::Key | Stage::Numbers | Stage::KeyParts => Stage::ShortId,
+            Stage::ShortId if stages.has_sieves => Stage::Bodies,
             Stage::ShortId => Stage::BodiesForwards,
             Stage::Bodies | Stage::BodiesForwards if self.has_many_topics => Stage::LateShortId,
-            Stage::Bodies | Stage::BodiesForwards | Stage::LateShortId | Stage::End => Stage::End,
+            Stage::Bodies | Stage::LateShortId if stages.has_similar && !self.has_hit => Stage::Similar,
+            Stage::Bodies | Stage::BodiesForwards | Stage::LateShortId | Stage::Similar | Stage::End => Stage::End,
         };
         self.place = next.map(|_| match self.stage {
             Stage::Bodies => SearchPlace::Bodies(Id(u64::MAX)),
             Stage::BodiesForwards => SearchPlace::Bodies(Id(0)),
+            Stage::Numbers => SearchPlace::Numbers(Vec::new()),
+            Stage::Similar => SearchPlace::Similar(Vec::new()),
             _ => SearchPlace::Keys(Vec::new()),
         });
     }
 
     /// The index is in the order of its keys, so the newest hits there are known only at its end.
     fn next_hit(&mut self) -> Option<Id> {
-        (self.stage != Stage::KeyParts || self.place.is_none()).then(|| self.ids.pop_last())?
+        let is_in_index = matches!(self.stage, Stage::Numbers | Stage::KeyParts | Stage::Similar);
+        (!is_in_index || self.place.is_none()).then(|| self.ids.pop_last())?
     }
 
     fn take(&mut self, sifted: Sifted) {
@@ -103,9 +126,26 @@ impl Cursor {
         }
     }
 
+    /// Takes a message that this stage has found.
+    fn note(&mut self, message: Message, text: &str, hits: &mut Vec<Hit>) {
+        if self.stage != Stage::Similar {
+            let hit = hit(message, text, self);
+            self.has_hit |= !hit.is_by_short_id(text);
+            return add(hit, hits);
+        }
+        self.suggestions.extend(message.dedup_key.map(|key| Suggestion {
+            topic: self.topic.clone(),
+            id: message.id,
+            key,
+        }));
+        if self.suggestions.len() >= SUGGESTIONS_MAX {
+            self.stage = Stage::End;
+        }
+    }
+
     fn progress(&self) -> String {
         match self.left {
-            _ if self.stage < Stage::Bodies => format!("in the keys of {}", self.topic),
+            _ if self.stage < Stage::Bodies || self.stage == Stage::Similar => format!("in the keys of {}", self.topic),
             0 => format!("in {}", self.topic),
             left => format!("in {}, with up to {} left", self.topic, counted(left, "older message")),
         }
@@ -147,7 +187,7 @@ impl Admin {
                 .map(|place| &topics[place])
                 .filter(|_| cursor.place.is_some() || !cursor.ids.is_empty())
             else {
-                cursor.advance(&topics, self.broker.can_sift());
+                cursor.advance(&topics, self.stages_for(text));
                 continue;
             };
             if is_spent || hits.len() == Found::HITS_MAX {
@@ -163,7 +203,7 @@ impl Admin {
                 false => Box::pin(self.step(topic, text, &mut cursor, &mut budget)).await,
             };
             match step {
-                Ok(Some(message)) => add(hit(message, text, &cursor), &mut hits),
+                Ok(Some(message)) => cursor.note(message, text, &mut hits),
                 Ok(None)
                 | Err(Error {
                     code: ErrorCode::MessageNotFound,
@@ -191,7 +231,17 @@ impl Admin {
             next: goes_on.then(|| URL_SAFE_NO_PAD.encode(to_bytes(&cursor))),
             progress: goes_on.then(|| cursor.progress()),
             gap: cursor.gap,
+            suggestions: if goes_on { Vec::new() } else { cursor.suggestions },
         })
+    }
+
+    fn stages_for(&self, text: &str) -> Stages {
+        let could_be_year_or_type = (3..=4).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
+        Stages {
+            has_sieves: self.broker.can_sift(),
+            has_numbers: self.broker.can_sift_loosely() && could_be_year_or_type,
+            has_similar: self.broker.can_sift_loosely(),
+        }
     }
 
     async fn cursor_of(&self, query: &GetFound, request: &Request) -> Result<Cursor, Error> {
@@ -201,7 +251,7 @@ impl Admin {
                 .ok()
                 .and_then(|json| serde_json::from_slice::<Cursor>(&json).ok());
             return cursor
-                .filter(|cursor| cursor.large.len() <= LARGE_TOPICS_MAX)
+                .filter(|cursor| cursor.large.len() <= LARGE_TOPICS_MAX && cursor.suggestions.len() <= SUGGESTIONS_MAX)
                 .ok_or_else(|| invalid("after is not from a search"));
         }
         if query.topic.is_some() {
@@ -267,7 +317,9 @@ impl Admin {
                 cursor.ids.extend(Id::typed(text))
             }
             (Stage::Key, _) => return one(None, Some(text.into())).await,
-            (Stage::KeyParts | Stage::Bodies, Some(place)) => cursor.take(self.broker.sift(topic, text, place).await?),
+            (Stage::Numbers | Stage::KeyParts | Stage::Bodies | Stage::Similar, Some(place)) => {
+                cursor.take(self.broker.sift(topic, text, place).await?)
+            }
             (Stage::BodiesForwards, Some(SearchPlace::Bodies(from))) => {
                 cursor.take(self.sift_forwards(topic, text, from, budget).await?);
                 if budget.has_cut {

@@ -188,6 +188,7 @@ fn of_release(action: &Action, effect: &Effect) -> (String, String) {
         );
     }
     let discarded = match &effect.channels[..] {
+        [] if action.force => "Consumers may have processed it already. ".to_owned(),
         [] => String::new(),
         names => format!("Its dead letter is discarded on {}. ", names.join(", ")),
     };

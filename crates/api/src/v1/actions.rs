@@ -96,7 +96,8 @@ pub struct Action {
     /// For `configure_topic`: channels and their settings, which change in the same step. Missing ones are created.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub channels: BTreeMap<String, BTreeMap<String, String>>,
-    /// Lets a seek drop unfinished messages, or a setting change although keys are in use.
+    /// Lets a seek drop unfinished messages, a setting change although keys are in use, or a finished message give up
+    /// its key.
     #[serde(default)]
     pub force: bool,
     /// Lets a seek bring cancelled and discarded messages back.
@@ -225,7 +226,7 @@ impl Action {
         flags.extend(self.to.iter().map(|to| format!("--to={}", shell_word(to))));
         flags.extend(self.as_of.iter().map(|as_of| format!("--as-of={}", shell_word(as_of))));
         let force = if self.kind == Kind::Seek { "--drop" } else { "--force" };
-        let takes_force = matches!(self.kind, Kind::Seek | Kind::ConfigureTopic);
+        let takes_force = matches!(self.kind, Kind::Seek | Kind::ConfigureTopic | Kind::ReleaseKey);
         flags.extend((self.force && takes_force).then(|| force.to_owned()));
         flags.extend(
             self.reason

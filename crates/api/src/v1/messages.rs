@@ -92,6 +92,21 @@ pub struct Found {
     pub progress: Option<String>,
     /// What could not be searched, and why, for people.
     pub gap: Option<String>,
+    /// On the last page of a search that has found nothing but short ids: up to five dedup keys that differ from the
+    /// text only in case, spaces, dashes or width.
+    #[serde(default)]
+    pub suggestions: Vec<Suggestion>,
+}
+
+/// A message that may have been meant.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct Suggestion {
+    /// Its topic.
+    pub topic: String,
+    /// Its id.
+    pub id: Id,
+    /// Its dedup key.
+    pub key: String,
 }
 
 impl Found {
@@ -100,6 +115,11 @@ impl Found {
 }
 
 impl Hit {
+    /// Whether it was found only because the text reads as its id without the leading zeros.
+    pub fn is_by_short_id(&self, text: &str) -> bool {
+        self.by == FoundBy::Id && !self.is_named_by(text)
+    }
+
     /// Whether it is what this text names, so that the search may pause. A short id may be meant as text.
     pub fn is_named_by(&self, text: &str) -> bool {
         self.by == FoundBy::Key || text.trim().parse() == Ok(self.message.id)

@@ -11,7 +11,7 @@ mod topics;
 
 pub use access::{Me, Role, Scope, SignIn};
 pub use actions::{Action, ActionKind, ActionQuery, Outcome};
-pub use messages::{About, Audit, AuditRecord, Found, FoundBy, Hit, MessageDetail, Messages, Whereabouts};
+pub use messages::{About, Audit, AuditRecord, Found, FoundBy, Hit, MessageDetail, Messages, Suggestion, Whereabouts};
 pub use nodes::{Event, Finding, History, Job, JobKind, Level, Node, NodeName, NodeState, Overview, Range, Totals};
 pub use openapi::openapi;
 pub use queries::{

@@ -242,6 +242,12 @@ pub struct TopicDetail {
     pub topic: Topic,
     /// Its settings, if its leader answers.
     pub settings: Option<SettingValues>,
+    /// How long finished messages stay: the longer of `keep` and, with a dedup key, `dedup_window`.
+    #[serde(default)]
+    pub kept_seconds: Option<u64>,
+    /// How long a dedup key counts; `null` without `dedup_key`.
+    #[serde(default)]
+    pub dedup_window_seconds: Option<u64>,
     /// What holds for each channel.
     pub channel_settings: std::collections::BTreeMap<String, SettingValues>,
     /// At most 200 of its channels, the oldest message first, with trends.

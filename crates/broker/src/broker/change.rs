@@ -10,6 +10,7 @@ use nsquorum_protocol::TopicName;
 use nsquorum_topic::{Event, Settings};
 use tokio::sync::oneshot;
 
+use super::configuring::MissingTopic;
 use super::{ADMIN_TIMEOUT, Broker};
 use crate::operation::{Answer, Operation, OperationResult, level_of};
 use crate::refusals::{no_topic, unavailable};
@@ -23,7 +24,21 @@ const LEVEL_AWAITED_MAX: Duration = Duration::from_secs(3);
 impl Broker {
     /// Carries a change out, and resolves when it is on a majority's disks and in effect. After `UNAVAILABLE` it may
     /// have happened, or still happen; after any other error it has at most created its topic.
-    pub async fn change(&self, change: Change, mut options: ChangeOptions) -> Result<Effect, Error> {
+    pub async fn change(&self, change: Change, options: ChangeOptions) -> Result<Effect, Error> {
+        self.carry_out(change, options, MissingTopic::Create).await
+    }
+
+    /// The same for a caller who may not create the topic: a change of settings then needs one that exists.
+    pub async fn change_existing(&self, change: Change, options: ChangeOptions) -> Result<Effect, Error> {
+        self.carry_out(change, options, MissingTopic::Refuse).await
+    }
+
+    async fn carry_out(
+        &self,
+        change: Change,
+        mut options: ChangeOptions,
+        missing: MissingTopic,
+    ) -> Result<Effect, Error> {
         if let Change::Topic(_, change) = &change {
             self.check_change_for_forwarding(change)?;
             options.as_of = options.as_of.filter(|_| change.takes_bound());
@@ -38,7 +53,7 @@ impl Broker {
             Change::Topic(topic, TopicChange::DeleteTopic) => self.delete_topic(&topic, options).await,
             Change::Topic(topic, pause @ TopicChange::PauseChannel(_)) => self.pause(&topic, pause, options).await,
             Change::Topic(topic, change) if change.is_of_settings() => {
-                Box::pin(self.configure(&topic, change, options)).await
+                Box::pin(self.configure(&topic, change, options, missing)).await
             }
             Change::Topic(topic, change) => self.change_topic(&topic, change, options).await,
             Change::ForceDeleteTopic(topic) => self.force_delete_topic(&topic, options).await,
@@ -90,6 +105,11 @@ impl Broker {
     /// Whether every leader can [sift](Self::sift).
     pub fn can_sift(&self) -> bool {
         self.has_level(Event::KEYS_LEVEL)
+    }
+
+    /// Whether every leader knows [`SearchPlace::Numbers`] and [`SearchPlace::Similar`].
+    pub fn can_sift_loosely(&self) -> bool {
+        self.has_level(Event::MOVING_IN_LEVEL)
     }
 
     /// One step of a search for a text.

@@ -11,12 +11,20 @@ use crate::operation::{parse_set_up, values_of_set_up};
 use crate::refusals::{explained, unavailable};
 use crate::topic_context::LeaderLimits;
 
+/// What a change of settings does if there is no such topic.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum MissingTopic {
+    Create,
+    Refuse,
+}
+
 impl Broker {
     pub(super) async fn configure(
         &self,
         topic: &TopicName,
         change: TopicChange,
         options: ChangeOptions,
+        missing: MissingTopic,
     ) -> Result<Effect, Error> {
         let set_up = parse_set_up(topic, &change)?.unwrap_or_default();
         let mut changes = set_up.changes.iter();
@@ -25,7 +33,7 @@ impl Broker {
             return Err(ErrorCode::InvalidSetting.because("max_bytes: a full audit topic would stop all changes"));
         }
         match self.configure_existing(topic, &change, options).await {
-            Err(error) if error.code == ErrorCode::TopicNotFound => {}
+            Err(error) if error.code == ErrorCode::TopicNotFound && missing == MissingTopic::Create => {}
             result => return result,
         }
         // First, so that a mistake creates no topic.
@@ -46,7 +54,12 @@ impl Broker {
         }
         self.create_with_set_up(topic, &set_up, options).await?;
         // Under the same id, so it does nothing more unless a client has created the topic first.
-        let mut effect = self.configure_existing(topic, &change, options).await?;
+        let mut effect = match self.configure_existing(topic, &change, options).await {
+            Err(error) if error.code == ErrorCode::TopicNotFound => {
+                return Err(unavailable("the topic was created, and somebody has deleted it since"));
+            }
+            result => result?,
+        };
         effect.created = true;
         if std::mem::take(&mut effect.repeated) {
             effect.channels = new_channels;

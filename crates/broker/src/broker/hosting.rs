@@ -42,6 +42,7 @@ impl TopicHost for Broker {
                 }
             };
             let task = TopicTask {
+                audit_topic: Arc::clone(&inner.audit_topic),
                 name,
                 group,
                 limits: LeaderLimits {

@@ -121,7 +121,7 @@ struct Inner {
     subscriptions: AtomicU64,
     publishers: AtomicU64,
     figures: FigureBoard,
-    audit_topic: OnceLock<TopicName>,
+    audit_topic: Arc<OnceLock<TopicName>>,
     forwards: AtomicBool,
 }
 
@@ -153,7 +153,7 @@ impl Broker {
             subscriptions: AtomicU64::new(1),
             publishers: AtomicU64::new(1),
             figures: FigureBoard::default(),
-            audit_topic: OnceLock::new(),
+            audit_topic: Arc::default(),
             forwards: AtomicBool::new(false),
         };
         Self(Arc::new(inner), None, None)
@@ -279,8 +279,11 @@ impl Broker {
         &self,
         topic: &TopicName,
         channel: &ChannelName,
-        options: SubscriptionOptions,
+        mut options: SubscriptionOptions,
     ) -> Result<Subscription, SubscribeError> {
+        if self.missing_right(topic, Some(channel)).is_some() {
+            Arc::make_mut(&mut options.client).may_not_create = true;
+        }
         if self.forwards() {
             return Err(SubscribeError::Unavailable(forwarding::ONLY_FORWARDS.to_owned()));
         }

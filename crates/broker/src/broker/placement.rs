@@ -35,7 +35,7 @@ fn naming(nodes: &[(&str, NodeId)]) -> Effect {
 impl Broker {
     pub(super) async fn change_node(&self, change: NodeChange, options: ChangeOptions) -> Result<Effect, Error> {
         let (NodeChange::Drain(node) | NodeChange::Undrain(node) | NodeChange::Remove(node)) = change;
-        self.note(options, |metadata| {
+        let noted = self.note(options, |metadata| {
             let mut effect = naming(&[("node", node)]);
             metadata.members().find(|member| *member == node).ok_or_else(no_node)?;
             if change != NodeChange::Undrain(node) {
@@ -52,8 +52,19 @@ impl Broker {
                 effect.thinned_topics = thinned.count() as u64;
             }
             Ok((Note::Node(change), effect))
-        })
-        .await
+        });
+        let effect = noted.await?;
+        // It may have left for good just before its return was noted.
+        let is_member = self
+            .started_cluster()?
+            .metadata()
+            .borrow()
+            .members()
+            .any(|member| member == node);
+        if change == NodeChange::Undrain(node) && !is_member {
+            return Err(no_node());
+        }
+        Ok(effect)
     }
 
     pub(super) async fn set_replicas(
@@ -102,8 +113,12 @@ impl Broker {
                     "not moved: a damaged or old replica of the topic has to go first",
                 ));
             }
+            let change = PlacementChange::Move {
+                from: [from].into(),
+                to: [to].into(),
+            };
             Ok((
-                Note::Topic(topic, record.group, PlacementChange::Nodes(nodes)),
+                Note::Topic(topic, record.group, change),
                 naming(&[("from", from), ("to", to)]),
             ))
         })

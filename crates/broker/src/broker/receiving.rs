@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::change::misunderstood;
 use super::{ADMIN_TIMEOUT, Broker};
 use crate::client_description::ClientDescription;
-use crate::leases::{Delivery, LeaseStep, LeaseTable, Settlement};
+use crate::leases::{Delivery, LeaseStep, LeaseTable, Settled, Settlement};
 use crate::operation::{Answer, Consumption, Operation};
 use crate::refusals::{no_topic, unavailable};
 use crate::subscription::{SubscriptionEvent, SubscriptionOptions};
@@ -144,7 +144,10 @@ impl Broker {
             reason: None,
         });
         let are_held = self.settle(topic, channel, items.collect()).await?;
-        let held = deliveries.into_iter().zip(are_held).filter(|(_, is_held)| *is_held);
+        let held = deliveries
+            .into_iter()
+            .zip(are_held)
+            .filter(|(_, settled)| settled.is_done);
         Ok(held
             .map(|(delivery, _)| Polled {
                 group,
@@ -160,7 +163,7 @@ impl Broker {
         topic: &TopicName,
         channel: &ChannelName,
         items: Vec<Settlement>,
-    ) -> Result<Vec<bool>, Error> {
+    ) -> Result<Vec<Settled>, Error> {
         self.consume(topic, channel, Consumption::Settle(items)).await
     }
 
@@ -176,12 +179,17 @@ impl Broker {
             .consume(topic, channel, Consumption::NoteFailure(id, reason))
             .await?[..]
         {
-            [true] => Ok(()),
+            [Settled::DONE] => Ok(()),
             _ => Err(ErrorCode::MessageNotFound.because("a seek or a deletion of the channel came first")),
         }
     }
 
-    async fn consume(&self, topic: &TopicName, channel: &ChannelName, said: Consumption) -> Result<Vec<bool>, Error> {
+    async fn consume(
+        &self,
+        topic: &TopicName,
+        channel: &ChannelName,
+        said: Consumption,
+    ) -> Result<Vec<Settled>, Error> {
         self.refuse_if_forwarding()?;
         self.await_level(Event::FAILURES_LEVEL).await?;
         match self.ask(topic, Operation::Consume(channel.clone(), said)).await? {

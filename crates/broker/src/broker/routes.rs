@@ -143,7 +143,7 @@ impl Broker {
         }
         if let Err(why) = self.may_create(topic, &routes) {
             drop(routes);
-            self.report_refusal(topic, why);
+            self.report_refusal(topic, &why);
             if let TopicInput::Client(request) = input {
                 request.refuse(why);
             }
@@ -234,7 +234,7 @@ impl Broker {
         self.0.new_topics.take(client, per_hour, now)
     }
 
-    fn report_refusal(&self, topic: &TopicName, error: PublishError) {
+    fn report_refusal(&self, topic: &TopicName, error: &PublishError) {
         let why = match error {
             PublishError::NoRightToCreate | PublishError::TopicNotFound => "off",
             PublishError::TooManyTopics => "cluster",
@@ -252,7 +252,7 @@ impl Broker {
             let mut routes = self.0.routes.write();
             if let Err(why) = self.may_create(topic, &routes) {
                 drop(routes);
-                self.report_refusal(topic, why);
+                self.report_refusal(topic, &why);
                 return Err(why.into());
             }
             routes.creating.insert(topic.clone())

@@ -106,11 +106,11 @@ impl LeaderProxy {
     }
 
     /// The topic has ended on this node: it will have no leader any more.
-    pub(crate) fn end(self, why: PublishError) {
+    pub(crate) fn end(self, why: &PublishError) {
         let (_, clients, questions) = self.hand_over();
         clients.fail(why);
         for question in questions {
-            question.refuse(why);
+            question.refuse(why.clone());
         }
     }
 

@@ -619,7 +619,7 @@ fn a_topic_that_ends_here_says_what_nsqd_says() {
         given: Default::default(),
     };
     proxy.request(ClientRequest::Publish(publish), at(0));
-    proxy.end(PublishError::EndedHere);
+    proxy.end(&PublishError::EndedHere);
     let failed = answered.try_recv().expect("answered").expect_err("it is not stored");
     assert_eq!(failed.to_string(), "exiting");
     let (mut late, subscribe) = Consumer::new();

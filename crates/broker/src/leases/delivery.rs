@@ -75,7 +75,7 @@ pub enum LeaseOutcome {
     TimedOut,
     /// The consumer's connection had ended, and the message's timeout has passed.
     Disconnected,
-    /// Never written to a socket: costs no attempt and keeps its place.
+    /// Never written to a socket, or handed back untried: costs no attempt and keeps its place.
     Returned,
 }
 

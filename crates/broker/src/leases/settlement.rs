@@ -29,10 +29,44 @@ pub enum LeaseStep {
         /// How long it can be held with extensions.
         lease_max: Duration,
     },
-    /// The lease runs for so long from now.
+    /// The lease runs for at least so long from now, as far as its limit allows.
     Extend(Duration),
+    /// A retry after more than the node allows. The channel's schedule or the topic's `max_defer` may allow more.
+    LongDelay {
+        /// The node's `--max-req-timeout`.
+        allowed_ms: u32,
+        /// What the consumer has asked for.
+        wanted_ms: u32,
+    },
     /// The lease ends so.
     End(LeaseOutcome),
+}
+
+/// What came of a [`Settlement`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Settled {
+    /// Whether it took effect.
+    pub is_done: bool,
+    /// How long an extended lease or a long delay lasts from now. Leaders of earlier releases do not say.
+    pub granted: Option<Duration>,
+}
+
+impl Settled {
+    /// It took effect.
+    pub const DONE: Self = Self::of(true);
+    /// Its delivery does not hold the message any more.
+    pub const LOST: Self = Self::of(false);
+
+    pub(crate) const fn of(is_done: bool) -> Self {
+        Self { is_done, granted: None }
+    }
+
+    pub(crate) const fn granting(time: Duration) -> Self {
+        Self {
+            is_done: true,
+            granted: Some(time),
+        }
+    }
 }
 
 impl DeliveryToken {

@@ -76,15 +76,16 @@ impl LeaseTable {
     /// TOUCH: the lease runs for a full `msg_timeout` from now, silently capped at the delivery time +
     /// `max_msg_timeout`.
     pub fn touch(&mut self, seq: Seq, now: Monotonic) -> Result<(), NotHeld> {
-        self.extend(seq, now + self.msg_timeout)
+        self.extend(seq, now + self.msg_timeout).map(drop)
     }
 
-    pub(crate) fn extend(&mut self, seq: Seq, deadline: Monotonic) -> Result<(), NotHeld> {
+    /// Never shortens a lease. Returns when it ends now.
+    pub(crate) fn extend(&mut self, seq: Seq, deadline: Monotonic) -> Result<Monotonic, NotHeld> {
         let lease = self.leases.get_mut(&seq).ok_or(NotHeld)?;
         self.deadlines.remove(&(lease.deadline, seq));
-        lease.deadline = deadline.min(lease.deadline_max);
+        lease.deadline = deadline.min(lease.deadline_max).max(lease.deadline);
         self.deadlines.insert((lease.deadline, seq));
-        Ok(())
+        Ok(lease.deadline)
     }
 
     /// Removes the leases that have run out by `now`, in the order of their deadlines.

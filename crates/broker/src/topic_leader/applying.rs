@@ -247,7 +247,7 @@ impl TopicLeader {
                     let last_seq = Seq::new(next_seq.get() - 1);
                     let request = topic.state.requests().latest_id();
                     self.outputs.push(LeaderOutput::TopicDeleted { last_seq, request });
-                    self.close(PublishError::TopicDeleted);
+                    self.close(&PublishError::TopicDeleted);
                     return ControlFlow::Break(LeadershipEnd::TopicDeleted);
                 }
                 Effect::ChannelUnpaused(channel) => _ = changed.insert(*channel),

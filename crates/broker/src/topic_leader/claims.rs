@@ -2,7 +2,8 @@
 //!
 //! Consumers keep what they hold when leaders or links change. A new leader asks every node that may be alive what its
 //! consumers hold. It delivers nothing before all have answered, or 2 s have passed. A later claim counts for the
-//! messages that were not delivered to another consumer. A node whose link broke claims again when the link is back.
+//! messages that were not delivered to another consumer. No claim undoes what the log has, but a FIN always counts.
+//! A node whose link broke claims again when the link is back.
 //! What was on its way to it and is not in the claim was lost, and returns without an attempt. What this node's own
 //! clients hold comes from its role before.
 
@@ -10,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
-use nsquorum_topic::{ChannelIncarnation, Seq, SessionId, TopicState};
+use nsquorum_topic::{Attempts, ChannelIncarnation, Seq, SessionId, TopicState};
 
 use super::batch_content::EventsMark;
 use super::consumers::count_redeliveries;
@@ -212,6 +213,17 @@ fn is_requeued(state: &TopicState, token: &DeliveryToken) -> bool {
         .is_some_and(|exception| exception.attempts >= token.attempts)
 }
 
+/// Whether holding this delivery would undo what the log has: a later attempt, or the wait for a retry. An equal
+/// attempt without a wait may be another delivery, by a leader that did not know of its end.
+fn is_outdated(state: &TopicState, token: &DeliveryToken) -> bool {
+    let logged = state
+        .channel(token.channel)
+        .and_then(|channel| channel.exception(token.seq));
+    logged.is_some_and(|logged| {
+        logged.attempts > token.attempts || logged.attempts == token.attempts && logged.not_before.is_some()
+    })
+}
+
 /// A consumer claims a delivery. Returns whether the claim counts.
 fn claim_delivery(topic: &mut ServedTopic, consumer: ConsumerId, token: &DeliveryToken, may_be_new: bool) -> bool {
     let held = topic
@@ -224,10 +236,7 @@ fn claim_delivery(topic: &mut ServedTopic, consumer: ConsumerId, token: &Deliver
             true
         }
         Some(_) => false,
-        // What the log says of this message is about another delivery, perhaps with as many attempts. An earlier leader
-        // that does not know of its end may deliver a message again that a later one took back from a dead node. And a
-        // delivery that came back is not held.
-        None => may_be_new && put_in_flight(topic, consumer, token),
+        None => may_be_new && !is_outdated(&topic.state, token) && put_in_flight(topic, consumer, token),
     }
 }
 
@@ -236,5 +245,15 @@ fn put_in_flight(topic: &mut ServedTopic, consumer: ConsumerId, token: &Delivery
     let Some(served) = topic.channels.get_mut(token.channel) else {
         return false;
     };
-    served.hold(token.seq, InFlight::claimed(consumer, token), &topic.state)
+    let mut held = InFlight::claimed(consumer, token);
+    // Under a limit the log counts the attempts: the message may have died since, and been redriven.
+    if let Some(channel) = topic.state.channel(token.channel)
+        && channel.rules().max_attempts.is_some()
+    {
+        let logged = channel
+            .exception(token.seq)
+            .map_or(0, |exception| exception.attempts.get());
+        held.attempts = held.attempts.min(Attempts::new(logged.saturating_add(1)));
+    }
+    served.hold(token.seq, held, &topic.state)
 }

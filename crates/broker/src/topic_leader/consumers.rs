@@ -4,11 +4,11 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_protocol::{ChannelName, LOOKING_CHANNEL_PREFIX};
+use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Channel, ChannelIncarnation, Event, LogTime, Refusal, RequeueCause, TopicState};
 
 use super::leader::{Attaching, Orphans, TopicLeader};
-use super::new_channels::{ended_view_refusal, limit_refusal, protection_refusal};
+use super::new_channels::limit_refusal;
 use super::served_channel::{Consumer, ConsumerId, Recipient};
 use super::served_topic::ServedTopic;
 use crate::allowances::share_of_rest;
@@ -44,12 +44,16 @@ impl TopicLeader {
         if let Some(channel) = existing {
             return self.attach(consumer, channel);
         }
-        let refusal = topic.state.channel_to_create(name).err().map(|why| why.to_string());
-        let refusal = refusal
-            .or_else(|| self.backlog_refusal(name))
-            .or_else(|| protection_refusal(name, &topic.state).map(str::to_owned))
-            .or_else(|| ended_view_refusal(name, &topic.state))
-            .or_else(|| self.channel_refusal(name));
+        if options.client.may_not_create {
+            let why = "there is no such channel, and the account may not create it";
+            return self.refuse(consumer, SubscribeError::Unavailable(why.to_owned()));
+        }
+        let refusal = match topic.state.check_opening(name) {
+            // No consumer waits for the audit topic's records, and they are kept.
+            Err(Refusal::ProtectedWithoutChannel) if self.context.is_audit => None,
+            checked => checked.err().map(|why| why.to_string()),
+        };
+        let refusal = refusal.or_else(|| self.channel_refusal(name));
         if let Some(why) = refusal.or_else(|| self.client_refusal(name, options.client.ip(), now)) {
             return self.refuse(consumer, SubscribeError::Unavailable(why));
         }
@@ -57,22 +61,16 @@ impl TopicLeader {
         let waiting = self.attaching.entry(name.clone()).or_default();
         let is_first = waiting.is_empty();
         waiting.push(consumer);
-        if is_first {
-            self.pipeline.command(Event::CreateChannel { name }, None);
+        if !is_first {
+            return;
         }
-    }
-
-    /// Why a channel that only looks cannot be created: a topic's first channel takes all messages that wait. With
-    /// a dedup key, what it takes later could not even be published again.
-    fn backlog_refusal(&self, name: &ChannelName) -> Option<String> {
-        let state = &self.topic.state;
-        let only_looks = name.is_ephemeral() && name.as_str().starts_with(LOOKING_CHANNEL_PREFIX);
-        let settings = state.settings();
-        let is_at_risk = state.readable_end() < state.next_seq() || settings.has_key_rule() || settings.is_protected();
-        (only_looks && state.channels().len() == 0 && is_at_risk).then(|| {
-            "it has no channel, and this would consume its messages; name a channel with --channel to do that, or give --http-address to peek"
-                .to_owned()
-        })
+        // Only `OpenChannel` is checked again when it is applied.
+        let event = if self.context.feature_level < Event::MOVING_IN_LEVEL || self.context.is_audit {
+            Event::CreateChannel { name }
+        } else {
+            Event::OpenChannel { name }
+        };
+        self.pipeline.command(event, None);
     }
 
     /// Why there cannot be a channel of this name, if it is not there yet.
@@ -232,6 +230,8 @@ impl TopicLeader {
         if released.is_none() && event.outcome != LeaseOutcome::Finished {
             return;
         }
+        // The attempts are the leader's, whatever the token says.
+        let token = released.map_or(token, |held| held.token(token.channel, token.seq));
         if let Some(settings) = &self.context.settings.latency
             && event.outcome == LeaseOutcome::Finished
             && let Some(published_at) = released.and_then(|held| held.published_at)

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nsquorum_consensus::TopicLog;
 use nsquorum_ids::FeatureLevel;
+use nsquorum_keys::Caution;
 use nsquorum_protocol::GivenKeys;
 use nsquorum_storage::{KeyRow, StorageError};
-use nsquorum_topic::{Key, KeyError, KeyRule, Keys, MessageKeys, MessageView, NewMessage, Seq, Settings};
+use nsquorum_topic::{Key, KeyError, KeyRule, Keys, MessageKeys, MessageView, NewMessage, NoKey, Seq, Settings};
 
 use super::log_part::{ReadError, Source, batch_at, message_of, missing};
 use crate::forwarding::Forwarding;
@@ -23,6 +24,7 @@ const LOOKUP_BYTES: usize = 512;
 pub(crate) struct Examined {
     pub(super) keys: Keys,
     pub(super) is_doubtful: bool,
+    pub(super) cautions: Vec<Caution>,
     /// Under `missing_key=store`: why `refuse` would have refused it.
     pub(super) fault: Option<KeyError>,
     /// Of its dedup key. `None` if it has none, and at a forwarding node.
@@ -42,7 +44,15 @@ pub(super) struct Lookup {
 
 /// The messages of one publish, each with its keys or why it has none. A publish that is refused as a whole has that
 /// one error and nothing else.
-pub(super) type ExaminedPublish = Vec<Result<Examined, KeyError>>;
+pub(super) type ExaminedPublish = Vec<Result<Examined, Unkeyed>>;
+
+/// A message that has no usable key.
+#[derive(Debug)]
+pub(crate) struct Unkeyed {
+    /// In its publish, from 0.
+    pub(super) index: usize,
+    pub(super) why: NoKey,
+}
 
 /// What an examination needs of a publish.
 #[derive(Clone, Debug)]
@@ -91,21 +101,23 @@ impl Examination {
     }
 
     fn find_keys(&self, publish: &UnexaminedPublish) -> ExaminedPublish {
-        let messages = publish.messages.iter();
-        let all: Result<Vec<Examined>, KeyError> = match &publish.forwarding {
-            None => messages.map(|message| self.keys_of(message, &publish.given)).collect(),
-            Some(Forwarding::Outbound) => messages.map(|_| unjudged(&publish.given)).collect(),
-            Some(Forwarding::Inbound(forwarded)) => {
-                let with_sources = messages.zip(&forwarded.sources);
-                return with_sources
-                    .map(|(message, source)| self.keys_of(message, &self.expected(&source.given)))
-                    .collect();
+        let mut all = Vec::with_capacity(publish.messages.len());
+        for (index, message) in publish.messages.iter().enumerate() {
+            let examined = match &publish.forwarding {
+                None => self.keys_of(message, &publish.given, &publish.given),
+                Some(Forwarding::Outbound) => Ok(unjudged(&publish.given)),
+                Some(Forwarding::Inbound(from)) => {
+                    let given = &from.sources[index].given;
+                    self.keys_of(message, &self.expected(given), given)
+                }
+            };
+            let examined = examined.map_err(|why| Unkeyed { index, why });
+            if examined.is_err() && !matches!(publish.forwarding, Some(Forwarding::Inbound(_))) {
+                return vec![examined];
             }
-        };
-        match all {
-            Ok(all) => all.into_iter().map(Ok).collect(),
-            Err(why) => vec![Err(why)],
+            all.push(examined);
         }
+        all
     }
 
     /// The given keys that the rules take. A forwarding node passes on any, also a header that middleware has added.
@@ -120,19 +132,30 @@ impl Examination {
         expected
     }
 
-    fn keys_of(&self, message: &NewMessage, given: &GivenKeys) -> Result<Examined, KeyError> {
+    /// The rules judge the keys that are `given`. `sent` has all that the producer gave.
+    fn keys_of(&self, message: &NewMessage, given: &GivenKeys, sent: &GivenKeys) -> Result<Examined, NoKey> {
         let found = self.settings.keys_of(&message.body, given, self.level);
-        let MessageKeys { keys, doubt, fault } = found.map_err(|why| why.error)?;
+        let MessageKeys {
+            keys,
+            doubt,
+            cautions,
+            fault,
+        } = found?;
         let mut second = None;
         if self.has_second_keys {
-            let given_order = given_order(&self.settings, &keys);
-            second = keys.dedup.as_ref().map(|key| key.second(given_order, &message.body));
+            // Whatever the order rule is, so that a retry finds its second key after a change of that rule.
+            let sent_order = sent.order.as_deref().and_then(Key::fitted);
+            second = keys
+                .dedup
+                .as_ref()
+                .map(|key| key.second(sent_order.as_ref(), &message.body));
         }
         Ok(Examined {
             first: keys.dedup.clone().map(Lookup::of),
             second: second.map(Lookup::of),
             keys,
             is_doubtful: doubt.is_some(),
+            cautions,
             fault: fault.map(|fault| fault.error),
         })
     }
@@ -196,21 +219,21 @@ fn look_up(messages: &mut ExaminedPublish, log: &dyn TopicLog, source: Source) -
     Some(Ok(()))
 }
 
-/// At a forwarding node: the keys as they were given. Most topics ignore the header, so one that is no key is dropped.
-fn unjudged(given: &GivenKeys) -> Result<Examined, KeyError> {
-    let dedup = given.dedup.as_deref().map(Key::copied).transpose()?;
-    let header = given.header.as_deref().and_then(|header| Key::copied(header).ok());
+/// At a forwarding node: the keys as they were given. It refuses none, and drops none, since the rules are unknown.
+fn unjudged(given: &GivenKeys) -> Examined {
+    let dedup = given.dedup.as_deref().or(given.header.as_deref());
     let keys = Keys {
-        dedup: dedup.or(header),
-        order: given.order.as_deref().map(Key::copied).transpose()?,
+        dedup: dedup.and_then(Key::fitted),
+        order: given.order.as_deref().and_then(Key::fitted),
     };
-    Ok(Examined {
+    Examined {
         keys,
         is_doubtful: false,
+        cautions: Vec::new(),
         fault: None,
         first: None,
         second: None,
-    })
+    }
 }
 
 /// The order key, unless a rule has found it: such a key follows from the body, and differs only under another rule.

@@ -73,6 +73,7 @@ impl TopicLeader {
                 returns: stats.requeue_count + stats.timeout_count + channel.disconnect_count(),
                 oldest,
                 oldest_delayed,
+                oldest_blocked: self.oldest_blocked(channel, served, (clock, wall)),
                 holders: if with_holders { self.holders(served) } else { Vec::new() },
             })
         };

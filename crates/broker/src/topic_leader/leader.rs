@@ -247,7 +247,7 @@ impl TopicLeader {
     }
 
     /// The topic is deleted: ends all subscriptions, and refuses what waits.
-    pub(super) fn close(&mut self, why: PublishError) {
+    pub(super) fn close(&mut self, why: &PublishError) {
         self.end_all_consumers();
         self.topic.channels.clear();
         self.attaching.clear();

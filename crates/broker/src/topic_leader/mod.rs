@@ -41,6 +41,7 @@ mod judging;
 mod leader;
 mod log_part;
 mod log_sizes;
+mod making_room;
 mod new_channels;
 mod node_association;
 mod old_log;

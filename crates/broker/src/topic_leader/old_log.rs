@@ -10,6 +10,8 @@
 //! the log can stay until the next run. If no other one begins within half a minute, there is a *closing run*,
 //! which leaves nothing out.
 //!
+//! A topic with `max_bytes` also takes a run whenever that frees at least as many bytes as it writes.
+//!
 //! A run that is cut off has written some messages twice, and nothing is missing: see [`Event::Retain`].
 
 use std::collections::BTreeMap;
@@ -26,6 +28,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::batch_content::CommandResult;
 use super::log_sizes::{LogBytes, LogSizes};
+use super::making_room::{Rewrite, backlog_begin};
 use crate::topic_context::LeaderLimits;
 
 /// The time between two looks is longer with many channels, because each of them has to be asked.
@@ -59,8 +62,8 @@ pub(super) struct Retaining {
     superfluous: Option<Superfluous>,
     /// A message could not be read. What was written again before it is not written once more.
     has_failed: bool,
-    /// When it last tried to make room, with the end and the count of the messages then.
-    made_room: Option<(Monotonic, (Seq, u64))>,
+    /// How many messages this leader has written again in each part, by the part's last number.
+    part_counts: BTreeMap<Seq, u64>,
 }
 
 /// Log that can go after one more run.
@@ -131,7 +134,7 @@ impl Retaining {
             run: None,
             superfluous: None,
             has_failed: false,
-            made_room: None,
+            part_counts: BTreeMap::new(),
         }
     }
 
@@ -188,7 +191,7 @@ impl Retaining {
                     .filter(|end| *end < newest);
                 let mut ends = without_backlog.into_iter().chain([newest]);
                 ends.find_map(|end| self.worth_writing(end, 0, state))
-                    .or_else(|| self.making_room(state, now))
+                    .or_else(|| self.making_room(state))
             }
         };
         let Some((range, wanted, bytes)) = worth else { return };
@@ -205,36 +208,11 @@ impl Retaining {
         });
     }
 
-    /// Finished messages must not keep a topic full. Near `max_bytes` it takes a run for each sixteenth of new log, and
-    /// at the limit however little that saves.
-    fn making_room(&mut self, state: &TopicState, now: Monotonic) -> Option<(SeqRange, SeqSet, u64)> {
-        let max = state
-            .settings()
-            .max_bytes()
-            .filter(|max| state.needed_bytes() >= max / 5 * 4 && !self.has_failed)?;
-        let point = state.index_point_after(backlog_begin(state)?);
-        let end = point
-            .map_or(state.next_seq(), |point| point.next_seq)
-            .max(state.original_from())
-            .min(state.retainable_end());
-        let bytes = state.needed_bytes() - point.and_then(|point| state.bytes_from(point)).unwrap_or(0);
-        let range = SeqRange::until(state.purge_floor(), end).filter(|_| bytes >= max / 16)?;
-        if self.old_log(end, state).original.1 < max / 16 {
-            if state.needed_bytes() < max {
-                return None;
-            }
-            // So such runs write a MiB a second at most.
-            let pause = Duration::from_secs(state.retained().map(|part| part.bytes).sum::<u64>() >> 20);
-            if self.made_room.is_some_and(|(at, _)| now < at + pause) {
-                self.is_looked_at = false;
-                return None;
-            }
-        }
-        let wanted = state.needed_within(range);
-        let before = self.made_room.replace((now, (end, wanted.len())));
-        before
-            .is_none_or(|(_, before)| before != (end, wanted.len()))
-            .then_some((range, wanted, bytes))
+    /// Finished messages must not keep a topic at its `max_bytes`.
+    fn making_room(&self, state: &TopicState) -> Option<(SeqRange, SeqSet, u64)> {
+        let max = state.settings().max_bytes().filter(|_| !self.has_failed)?;
+        let rewrite = Rewrite::before_backlog(state, &self.part_counts, state.needed_bytes() >= max)?;
+        Some((rewrite.range, rewrite.wanted, rewrite.old_bytes))
     }
 
     /// If a run up to `end` is worth it: its range, its messages, and the bytes of log that it frees. Those include
@@ -272,12 +250,6 @@ fn bytes_min(state: &TopicState, limits: &LeaderLimits) -> u64 {
         .min(state.settings().max_bytes().unwrap_or(u64::MAX) / 4)
 }
 
-/// The first message after everything that the slowest channel has finished.
-fn backlog_begin(state: &TopicState) -> Option<Seq> {
-    let begin = |channel: &Channel| channel.finished_above_floor_last().map_or(channel.floor(), Seq::next);
-    state.channels().map(begin).min()
-}
-
 /// What a run needs next.
 #[derive(Debug)]
 pub(super) enum NextStep {
@@ -305,7 +277,7 @@ impl Retaining {
     /// later.
     pub(super) fn put_off(&mut self, now: Monotonic) {
         if let Some(run) = self.run.take_if(|run| !matches!(run.stage, Stage::Reading)) {
-            (self.is_looked_at, self.made_room) = (false, None);
+            self.is_looked_at = false;
             if run.is_closing {
                 self.superfluous = Some(Superfluous {
                     bytes: run.bytes,
@@ -329,7 +301,14 @@ impl Retaining {
         }
         // Where these were may be deleted by now.
         run.wanted.remove_below(state.purge_floor());
+        let to_read = run.next_to_read(state);
         if let Some(event) = run.next_event() {
+            if let Event::Retain { range, messages } = &event {
+                let replaced = self.part_counts.extract_if(range.first()..=range.last(), |_, _| true);
+                replaced.for_each(drop);
+                self.part_counts.insert(range.last(), messages.len() as u64);
+                self.part_counts = self.part_counts.split_off(&state.purge_floor());
+            }
             let (answer, stored) = oneshot::channel();
             run.stage = Stage::Storing(stored);
             return Some(NextStep::Store(event, answer));
@@ -343,7 +322,7 @@ impl Retaining {
             return None;
         }
         run.stage = Stage::Reading;
-        Some(NextStep::Read(run.wanted.iter().take(FETCH_MAX).collect()))
+        Some(NextStep::Read(to_read))
     }
 
     /// Messages have been read.
@@ -379,6 +358,24 @@ impl Retaining {
 }
 
 impl Run {
+    /// The next messages to read. Leaves out those that consumers have finished since the run began.
+    fn next_to_read(&mut self, state: &TopicState) -> Vec<Seq> {
+        loop {
+            let mut next: Vec<Seq> = self.wanted.iter().take(FETCH_MAX).collect();
+            let ends = next.first().zip(next.last());
+            let Some(range) = ends.and_then(|(first, last)| SeqRange::new(*first, *last)) else {
+                return next;
+            };
+            let needed = state.needed_within(range);
+            for finished in next.extract_if(.., |seq| !needed.contains(*seq)) {
+                self.wanted.remove(finished);
+            }
+            if !next.is_empty() {
+                return next;
+            }
+        }
+    }
+
     /// The next event, if enough messages are there.
     fn next_event(&mut self) -> Option<Event> {
         let mut end = self.wanted.first().unwrap_or(self.end).min(self.end);

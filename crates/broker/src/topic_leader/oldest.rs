@@ -80,6 +80,33 @@ impl TopicLeader {
         ]
     }
 
+    /// The first message that is due, and waits behind an earlier one of its key.
+    pub(super) fn oldest_blocked(
+        &self,
+        channel: &Channel,
+        served: &ServedChannel,
+        times: (LogTime, WallTime),
+    ) -> Oldest {
+        let queue = &served.queue;
+        if queue.blocked_count().unwrap_or(0) == 0 {
+            return Oldest::Nothing;
+        }
+        let dead = self.topic.state.dead_letters(channel);
+        let is_blocked = |seq: Seq| {
+            let has_failed = channel.exception(seq).is_some() || dead.is_some_and(|dead| dead.numbers().contains(seq));
+            queue.is_behind_key(seq) && !channel.is_finished(seq) && !has_failed
+        };
+        let undeferred = self.undeferred(channel, channel.floor());
+        let mut read = undeferred
+            .take_while(|seq| *seq < queue.unread_from())
+            .take(LOOKED_AT_MAX);
+        let at_once = read.find(|seq| is_blocked(*seq));
+        let at_once = at_once.map_or(Oldest::Nothing, |seq| self.since(seq, None, served, times));
+        let mut due = self.topic.deferrals.recent().take_while(|(due, _)| *due <= times.0);
+        let deferred = due.find(|(_, seq)| is_blocked(*seq));
+        at_once.or_older(deferred.map_or(Oldest::Nothing, |(due, seq)| self.since(seq, Some(due), served, times)))
+    }
+
     /// A message with `due`, or else with the time at which it was first due.
     pub(super) fn since(
         &self,

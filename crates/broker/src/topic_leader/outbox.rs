@@ -101,6 +101,7 @@ impl TopicLeader {
                 }
                 Event::BeginRun { run: new_run }
             }
+            // Only a channel with max_attempts has dead letters.
             _ => Event::SetUp(SetUp {
                 channels: vec![ChannelSetUp {
                     name: forward_channel(),
@@ -229,7 +230,7 @@ impl TopicLeader {
     /// Buries the oldest message, so that it does not hold up all later ones.
     fn give_up_unreadable(&mut self, seq: Seq, why: &str) {
         self.bury(seq, &format!("this node cannot read it: {why}"));
-        self.pass_outbox_below(seq.next());
+        self.advance_outbox_to(seq.next());
     }
 
     fn settle_outbox(&mut self, numbers: &[u64], refused: &[RefusedMessage], now: Monotonic) {
@@ -254,7 +255,7 @@ impl TopicLeader {
         for message in refused {
             self.bury(Seq::new(message.number), &message.reason);
         }
-        self.pass_outbox_below(last.next());
+        self.advance_outbox_to(last.next());
     }
 
     /// An ephemeral topic has no dead letters, and drops the message.
@@ -283,7 +284,7 @@ impl TopicLeader {
     }
 
     /// Also tells the channel's queue, which would otherwise keep the newest entries in memory for its consumers.
-    fn pass_outbox_below(&mut self, end: Seq) {
+    fn advance_outbox_to(&mut self, end: Seq) {
         self.outbox.cursor = self.outbox.cursor.max(end);
         let channel = self.outbox_channel().map(Channel::incarnation);
         if let Some(served) = channel.and_then(|channel| self.topic.channels.get_mut(channel)) {
@@ -310,6 +311,6 @@ impl TopicLeader {
         };
         metrics::counter!("nsquorum_ephemeral_messages_dropped_total").increment(dropped.count());
         self.pipeline.command(finish, None);
-        self.pass_outbox_below(kept_from);
+        self.advance_outbox_to(kept_from);
     }
 }

@@ -127,7 +127,7 @@ const fn changes_verdicts(event: &Event) -> bool {
 }
 
 const fn creates_channel(event: &Event) -> bool {
-    matches!(event, Event::CreateChannel { .. })
+    matches!(event, Event::CreateChannel { .. } | Event::OpenChannel { .. })
 }
 
 impl Pipeline {
@@ -160,7 +160,7 @@ impl Pipeline {
 
     /// Refuses a publish by the topic's state, once a batch has proved that the state was current.
     pub(super) fn refuse(&mut self, publish: Publish, why: PublishError) {
-        publish.note(&Err(why));
+        publish.note(&Err(why.clone()));
         let mut request = self.counted(publish);
         if let Request::Publish { verdict, .. } = &mut request {
             *verdict = Some(Box::new(Verdict::only(Err(why))));
@@ -377,7 +377,7 @@ impl Pipeline {
 
     /// Whether a channel, or the end of the topic, waits or is under way.
     pub(super) fn has_channel_or_end(&self) -> bool {
-        self.has_command(|event| matches!(event, Event::CreateChannel { .. } | Event::DeleteTopic))
+        self.has_command(|event| creates_channel(event) || *event == Event::DeleteTopic)
     }
 
     /// Whether a set-up is admitted and not applied.
@@ -823,7 +823,7 @@ impl Pipeline {
     }
 
     /// The topic is deleted: nothing more is going to be stored.
-    pub(super) fn abandon(&mut self, publish: PublishError) {
+    pub(super) fn abandon(&mut self, publish: &PublishError) {
         let next = Self::new(self.next_seq, self.next_ticket);
         let Self {
             requests,
@@ -833,7 +833,7 @@ impl Pipeline {
         } = std::mem::replace(self, next);
         let under_way = under_way.into_iter().flat_map(|proposed| proposed.content.requests);
         for request in under_way.chain(requests).chain(unjudged) {
-            request.fail(publish, no_topic());
+            request.fail(publish.clone(), no_topic());
         }
     }
 }

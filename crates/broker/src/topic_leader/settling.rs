@@ -1,5 +1,7 @@
 //! Consumers over HTTP: their leases, how those end, and failure reasons.
 
+use std::time::Duration;
+
 use nsquorum_api::{Error, ErrorCode, Id};
 use nsquorum_environment::Monotonic;
 use nsquorum_topic::{ChannelIncarnation, Event, Failure, Seq};
@@ -8,7 +10,7 @@ use super::batch_content::Mark;
 use super::consumers::has_room_for_requeue;
 use super::leader::TopicLeader;
 use super::settlements::Storing;
-use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome, LeaseStep, Settlement};
+use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome, LeaseStep, Settled, Settlement};
 use crate::operation::{Answer, Consumption};
 use crate::refusals::{no_channel, unavailable};
 
@@ -34,7 +36,7 @@ impl TopicLeader {
             if let (Ok(Answer::Settled(done)), None) =
                 (&mut result, channel.and_then(|id| self.topic.state.channel(id)))
             {
-                done.fill(false);
+                done.fill(Settled::LOST);
             }
             self.operations.answer(asker, result);
         }
@@ -46,10 +48,13 @@ impl TopicLeader {
             let channel = self.topic.state.channel_by_name(&name).map(|found| found.incarnation());
             let result = channel.ok_or_else(no_channel).and_then(|channel| match &said {
                 Consumption::Settle(items) => self.settle(channel, items, now),
-                Consumption::NoteFailure(id, reason) => self.note_failure_of(channel, *id, reason).map(|()| vec![true]),
+                Consumption::NoteFailure(id, reason) => {
+                    self.note_failure_of(channel, *id, reason).map(|()| vec![Settled::DONE])
+                }
             });
-            let is_sure =
-                self.is_confirmed && said.writes_nothing() && result.as_ref().is_ok_and(|done| !done.contains(&false));
+            let is_sure = self.is_confirmed
+                && said.writes_nothing()
+                && result.as_ref().is_ok_and(|done| !done.contains(&Settled::LOST));
             let (result, items) = (result.map(Answer::Settled), said.items());
             if is_sure {
                 self.settlements.items -= items;
@@ -85,7 +90,7 @@ impl TopicLeader {
         self.settlements.deadlines.set(channel, next);
     }
 
-    fn settle(&mut self, id: ChannelIncarnation, items: &[Settlement], now: Monotonic) -> Result<Vec<bool>, Error> {
+    fn settle(&mut self, id: ChannelIncarnation, items: &[Settlement], now: Monotonic) -> Result<Vec<Settled>, Error> {
         let channel = self.topic.state.channel(id).ok_or_else(no_channel)?;
         if !channel.rules().http_receive {
             let why = if channel.takes_settings() {
@@ -103,6 +108,7 @@ impl TopicLeader {
                 }
                 // Only this leader would know of it, and `done` says that it is on disk.
                 LeaseStep::End(LeaseOutcome::Requeued { .. } | LeaseOutcome::Delayed { .. })
+                | LeaseStep::LongDelay { .. }
                     if !has_room && channel.exception(item.token.seq).is_none() =>
                 {
                     return Err(unavailable(
@@ -113,17 +119,19 @@ impl TopicLeader {
             }
         }
         let own = (self.context.group, id);
-        let done = items
-            .iter()
-            .map(|item| (item.group, item.token.channel) == own && self.take_step(item, now) == Some(true));
-        let done = done.collect();
+        let mut done = Vec::with_capacity(items.len());
+        for item in items {
+            let is_own = (item.group, item.token.channel) == own;
+            let settled = if is_own { self.take_step(item, now) } else { None };
+            done.push(settled.unwrap_or(Settled::LOST));
+        }
         self.renew_deadline(id);
         self.dispatch(id);
         Ok(done)
     }
 
-    /// Returns whether it is done.
-    fn take_step(&mut self, item: &Settlement, now: Monotonic) -> Option<bool> {
+    /// `None` if it is lost.
+    fn take_step(&mut self, item: &Settlement, now: Monotonic) -> Option<Settled> {
         let (id, seq) = (item.token.channel, item.token.seq);
 
         let (state, served) = (&self.topic.state, self.topic.channels.get_mut(id)?);
@@ -141,12 +149,17 @@ impl TopicLeader {
             .filter(|held| held.is(&leased))
             .map(|held| held.token(id, seq));
         let is_unfinished = !channel.is_finished(seq);
-        Some(match item.step {
+        match item.step {
             LeaseStep::Begin { lease, lease_max } => {
-                is_unfinished && !channel.is_paused() && served.lease(&item.token, leased, [lease, lease_max], now)
+                let may_begin = is_unfinished && !channel.is_paused();
+                Some(Settled::of(
+                    may_begin && served.lease(&item.token, leased, [lease, lease_max], now),
+                ))
             }
             LeaseStep::Extend(lease) => {
-                is_unfinished && held.is_some() && served.polled.table.extend(seq, now + lease).is_ok()
+                held.filter(|_| is_unfinished)?;
+                let deadline = served.polled.table.extend(seq, now + lease).ok()?;
+                Some(Settled::granting(deadline.since(now)))
             }
             LeaseStep::End(outcome @ LeaseOutcome::Finished) => {
                 if !(channel.begin()..state.readable_end()).contains(&seq) {
@@ -156,21 +169,39 @@ impl TopicLeader {
                     served.queue.take_away(seq, state);
                 }
                 self.lease_event(&LeaseEvent { token: leased, outcome }, now);
-                true
+                Some(Settled::DONE)
             }
-            LeaseStep::End(outcome) => {
-                // A late reason does not replace that of a later attempt.
-                if let Some(reason) = item
-                    .reason
-                    .as_ref()
-                    .filter(|_| held.is_some() || channel.failure(seq).is_none())
-                {
-                    self.note_failure(id, seq, reason);
-                }
-                self.lease_event(&LeaseEvent { token: held?, outcome }, now);
-                is_unfinished
+            LeaseStep::LongDelay { allowed_ms, wanted_ms } => {
+                let of_schedule = channel.rules().retry.map(|schedule| schedule.longest());
+                let of_settings = of_schedule.max(state.settings().max_defer()).unwrap_or_default();
+                let of_settings_ms = u32::try_from(of_settings.as_millis()).unwrap_or(u32::MAX);
+                let delay_ms = wanted_ms.min(allowed_ms.max(of_settings_ms));
+                self.give_back(item, held, LeaseOutcome::Delayed { delay_ms }, now)?;
+                Some(Settled::granting(Duration::from_millis(delay_ms.into())))
             }
-        })
+            LeaseStep::End(outcome) => self.give_back(item, held, outcome, now),
+        }
+    }
+
+    /// Ends a lease without a FIN. `held` is its delivery, if that still holds the message. `None` if it is lost.
+    fn give_back(
+        &mut self,
+        item: &Settlement,
+        held: Option<DeliveryToken>,
+        outcome: LeaseOutcome,
+        now: Monotonic,
+    ) -> Option<Settled> {
+        let seq = item.token.seq;
+        let channel = self.topic.state.channel(item.token.channel)?;
+        let is_unfinished = !channel.is_finished(seq);
+        // A late reason does not replace that of a later attempt.
+        if let Some(reason) = &item.reason
+            && (held.is_some() || channel.failure(seq).is_none())
+        {
+            self.note_failure(item.token.channel, seq, reason);
+        }
+        self.lease_event(&LeaseEvent { token: held?, outcome }, now);
+        is_unfinished.then_some(Settled::DONE)
     }
 
     fn note_failure_of(&mut self, channel: ChannelIncarnation, id: Id, reason: &str) -> Result<(), Error> {

@@ -6,7 +6,7 @@ use nsquorum_api::Id;
 use nsquorum_api::v1::Found;
 use nsquorum_consensus::TopicLog;
 use nsquorum_ids::LogIndex;
-use nsquorum_keys::SearchText;
+use nsquorum_keys::{AnySpelling, SearchText};
 use nsquorum_storage::KeyScan;
 use nsquorum_topic::{MessageIds, MessageView, Seq, TopicState};
 
@@ -23,6 +23,7 @@ const BYTES_MAX: usize = 4 << 20;
 #[derive(Clone, Debug)]
 pub(crate) struct Sieve {
     text: SearchText,
+    any_spelling: AnySpelling,
     ids: MessageIds,
     /// No message below it counts.
     oldest: Seq,
@@ -31,7 +32,7 @@ pub(crate) struct Sieve {
 
 #[derive(Clone, Debug)]
 enum Input {
-    Keys(Vec<u8>),
+    Keys(SearchPlace),
     /// Ascending, and one past the last applied entry.
     Parts(Vec<LogPart>, LogIndex),
 }
@@ -41,9 +42,9 @@ impl Sieve {
     pub(super) fn new(text: &str, place: &SearchPlace, topic: &ServedTopic, ids: &MessageIds) -> Option<Self> {
         let state = &topic.state;
         let (oldest, input) = match place {
-            SearchPlace::Keys(from) => (
+            SearchPlace::Keys(_) | SearchPlace::Numbers(_) | SearchPlace::Similar(_) => (
                 state.settings().dedup_key().map(|_| state.kept_from())?,
-                Input::Keys(from.clone()),
+                Input::Keys(place.clone()),
             ),
             SearchPlace::Bodies(below) => {
                 let end = readable_end(state, ids.seq_from(below.0).min(state.next_seq()));
@@ -56,6 +57,7 @@ impl Sieve {
         };
         Some(Self {
             text: SearchText::new(text),
+            any_spelling: AnySpelling::new(text),
             ids: ids.clone(),
             oldest,
             input,
@@ -64,19 +66,23 @@ impl Sieve {
 
     pub(super) fn run(&self, log: &dyn TopicLog) -> Result<Sifted, ReadError> {
         match &self.input {
-            Input::Keys(from) => self.keys(from, log),
+            Input::Keys(place) => self.keys(place, log),
             Input::Parts(parts, end) => self.bodies(parts, *end, log),
         }
     }
 
-    fn keys(&self, from: &[u8], log: &dyn TopicLog) -> Result<Sifted, ReadError> {
+    fn keys(&self, place: &SearchPlace, log: &dyn TopicLog) -> Result<Sifted, ReadError> {
         let mut scan = KeyScan {
-            from,
+            from: place.key().unwrap_or_default(),
             count: KEYS_MAX,
-            fits: &|key| self.text.is_part_of(key),
+            fits: &|key| match place {
+                SearchPlace::Numbers(_) => self.text.is_in_last_part(key),
+                SearchPlace::Similar(_) => self.any_spelling.is_part_of(key),
+                SearchPlace::Keys(_) | SearchPlace::Bodies(_) => self.text.is_part_of(key),
+            },
             found: Vec::new(),
         };
-        let next = log.scan_keys(&mut scan)?.map(SearchPlace::Keys);
+        let next = log.scan_keys(&mut scan)?.map(|key| place.at_key(key));
         let found: BTreeSet<Seq> = scan.found.iter().map(|row| Seq::new(row.seq)).collect();
         let ids = found
             .range(self.oldest..)

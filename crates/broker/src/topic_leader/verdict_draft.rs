@@ -5,17 +5,20 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nsquorum_api::{Id, Timestamp};
+use nsquorum_keys::Caution;
 use nsquorum_storage::KeyRow;
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
-use nsquorum_topic::{DedupConflict, Event, Key, KeyFault, Keys, MessageIds, NewMessage, Seq, SeqSet, TopicState};
+use nsquorum_topic::{
+    DedupConflict, Event, Key, KeyError, KeyFault, Keys, MessageIds, NewMessage, Seq, SeqSet, TopicState,
+};
 
 use super::batch_content::Verdict;
 use super::channels::Channels;
-use super::examining::{Examined, ExaminedPublish, Lookup, is_same};
+use super::examining::{Examined, ExaminedPublish, Lookup, Unkeyed, is_same};
 use super::log_part::ReadError;
 use crate::figures::Incident;
 use crate::forwarding::Forwarded;
-use crate::publish::{ForwardRefusal, PublishError, PublishResult, Receipt};
+use crate::publish::{BadMessage, ForwardRefusal, PublishError, PublishResult, Receipt};
 use crate::stats::KeyCounts;
 
 /// An admitted message that has a dedup key. The pipeline holds its body anyway.
@@ -36,7 +39,7 @@ pub(super) struct Observations {
     pub(super) dropped_retry: Option<Incident>,
 }
 
-/// What verdicts go by, beside the examination.
+/// What a verdict reads of the topic.
 #[derive(Debug)]
 pub(super) struct Known<'a> {
     pub(super) state: &'a TopicState,
@@ -54,7 +57,7 @@ impl Known<'_> {
     }
 
     /// A row counts while its message is kept, not released, and younger than the window.
-    fn holder(&self, row: KeyRow) -> Option<Seq> {
+    fn seq_if_current(&self, row: KeyRow) -> Option<Seq> {
         let seq = Seq::new(row.seq);
         let is_young = self.age.saturating_sub(row.age) < self.state.settings().dedup_window();
         (seq >= self.state.kept_from() && is_young && !self.state.is_released(seq)).then_some(seq)
@@ -129,19 +132,34 @@ impl<'a> VerdictDraft<'a> {
     ) -> Result<PublishResult, Arc<ReadError>> {
         let mut first = None;
         let mut is_checked = true;
-        for (message, examined) in messages.iter().zip(examined) {
+        let refusal = |index: usize, why: PublishError, key_part: String| {
+            if messages.len() == 1 || !why.is_of_message() {
+                return why;
+            }
+            let place = u32::try_from(index + 1).unwrap_or(u32::MAX);
+            PublishError::InBatch(Box::new(BadMessage { place, why, key_part }))
+        };
+        for (index, (message, examined)) in messages.iter().zip(examined).enumerate() {
             let examined = match examined {
                 Ok(examined) => examined,
-                Err(why) => return Ok(Err(why.into())),
+                Err(Unkeyed { index, why }) => {
+                    // Other details may quote the body, which does not belong in a log.
+                    let names_part = matches!(
+                        why.error,
+                        KeyError::Missing | KeyError::OrderMissing | KeyError::Ambiguous
+                    );
+                    let key_part = if names_part { why.detail } else { String::new() };
+                    return Ok(Err(refusal(index, why.error.into(), key_part)));
+                }
             };
             is_checked &= examined.first.is_some();
             match self.judge_message(message, examined)? {
                 Fate::Accepted(seq) => _ = first.get_or_insert(seq),
-                // The message with that id is refused too.
+                // The key's holder is in this same publish, so its id will never exist.
                 Fate::Refused(PublishError::KeyReused(id)) if id >= self.known.id(self.begin) => {
-                    return Ok(Err(PublishError::KeyReusedWithin));
+                    return Ok(Err(refusal(index, PublishError::KeyReusedWithin, String::new())));
                 }
-                Fate::Refused(why) => return Ok(Err(why)),
+                Fate::Refused(why) => return Ok(Err(refusal(index, why, String::new()))),
             }
         }
         Ok(Ok(match first {
@@ -170,7 +188,7 @@ impl<'a> VerdictDraft<'a> {
             }
             let fate = match examined {
                 Ok(examined) => self.judge_message(message, examined)?,
-                Err(why) => Fate::Refused(why.into()),
+                Err(unkeyed) => Fate::Refused(unkeyed.why.error.into()),
             };
             match fate {
                 Fate::Accepted(_) => _ = accepted.add(source.number),
@@ -204,7 +222,8 @@ impl<'a> VerdictDraft<'a> {
 
     /// A refusal changes nothing.
     fn judge_message(&mut self, message: &NewMessage, mut examined: Examined) -> Result<Fate, Arc<ReadError>> {
-        // The second key comes first: the first one may have expired, or the topic may refuse conflicts by now.
+        // A stored conflicting copy is looked for first: the original's key may have expired, or the topic may refuse
+        // conflicts by now.
         let under_second = self.earlier(examined.second.as_ref(), message, &examined.keys);
         if let Some(earlier) = &under_second
             && earlier.is_same.clone()?
@@ -245,7 +264,7 @@ impl<'a> VerdictDraft<'a> {
             });
         }
         Some(Earlier {
-            seq: self.known.holder(lookup.row?)?,
+            seq: self.known.seq_if_current(lookup.row?)?,
             is_same: lookup.is_same.clone(),
         })
     }
@@ -263,6 +282,13 @@ impl<'a> VerdictDraft<'a> {
         self.next = seq.next();
         self.changes.bytes += (message.body.len() + MESSAGE_ROW_BYTES) as u64;
         self.changes.observations.counts.without_key += u64::from(settings.misses_a_key(&examined.keys));
+        for caution in &examined.cautions {
+            let counts = &mut self.changes.observations.counts;
+            match caution {
+                Caution::Mislabelled => counts.mislabelled += 1,
+                Caution::SellerWithoutScheme | Caution::SeveralSellerIds => counts.weak_sellers += 1,
+            }
+        }
         if examined.is_doubtful {
             self.changes.observations.counts.doubtful += 1;
             self.changes.observations.doubtful = Some(self.incident(message, seq));

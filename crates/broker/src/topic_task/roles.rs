@@ -69,7 +69,7 @@ impl TopicRoles {
     /// Follower to leader: the log says that this node leads in `term`.
     fn lead(&mut self, term: Term, state: Box<TopicState>, now: Monotonic) {
         // A leadership of an earlier term ended, and its end was not reported.
-        self.follow(PublishError::EndedHere, now);
+        self.follow(&PublishError::EndedHere, now);
         if state.is_deleted() {
             // The node had stopped after the topic's log ended and before the metadata knew of it.
             let last_seq = Seq::new(state.next_seq().get() - 1);
@@ -94,7 +94,7 @@ impl TopicRoles {
     }
 
     /// Leader to follower: another node may lead. If there is no other, this node's clients are told `if_alone`.
-    fn follow(&mut self, if_alone: PublishError, now: Monotonic) {
+    fn follow(&mut self, if_alone: &PublishError, now: Monotonic) {
         let mut left = Vec::new();
         self.change(|role| match role {
             Role::Leader(leader) => {
@@ -113,10 +113,10 @@ impl TopicRoles {
 
     /// The topic has ended on this node. All requests are answered with `why`, also later ones.
     pub(crate) fn end(&mut self, why: PublishError, now: Monotonic) {
-        self.follow(why, now);
+        self.follow(&why, now);
         self.change(|role| match role {
             Role::Follower(proxy) => {
-                proxy.end(why);
+                proxy.end(&why);
                 Role::Ended(why)
             }
             role => role,
@@ -142,7 +142,7 @@ impl TopicRoles {
         let Role::Leader(leader) = &mut self.role else { return };
         match act(leader) {
             ControlFlow::Continue(()) => {}
-            ControlFlow::Break(LeadershipEnd::Lost) => self.follow(PublishError::EndedHere, now),
+            ControlFlow::Break(LeadershipEnd::Lost) => self.follow(&PublishError::EndedHere, now),
             ControlFlow::Break(LeadershipEnd::TopicDeleted) => self.end(PublishError::TopicDeleted, now),
         }
     }
@@ -161,11 +161,11 @@ impl TopicRoles {
             TopicEvent::Refused { ticket, refusal } => {
                 self.with_leader(now, |leader| leader.refused(ticket, refusal, now));
             }
-            TopicEvent::Deposed => self.follow(PublishError::EndedHere, now),
+            TopicEvent::Deposed => self.follow(&PublishError::EndedHere, now),
             // Another replica may lead, if there is one.
             TopicEvent::Quarantined => match self.context().map(|context| context.settings.replicas) {
                 Some(Replicas::One) => self.end(PublishError::Quarantined, now),
-                Some(Replicas::Several { .. }) | None => self.follow(PublishError::Quarantined, now),
+                Some(Replicas::Several { .. }) | None => self.follow(&PublishError::Quarantined, now),
             },
         }
     }
@@ -176,7 +176,7 @@ impl TopicRoles {
             TopicInput::Client(request) => self.request(request, now),
             TopicInput::Frame { from, frame } => self.frame(from, frame, now),
             // The log is the shell's. Whatever this node led there is over.
-            TopicInput::Replica(_) => self.follow(PublishError::EndedHere, now),
+            TopicInput::Replica(_) => self.follow(&PublishError::EndedHere, now),
             TopicInput::Peer { node, link } => self.peer(node, link, now),
             TopicInput::CutOff { is_cut_off } => {
                 if let Some(context) = self.context_mut() {
@@ -200,7 +200,7 @@ impl TopicRoles {
         match &mut self.role {
             Role::Leader(leader) => leader.request(request, now),
             Role::Follower(proxy) => proxy.request(request, now),
-            Role::Ended(why) => request.refuse(*why),
+            Role::Ended(why) => request.refuse(why.clone()),
         }
     }
 
@@ -246,6 +246,13 @@ impl TopicRoles {
     pub(crate) fn set_load(&mut self, is_busy: bool, round_trip: Option<std::time::Duration>) {
         if let Role::Leader(leader) = &mut self.role {
             leader.set_load(is_busy, round_trip);
+        }
+    }
+
+    /// Whether the topic is this node's `--audit-topic`.
+    pub(crate) fn set_audit(&mut self, is_audit: bool) {
+        if let Some(context) = self.context_mut() {
+            context.is_audit = is_audit;
         }
     }
 
@@ -387,7 +394,7 @@ impl TopicRoles {
     pub(crate) fn frame_from_leader(&mut self, from: SessionId, frame: Framed<FromLeader>, now: Monotonic) {
         // Another node leads in a later term, so this one does not lead any more.
         if self.leads().is_some_and(|term| term < frame.header.term) {
-            self.follow(PublishError::EndedHere, now);
+            self.follow(&PublishError::EndedHere, now);
         }
         if let Role::Follower(proxy) = &mut self.role {
             proxy.frame(from.node, frame, now);

@@ -1,7 +1,7 @@
 //! The task around a topic's roles: gathers inputs, lets the machine step, carries out what it decided.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use nsquorum_consensus::{ChannelNames, Cluster, LeaderLocation, MetadataState, TopicEvent, TopicGroup, TopicLog};
@@ -98,6 +98,7 @@ pub(crate) struct TopicTask {
     pub(crate) cluster: Arc<dyn Cluster>,
     pub(crate) windows: WindowBudget,
     pub(crate) figures: FigureBoard,
+    pub(crate) audit_topic: Arc<OnceLock<TopicName>>,
     pub(crate) space: Arc<dyn Fn() -> SpaceState + Send + Sync>,
     /// The other nodes; `None` on a node that never gets company.
     pub(crate) peers: Option<Arc<Peers>>,
@@ -265,6 +266,7 @@ impl TopicTask {
         now: Monotonic,
     ) {
         roles.set_space(self.space());
+        roles.set_audit(self.audit_topic.get() == Some(&self.name));
         let (feature_level, is_alone) = {
             let metadata = metadata.borrow();
             (

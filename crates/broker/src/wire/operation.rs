@@ -16,7 +16,7 @@ use super::messages::question::Asked;
 use super::messages::reply::Reply;
 use super::messages::{self, Nothing};
 use super::parts::{channel_name, event_from_wire, event_to_wire};
-use crate::leases::{LeaseEvent, LeaseOutcome, LeaseStep, Settlement};
+use crate::leases::{LeaseEvent, LeaseOutcome, LeaseStep, Settled, Settlement};
 use crate::operation::{Answer, Consumption, Operation, OperationResult};
 use crate::sifting::{SearchPlace, Sifted};
 
@@ -58,6 +58,7 @@ pub(super) fn operation_to_wire(operation: &Operation) -> Asked {
             from_nsq_route: options.from_nsq_route,
             as_of: options.as_of.map(bound_to_wire),
             channel: change.channel().map(ToString::to_string),
+            forces_release: matches!(change, TopicChange::ReleaseKey { force: true, .. }),
             kind: Some(kind_to_wire(change.clone())),
         }),
     }
@@ -67,7 +68,12 @@ fn settlement_to_wire(item: &Settlement) -> messages::Settlement {
     let (outcome, lease, lease_max) = match item.step {
         LeaseStep::Begin { lease, lease_max } => (LeaseOutcome::Returned, Some(lease), Some(lease_max)),
         LeaseStep::Extend(lease) => (LeaseOutcome::Returned, Some(lease), None),
+        LeaseStep::LongDelay { allowed_ms, .. } => (LeaseOutcome::Delayed { delay_ms: allowed_ms }, None, None),
         LeaseStep::End(outcome) => (outcome, None, None),
+    };
+    let wanted_delay_ms = match item.step {
+        LeaseStep::LongDelay { wanted_ms, .. } => Some(wanted_ms),
+        _ => None,
     };
     let [lease_ms, lease_max_ms] = [lease, lease_max].map(|time| Some(time?.as_millis() as u64));
     messages::Settlement {
@@ -79,7 +85,27 @@ fn settlement_to_wire(item: &Settlement) -> messages::Settlement {
         lease_ms,
         lease_max_ms,
         reason: item.reason.clone(),
+        wanted_delay_ms,
     }
+}
+
+fn settled_to_wire(items: &[Settled]) -> messages::Settled {
+    let granted_ms = |item: &Settled| item.granted.map_or(0, |granted| (granted.as_millis() as u64).max(1));
+    messages::Settled {
+        done: items.iter().map(|item| item.is_done).collect(),
+        granted_ms: items.iter().map(granted_ms).collect(),
+    }
+}
+
+fn settled_from_wire(settled: &messages::Settled) -> Vec<Settled> {
+    let item = |(place, is_done): (usize, &bool)| {
+        let granted_ms = settled.granted_ms.get(place).copied().filter(|ms| *ms > 0);
+        Settled {
+            is_done: *is_done,
+            granted: granted_ms.map(Duration::from_millis),
+        }
+    };
+    settled.done.iter().enumerate().map(item).collect()
 }
 
 pub(super) fn settle_from_wire(settle: messages::Settle) -> Result<Operation, WireError> {
@@ -88,7 +114,13 @@ pub(super) fn settle_from_wire(settle: messages::Settle) -> Result<Operation, Wi
         let step = match [item.lease_ms, item.lease_max_ms].map(|ms| ms.map(Duration::from_millis)) {
             [Some(lease), Some(lease_max)] => LeaseStep::Begin { lease, lease_max },
             [Some(lease), None] => LeaseStep::Extend(lease),
-            [None, _] => LeaseStep::End(outcome),
+            [None, _] => match (outcome, item.wanted_delay_ms) {
+                (LeaseOutcome::Delayed { delay_ms }, Some(wanted_ms)) => LeaseStep::LongDelay {
+                    allowed_ms: delay_ms,
+                    wanted_ms,
+                },
+                _ => LeaseStep::End(outcome),
+            },
         };
         Ok(Settlement {
             group: GroupId::new(item.group),
@@ -140,7 +172,7 @@ fn kind_to_wire(change: TopicChange) -> Kind {
             may_drop,
             with_withdrawn,
         }),
-        TopicChange::ReleaseKey(id) => Kind::ReleaseKey(id.0),
+        TopicChange::ReleaseKey { id, .. } => Kind::ReleaseKey(id.0),
         TopicChange::Finish(_, id) => Kind::Finish(id.0),
         TopicChange::Retry(_, id) => Kind::Retry(selected(id.map_or(Selection::All, Selection::One))),
         TopicChange::Redrive(_, selection) => Kind::Redrive(selected(selection)),
@@ -159,7 +191,10 @@ pub(super) fn change_from_wire(wire: messages::Change) -> Result<Operation, Wire
         (Kind::Pause(false), channel) => channel.map_or(TopicChange::UnpauseTopic, TopicChange::UnpauseChannel),
         (Kind::Empty(_), channel) => channel.map_or(TopicChange::EmptyTopic, TopicChange::EmptyChannel),
         (Kind::Delete(_), channel) => channel.map_or(TopicChange::DeleteTopic, TopicChange::DeleteChannel),
-        (Kind::ReleaseKey(id), _) => TopicChange::ReleaseKey(Id(id)),
+        (Kind::ReleaseKey(id), _) => TopicChange::ReleaseKey {
+            id: Id(id),
+            force: wire.forces_release,
+        },
         (Kind::Release(_), _) => TopicChange::Release,
         (Kind::Configure(messages::Configure { settings, force }), channel) => TopicChange::Configure {
             channel,
@@ -242,7 +277,7 @@ pub(super) fn peek_from_wire(peek: messages::Peek) -> Result<Peek, WireError> {
 
 pub(super) fn result_to_wire(result: OperationResult) -> Reply {
     match result {
-        Ok(Answer::Settled(done)) => Reply::Settled(messages::Settled { done }),
+        Ok(Answer::Settled(items)) => Reply::Settled(settled_to_wire(&items)),
         Ok(Answer::Sifted(sifted)) => Reply::Sifted(messages::Sifted {
             ids: sifted.ids.iter().map(|id| id.0).collect(),
             scanned: sifted.scanned,
@@ -283,7 +318,7 @@ pub(super) fn result_to_wire(result: OperationResult) -> Reply {
 
 pub(super) fn result_from_wire(reply: Reply) -> Result<OperationResult, WireError> {
     Ok(match reply {
-        Reply::Settled(settled) => Ok(Answer::Settled(settled.done)),
+        Reply::Settled(settled) => Ok(Answer::Settled(settled_from_wire(&settled))),
         Reply::Sifted(sifted) => Ok(Answer::Sifted(Sifted {
             ids: sifted.ids.into_iter().map(Id).collect(),
             scanned: sifted.scanned,
@@ -368,6 +403,8 @@ fn page_from_wire(page: messages::Page) -> Page {
 fn search_place_to_wire(place: SearchPlace) -> messages::SearchPlace {
     let place = Some(match place {
         SearchPlace::Keys(from) => messages::search_place::Place::Keys(from.into()),
+        SearchPlace::Numbers(from) => messages::search_place::Place::Numbers(from.into()),
+        SearchPlace::Similar(from) => messages::search_place::Place::Similar(from.into()),
         SearchPlace::Bodies(below) => messages::search_place::Place::Bodies(below.0),
     });
     messages::SearchPlace { place }
@@ -376,6 +413,8 @@ fn search_place_to_wire(place: SearchPlace) -> messages::SearchPlace {
 pub(super) fn search_place_from_wire(place: Option<messages::SearchPlace>) -> Option<SearchPlace> {
     Some(match place?.place? {
         messages::search_place::Place::Keys(from) => SearchPlace::Keys(from.into()),
+        messages::search_place::Place::Numbers(from) => SearchPlace::Numbers(from.into()),
+        messages::search_place::Place::Similar(from) => SearchPlace::Similar(from.into()),
         messages::search_place::Place::Bodies(below) => SearchPlace::Bodies(Id(below)),
     })
 }

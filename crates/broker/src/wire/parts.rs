@@ -15,7 +15,7 @@ use super::messages::{self, subscribed};
 use crate::client_description::ClientDescription;
 use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::nearness::Nearness;
-use crate::publish::{ForwardRefusal, PublishError, PublishResult, Receipt};
+use crate::publish::{BadMessage, ForwardRefusal, PublishError, PublishResult, Receipt};
 use crate::subscription::{SubscribeError, SubscriptionOptions};
 
 /// The next body: a slice, not a copy.
@@ -135,6 +135,7 @@ pub(super) fn client_to_wire(client: &ClientDescription) -> messages::Client {
         topology_zone: client.topology_zone.clone(),
         topology_region: client.topology_region.clone(),
         is_poll: client.is_poll,
+        may_not_create: client.may_not_create,
     }
 }
 
@@ -150,6 +151,7 @@ pub(super) fn client_from_wire(client: Option<messages::Client>) -> Result<Arc<C
         topology_zone: client.topology_zone,
         topology_region: client.topology_region,
         is_poll: client.is_poll,
+        may_not_create: client.may_not_create,
     }))
 }
 
@@ -212,6 +214,13 @@ pub(super) fn publish_answer_to_wire(number: u64, result: &PublishResult) -> mes
         number,
         ..messages::PublishAnswer::default()
     };
+    if let Err(PublishError::InBatch(bad)) = result {
+        return messages::PublishAnswer {
+            place: bad.place,
+            key_part: bad.key_part.clone(),
+            ..publish_answer_to_wire(number, &Err(bad.why.clone()))
+        };
+    }
     let kind = match result {
         Ok(Receipt::Unchecked) => messages::PublishResult::Stored,
         Ok(Receipt::Checked { id, duplicates }) => {
@@ -220,7 +229,7 @@ pub(super) fn publish_answer_to_wire(number: u64, result: &PublishResult) -> mes
             messages::PublishResult::Stored
         }
         Ok(Receipt::Forwarded(refused)) => {
-            let to_wire = |refusal: &ForwardRefusal| publish_answer_to_wire(refusal.number, &Err(refusal.why));
+            let to_wire = |refusal: &ForwardRefusal| publish_answer_to_wire(refusal.number, &Err(refusal.why.clone()));
             answer.refused = refused.iter().map(to_wire).collect();
             messages::PublishResult::Forwarded
         }
@@ -253,7 +262,12 @@ pub(super) fn publish_result_from_wire(answer: messages::PublishAnswer) -> Resul
             }
             Ok(Receipt::Forwarded(refused))
         }
-        _ => Err(publish_error_from_wire(&answer)?),
+        _ if answer.place == 0 => Err(publish_error_from_wire(&answer)?),
+        _ => Err(PublishError::InBatch(Box::new(BadMessage {
+            place: answer.place,
+            why: publish_error_from_wire(&answer)?,
+            key_part: answer.key_part,
+        }))),
     })
 }
 

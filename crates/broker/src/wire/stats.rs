@@ -24,6 +24,8 @@ pub(super) fn stats_to_wire(stats: &TopicStats) -> messages::TopicStats {
             ignored_conflicts: keys.ignored_conflicts,
             without_key: keys.without_key,
             doubtful: keys.doubtful,
+            mislabelled: keys.mislabelled,
+            weak_sellers: keys.weak_sellers,
         }),
     }
 }
@@ -45,6 +47,8 @@ pub(super) fn stats_from_wire(stats: messages::TopicStats) -> Result<TopicStats,
             ignored_conflicts: keys.ignored_conflicts,
             without_key: keys.without_key,
             doubtful: keys.doubtful,
+            mislabelled: keys.mislabelled,
+            weak_sellers: keys.weak_sellers,
         }),
     })
 }

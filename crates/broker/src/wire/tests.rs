@@ -59,6 +59,7 @@ fn client() -> Arc<ClientDescription> {
         topology_zone: "z".into(),
         topology_region: "r".into(),
         is_poll: true,
+        may_not_create: true,
     })
 }
 
@@ -343,6 +344,11 @@ fn every_from_leader() -> Vec<FromLeader> {
             why: PublishError::KeyReused(Id(7)),
         }])),
         Err(PublishError::RunBusy),
+        Err(PublishError::InBatch(Box::new(crate::BadMessage {
+            place: 317,
+            why: PublishError::KeyReused(Id(7)),
+            key_part: "json:/number".to_owned(),
+        }))),
         Err(PublishError::KeyReusedWithin),
         Err(PublishError::Key(nsquorum_topic::KeyError::Dtd)),
         Err(PublishError::TopicHasSettings),
@@ -390,7 +396,11 @@ fn every_from_leader() -> Vec<FromLeader> {
     }));
     let replies = [
         Reply::Operation(Ok(Answer::Barrier)),
-        Reply::Operation(Ok(Answer::Settled(vec![true, false]))),
+        Reply::Operation(Ok(Answer::Settled(vec![
+            crate::Settled::LOST,
+            crate::Settled::DONE,
+            crate::Settled::granting(Duration::from_secs(2)),
+        ]))),
         Reply::Channels(vec![name("a"), name("b")]),
         Reply::Stats(stats()),
         Reply::IsInFlight(true),

@@ -336,12 +336,10 @@ impl Elections {
     }
 
     fn unfit(&self, handle: &GroupHandle, node: NodeId) -> Option<Unfit> {
-        let nodes = handle.voting_nodes();
         let fitness = Fitness {
             spaces: &self.spaces,
             clocks: &self.clocks,
             metadata: &self.metadata.borrow(),
-            nodes: &nodes,
         };
         fitness.unfit(node, handle.group, handle.name.topic())
     }

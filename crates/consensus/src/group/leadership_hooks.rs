@@ -24,8 +24,8 @@ const CLOCKS_WAITED_FOR: Duration = Duration::from_millis(500);
 /// Called by the group's supervisor.
 pub(super) trait LeadershipHooks: Send + Sync + 'static {
     /// The entry with which a leader of the term begins, if its group has such entries. It may have to wait for
-    /// something, but not for long. The group's voters are on these nodes.
-    fn leader_start(&self, term: Term, voting_nodes: Vec<NodeId>) -> Option<BoxFuture<'static, Proposal>>;
+    /// something, but not for long.
+    fn leader_start(&self, term: Term) -> Option<BoxFuture<'static, Proposal>>;
     /// A leader is known.
     fn leader_seen(&self, leader: LeaderLocation);
     /// This node's leaderships up to this term have ended.
@@ -44,7 +44,7 @@ pub(super) struct MetadataLeadershipHooks {
 }
 
 impl LeadershipHooks for MetadataLeadershipHooks {
-    fn leader_start(&self, _term: Term, _voting_nodes: Vec<NodeId>) -> Option<BoxFuture<'static, Proposal>> {
+    fn leader_start(&self, _term: Term) -> Option<BoxFuture<'static, Proposal>> {
         None
     }
 
@@ -78,19 +78,20 @@ pub(super) struct TopicLeadershipHooks {
 }
 
 impl LeadershipHooks for TopicLeadershipHooks {
-    fn leader_start(&self, term: Term, voting_nodes: Vec<NodeId>) -> Option<BoxFuture<'static, Proposal>> {
+    fn leader_start(&self, term: Term) -> Option<BoxFuture<'static, Proposal>> {
         let (me, clocks, liveness) = (self.me, Arc::clone(&self.clocks), Arc::clone(&self.liveness));
         let metadata = self.metadata.clone();
         Some(Box::pin(async move {
-            // They are usually known already, because the nodes that voted for this one have sent heartbeats.
-            drop(tokio::time::timeout(CLOCKS_WAITED_FOR, clocks.known(&voting_nodes)).await);
+            let voters = metadata.borrow().voters();
+            // They are usually known already, because every heartbeat carries the clocks of all nodes.
+            drop(tokio::time::timeout(CLOCKS_WAITED_FOR, clocks.known(&voters)).await);
             let all_read_margins = metadata.borrow().feature_level() >= LeaderStart::MARGIN_LEVEL;
             liveness.clocks_read();
             let start = LeaderStart {
                 node: me.node,
                 incarnation: me.incarnation,
                 term,
-                median: MedianTime::new(clocks.now(&voting_nodes).as_nanos()),
+                median: MedianTime::new(clocks.now(&voters).as_nanos()),
                 margin_ms: if all_read_margins { LEADER_START_MARGIN_MS } else { 0 },
             };
             Proposal {
@@ -115,5 +116,53 @@ impl LeadershipHooks for TopicLeadershipHooks {
     fn lost(&self) {
         self.leading.end_any();
         self.leading.tell(TopicEvent::Quarantined);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nsquorum_environment::{Clock, ManualClock, Monotonic, WallTime};
+    use nsquorum_ids::NodeIncarnation;
+    use nsquorum_links::PeerIdentity;
+
+    use super::*;
+    use crate::liveness::HeardLeaders;
+    use crate::wall_clocks::NodeClock;
+
+    const TRUE_TIME: WallTime = WallTime::from_nanos(1_000_000_000_000);
+    const WRONG_TIME: WallTime = WallTime::from_nanos(1_600_000_000_000);
+
+    #[tokio::test]
+    async fn a_leader_with_a_wrong_clock_begins_at_the_time_of_the_metadatas_voters() {
+        let incarnation = NodeIncarnation::new(1);
+        let node = NodeId::new(4);
+        let clock: Arc<dyn Clock> = Arc::new(ManualClock::new(WRONG_TIME));
+        let clocks = WallClocks::new(Arc::clone(&clock), node);
+        for voter in [1, 2].map(NodeId::new) {
+            let from = PeerIdentity {
+                cluster: None,
+                node: voter,
+                incarnation,
+            };
+            let shown = NodeClock {
+                node: voter,
+                wall: TRUE_TIME,
+                age: Duration::ZERO,
+            };
+            clocks.hear_heartbeat(from, Monotonic::START, &[shown]);
+        }
+        let mut metadata = MetadataState::default();
+        metadata.set_members([1, 2, 3].into());
+        let liveness = LeaderLiveness::new(GroupId::new(7), Arc::clone(&clock), HeardLeaders::new(clock));
+        let hooks = TopicLeadershipHooks {
+            me: NodeIdentity { node, incarnation },
+            clocks,
+            metadata: watch::channel(Arc::new(metadata)).1,
+            leading: TopicLeading::new(tokio::sync::mpsc::unbounded_channel().0, Arc::clone(&liveness)),
+            liveness,
+        };
+        let proposal = hooks.leader_start(Term::new(1)).expect("a topic has one").await;
+        let start = LeaderStart::decode(&proposal.buffer[ENTRY_HEADER_BYTES..]).expect("it is one");
+        assert_eq!(start.median, MedianTime::new(TRUE_TIME.as_nanos()));
     }
 }

@@ -208,7 +208,7 @@ impl GroupSupervisor {
         if self.progress.started == Some(term) || self.hooks.is_over(term) {
             return None;
         }
-        let proposal = self.hooks.leader_start(term, self.handle.voting_nodes())?;
+        let proposal = self.hooks.leader_start(term)?;
         let (raft, handle) = (self.raft.clone(), Arc::clone(&self.handle));
         Some(Box::pin(async move {
             renew_lease(&handle).await;

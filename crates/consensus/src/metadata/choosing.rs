@@ -11,19 +11,6 @@ use super::state::{MetadataState, TopicRecord};
 /// A topic whose replicas should be on these nodes.
 pub(crate) type BetterPlace = (TopicName, GroupId, BTreeSet<u64>);
 
-impl MetadataCommand {
-    /// The command that puts a topic in its better place.
-    pub(crate) fn place((name, group, nodes): BetterPlace) -> Self {
-        tracing::info!(topic = %name, group = group.get(), ?nodes, "the topic is to be on these nodes");
-        Self::PlaceTopic {
-            name: name.as_str().to_owned(),
-            group: group.get(),
-            nodes,
-            is_by_hand: false,
-        }
-    }
-}
-
 /// Whether a replica should move from a node with `from` replicas to one with `to`. Small differences are left alone.
 /// Each move makes the difference smaller, so moves end.
 const fn is_worth_moving(from: usize, to: usize) -> bool {
@@ -31,6 +18,13 @@ const fn is_worth_moving(from: usize, to: usize) -> bool {
 }
 
 impl MetadataState {
+    /// The command that puts a topic in the better place that this state has found.
+    pub(crate) fn command_for(&self, (name, group, nodes): BetterPlace) -> MetadataCommand {
+        tracing::info!(topic = %name, group = group.get(), ?nodes, "the topic is to be on these nodes");
+        let present = self.wanted_nodes_of(name.as_str(), group.get());
+        self.move_command(name.as_str(), group.get(), &present - &nodes, &nodes - &present, false)
+    }
+
     /// Topics whose replicas should be on other nodes than now, with these nodes. At most `count` of them begin
     /// to move; moves that are under way may always get another end. `usable` nodes can take new replicas.
     pub(crate) fn misplaced_topics(&self, usable: &BTreeSet<NodeId>, count: usize) -> Vec<BetterPlace> {

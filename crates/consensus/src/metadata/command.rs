@@ -84,6 +84,15 @@ pub(crate) enum MetadataCommand {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         is_by_hand: bool,
     },
+    /// The topic's replicas on some nodes should go, and there should be new ones on others. Nothing if that no longer
+    /// fits where the topic is to be.
+    MoveReplicas {
+        name: String,
+        group: u64,
+        from: BTreeSet<u64>,
+        to: BTreeSet<u64>,
+        is_by_hand: bool,
+    },
     /// The group's leader says: it has exactly the wanted replicas, and that is committed.
     SettleTopic {
         group: u64,
@@ -171,7 +180,9 @@ impl MetadataCommand {
             Self::BeginAnew { .. } => FeatureLevel::FIRST,
             Self::AnnounceTopicLimit { .. } => FeatureLevel::new(2),
             Self::Once { command, .. } => command.feature_level().max(nsquorum_topic::Event::REQUESTS_LEVEL),
-            Self::CreateWithSetUp { .. } | Self::ForgetSetUp { .. } => nsquorum_topic::Event::MOVING_IN_LEVEL,
+            Self::CreateWithSetUp { .. } | Self::ForgetSetUp { .. } | Self::MoveReplicas { .. } => {
+                nsquorum_topic::Event::MOVING_IN_LEVEL
+            }
             Self::AdmitNode { .. }
             | Self::DrainNode { .. }
             | Self::RemoveNode { .. }
@@ -215,6 +226,7 @@ impl MetadataCommand {
             | Self::ReplaceDamaged { .. }
             | Self::NoteDamage { .. }
             | Self::ForgetSetUp { .. }
+            | Self::MoveReplicas { .. }
             | Self::ForgetDamage { .. } => Ok(()),
             Self::CreateWithSetUp { set_up, .. } if set_up.set_up().is_none() => Err("an invalid set-up".to_owned()),
             Self::CreateTopic { name, .. } | Self::CreateWithSetUp { name, .. } => {

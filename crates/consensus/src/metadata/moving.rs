@@ -53,6 +53,58 @@ impl MetadataState {
         Some(before)
     }
 
+    /// Where the topic is to be after a move; `None` if another change has come first that the move does not fit.
+    pub(super) fn nodes_after_move(
+        &self,
+        name: &str,
+        group: u64,
+        from: &BTreeSet<u64>,
+        to: &BTreeSet<u64>,
+    ) -> Option<BTreeSet<u64>> {
+        let present = self.wanted_nodes_of(name, group);
+        let may_take = |node: &u64| !present.contains(node) && !self.is_unwanted(*node);
+        if !from.is_subset(&present) || !to.iter().all(may_take) {
+            return None;
+        }
+        let nodes = &(&present - from) | to;
+        if nodes.len() < present.len().min(self.replica_target(group)) {
+            return None;
+        }
+        self.placement_before(name, group, &nodes).map(|_| nodes)
+    }
+
+    /// The nodes on which a topic should have replicas; none if it is no longer this group.
+    pub(super) fn wanted_nodes_of(&self, name: &str, group: u64) -> BTreeSet<u64> {
+        let first: Vec<u64> = self.first_replicas(name, group).into_iter().flatten().collect();
+        self.wanted_node_ids(group, &first)
+    }
+
+    /// The command that moves a topic's replicas. Earlier releases only know one that names all its nodes.
+    pub(crate) fn move_command(
+        &self,
+        name: &str,
+        group: u64,
+        from: BTreeSet<u64>,
+        to: BTreeSet<u64>,
+        is_by_hand: bool,
+    ) -> MetadataCommand {
+        if self.feature_level() < nsquorum_topic::Event::MOVING_IN_LEVEL {
+            return MetadataCommand::PlaceTopic {
+                name: name.to_owned(),
+                group,
+                nodes: &(&self.wanted_nodes_of(name, group) - &from) | &to,
+                is_by_hand,
+            };
+        }
+        MetadataCommand::MoveReplicas {
+            name: name.to_owned(),
+            group,
+            from,
+            to,
+            is_by_hand,
+        }
+    }
+
     /// Replicas of the topic should be on these nodes and no others. Nothing happens if the topic is another one by
     /// now, if one of the nodes is unknown, if one has not yet deleted the data of a replica that it had before, or if
     /// an intact replica would go while a damaged one stays.
@@ -297,6 +349,38 @@ mod tests {
     fn running(state: &MetadataState, record: &TopicRecord) -> Vec<u64> {
         let runs = |node: &u64| state.replica_to_run(record, NodeId::new(*node)).is_some();
         (1..=5).filter(runs).collect()
+    }
+
+    fn move_replicas(state: &mut MetadataState, record: &TopicRecord, from: &[u64], to: &[u64]) -> Vec<u64> {
+        let command = MetadataCommand::MoveReplicas {
+            name: "orders".into(),
+            group: record.group.get(),
+            from: from.iter().copied().collect(),
+            to: to.iter().copied().collect(),
+            is_by_hand: false,
+        };
+        state.apply(&command).expect("valid");
+        state.wanted_nodes(record).iter().map(|node| node.get()).collect()
+    }
+
+    #[test]
+    fn a_move_undoes_no_other_move_that_came_first() {
+        let (mut state, record) = of_five();
+        assert_eq!(move_replicas(&mut state, &record, &[1], &[4]), [2, 3, 4]);
+        assert_eq!(move_replicas(&mut state, &record, &[1], &[5]), [2, 3, 4]);
+        assert_eq!(move_replicas(&mut state, &record, &[2], &[4]), [2, 3, 4]);
+        assert_eq!(move_replicas(&mut state, &record, &[2], &[5]), [3, 4, 5]);
+    }
+
+    #[test]
+    fn a_move_goes_to_no_drained_node_and_gives_up_no_replica_that_is_wanted_again() {
+        let (mut state, record) = of_five();
+        let drain = MetadataCommand::DrainNode { node: 4, drains: true };
+        state.apply(&drain).expect("valid");
+        assert_eq!(move_replicas(&mut state, &record, &[1], &[4]), [1, 2, 3]);
+        assert_eq!(move_replicas(&mut state, &record, &[1, 2], &[]), [1, 2, 3]);
+        state.set_replicas("orders", record.group.get(), 1);
+        assert_eq!(move_replicas(&mut state, &record, &[1, 2], &[]), [3]);
     }
 
     #[test]

@@ -220,6 +220,11 @@ impl MetadataState {
         self.storage_nodes().into_iter().map(NodeId::new)
     }
 
+    /// The nodes that vote here. The median of their clocks is the cluster's time.
+    pub(crate) fn voters(&self) -> Vec<NodeId> {
+        self.members.iter().copied().map(NodeId::new).collect()
+    }
+
     pub(super) fn storage_nodes(&self) -> BTreeSet<u64> {
         let all = self.members.iter().chain(self.addresses.keys()).copied();
         all.filter(|node| !self.removed.contains(node)).collect()
@@ -503,6 +508,17 @@ impl MetadataState {
                 nodes,
                 is_by_hand,
             } => self.place(name, *group, nodes, *is_by_hand),
+            MetadataCommand::MoveReplicas {
+                name,
+                group,
+                from,
+                to,
+                is_by_hand,
+            } => {
+                if let Some(nodes) = self.nodes_after_move(name, *group, from, to) {
+                    self.place(name, *group, &nodes, *is_by_hand);
+                }
+            }
             MetadataCommand::SettleTopic { group, version } => self.settle(*group, *version),
             MetadataCommand::ForgetReplica { group, replica } => self.forget_replica(*group, *replica),
             MetadataCommand::ReplaceDamaged { name, group, replica } => self.replace_damaged(name, *group, *replica),

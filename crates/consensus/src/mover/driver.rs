@@ -349,7 +349,7 @@ impl Mover {
             .map(forget);
         let has_many = metadata.topic_count() > MANY_TOPICS;
         let misplaced = run_long(has_many, || metadata.misplaced_topics(&usable, count));
-        let misplaced = misplaced.into_iter().map(MetadataCommand::place);
+        let misplaced = misplaced.into_iter().map(|place| metadata.command_for(place));
         let commands: Vec<MetadataCommand> = returned.chain(gone).chain(left).chain(misplaced).collect();
         if !commands.is_empty() {
             let step = self.steps.submit(PLACING, commands);

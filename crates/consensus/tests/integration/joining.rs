@@ -57,14 +57,17 @@ impl<D: Disk> TestCluster<D> {
     /// the topic.
     async fn place(&self, group: GroupId, nodes: &BTreeSet<NodeId>) {
         let asked = self.cluster(self.alive()[0]);
-        let wants = || {
+        let wanted = || {
             let metadata = asked.metadata();
             let metadata = metadata.borrow();
             let record = metadata.topic(&name("orders")).unwrap();
-            metadata.wanted_nodes(&record).into_iter().eq(nodes.iter().copied())
+            BTreeSet::from_iter(metadata.wanted_nodes(&record))
         };
-        while !wants() {
-            let change = PlacementChange::Nodes(nodes.clone());
+        while wanted() != *nodes {
+            let change = PlacementChange::Move {
+                from: &wanted() - nodes,
+                to: nodes - &wanted(),
+            };
             drop(within(asked.place_topic(name("orders"), group, change, None)).await);
         }
     }

@@ -1,7 +1,7 @@
 //! Topics and channels by name, and messages by id, key or text.
 
 use futures_util::future::join3;
-use nsquorum_api::v1::{Failure, Found, FoundBy, GetChannels, GetFound, GetTopics};
+use nsquorum_api::v1::{Failure, Found, FoundBy, GetChannels, GetFound, GetTopics, Suggestion};
 use nsquorum_display::{counted, number};
 
 use super::parts::{self, topic_href};
@@ -45,7 +45,7 @@ pub(super) fn hits(context: &Context<'_>, q: &str, found: &Found) -> Block {
             "Looked at {scanned} so far, and there may be more. The search is {progress}."
         )),
         None if found.complete && had_hits.is_empty() => {
-            dim("No message was found.") + small(format!("Searched everything: {scanned}."))
+            dim("No message was found. The spelling must be exact.") + small(format!("Searched everything: {scanned}."))
         }
         None if found.complete => small(format!("Searched everything: {scanned}.")),
         None => small(format!("Looked at {scanned}.")),
@@ -72,6 +72,10 @@ pub(super) fn hits(context: &Context<'_>, q: &str, found: &Found) -> Block {
             } else {
                 "btn end further"
             });
+    }
+    for Suggestion { topic, id, key } in &found.suggestions {
+        let page = href("message", &[("topic", topic), ("id", &id.to_string())]);
+        status = status + small(format!("In {topic}, did you mean")) + link(page, code(key.replace('\n', " ")));
     }
     let table = (!table.is_empty()).then_some(Block::Table(table));
     Block::Group(

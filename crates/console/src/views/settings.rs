@@ -75,11 +75,12 @@ fn key_words(rule: &str) -> String {
     }
 }
 
-/// `7 days` for `168h`. A span that is no whole number of days stays as it is.
-fn span_words(span: &str) -> String {
-    let hours = span.strip_suffix('h').and_then(|hours| hours.parse::<u64>().ok());
-    let whole_days = hours.filter(|hours| hours.is_multiple_of(24));
-    whole_days.map_or_else(|| span.to_owned(), |hours| counted(hours / 24, "day"))
+/// In the largest unit that needs no fraction, so that `7 days` is exact.
+fn span_words(seconds: u64) -> String {
+    let units = [(86_400, "day"), (3600, "hour"), (60, "minute")];
+    let whole = units.into_iter().find(|(unit, _)| seconds.is_multiple_of(*unit));
+    let (unit, name) = whole.unwrap_or((1, "second"));
+    counted(seconds / unit, name)
 }
 
 pub(super) fn table(settings: Option<&SettingValues>) -> Block {
@@ -147,7 +148,9 @@ pub(super) fn guarantees(detail: &TopicDetail) -> Block {
         Some(found.collect::<Vec<_>>().join(", ")).filter(|list| !list.is_empty())
     };
     let once = value(settings, "dedup_key").map(|rule| {
-        let window = span_words(value(settings, "dedup_window").unwrap_or("the default time"));
+        let window = detail
+            .dedup_window_seconds
+            .map_or_else(|| "its `dedup_window`".to_owned(), span_words);
         let duplicates = detail
             .duplicates
             .map(|count| small(format!("· {}", counted(count, "duplicate"))));
@@ -160,7 +163,14 @@ pub(super) fn guarantees(detail: &TopicDetail) -> Block {
     let dead = channels_with("max_attempts", |channel, limit| {
         format!("after attempt {limit} on {channel}")
     });
-    let kept = value(settings, "keep").map(|span| prose(&format!("for {} after publication", span_words(span))));
+    let kept = match detail.kept_seconds {
+        Some(seconds) => prose(&format!("for {} after publication", span_words(seconds))),
+        // A node of an earlier release does not say.
+        None if value(settings, "keep").or(value(settings, "dedup_key")).is_some() => {
+            prose("for the longer of `keep` and `dedup_window`")
+        }
+        None => dim("until every channel has finished it"),
+    };
     let facts = vec![
         (
             "Stored once",
@@ -171,10 +181,7 @@ pub(super) fn guarantees(detail: &TopicDetail) -> Block {
             "Dead letter",
             dead.map_or_else(|| dim("never: attempts have no limit"), |dead| prose(&dead)),
         ),
-        (
-            "Kept",
-            kept.unwrap_or_else(|| dim("until every channel has finished it")),
-        ),
+        ("Kept", kept),
     ];
     Block::Card("Guarantees", change, vec![Block::Facts(facts)])
 }

@@ -47,16 +47,16 @@ impl Machine {
             Err(cause) => {
                 self.metrics.publishes_failed.increment(1);
                 let error = match cause.is_of_message() {
-                    true => publish.kind.refused(cause),
-                    false => self.failures.told(publish.kind.failed(cause)),
+                    true => publish.kind.refused(&cause),
+                    false => self.failures.told(publish.kind.failed(&cause)),
                 };
                 if cause == PublishError::NoRightToCreate {
                     self.note_missing_topic(&publish.topic);
                 }
                 if cause.is_refusal() {
-                    self.note_refusal(Some(&publish.topic), cause, now);
+                    self.note_refusal(Some(&publish.topic), &cause, now);
                 }
-                let delay = self.outages.failed(&publish.topic, cause, now);
+                let delay = self.outages.failed(&publish.topic, &cause, now);
                 if !delay.is_zero() {
                     let tell_at = now + delay;
                     self.replies.push_front(Reply::Failed { error, tell_at });

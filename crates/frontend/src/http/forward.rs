@@ -61,7 +61,7 @@ impl HttpFrontend {
         if let Some(last) = refused.last() {
             self.note_refusal(request, &last.reason);
         } else if dead_letters > 0 {
-            self.note_refusal(request, format!("it still has dead letters ({dead_letters})"));
+            self.note_refusal(request, format!("it has reported dead letters ({dead_letters})"));
         }
         Reply::serialized(&ForwardAnswer {
             accepted: (count - refused.len()) as u64,

@@ -51,10 +51,15 @@ impl HttpFrontend {
         let (body, level) = (self.one_body(request).await?, self.broker.feature_level());
         let extract = move || settings.keys_of(&body.bytes, &given, level);
         match self.broker.environment().run_blocking(extract).await {
-            Ok(MessageKeys { keys, doubt, fault }) => Reply::serialized(&serde_json::json!({
+            Ok(MessageKeys {
+                keys,
+                doubt,
+                cautions,
+                fault,
+            }) => Reply::serialized(&serde_json::json!({
                 "dedup_key": keys.dedup.map(|key| key.to_string()),
                 "order_key": keys.order.map(|key| key.to_string()),
-                "warning": fault.or(doubt).map(|why| why.to_string()),
+                "warning": fault.or(doubt).map(|why| why.to_string()).or(cautions.first().map(ToString::to_string)),
             })),
             Err(why) => Ok(refusal(&key_code(why.error).because(why))),
         }

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use nsquorum_api::Effect;
 use nsquorum_api::{
-    DUPLICATE_HEADER, DUPLICATES_HEADER, Error, ErrorCode, IDEMPOTENCY_KEY_HEADER, Id, MESSAGE_ID_HEADER,
+    DUPLICATE_HEADER, DUPLICATES_HEADER, Error, ErrorCode, IDEMPOTENCY_KEY_HEADER, IGNORED_HEADER, MESSAGE_ID_HEADER,
 };
 use nsquorum_broker::{
     Admitted, Arriving, CreateError, MANY_MESSAGES, PublishError, PublishTicket, Receipt, publish_bytes,
@@ -49,12 +49,12 @@ impl HttpFrontend {
             .publish(request, (&topic, None, keys), vec![bytes], admitted, defer_ms)
             .await;
         published.map_or_else(publish_error, |receipt| {
-            Ok(ok(receipt, |id, duplicates| {
-                vec![
-                    (MESSAGE_ID_HEADER, id.to_string()),
-                    (DUPLICATE_HEADER, (duplicates > 0).to_string()),
-                ]
-            }))
+            let mut headers = Vec::new();
+            if let Receipt::Checked { id, duplicates } = receipt {
+                headers.push((MESSAGE_ID_HEADER, id.to_string()));
+                headers.push((DUPLICATE_HEADER, (duplicates > 0).to_string()));
+            }
+            Ok(ok(headers))
         })
     }
 
@@ -87,6 +87,11 @@ impl HttpFrontend {
             Err(why) => return Ok(self.refuse_keys(request, why)),
         };
         let is_binary = arguments.boolean("binary") == Some(true);
+        if !is_binary && let Some(coding) = compression_of(request, &body.bytes) {
+            let why = format!("the body is compressed with {coding}, so it has no lines: send it uncompressed");
+            self.note_refusal(request, &why);
+            return Ok(refusal(&ErrorCode::BodyCompressed.because(why)));
+        }
         let (bodies, admitted) = match self.messages(body, is_binary).await {
             Ok(messages) => messages,
             Err(error) => {
@@ -100,11 +105,18 @@ impl HttpFrontend {
             return Ok(Reply::Text("OK".to_owned()));
         }
         let published = self.publish(request, (&topic, None, keys), bodies, admitted, 0).await;
-        published.map_or_else(publish_error, |receipt| {
-            Ok(ok(receipt, |_, duplicates| {
-                vec![(DUPLICATES_HEADER, duplicates.to_string())]
-            }))
-        })
+        let receipt = match published {
+            Ok(receipt) => receipt,
+            Err(error) => return publish_error(error),
+        };
+        let mut headers = Vec::new();
+        if let Receipt::Checked { duplicates, .. } = receipt {
+            headers.push((DUPLICATES_HEADER, duplicates.to_string()));
+        }
+        if request.headers().contains_key(IDEMPOTENCY_KEY_HEADER) {
+            headers.push((IGNORED_HEADER, "Idempotency-Key".to_owned()));
+        }
+        Ok(ok(headers))
     }
 
     /// A binary /mpub that only one channel gets: how a channel's own backlog moves from one cluster to another.
@@ -277,9 +289,9 @@ impl HttpFrontend {
                 }
                 // A delay is noted by its status.
                 if error.is_refusal() && error != PublishError::DeferTooLong {
-                    self.note_refusal(request, error);
+                    self.note_refusal(request, &error);
                 }
-                tokio::time::sleep(self.broker.outages().failed(topic, error, clock.now())).await;
+                tokio::time::sleep(self.broker.outages().failed(topic, &error, clock.now())).await;
                 Err(error)
             }
         }
@@ -288,14 +300,14 @@ impl HttpFrontend {
 
 /// Mostly 503: the same request may succeed later. Tools look at the status; the code tells people why.
 pub(super) fn publish_error(error: PublishError) -> HttpResult {
-    let refused = |code: ErrorCode| Ok(refusal(&code.because(error)));
-    Err(HttpError::unavailable(match error {
+    let refused = |code: ErrorCode| Ok(refusal(&code.because(&error)));
+    Err(HttpError::unavailable(match *error.cause() {
         PublishError::Key(why) => return refused(key_code(why)),
         PublishError::KeyReusedWithin => return refused(ErrorCode::KeyReused),
         PublishError::KeyReused(id) => {
             let reply = refusal(&Error {
                 id: Some(id),
-                ..ErrorCode::KeyReused.because(error)
+                ..ErrorCode::KeyReused.because(&error)
             });
             return Ok(Reply::WithHeaders(
                 reply.into(),
@@ -312,6 +324,7 @@ pub(super) fn publish_error(error: PublishError) -> HttpResult {
         PublishError::TopicNotFound => return Err(HttpError::not_found("TOPIC_NOT_FOUND")),
         PublishError::TopicFull => return refused(ErrorCode::TopicFull),
         PublishError::DeferTooLong => return Err(HttpError::bad_request("INVALID_DEFER")),
+        PublishError::InBatch(_) => return Err(HttpError::internal("INTERNAL_ERROR")),
         PublishError::RunBusy => return refused(ErrorCode::Unavailable),
         PublishError::TooManyTopics => "TOO_MANY_TOPICS",
         PublishError::TooManyNewTopics => "TOO_MANY_NEW_TOPICS",
@@ -338,13 +351,26 @@ pub(super) const fn key_code(why: KeyError) -> ErrorCode {
     }
 }
 
-/// `OK`, with headers only if dedup keys were checked. They are made of the first id and the number of duplicates.
-fn ok(receipt: Receipt, headers: impl FnOnce(Id, u32) -> Vec<(&'static str, String)>) -> Reply {
+fn ok(headers: Vec<(&'static str, String)>) -> Reply {
     let reply = Reply::Text("OK".to_owned());
-    match receipt {
-        Receipt::Unchecked | Receipt::Forwarded(_) => reply,
-        Receipt::Checked { id, duplicates } => Reply::WithHeaders(reply.into(), headers(id, duplicates)),
+    if headers.is_empty() {
+        return reply;
     }
+    Reply::WithHeaders(reply.into(), headers)
+}
+
+/// The compression that the header names and the body begins like. Either alone proves nothing.
+fn compression_of(request: &Request, body: &[u8]) -> Option<&'static str> {
+    let coding = match body {
+        [0x1f, 0x8b, ..] => "gzip",
+        [0x28, 0xb5, 0x2f, 0xfd, ..] => "zstd",
+        _ => return None,
+    };
+    let headers = request.headers().get_all("content-encoding");
+    let mut named = headers.iter().filter_map(|value| value.to_str().ok());
+    named
+        .any(|named| named.to_ascii_lowercase().contains(coding))
+        .then_some(coding)
 }
 
 fn mpub_error(error: MpubBodyError) -> HttpError {

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nsquorum_api::receiving::{
-    ChannelQuery, FailureQuery, ITEMS_MAX, ReceiveQuery, Received, ReceivedMessage, Settle, SettleAction, SettleItem,
-    SettleResult, Settled, duration, lease,
+    ChannelQuery, CutDuration, FailureQuery, ITEMS_MAX, ReceiveQuery, Received, ReceivedMessage, Settle, SettleAction,
+    SettleItem, SettleResult, Settled, duration, lease,
 };
 use nsquorum_api::{Error, ErrorCode, Timestamp};
 use nsquorum_broker::{LeaseOutcome, LeaseStep, Poll, Polled, Settlement};
+use nsquorum_environment::run_long;
 use nsquorum_http::{BodyError, Reply, Request, abandoned};
 use nsquorum_topic::Failure;
 
@@ -18,6 +19,51 @@ use crate::config::Corruption;
 
 /// A hundred items, each with a stack trace as its reason.
 const BODY_BYTES_MAX: usize = 1 << 20;
+
+/// Checking and encoding more bytes of bodies takes about a millisecond.
+const LONG_ANSWER_BYTES: usize = 256 << 10;
+
+/// An item of `/settle`, as the leader gets it.
+struct Asked {
+    settlement: Settlement,
+    time: Option<AskedTime>,
+}
+
+/// The `delay` or `lease` of an item.
+#[derive(Clone, Copy)]
+struct AskedTime {
+    wanted: Duration,
+    /// What this node's limit leaves of it.
+    allowed: Duration,
+}
+
+impl AskedTime {
+    fn up_to(wanted: Duration, max_ms: u64) -> Self {
+        Self {
+            wanted,
+            allowed: wanted.min(Duration::from_millis(max_ms)),
+        }
+    }
+
+    fn delay_step(self) -> LeaseStep {
+        let ms = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
+        if self.wanted == self.allowed {
+            return LeaseStep::End(LeaseOutcome::Delayed {
+                delay_ms: ms(self.allowed),
+            });
+        }
+        LeaseStep::LongDelay {
+            allowed_ms: ms(self.allowed),
+            wanted_ms: ms(self.wanted),
+        }
+    }
+
+    /// How long it lasts, if that is less than was wanted. `granted` is what the leader says.
+    fn cut_to(self, granted: Option<Duration>) -> Option<Duration> {
+        let lasts = granted.unwrap_or(self.allowed);
+        (lasts.as_millis() < self.wanted.as_millis()).then_some(lasts)
+    }
+}
 
 fn invalid(why: impl std::fmt::Display) -> Error {
     ErrorCode::InvalidRequest.because(format!("{:.300}", why.to_string()))
@@ -73,10 +119,14 @@ impl HttpFrontend {
             tokio::select! { () = hangup => {}, () = revoked => {} }
         };
         let polled = self.broker.receive(&of.topic, &of.channel, poll, ended).await?;
+        let bytes: usize = polled.iter().map(|polled| polled.delivery.body.len()).sum();
+        run_long(bytes > LONG_ANSWER_BYTES, || self.received(&of, polled))
+    }
 
+    fn received(&self, of: &ChannelQuery, polled: Vec<Polled>) -> Result<Reply, Error> {
         let receipts = Receipts {
             cluster: self.cluster,
-            of: &of,
+            of,
         };
         let messages = polled.into_iter().map(|Polled { group, id, delivery }| {
             if crc32c::crc32c(&delivery.body) != delivery.crc32c {
@@ -114,39 +164,46 @@ impl HttpFrontend {
             self.settlement(item, &receipts)
                 .map_err(|error| error.code.because(format!("items[{place}]: {}", error.detail)))
         });
-        let items = items.collect::<Result<_, _>>()?;
-        let done = self.broker.settle(&of.topic, &of.channel, items).await?;
+        let asked: Vec<Asked> = items.collect::<Result<_, _>>()?;
+        let items = asked.iter().map(|asked| asked.settlement.clone()).collect();
+        let settled = self.broker.settle(&of.topic, &of.channel, items).await?;
         for (result, is_done) in [("done", true), ("lost", false)] {
-            let count = done.iter().filter(|done| **done == is_done).count();
+            let count = settled.iter().filter(|item| item.is_done == is_done).count();
             metrics::counter!("nsquorum_http_settled_total", "result" => result).increment(count as u64);
         }
-        let results = done
-            .into_iter()
-            .map(|done| if done { SettleResult::Done } else { SettleResult::Lost });
-        Ok(json(&Settled {
-            results: results.collect(),
-        }))
+        let mut results = Vec::new();
+        let mut cut = Vec::new();
+        for (item, (asked, settled)) in asked.iter().zip(settled).enumerate() {
+            if !settled.is_done {
+                results.push(SettleResult::Lost);
+                continue;
+            }
+            results.push(SettleResult::Done);
+            if let Some(lasts) = asked.time.and_then(|time| time.cut_to(settled.granted)) {
+                let seconds = lasts.as_millis() as f64 / 1000.0;
+                cut.push(CutDuration { item, seconds });
+            }
+        }
+        Ok(json(&Settled { results, cut }))
     }
 
-    fn settlement(&self, item: SettleItem, receipts: &Receipts<'_>) -> Result<Settlement, Error> {
+    fn settlement(&self, item: SettleItem, receipts: &Receipts<'_>) -> Result<Asked, Error> {
         let unread = || ErrorCode::InvalidReceipt.because("the receipt is damaged, or of another topic or channel");
         let (group, token) = receipts.read(&item.receipt).ok_or_else(unread)?;
-        let (limits, reason) = (&self.config.limits, item.reason.as_deref().and_then(short_text));
+        let limits = &self.config.limits;
+        let reason = item.reason.as_deref().and_then(short_text);
+        let mut time = None;
         let step = match (item.action, duration("delay", item.delay)?, lease(item.lease)?, &reason) {
             (SettleAction::Finish, None, None, None) => LeaseStep::End(LeaseOutcome::Finished),
+            (SettleAction::Return, None, None, None) => LeaseStep::End(LeaseOutcome::Returned),
             (SettleAction::Retry, None, None, _) => LeaseStep::End(LeaseOutcome::Requeued { delay_ms: 0 }),
-            (SettleAction::Retry, Some(delay), None, _) => {
-                let delay_ms = delay
-                    .as_millis()
-                    .min(limits.max_req_timeout_ms.into())
-                    .try_into()
-                    .unwrap_or(u32::MAX);
-                LeaseStep::End(LeaseOutcome::Delayed { delay_ms })
-            }
+            (SettleAction::Retry, Some(delay), None, _) => time
+                .insert(AskedTime::up_to(delay, limits.max_req_timeout_ms))
+                .delay_step(),
             (SettleAction::Bury, None, None, _) => LeaseStep::End(LeaseOutcome::Buried),
             (SettleAction::Extend, None, lease, None) => {
                 let lease = lease.unwrap_or(Duration::from_millis(limits.msg_timeout_ms));
-                LeaseStep::Extend(lease.min(Duration::from_millis(limits.max_msg_timeout_ms)))
+                LeaseStep::Extend(time.insert(AskedTime::up_to(lease, limits.max_msg_timeout_ms)).allowed)
             }
             _ => {
                 return Err(invalid(
@@ -154,12 +211,13 @@ impl HttpFrontend {
                 ));
             }
         };
-        Ok(Settlement {
+        let settlement = Settlement {
             group,
             token,
             step,
             reason,
-        })
+        };
+        Ok(Asked { settlement, time })
     }
 
     pub(super) async fn note_failure(&self, request: &mut Request) -> Result<Reply, Error> {

@@ -50,6 +50,8 @@ struct KeysJson {
     ignored_conflict_count: u64,
     missing_key_count: u64,
     doubtful_key_count: u64,
+    mislabelled_count: u64,
+    weak_seller_count: u64,
 }
 
 #[derive(Serialize)]
@@ -208,6 +210,8 @@ impl Snapshot {
                 ignored_conflict_count: keys.ignored_conflicts,
                 missing_key_count: keys.without_key,
                 doubtful_key_count: keys.doubtful,
+                mislabelled_count: keys.mislabelled,
+                weak_seller_count: keys.weak_sellers,
             }),
         }
     }

@@ -56,7 +56,7 @@ const OF_TOPICS: [Metric<TopicStats>; 3] = [
 ];
 
 /// Of topics with a key rule. They begin again with each leader.
-const OF_KEYS: [Metric<KeyCounts>; 4] = [
+const OF_KEYS: [Metric<KeyCounts>; 6] = [
     counter(
         "nsquorum_topic_duplicates_total",
         "Messages answered OK and not stored again, since the election.",
@@ -76,6 +76,16 @@ const OF_KEYS: [Metric<KeyCounts>; 4] = [
         "nsquorum_topic_doubtful_keys_total",
         "Messages keyed from ambiguous or malformed XML, since the election.",
         |keys| keys.doubtful,
+    ),
+    counter(
+        "nsquorum_topic_mislabelled_bodies_total",
+        "Messages keyed from XML whose declared encoding disagrees with its bytes, since the election.",
+        |keys| keys.mislabelled,
+    ),
+    counter(
+        "nsquorum_topic_weak_seller_keys_total",
+        "Messages whose einvoice key has a seller id that others may share, since the election.",
+        |keys| keys.weak_sellers,
     ),
 ];
 

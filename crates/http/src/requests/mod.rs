@@ -29,9 +29,10 @@ use arrival::{Arrival, Departure};
 /// Further requests that are read while a long poll waits.
 const PIPELINED_BYTES_MAX: usize = 8 << 10;
 /// The headers that hyper or an endpoint looks at.
-const KEPT: [&str; 10] = [
+const KEPT: [&str; 11] = [
     "authorization",
     "connection",
+    "content-encoding",
     "content-length",
     "expect",
     "host",

@@ -121,3 +121,24 @@ fn nothing_is_guessed() {
         assert_eq!(key("einvoice", &body), expected.map(String::from), "{body}");
     }
 }
+
+#[test]
+fn a_seller_that_others_may_share_is_a_caution() {
+    use nsquorum_keys::Caution::{SellerWithoutScheme, SeveralSellerIds};
+    let vat = tax("DE123", "VAT") + "PartyIdentification/ID=70001";
+    for (seller, expected) in [
+        ("PartyIdentification/ID=70001", vec![SellerWithoutScheme]),
+        ("PartyLegalEntity/CompanyID=HRB1", vec![SellerWithoutScheme]),
+        (
+            "PartyIdentification/ID@0088=1|PartyIdentification/ID@0060=2",
+            vec![SeveralSellerIds],
+        ),
+        ("PartyIdentification/ID@0088=1|PartyIdentification/ID@0088=1", vec![]),
+        (&vat, vec![]),
+    ] {
+        let body = ubl(seller, "PartyIdentification/ID=1");
+        let rule = "einvoice".parse().unwrap();
+        let [found] = nsquorum_keys::extract([Some(&rule)], body.as_bytes(), nsquorum_keys::Encodings::All);
+        assert_eq!(found.unwrap().cautions, expected, "{seller}");
+    }
+}

@@ -113,7 +113,7 @@ fn xml_is_read_in_the_encoding_that_it_declares_and_keeps_to() {
     for body in [
         narrow("us-ascii", b"\x80"),
         narrow("GBK", b"\xff"),
-        narrow("Shift_JIS", b"1"),
+        narrow("Shift_JIS", b"\x82\xa0"),
         narrow("UTF-16", b"1"),
         ["\u{feff}".as_bytes(), &narrow("ISO-8859-1", b"1")].concat(),
         wide("\u{feff}", "UTF-8", u16::to_le_bytes),
@@ -121,4 +121,48 @@ fn xml_is_read_in_the_encoding_that_it_declares_and_keeps_to() {
     ] {
         assert_eq!(key("xml:/a", &body), Err(NotUtf8), "{}", body.escape_ascii());
     }
+}
+
+fn labelled(label: &str, content: &[u8]) -> Vec<u8> {
+    [
+        format!("<?xml version='1.0' encoding='{label}'?><a>").as_bytes(),
+        content,
+        b"</a>",
+    ]
+    .concat()
+}
+
+#[test]
+fn ascii_bytes_are_read_under_any_label_that_agrees_with_ascii_once_all_nodes_do_so() {
+    for label in ["ASCII", "latin-1", "ISO8859_1", "ANSI_X3.4-1968", "Shift_JIS"] {
+        let body = labelled(label, b"M&#252;ller");
+        assert_eq!(key("xpath:/a", &body).as_deref(), Ok("Müller"), "{label}");
+        let [before_upgrade] = extract([Some(&"xml:/a".parse().unwrap())], &body, Encodings::Declared);
+        assert_eq!(before_upgrade.unwrap().key, Err(NotUtf8.into()), "{label}");
+    }
+    for label in ["UTF-7", "ISO-2022-JP", "IBM037", "nonsense"] {
+        assert_eq!(key("xpath:/a", labelled(label, b"1")), Err(NotUtf8), "{label}");
+    }
+}
+
+#[test]
+fn a_label_that_disagrees_with_the_bytes_is_noticed_in_every_encoding() {
+    let is_noticed = |label, content: &[u8]| {
+        let [found] = extract(
+            [Some(&"xpath:/a".parse().unwrap())],
+            &labelled(label, content),
+            Encodings::All,
+        );
+        let found = found.unwrap();
+        assert!(found.key.is_ok(), "{label}");
+        found.doubt.is_some() || found.cautions == [nsquorum_keys::Caution::Mislabelled]
+    };
+    for label in ["GBK", "GB18030", "us-ascii", "ISO-8859-1"] {
+        assert!(is_noticed(label, "发票".as_bytes()), "{label}");
+        assert!(!is_noticed(label, b"17"), "{label}");
+    }
+    assert!(is_noticed("ISO-8859-1", b"\x80"));
+    assert!(!is_noticed("windows-1252", b"\x80"));
+    assert!(!is_noticed("GBK", b"\xb7\xa2\xc6\xb1"));
+    assert!(!is_noticed("UTF-8", "发票".as_bytes()));
 }

@@ -150,8 +150,8 @@ fn of_key_faults(known: &Known<'_>, figures: &TopicFigures) -> Option<Problem> {
     );
     let recent: Vec<String> = faults.recent.iter().map(ToString::to_string).collect();
     let advice = format!(
-        "Fix the producers before you set `refuse`. `nsquorum peek {topic} --id {last}` shows the last one. The \
-         latest ids: {}.",
+        "Fix the producers before you set `refuse`. `nsquorum peek {topic} --id {last}` shows the last one, \
+         while it is unfinished or kept. The latest ids: {}.",
         recent.join(", ")
     );
     let mut problem = warning(Code::KeyFaults, (topic, None), Some(faults.last_at), text, advice);
@@ -293,6 +293,9 @@ fn lateness(known: &Known<'_>, row: &Channel, figures: &ChannelFigures, observed
                 _ if judged_by(figures) == figures.oldest_failed => {
                     return warning(Code::Late, names, Some(since), text, failed);
                 }
+                _ if judged_by(figures) == figures.oldest_blocked => format!(
+                    "The oldest is behind an earlier message of its key. `nsquorum peek {topic} {channel}` shows which."
+                ),
                 (_, Some(seconds)) => format!("It catches up in {}.", duration(seconds)),
                 (_, None) if figures.is_limited => "Its rate or max_in_flight holds them back.".to_owned(),
                 (_, None) => format!("Add consumers. {look}"),

@@ -411,3 +411,14 @@ fn key_faults_lead_to_the_last_message_for_a_day() {
     assert_eq!(fresh.problems[0].subject.id, Some(Id(9)));
     assert_eq!(codes(&after(24 * 3600, figures, Settings::default())), []);
 }
+
+#[test]
+fn messages_behind_a_deferred_one_become_late_and_their_idle_consumer_is_not_stuck() {
+    let mut figures = backlog(1, false);
+    let channel = &mut figures.channels[0];
+    channel.oldest_blocked = std::mem::take(&mut channel.oldest);
+    assert_eq!(codes(&after(600, figures.clone(), Settings::default())), []);
+    let late = after(7200, figures, Settings::default());
+    assert_eq!(codes(&late), [ProblemCode::Late]);
+    assert!(late.problems[0].advice.contains("behind an earlier message of its key"));
+}

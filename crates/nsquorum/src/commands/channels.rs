@@ -186,10 +186,12 @@ pub(crate) async fn run(commands: ChannelCommands) -> anyhow::Result<()> {
 
 async fn seek(named: &Named, to: Position, may_drop: bool, with_withdrawn: bool) -> anyhow::Result<()> {
     let say = |sought: Sought| {
-        named
-            .changing
-            .common
-            .say(&format!("{} begins at {}", named.channel, sought.id), &sought)
+        let mut text = format!("{} begins at {}", named.channel, sought.id);
+        if sought.skipped > 0 {
+            let skipped = nsquorum_display::counted(sought.skipped, "withdrawn message");
+            text.push_str(&format!("\nIt skips {skipped}; --with-withdrawn delivers those too."));
+        }
+        named.changing.common.say(&text, &sought)
     };
     let (topic, channel) = (named.topic.clone(), named.channel.clone());
     let operation = Operation::Change(TopicChange::Seek {
@@ -218,7 +220,7 @@ async fn seek(named: &Named, to: Position, may_drop: bool, with_withdrawn: bool)
         .first_id
         .or_else(in_bound)
         .context("done, but the node does not say where")?;
-    say(Sought { id })
+    say(Sought::of(id, outcome.details.withdrawn, with_withdrawn))
 }
 
 /// Makes a change that creates a missing channel, and says so: a mistyped name would hold on to the log unnoticed.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use clap::Args;
 use indicatif::ProgressBar;
 use nsquorum_api::Id;
-use nsquorum_api::v1::{Found, FoundBy, GetFound, GetMessage, Hit};
+use nsquorum_api::v1::{Found, FoundBy, GetFound, GetMessage, Hit, Suggestion};
 use nsquorum_display::{counted, lossy_text, shortened, visible};
 
 use super::output::{Common, print, print_to_reader, table, time};
@@ -16,6 +16,9 @@ use crate::exit::Exit;
 
 /// Characters of a body in the table.
 const SHOWN_CHARS_MAX: usize = 80;
+
+/// Messages that are suggested for their ids. Every topic has a message 17.
+const SHORT_IDS_MAX: usize = 5;
 
 /// Flags of `find`.
 #[derive(Debug, Args)]
@@ -59,7 +62,7 @@ pub(crate) async fn run(args: FindArgs) -> anyhow::Result<Exit> {
     };
     let mut query = GetFound { q, topic, after: None };
     let (mut shown, mut count, bar) = (BTreeSet::new(), 0, ProgressBar::new_spinner());
-    let mut is_found = false;
+    let mut by_short_id = Vec::new();
     let found = loop {
         let mut found = nodes
             .answer(&query)
@@ -67,11 +70,8 @@ pub(crate) async fn run(args: FindArgs) -> anyhow::Result<Exit> {
             .inspect_err(|_| bar.finish_and_clear())?
             .content;
         // For a script that asks for invoice 17, message 17 is no answer.
-        let is_number = query.q.trim().bytes().all(|byte| byte.is_ascii_digit());
-        is_found |= found
-            .hits
-            .iter()
-            .any(|hit| hit.by != FoundBy::Id || !is_number || hit.is_named_by(&query.q));
+        by_short_id.extend(found.hits.extract_if(.., |hit| hit.is_by_short_id(&query.q)));
+        by_short_id.truncate(SHORT_IDS_MAX);
         found
             .hits
             .retain(|hit| shown.insert((hit.topic.clone(), hit.message.id)));
@@ -122,16 +122,36 @@ pub(crate) async fn run(args: FindArgs) -> anyhow::Result<Exit> {
         .iter()
         .for_each(|gap| complain(&format!("not everything could be searched. {}", visible(gap))));
     if !found.complete {
-        let advice = found.next.map_or("", |_| "; --all goes on to the end");
+        let advice = found.next.as_ref().map_or("", |_| "; --all goes on to the end");
         complain(&format!(
             "the search ended after {scanned}, so there may be more{advice}"
         ));
-    } else if shown.is_empty() && !common.json {
-        complain(&format!("not found in {scanned}"));
-    } else if !is_found && !common.json {
-        complain("only ids match: no key or body has this number");
     }
-    Ok(if is_found { Exit::Ok } else { Exit::Failed })
+    if !shown.is_empty() {
+        return Ok(Exit::Ok);
+    }
+    if !common.json {
+        if found.complete {
+            complain(&format!("not found in {scanned}; the spelling must be exact"));
+        }
+        suggest(&found, &by_short_id);
+    }
+    Ok(Exit::Failed)
+}
+
+fn suggest(found: &Found, by_short_id: &[Hit]) {
+    for Suggestion { topic, id, key } in &found.suggestions {
+        let key = key.replace('\n', "\\n");
+        complain(&visible(&format!(
+            "did you mean the key {key}? nsquorum find {topic} --id {id}"
+        )));
+    }
+    for Hit { topic, message, .. } in by_short_id {
+        let id = message.id;
+        complain(&visible(&format!(
+            "did you mean an id? nsquorum find {topic} --id {id}"
+        )));
+    }
 }
 
 fn hits(hits: &[Hit]) -> String {

@@ -41,6 +41,9 @@ pub(crate) enum KeyCommand {
         /// The message.
         #[arg(long)]
         id: Id,
+        /// Also if consumers have finished the message on every channel. They will get the next one with its key too.
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         changing: Box<Changing>,
     },
@@ -61,7 +64,12 @@ type Holders = BTreeMap<Key, (String, u64)>;
 pub(crate) async fn run(command: KeyCommand) -> anyhow::Result<Exit> {
     match command {
         KeyCommand::Test { rule, files, json } => test(&rule, &files, json),
-        KeyCommand::Release { topic, id, changing } => match release(&changing, &topic, id).await? {
+        KeyCommand::Release {
+            topic,
+            id,
+            force,
+            changing,
+        } => match release(&changing, &topic, id, force).await? {
             Some((text, count)) => changing.common.say(&text, &count).map(Exit::from),
             None => Ok(Exit::Ok),
         },
@@ -97,8 +105,17 @@ pub(super) async fn check_release(
 }
 
 /// What it has done; `None` after a dry run.
-async fn release(changing: &Changing, topic: &TopicName, id: Id) -> anyhow::Result<Option<(String, Count)>> {
-    let outcome = changing.change(release_of(topic, id)).await?;
+async fn release(
+    changing: &Changing,
+    topic: &TopicName,
+    id: Id,
+    force: bool,
+) -> anyhow::Result<Option<(String, Count)>> {
+    let action = Action {
+        force,
+        ..release_of(topic, id)
+    };
+    let outcome = changing.change(action).await?;
     Ok(outcome.map(|outcome| {
         let count = outcome.count.unwrap_or_default();
         let done = if count > 0 {
@@ -123,7 +140,7 @@ pub(super) async fn release_afterwards(mut changing: Changing, topic: &TopicName
             ));
             continue;
         }
-        match release(&changing, topic, *id).await {
+        match release(&changing, topic, *id, false).await {
             Ok(done) => done.iter().for_each(|(text, _)| complain(text)),
             Err(error) => {
                 complain(&format!("{error:#}. Then run `{command}`"));
@@ -180,7 +197,7 @@ fn test_one(rule: &KeyRule, file: &Path, tested: &mut Tested, holders: &mut Hold
             body.len()
         ));
     }
-    let [found] = extract([Some(rule)], &body, Encodings::Declared);
+    let [found] = extract([Some(rule)], &body, Encodings::All);
     let found = found.expect("each rule finds something");
     let key = match found.key {
         Ok(key) => key,
@@ -192,6 +209,7 @@ fn test_one(rule: &KeyRule, file: &Path, tested: &mut Tested, holders: &mut Hold
     tested
         .warnings
         .extend(found.doubt.map(|doubt| format!("the key is doubtful: {doubt}")));
+    tested.warnings.extend(found.cautions.iter().map(ToString::to_string));
     let digest = BuildHasherDefault::<DefaultHasher>::new().hash_one(&body);
     let (first, its_digest) = holders.entry(key).or_insert((tested.file.clone(), digest));
     if *first != tested.file {

@@ -222,6 +222,10 @@ fn refusal_text(status: StatusCode, body: &[u8]) -> String {
         detail: String,
     }
     let Ok(Refusal { message, detail }) = serde_json::from_slice(body) else {
+        if status == StatusCode::PAYLOAD_TOO_LARGE {
+            return "a proxy refuses its size: raise that limit (client_max_body_size in nginx), and redrive"
+                .to_owned();
+        }
         return format!("status {status}");
     };
     match message.as_str() {

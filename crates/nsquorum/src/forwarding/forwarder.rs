@@ -11,8 +11,9 @@ use tokio::time::Instant;
 use super::destination::{Destination, Failure};
 use super::retry::Retry;
 
-/// How often the cluster hears of dead letters. An ephemeral topic ends when it has been idle for so long.
-const REPORT_EVERY: Duration = Duration::from_secs(60);
+/// How often the cluster hears of dead letters. An ephemeral topic ends when it has been idle for so long, and
+/// refuses a publish in that moment. So this is no round time, at which a producer would publish.
+const REPORT_EVERY: Duration = Duration::from_secs(53);
 
 /// The pause while the topic has no leader here. It doubles, because a damaged topic never gets one.
 const FIRST_LEADER_PAUSE: Duration = Duration::from_millis(2);
@@ -21,8 +22,9 @@ const LEADER_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// One failure is usual when a leader changes or an idle connection was closed.
 const FAILURES_LOGGED_FROM: usize = 2;
 
-/// A node may close the connection before it has read a larger message, and its refusal is lost then.
-const UNANNOUNCED_BYTES_MAX: usize = 1 << 20;
+/// Before a larger message, an empty request asks for the cluster's limit: a node may hang up before we read its
+/// refusal.
+const ASK_LIMIT_ABOVE_BYTES: usize = 1 << 20;
 
 pub(super) struct Forwarder {
     topic: TopicName,
@@ -56,7 +58,6 @@ impl Forwarder {
             let mut dead_letters = 0;
             if backlog.dead_letters > 0 && self.reported_at.is_none_or(|at| at.elapsed() >= REPORT_EVERY) {
                 dead_letters = backlog.dead_letters;
-                self.reported_at = Some(Instant::now());
             }
             if backlog.has_messages || dead_letters > 0 {
                 let pause = self.forward_once(dead_letters).await;
@@ -77,7 +78,12 @@ impl Forwarder {
             return Duration::ZERO;
         }
         match self.send(&request).await {
-            Ok(refused) => self.settle(&request, refused),
+            Ok(refused) => {
+                if dead_letters > 0 {
+                    self.reported_at = Some(Instant::now());
+                }
+                self.settle(&request, refused);
+            }
             Err(Failure::TooLarge(_)) if request.messages.len() > 1 => self.retry.was_too_large(request.messages.len()),
             Err(Failure::TooLarge(reason)) if let [message] = &request.messages[..] => {
                 let number = message.number;
@@ -100,7 +106,7 @@ impl Forwarder {
     async fn send(&self, request: &ForwardRequest) -> Result<Vec<RefusedMessage>, Failure> {
         let address = self.retry.address();
         if let [message] = &request.messages[..]
-            && message.body.len() > UNANNOUNCED_BYTES_MAX
+            && message.body.len() > ASK_LIMIT_ABOVE_BYTES
         {
             let limits = self
                 .destination

@@ -80,7 +80,8 @@ impl Forwarding {
     }
 }
 
-/// The messages of other channels would be consumed twice, or never. Settings would judge before the cluster does.
+/// The messages of other channels would be consumed twice, or never. Settings could refuse or drop a
+/// message before the cluster sees it.
 async fn refuse_ordinary_topic(broker: &Broker, topic: &TopicName) -> anyhow::Result<()> {
     const ADVICE: &str = "--forward-to needs a data directory of its own";
     let shown = match broker.settings(topic).await {

@@ -156,6 +156,8 @@ pub enum Event {
     ReleaseKey {
         /// The message.
         seq: Seq,
+        /// Also if consumers have finished it on every channel.
+        force: bool,
     },
     /// Changes the topic and its channels together, or nothing. New channels get what the topic was holding back.
     SetUp(SetUp),
@@ -179,6 +181,11 @@ pub enum Event {
         account: u64,
         /// Their numbers at the forwarding node; at least one range.
         ranges: Vec<SeqRange>,
+    },
+    /// A consumer creates its channel, unless that would drop messages which must stay.
+    OpenChannel {
+        /// Its name.
+        name: ChannelName,
     },
 }
 
@@ -275,6 +282,8 @@ mod kind {
     pub(super) const KEY_FAULT: u8 = 27;
     pub(super) const BEGIN_RUN: u8 = 28;
     pub(super) const FORWARDED: u8 = 29;
+    pub(super) const OPEN_CHANNEL: u8 = 30;
+    pub(super) const FORCE_RELEASE_KEY: u8 = 31;
 }
 
 const RANGE_BYTES: usize = 16;
@@ -306,10 +315,13 @@ impl Event {
                 .iter()
                 .map(Setting::feature_level)
                 .fold(Self::SETTINGS_LEVEL, Ord::max),
+            Self::ReleaseKey { force: true, .. } => Self::MOVING_IN_LEVEL,
             Self::ReleaseKey { .. } => Self::KEYS_LEVEL,
-            Self::SetUp(_) | Self::KeyFault { .. } | Self::BeginRun { .. } | Self::Forwarded { .. } => {
-                Self::MOVING_IN_LEVEL
-            }
+            Self::SetUp(_)
+            | Self::OpenChannel { .. }
+            | Self::KeyFault { .. }
+            | Self::BeginRun { .. }
+            | Self::Forwarded { .. } => Self::MOVING_IN_LEVEL,
             Self::Withdraw { .. }
             | Self::RetryNow { .. }
             | Self::NoteFailure { .. }
@@ -366,9 +378,11 @@ impl Event {
             Self::RetryNow { .. } => kind::RETRY_NOW,
             Self::NoteFailure { .. } => kind::NOTE_FAILURE,
             Self::Release { .. } => kind::RELEASE,
+            Self::ReleaseKey { force: true, .. } => kind::FORCE_RELEASE_KEY,
             Self::ReleaseKey { .. } => kind::RELEASE_KEY,
             Self::Request(_) => kind::REQUEST,
             Self::SetUp(_) => kind::SET_UP,
+            Self::OpenChannel { .. } => kind::OPEN_CHANNEL,
             Self::KeyFault { .. } => kind::KEY_FAULT,
             Self::BeginRun { .. } => kind::BEGIN_RUN,
             Self::Forwarded { .. } => kind::FORWARDED,
@@ -377,7 +391,7 @@ impl Event {
 
     fn content_bytes(&self) -> usize {
         match self {
-            Self::CreateChannel { name } => name.as_str().len(),
+            Self::CreateChannel { name } | Self::OpenChannel { name } => name.as_str().len(),
             Self::DeleteChannel { .. }
             | Self::EmptyChannel { .. }
             | Self::PauseChannel { .. }
@@ -432,7 +446,7 @@ impl Event {
 
     fn write_content(&self, out: &mut Vec<u8>) {
         match self {
-            Self::CreateChannel { name } => out.put_slice(name.as_str().as_bytes()),
+            Self::CreateChannel { name } | Self::OpenChannel { name } => out.put_slice(name.as_str().as_bytes()),
             Self::DeleteChannel { channel }
             | Self::EmptyChannel { channel }
             | Self::PauseChannel { channel }
@@ -494,7 +508,7 @@ impl Event {
                 out.put_u8(u8::from(*may_drop));
                 out.put_slice(name.as_str().as_bytes());
             }
-            Self::Release { below: seq } | Self::ReleaseKey { seq } => out.put_u64_le(seq.get()),
+            Self::Release { below: seq } | Self::ReleaseKey { seq, .. } => out.put_u64_le(seq.get()),
             Self::Request(mark) => mark.encode(out),
             Self::SetUp(set_up) => set_up.encode(out),
             Self::KeyFault { seq, fault } => {
@@ -533,6 +547,9 @@ impl Event {
     ) -> Result<Self, FormatError> {
         Ok(match kind {
             kind::CREATE_CHANNEL => Self::CreateChannel {
+                name: read_name(content, content.remaining())?,
+            },
+            kind::OPEN_CHANNEL => Self::OpenChannel {
                 name: read_name(content, content.remaining())?,
             },
             kind::DELETE_CHANNEL => Self::DeleteChannel {
@@ -604,7 +621,8 @@ impl Event {
             kind::RELEASE => Self::Release {
                 below: Seq::new(content.u64("released number")?),
             },
-            kind::RELEASE_KEY => Self::ReleaseKey {
+            kind::RELEASE_KEY | kind::FORCE_RELEASE_KEY => Self::ReleaseKey {
+                force: kind == kind::FORCE_RELEASE_KEY,
                 seq: Seq::new(content.u64("released number")?),
             },
             kind::REQUEST => Self::Request(RequestMark::decode(content)?),

@@ -201,6 +201,7 @@ impl TopicState {
     fn apply_event(&mut self, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::CreateChannel { name } => self.create_channel(name, effects),
+            Event::OpenChannel { name } => self.open_channel(name, effects),
             Event::DeleteChannel { channel } => self.delete_channel(channel, effects),
             Event::EmptyChannel { channel } => self.empty_channel(channel, effects),
             Event::PauseChannel { channel } => {
@@ -244,8 +245,8 @@ impl TopicState {
                 });
                 effects.push(Effect::RetriesDue { channel, ranges });
             }
-            Event::ReleaseKey { seq } => {
-                let decision = self.release_key(seq, effects);
+            Event::ReleaseKey { seq, force } => {
+                let decision = self.release_key(seq, force, effects);
                 effects.push(Effect::Decided(decision));
             }
             Event::Release { below } => self.release_kept(below),

@@ -37,7 +37,7 @@ impl TopicState {
                 impact.messages -= self.dead_numbers(*channel).map_or(0, SeqSet::len);
                 impact
             }
-            Event::ReleaseKey { seq } => self.impact_of_release(*seq)?,
+            Event::ReleaseKey { seq, force } => self.impact_of_release(*seq, *force)?,
             Event::EmptyTopic => self.held(),
             Event::PauseTopic | Event::UnpauseTopic => self.backlog(),
             Event::DeleteTopic => self.with_loss(self.backlog(), &Settings::default(), now),
@@ -83,6 +83,7 @@ impl TopicState {
             | Event::SetClocks { .. }
             | Event::Retain { .. }
             | Event::Release { .. }
+            | Event::OpenChannel { .. }
             | Event::KeyFault { .. }
             | Event::BeginRun { .. }
             | Event::Forwarded { .. }

@@ -10,6 +10,7 @@ mod forwarding;
 mod impact;
 mod keeping;
 mod keys;
+mod opening;
 mod outcome;
 mod released_keys;
 mod retaining;

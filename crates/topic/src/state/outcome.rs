@@ -204,6 +204,26 @@ pub enum Refusal {
     /// A key is released although its message has failed nowhere.
     #[error("the message is dead, discarded or cancelled on no channel, so a second one would be processed beside it")]
     NotGivenUp,
+    /// A key is released by force, and the topic's first channel may yet deliver its message.
+    #[error("the topic has no channel that could have finished the message")]
+    NoChannelHasFinished,
+    /// Consumers of dead letters connect again when their view ends, and must not get healthy messages then.
+    #[error(
+        "{0} showed dead letters and has ended: set max_attempts again, or create an ordinary channel of that name"
+    )]
+    EndedView(ChannelName),
+    /// A channel that only looks would be the topic's first.
+    #[error(
+        "it has no channel, and this would consume its messages; name a channel with --channel to do that, or give \
+         --http-address to peek"
+    )]
+    WouldConsumeBacklog,
+    /// An ephemeral channel would be the only one of a protected topic.
+    #[error("the topic is protected and has no lasting channel: an ephemeral one would drop its messages")]
+    ProtectedWithoutChannel,
+    /// A topic would be protected beside channels that drop its messages.
+    #[error("the topic has only ephemeral channels, which drop its messages: create a lasting one first")]
+    OnlyEphemeralChannels,
 }
 
 /// What a state holds, for limits that turn into back-pressure.

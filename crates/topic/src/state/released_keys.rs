@@ -37,7 +37,7 @@ impl TopicState {
     }
 
     /// It counts no message if this one holds no key any more.
-    pub(super) fn impact_of_release(&self, seq: Seq) -> Result<Impact, Refusal> {
+    pub(super) fn impact_of_release(&self, seq: Seq, force: bool) -> Result<Impact, Refusal> {
         let is_kept = (self.kept_from()..self.next_seq()).contains(&seq);
         if !is_kept || self.settings.dedup_key().is_none() || self.is_released(seq) {
             return Ok(Impact::default());
@@ -48,10 +48,11 @@ impl TopicState {
         if let Some(channel) = self.channels().find(may_deliver) {
             return Err(Refusal::StillDeliverable(channel.name().clone()));
         }
-        if !self
-            .channels()
-            .any(|channel| self.is_dead(channel, seq) || channel.withdrawn().contains(seq))
-        {
+        let is_given_up = |channel: &Channel| self.is_dead(channel, seq) || channel.withdrawn().contains(seq);
+        if force && self.channels.is_empty() {
+            return Err(Refusal::NoChannelHasFinished);
+        }
+        if !force && !self.channels().any(is_given_up) {
             return Err(Refusal::NotGivenUp);
         }
         Ok(Impact {
@@ -62,8 +63,13 @@ impl TopicState {
         })
     }
 
-    pub(super) fn release_key(&mut self, seq: Seq, effects: &mut Vec<Effect>) -> Result<Decision, Refusal> {
-        if self.impact_of_release(seq)?.messages > 0 {
+    pub(super) fn release_key(
+        &mut self,
+        seq: Seq,
+        force: bool,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Decision, Refusal> {
+        if self.impact_of_release(seq, force)?.messages > 0 {
             for view in Vec::from_iter(self.dead_in(seq).filter_map(Channel::view)) {
                 self.withdraw(view, &[SeqRange::single(seq)], effects);
             }

@@ -28,12 +28,12 @@ pub(super) struct Outcome {
 }
 
 impl TopicState {
-    /// Whether it has ever applied a set-up.
+    /// Whether its log has had a set-up, also a refused one.
     pub const fn is_set_up(&self) -> bool {
         self.is_set_up
     }
 
-    /// Applies a set-up without an entry. Only for a state that is no replica's.
+    /// Applies a set-up without an entry, so only for previews on a copy of the state.
     ///
     /// # Errors
     /// Every part that is refused. Nothing has changed then.
@@ -58,7 +58,8 @@ impl TopicState {
         } else {
             self.next_seq()
         };
-        if let Err(why) = self.check_topic_settings(&settings, set_up.force, unkeyable_from) {
+        let checked = self.check_topic_settings(&settings, set_up.force, unkeyable_from);
+        if let Err(why) = checked.and_then(|()| self.check_protecting(set_up)) {
             return Err(vec![RefusedPart { channel: None, why }]);
         }
         let mut channels = BTreeMap::new();

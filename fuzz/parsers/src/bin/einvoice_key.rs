@@ -9,7 +9,7 @@ fuzz_target!(
     init: write_seeds(SEEDS),
     |body: &[u8]| {
         let rules = ["einvoice", "einvoice:buyer", "xml:/*"].map(|rule| rule.parse::<KeyRule>().expect("valid"));
-        let together = || extract(rules.each_ref().map(Some), body, Encodings::Declared);
+        let together = || extract(rules.each_ref().map(Some), body, Encodings::All);
         let found = bounded(64 * body.len() + 65_536, together);
         let enveloped = [b"<StandardBusinessDocument>", body, b"</StandardBusinessDocument>"].concat();
         let is_bare = body.starts_with(b"<Invoice>") || body.starts_with(b"<CrossIndustryInvoice>");

@@ -156,7 +156,7 @@ fn expected(change: &TopicChange, state: &TopicState) -> Result<Option<u64>, Err
         Configure { settings, .. } if settings[0].0 == "protect" || is_in_effect(change, state, state) => {
             return Ok(None);
         }
-        Configure { .. } | ReleaseKey(_) | Release => return unprotected.and(Ok(None)),
+        Configure { .. } | ReleaseKey { .. } | Release => return unprotected.and(Ok(None)),
         SetUp(set_up) => {
             if !has_settings(&set_up.settings, state) {
                 unprotected?;
@@ -176,6 +176,9 @@ fn expected(change: &TopicChange, state: &TopicState) -> Result<Option<u64>, Err
         Finish(_, id) => {
             unprotected?;
             let is_stored = state.seq_base().get() < id.0 && id.0 < state.next_seq().get();
+            if is_stored && channel.is_ok() && id.0 >= state.readable_end().get() {
+                return Err(ErrorCode::TopicPaused);
+            }
             (is_stored && unfinished(channel?, state).any(|seq| seq.get() == id.0))
                 .then_some(1)
                 .ok_or(ErrorCode::MessageNotFound)?
@@ -208,7 +211,7 @@ fn is_in_effect(change: &TopicChange, before: &TopicState, after: &TopicState) -
             has_settings(&set_up.settings, after) && set_up.channels.iter().all(|channel| is_there(&channel.name))
         }
         PauseTopic | UnpauseTopic => after.paused_at().is_some() == (*change == PauseTopic),
-        ReleaseKey(id) => after.is_released(Seq::new(id.0)),
+        ReleaseKey { id, .. } => after.is_released(Seq::new(id.0)),
         DeleteTopic => after.is_deleted(),
         EmptyTopic | Release => after.readable_end() >= before.next_seq(),
         DeleteChannel(_) => channel.is_none(),

@@ -103,7 +103,10 @@ async fn release(connection: &Connection, id: Id) {
             .entry((channel.name.clone(), Removal::Dead(id)))
             .or_insert(asked);
     }
-    if operate(connection, TopicChange::ReleaseKey(id)).await.is_some() {
+    if operate(connection, TopicChange::ReleaseKey { id, force: false })
+        .await
+        .is_some()
+    {
         let record = &mut *connection.record.lock();
         let (at, version) = (record.next_moment(), connection.dice.below(2));
         record.released.entry(id).or_insert(at);

@@ -28,7 +28,7 @@ pub(super) async fn produce(connection: &Connection) {
             (0..=dice.below(3)).filter_map(|_| send(connection, choose_publish(connection), Some(&mut publisher)));
         let mut first_failure: Option<PublishError> = None;
         for sent in publishes.collect::<Vec<_>>() {
-            if first_failure.is_some_and(PublishError::is_of_message) {
+            if first_failure.as_ref().is_some_and(PublishError::is_of_message) {
                 // Its connection is closed, and the producer counts on it not being stored.
                 let record = &mut *connection.record.lock();
                 record.publishes[sent.0].answer = Some((record.next_moment(), Err(PublishError::BehindRefusal)));
@@ -112,7 +112,7 @@ fn send(connection: &Connection, invoices: Vec<Invoice>, publisher: Option<&mut 
 }
 
 async fn await_answer(connection: &Connection, Sent(place, ticket): Sent) -> Result<Receipt, PublishError> {
-    let answer = ticket.receipt().await;
+    let answer = ticket.receipt().await.map_err(|error| error.cause().clone());
     trace::line(format_args!("invoices/{place} is answered: {answer:?}"));
     if answer.as_ref().is_err_and(|error| !error.is_of_message()) {
         return answer;

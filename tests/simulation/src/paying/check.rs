@@ -78,7 +78,7 @@ impl Record {
         }
         limited.values().try_for_each(|all| check_limits(all))?;
         check_publishes(log)?;
-        let refused = |why| self.refusals.iter().filter(|refusal| **refusal == why).count();
+        let refused = |why| self.refusals.iter().filter(|refusal| *refusal.cause() == why).count();
         let (full, late) = (refused(PublishError::TopicFull), refused(PublishError::DeferTooLong));
         let limited = limited.values().flatten().count();
         Ok(format!(
@@ -108,6 +108,7 @@ impl Record {
                     .find(|other| other.asked >= done)
                     .map_or(Ok(0), |again| Err(format!("delivered again: {again:?}")));
             }
+            LeaseOutcome::Returned => return Ok(0),
             LeaseOutcome::Delayed { delay_ms } => Duration::from_millis(delay_ms.into()),
             _ if self.limited_by(held, done, log).is_some() => Duration::from_secs(1),
             _ => return Ok(0),

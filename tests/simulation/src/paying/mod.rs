@@ -7,7 +7,9 @@ use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::Duration;
 
 use nsquorum_api::{Change, ChangeOptions, ErrorCode, TopicChange};
-use nsquorum_broker::{Broker, ClientDescription, LeaseOutcome, LeaseStep, Poll, Polled, PublishError, Settlement};
+use nsquorum_broker::{
+    Broker, ClientDescription, LeaseOutcome, LeaseStep, Poll, Polled, PublishError, Settled, Settlement,
+};
 use nsquorum_consensus::Cluster;
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_topic::{LogTime, NewMessage};
@@ -27,7 +29,7 @@ enum Answer {
     Changed,
     Published(Result<(), PublishError>),
     Received(Vec<Polled>),
-    Settled(Vec<bool>),
+    Settled(Vec<Settled>),
 }
 
 #[derive(Default)]
@@ -245,7 +247,7 @@ impl Paying {
                 .for_each(|last| last.answered = Some(now)),
             Answer::Published(result) => record.refusals.extend(result.err()),
             Answer::Settled(done) => {
-                for ((place, item), is_done) in holds.drain(..).zip(done) {
+                for ((place, item), Settled { is_done, .. }) in holds.drain(..).zip(done) {
                     trace::line(format_args!("paying: {item:?} is done: {is_done}"));
                     record.held[place].done = is_done.then_some((item.step, now));
                 }
@@ -263,12 +265,14 @@ impl Paying {
                     });
                     let outcome = match if self.is_draining { 0 } else { self.dice.below(100) } {
                         0..70 => LeaseOutcome::Finished,
-                        70..85 => LeaseOutcome::Requeued { delay_ms: 0 },
+                        70..75 => LeaseOutcome::Returned,
+                        75..85 => LeaseOutcome::Requeued { delay_ms: 0 },
                         85..93 => LeaseOutcome::Delayed { delay_ms: 1500 },
                         93..96 => LeaseOutcome::Buried,
                         _ => continue,
                     };
-                    let reason = (outcome != LeaseOutcome::Finished).then(|| "declined".to_owned());
+                    let has_failed = !matches!(outcome, LeaseOutcome::Finished | LeaseOutcome::Returned);
+                    let reason = has_failed.then(|| "declined".to_owned());
                     holds.push((
                         place,
                         Settlement {

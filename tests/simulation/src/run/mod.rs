@@ -25,6 +25,7 @@ use crate::invoicing::{self, Invoicing, Tally};
 use crate::lost_majority;
 use crate::moving::Moving;
 use crate::paying::Paying;
+use crate::racing::Racing;
 use crate::relaying::{self, Freezing, Relaying};
 use crate::replicated::ReplicatedLog;
 use crate::trace;
@@ -49,6 +50,7 @@ pub(crate) struct Plan {
     pub(crate) cuts: Option<Freezing>,
     /// Whether hosts forward to one more topic.
     pub(crate) moving: bool,
+    pub(crate) racing: bool,
     pub(crate) length: Duration,
     pub(crate) faults: Option<Vec<Fault>>,
 }
@@ -63,6 +65,7 @@ pub(crate) struct Outcome {
     pub(crate) finishes_in_cuts: Option<usize>,
     pub(crate) paying: Option<String>,
     pub(crate) moving: Option<String>,
+    pub(crate) racing: Option<String>,
 }
 
 struct Run {
@@ -96,6 +99,9 @@ pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
     let end = run.world.now() + plan.length;
     if plan.moving {
         return run.move_in(Moving::new(seed), faults, end);
+    }
+    if plan.racing {
+        return run.race(Racing::new(seed), faults, end);
     }
     let mut relaying = plan.cuts.map(|freezing| Relaying::new(seed, freezing));
     // Among many nodes the other clients would take most of the time.
@@ -168,7 +174,7 @@ pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
         answers: run.changes.check(),
         finishes_in_cuts: relaying.map(|relaying| relaying.finishes),
         paying: run.paying.check(),
-        moving: None,
+        ..Outcome::default()
     }
 }
 
@@ -246,12 +252,35 @@ impl Run {
             self.world.tick();
         }
         faults.stop(&mut self.world);
-        self.until("all invoices are forwarded and consumed", |run| {
-            moving.drain(&run.world)
-        });
+        while !trace::has_failed() && !moving.drain(&self.world) {
+            if self.world.now() > end + RECOVERY_MAX {
+                trace::fail(format_args!("not in time: all invoices are forwarded and consumed"));
+            }
+            self.world.tick();
+        }
         Outcome {
             virtual_time: self.world.now(),
             moving: moving.check(&self.world),
+            ..Outcome::default()
+        }
+    }
+
+    /// A whole run with only these clients.
+    fn race(mut self, mut racing: Racing, mut faults: Faults, end: Duration) -> Outcome {
+        while self.world.now() < end && !trace::has_failed() {
+            faults.act(&mut self.world);
+            racing.act(&self.world);
+            self.world.tick();
+        }
+        faults.stop(&mut self.world);
+        // The nodes that were away return with their claims.
+        while self.world.now() < end + PATIENCE {
+            self.world.tick();
+            racing.follow(&self.world);
+        }
+        Outcome {
+            virtual_time: self.world.now(),
+            racing: racing.check(),
             ..Outcome::default()
         }
     }

@@ -198,7 +198,7 @@ impl RunningChange {
                 self.effect.withdrawn = state.withdrawn_from(name, impact.first).len();
                 leader.id(impact.first).0
             }
-            Event::ReleaseKey { seq } if impact.messages > 0 => {
+            Event::ReleaseKey { seq, .. } if impact.messages > 0 => {
                 self.effect.channels = state.dead_in(*seq).map(|channel| channel.name().to_string()).collect();
                 0
             }
@@ -315,7 +315,7 @@ impl RunningChange {
 
 /// Takes the event's messages out of their queues, so that none is delivered before the event is applied.
 fn withhold(event: &Event, ServedTopic { state, channels, .. }: &mut ServedTopic) {
-    if let Event::ReleaseKey { seq } = event {
+    if let Event::ReleaseKey { seq, .. } = event {
         for view in state.dead_in(*seq).filter_map(|channel| channel.view()) {
             channels.get_mut(view).map(|served| served.queue.take_away(*seq, state));
         }

@@ -1,11 +1,11 @@
 //! What a change of settings checks at the leader, and which event it needs. The state checks the settings themselves.
 
-use nsquorum_api::{Error, ErrorCode, TopicChange};
+use nsquorum_api::{Error, TopicChange};
 use nsquorum_topic::{ChannelSetUp, Event, SetUp, Setting, TopicState};
 
 use super::step::Leader;
 use crate::refusals::{check_unprotected, unavailable};
-use crate::topic_leader::new_channels::{ended_view_refusal, has_lasting_channel, limit_refusal};
+use crate::topic_leader::new_channels::limit_refusal;
 
 /// `None` if the topic is protected and all is as asked: a script may set the same again.
 pub(super) fn configure(change: &TopicChange, set_up: SetUp, leader: &Leader<'_>) -> Result<Option<Event>, Error> {
@@ -14,10 +14,8 @@ pub(super) fn configure(change: &TopicChange, set_up: SetUp, leader: &Leader<'_>
     let is_only_created = |channel: &ChannelSetUp| change.channel().is_none() && channel.changes.is_empty();
     let mut new_count = 0;
     for channel in &set_up.channels {
-        if !is_only_created(channel)
-            && let Some(why) = ended_view_refusal(&channel.name, state)
-        {
-            return Err(ErrorCode::DeadLetterChannel.because(why));
+        if !is_only_created(channel) {
+            leader.check_no_ended_view(&channel.name)?;
         }
         new_count += usize::from(state.channel_by_name(&channel.name).is_none());
     }
@@ -37,10 +35,8 @@ pub(super) fn configure(change: &TopicChange, set_up: SetUp, leader: &Leader<'_>
         }
         return Ok(only_new_channels(set_up, state));
     }
-    let has_only_ephemeral = state.channels().len() > 0 && !has_lasting_channel(state) && new_count == 0;
-    if has_only_ephemeral && set_up.changes.contains(&Setting::Protect(Some(true))) {
-        let why = "the topic has only ephemeral channels, which drop its messages: create a lasting one first";
-        return Err(ErrorCode::Ephemeral.because(why));
+    if !leader.context.is_audit {
+        state.check_protecting(&set_up).map_err(|why| leader.explain(&why))?;
     }
     Ok(Some(event_for(change, set_up, leader)))
 }
@@ -66,6 +62,7 @@ fn only_new_channels(set_up: SetUp, state: &TopicState) -> Option<Event> {
 }
 
 /// `Configure` serves one channel, because it looks at no other, and serves a cluster that is being upgraded.
+/// It also serves the audit topic, which is protected beside ephemeral channels too.
 fn event_for(change: &TopicChange, mut set_up: SetUp, leader: &Leader<'_>) -> Event {
     if change.channel().is_some()
         && let Some(ChannelSetUp { name, changes }) = set_up.channels.pop()
@@ -76,7 +73,8 @@ fn event_for(change: &TopicChange, mut set_up: SetUp, leader: &Leader<'_>) -> Ev
             force: false,
         };
     }
-    if leader.context.feature_level < Event::MOVING_IN_LEVEL {
+    if leader.context.feature_level < Event::MOVING_IN_LEVEL || leader.context.is_audit && is_protecting_alone(&set_up)
+    {
         return Event::Configure {
             channel: None,
             changes: set_up.changes,
@@ -84,4 +82,8 @@ fn event_for(change: &TopicChange, mut set_up: SetUp, leader: &Leader<'_>) -> Ev
         };
     }
     Event::SetUp(set_up)
+}
+
+fn is_protecting_alone(set_up: &SetUp) -> bool {
+    set_up.channels.is_empty() && set_up.changes.contains(&Setting::Protect(Some(true)))
 }

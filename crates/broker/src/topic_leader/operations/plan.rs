@@ -10,7 +10,7 @@ use super::step::Leader;
 use super::sweep::{Sweep, SweepKind};
 use crate::operation::parse_set_up;
 use crate::refusals::{check_unprotected, explained, no_channel, unavailable};
-use crate::topic_leader::new_channels::{ended_view_refusal, limit_refusal, protection_refusal};
+use crate::topic_leader::new_channels::limit_refusal;
 
 #[derive(Debug)]
 pub(super) enum Plan {
@@ -41,10 +41,8 @@ pub(super) fn plan(change: &TopicChange, bound: Option<Bound>, leader: &Leader<'
         )
     };
     let sweep = |kind, name, selection: &Selection| Sweep::new(kind, name, selection, bound, leader).map(Plan::Sweep);
-    if let TopicChange::Seek { channel, .. } = change
-        && let Some(why) = ended_view_refusal(channel, state)
-    {
-        return Err(ErrorCode::DeadLetterChannel.because(why));
+    if let TopicChange::Seek { channel, .. } = change {
+        leader.check_no_ended_view(channel)?;
     }
     Ok(Plan::Event(match change {
         TopicChange::PauseTopic => Event::PauseTopic,
@@ -103,7 +101,7 @@ pub(super) fn plan(change: &TopicChange, bound: Option<Bound>, leader: &Leader<'
         TopicChange::Discard(name, selection) => {
             return may_withdraw().and(sweep(SweepKind::Discard, name, selection));
         }
-        TopicChange::ReleaseKey(id) => may_withdraw().and(release_key(*id, leader))?,
+        TopicChange::ReleaseKey { id, force } => may_withdraw().and(release_key(*id, *force, leader))?,
         TopicChange::Finish(name, id) => may_withdraw().and(finish(name, *id, leader))?,
         TopicChange::Seek {
             channel,
@@ -124,10 +122,11 @@ fn check_creation(name: &ChannelName, leader: &Leader<'_>) -> Result<(), Error> 
     if state.channel_by_name(name).is_some() {
         return Ok(());
     }
-    let protected = protection_refusal(name, state).map(|why| ErrorCode::Protected.because(why));
-    let refusal =
-        protected.or_else(|| limit_refusal(state, leader.pipeline.creating(), leader.context).map(unavailable));
-    refusal.map_or(Ok(()), Err)
+    state
+        .check_against_protection(name)
+        .map_err(|why| leader.explain(&why))?;
+    let refusal = limit_refusal(state, leader.pipeline.creating(), leader.context);
+    refusal.map_or(Ok(()), |why| Err(unavailable(why)))
 }
 
 fn seek(
@@ -166,6 +165,10 @@ fn finish(name: &ChannelName, id: Id, leader: &Leader<'_>) -> Result<Event, Erro
     let seq = stored(id, leader)?;
     let state = &leader.topic.state;
     let named = state.channel_by_name(name).ok_or_else(no_channel)?;
+    if seq >= state.readable_end() && named.as_view().is_none() {
+        let why = format!("the topic is paused and holds {id} back: pause {name}, unpause the topic, and try again");
+        return Err(ErrorCode::TopicPaused.because(why));
+    }
     if named.is_finished(seq) || seq >= state.readable_end() {
         return Err(ErrorCode::MessageNotFound.because(format!("{name} has no unfinished message {id}")));
     }
@@ -176,12 +179,12 @@ fn finish(name: &ChannelName, id: Id, leader: &Leader<'_>) -> Result<Event, Erro
     Ok(leader.withdrawal(named.incarnation(), vec![SeqRange::single(seq)]))
 }
 
-fn release_key(id: Id, leader: &Leader<'_>) -> Result<Event, Error> {
+fn release_key(id: Id, force: bool, leader: &Leader<'_>) -> Result<Event, Error> {
     let seq = stored(id, leader)?;
     let is_read = |channel: &&Channel| channel.view().is_some_and(|view| is_held(view, seq, leader));
     match leader.topic.state.dead_in(seq).find(is_read) {
         Some(channel) => Err(ErrorCode::InFlight.because(format!("a consumer of {}.dead holds {id}", channel.name()))),
-        None => Ok(Event::ReleaseKey { seq }),
+        None => Ok(Event::ReleaseKey { seq, force }),
     }
 }
 

@@ -1,12 +1,13 @@
 //! What a step of a request is given, and how it ends.
 
-use nsquorum_api::{Id, TopicSettings};
+use nsquorum_api::{Error, Id, TopicSettings};
 use nsquorum_environment::Monotonic;
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Channel, ChannelIncarnation, Event, Seq, SeqRange};
+use nsquorum_topic::{Channel, ChannelIncarnation, Event, Refusal, Seq, SeqRange};
 use tokio::sync::oneshot;
 
 use crate::operation::{Answer, values};
+use crate::refusals::explained;
 use crate::topic_context::TopicContext;
 use crate::topic_leader::batch_content::CommandResult;
 use crate::topic_leader::pipeline::Pipeline;
@@ -41,6 +42,18 @@ pub(super) enum Next {
 impl Leader<'_> {
     pub(super) fn id(&self, seq: Seq) -> Id {
         Id(self.context.ids.of(seq))
+    }
+
+    pub(super) fn explain(&self, why: &Refusal) -> Error {
+        explained(why, &self.context.ids)
+    }
+
+    /// For a change that would create an ordinary channel of this name on the side.
+    pub(super) fn check_no_ended_view(&self, name: &ChannelName) -> Result<(), Error> {
+        if self.topic.state.is_ended_view(name) {
+            return Err(self.explain(&Refusal::EndedView(name.clone())));
+        }
+        Ok(())
     }
 
     /// The event by which an administrator finishes these messages for good.

@@ -440,7 +440,7 @@ fn the_end_of_a_leadership_answers_everybody() {
     commands.push(command(&mut pipeline, Event::UnpauseTopic));
     pipeline.finish(FIRST, Seq::new(1), NOW);
     pipeline.requeue(requeue(1));
-    pipeline.abandon(PublishError::EndedHere);
+    pipeline.abandon(&PublishError::EndedHere);
     for mut answer in publishes {
         assert_eq!(answer.try_recv(), Ok(Err(PublishError::EndedHere)));
     }

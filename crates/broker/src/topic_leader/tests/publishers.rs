@@ -142,6 +142,7 @@ impl Publishers {
                     | PublishError::DeferTooLong
                     | PublishError::BehindRefusal
                     | PublishError::RunBusy
+                    | PublishError::InBatch(_)
                     | PublishError::ForwardingNeedsUpgrade
                     | PublishError::UpgradeNotFinished),
                 )) => panic!("the topic has no settings: {why}"),

@@ -39,6 +39,9 @@ impl MetadataState {
             MetadataCommand::PlaceTopic { name, group, nodes, .. } => {
                 self.placement_before(name, *group, nodes).is_none()
             }
+            MetadataCommand::MoveReplicas {
+                name, group, from, to, ..
+            } => self.nodes_after_move(name, *group, from, to).is_none(),
             MetadataCommand::SetReplicas { name, group, .. } => self.first_replicas(name, *group).is_none(),
             _ => false,
         };

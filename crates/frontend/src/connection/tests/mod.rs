@@ -80,6 +80,7 @@ impl Script {
 
     fn at(config: FrontendConfig, outages: Outages, now: Monotonic) -> Self {
         let client = ClientDescription {
+            may_not_create: false,
             is_poll: false,
             client_id: "10.0.0.1".to_owned(),
             hostname: "10.0.0.1".to_owned(),

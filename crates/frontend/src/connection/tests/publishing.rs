@@ -242,7 +242,7 @@ fn heartbeats_and_consumers_live_on_while_a_failure_is_held_back() {
     // The topic has failed for four seconds at other connections.
     let since = script.now - Duration::from_secs(4);
     script.now = script.now + Duration::from_secs(4);
-    script.outages.failed(&topic(), PublishError::TimedOut, since);
+    script.outages.failed(&topic(), &PublishError::TimedOut, since);
     script.machine.published(Err(PublishError::TimedOut), script.now);
     script.deliver(1, b"m");
     script.advance(Duration::from_secs(1));

@@ -1,13 +1,13 @@
 //! Asks the nodes what the actions of a plan would do. What they refuse, or what would lose data, is a mistake.
 
-use nsquorum_api::v1::{Action, Outcome};
+use nsquorum_api::v1::{Action, ActionKind, Outcome};
 use nsquorum_api::{ErrorCode, TopicSettings};
-use nsquorum_display::visible;
+use nsquorum_display::{counted, visible};
 
 use super::file::{Mistakes, WantedTopic};
 use super::plan::Plan;
 use super::requests::{in_one_step, in_parts};
-use crate::commands::changing::Changing;
+use crate::commands::changing::{Changing, on_channel};
 use crate::commands::reaching::{Nodes, Refusal};
 use crate::complaint::complain;
 
@@ -67,6 +67,21 @@ impl<'a> Previewer<'a> {
                 }
                 answer => return Ok(Vec::from_iter(judge(action, answer, wanted.own.line, mistakes))),
             }
+        }
+        if present.is_some_and(|present| present.channels.is_empty())
+            && let [first, _, ..] = &set_up.channels[..]
+            && let Ok(created) = self
+                .dry_run(&on_channel(ActionKind::CreateChannel, topic, &first.name))
+                .await?
+            && let Some(held @ 1..) = created.count
+        {
+            let why = format!(
+                "only the first new channel would get the {} that the topic holds: finish the upgrade, or run \
+                 `nsquorum topic pause {topic}` before apply and `unpause` after it",
+                counted(held, "message")
+            );
+            mistakes.insert((wanted.own.line, why));
+            return Ok(Vec::new());
         }
         complain(&format!(
             "the nodes cannot change {topic} and its channels in one step (they need an upgrade, or it is over 1 MiB); \

@@ -137,7 +137,10 @@ fn a_key_is_released_when_no_channel_needs_its_message_and_no_replay_brings_that
     topic.publish(2);
     topic.fail("billing", 1, 1);
     topic.finish("billing", 2, 2);
-    let release = |seq| Event::ReleaseKey { seq: Seq::new(seq) };
+    let release = |seq| Event::ReleaseKey {
+        seq: Seq::new(seq),
+        force: false,
+    };
     assert_eq!(
         topic.decide(release(1)),
         Err(Refusal::StillDeliverable("archive".parse().unwrap()))

@@ -162,6 +162,7 @@ fn event_for_failures(dice: &mut Dice, naive: &Naive) -> Event {
         .collect();
     if naive.settings.get("dedup_key").is_some() && dice.below(3) == 0 {
         return Event::ReleaseKey {
+            force: false,
             seq: Seq::new(numbers[dice.below(numbers.len() as u64) as usize]),
         };
     }

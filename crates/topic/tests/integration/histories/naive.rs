@@ -375,7 +375,7 @@ impl Naive {
                 let decided = self.redrive(channel.get(), ranges, effects);
                 effects.push(Effect::Decided(decided));
             }
-            Event::ReleaseKey { seq } => self.release_key(*seq, effects),
+            Event::ReleaseKey { seq, .. } => self.release_key(*seq, effects),
             Event::Withdraw { channel, ranges } => self.withdraw(*channel, ranges, effects),
             Event::RetryNow { channel, ranges } => effects.push(self.retry_now(*channel, ranges.clone())),
             Event::NoteFailure { channel, seq, reason } => {

@@ -66,7 +66,7 @@ fn a_refusal_is_named_again_after_a_lost_answer_and_can_be_redriven() {
     for _ in 0..2 {
         assert_eq!(
             forward(&mut rig, 7, 1, "a a//2 b"),
-            Ok(Receipt::Forwarded(vec![refusal]))
+            Ok(Receipt::Forwarded(vec![refusal.clone()]))
         );
         assert_eq!(rig.stored(), "a b");
     }

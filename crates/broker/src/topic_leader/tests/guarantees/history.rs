@@ -318,7 +318,10 @@ impl History {
         let stored = self.rig.group.stored.values();
         let stored: Vec<String> = stored.filter_map(|message| field(&message.body, "d")).collect();
         for (keys, answer) in &mut self.publishes {
-            match answer.try_recv() {
+            match answer
+                .try_recv()
+                .map(|result| result.map_err(|error| error.cause().clone()))
+            {
                 Ok(Ok(receipt)) => {
                     assert!(keys.iter().all(|key| stored.contains(key)), "not stored: {keys:?}");
                     if let Receipt::Checked { id, duplicates } = receipt {

@@ -56,7 +56,7 @@ fn a_second_body_stays_known_when_the_first_is_released() {
     rig.publish("a//1 a//2");
     let consumer = rig.subscribe("billing", 10);
     rig.drain(consumer);
-    let release = TopicChange::ReleaseKey(Id(1));
+    let release = TopicChange::ReleaseKey { id: Id(1), force: true };
     rig.change(release, ChangeOptions::default()).expect("released");
     assert_eq!(rig.try_publish("a//2", 0), checked(2, 1));
     assert_eq!(rig.try_publish("a//3", 0), checked(3, 0));
@@ -106,4 +106,14 @@ fn keys_that_accept_refuses_are_stored_and_counted() {
     rig.lead_again();
     let shown = rig.figures().key_faults.expect("there are some");
     assert_eq!((shown.count, shown.recent), (2, vec![Id(3), Id(2)]));
+}
+
+#[test]
+fn the_retry_of_a_second_body_survives_a_change_of_the_order_rule() {
+    let mut rig = Rig::new(&format!("{STORE}&order_key=given"));
+    rig.given.order = Some(Box::from(*b"acme"));
+    rig.publish("a/x/1");
+    rig.publish("a/x/2");
+    rig.set("order_key=json:/o");
+    assert_eq!(rig.try_publish("a/x/2", 0), checked(2, 1));
 }

@@ -387,3 +387,45 @@ fn a_short_publish_is_judged_without_another_thread_if_memory_suffices() {
         rig.settle();
     }
 }
+
+#[test]
+fn a_refused_batch_names_its_bad_message_and_the_missing_part_of_its_key() {
+    let mut rig = Rig::new(&format!("{DEDUP}&order_key=json:/o"));
+    let mut refusal = |words| {
+        let mut answer = rig.start_publish(words, 0);
+        rig.settle();
+        answer.try_recv().expect("answered").expect_err("refused").to_string()
+    };
+    let missing = "key missing: the topic's rule order_key finds none";
+    assert_eq!(
+        refusal("a/x b c/x"),
+        format!("{missing} (message 2 of the batch, for json:/o)")
+    );
+    assert_eq!(refusal("b"), missing);
+    assert_eq!(
+        refusal("a/x b/x a/x/2"),
+        "key reused within the command (message 3 of the batch)"
+    );
+}
+
+#[test]
+fn a_forced_release_needs_a_message_that_every_channel_has_finished_and_replays_skip_it() {
+    use nsquorum_api::{ChangeOptions, TopicChange};
+    let release = |rig: &mut Rig, force| {
+        let effect = rig.change(TopicChange::ReleaseKey { id: Id(1), force }, ChangeOptions::default());
+        effect.map(|effect| effect.count).map_err(|error| error.code)
+    };
+    let mut rig = Rig::new(DEDUP);
+    rig.publish("a b");
+    assert_eq!(release(&mut rig, true), Err(ErrorCode::StillDeliverable));
+    let worker = rig.subscribe("billing", 5);
+    rig.drain(worker);
+    assert_eq!(release(&mut rig, false), Err(ErrorCode::StillDeliverable));
+    rig.set("protect=on");
+    assert_eq!(release(&mut rig, true), Err(ErrorCode::Protected));
+    rig.set("protect=off");
+    assert_eq!(release(&mut rig, true), Ok(Some(1)));
+    assert_eq!(rig.try_publish("a//mended", 0), checked(3, 0));
+    rig.operate("/channel/seek?channel=billing&to=begin").expect("sought");
+    assert_eq!(rig.unfinished("billing"), [2, 3]);
+}

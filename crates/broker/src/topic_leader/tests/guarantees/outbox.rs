@@ -101,3 +101,16 @@ fn a_message_travels_with_its_given_keys_and_the_rest_of_its_delay() {
     let message = read(&mut rig, 8).messages.remove(0);
     assert_eq!((message.defer_ms, &message.dedup_key[..]), (3000, &b"RE-17"[..]));
 }
+
+#[test]
+fn keys_that_are_too_long_are_neither_refused_nor_dropped_and_stay_apart() {
+    let mut rig = host(4 << 20);
+    for (words, last) in [("a", '1'), ("b", '2'), ("c", '1')] {
+        rig.given.header = Some(format!("{}{last}", "k".repeat(300)).into_bytes().into());
+        rig.publish(words);
+    }
+    let request = read(&mut rig, 7);
+    let keys: Vec<_> = request.messages.iter().map(|message| &message.dedup_key).collect();
+    assert_eq!(keys[0].len(), 255);
+    assert!(keys[0] != keys[1] && keys[0] == keys[2]);
+}

@@ -54,7 +54,7 @@ impl Promises {
         };
         match (change, options.as_of) {
             _ if options.dry_run => {}
-            (TopicChange::Finish(_, id) | TopicChange::ReleaseKey(id), _) => _ = self.cancelled.insert(id.0),
+            (TopicChange::Finish(_, id) | TopicChange::ReleaseKey { id, .. }, _) => _ = self.cancelled.insert(id.0),
             (TopicChange::DropWaiting(_), Some(bound)) => self.cancelled.extend(1..bound.end),
             (TopicChange::Discard(..), _) => self.may_discard = true,
             _ => {}

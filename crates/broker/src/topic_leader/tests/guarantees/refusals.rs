@@ -39,7 +39,7 @@ fn it_holds_if_the_leader_ends_between_the_refusal_and_its_answer() {
     rig.elect(OTHER);
     rig.settle();
     rig.lead_again();
-    assert!(answers[1].try_recv().unwrap().is_err_and(PublishError::is_of_message));
+    assert!(answers[1].try_recv().unwrap().is_err_and(|error| error.is_of_message()));
     assert_eq!(
         (answers[2].try_recv(), &*rig.stored()),
         (Ok(Err(PublishError::BehindRefusal)), "a")

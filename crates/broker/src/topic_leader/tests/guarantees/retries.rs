@@ -193,3 +193,30 @@ fn parked_messages_are_counted_without_a_consumer() {
     rig.publish("d/y e/x");
     assert!(rig.figures().channels[0].may_have_more_parked);
 }
+
+#[test]
+fn a_due_message_ages_behind_a_deferred_one_a_retry_and_a_dead_letter() {
+    for (settings, defer_ms) in [("", 3_600_000), ("max_attempts=9&retry=1h", 0), ("max_attempts=1", 0)] {
+        let mut rig = Rig::new(&format!("{ORDER}&{settings}"));
+        let worker = rig.subscribe("billing", 5);
+        rig.try_publish("a/x", defer_ms).unwrap();
+        rig.publish("b/x");
+        if defer_ms == 0 {
+            rig.end(worker, 1, REQ);
+        }
+        let blocked = rig.figures().channels[0].oldest_blocked;
+        assert!(
+            matches!(blocked, Oldest::Since(Id(2), _) | Oldest::Unread(Id(2))),
+            "{settings}: {blocked:?}"
+        );
+    }
+}
+
+#[test]
+fn cancelling_a_message_that_a_paused_topic_holds_back_names_the_pause() {
+    let mut rig = Rig::new("");
+    rig.change(TopicChange::PauseTopic, Default::default()).unwrap();
+    rig.try_publish("reminder", 60_000).unwrap();
+    let finish = format!("/channel/finish?channel=billing&id={}", Id(1));
+    assert_eq!(rig.refusal(&finish), ErrorCode::TopicPaused);
+}

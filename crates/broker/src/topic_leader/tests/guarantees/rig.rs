@@ -81,6 +81,8 @@ pub(super) struct Rig {
     pub(super) timestamp: u64,
     /// The `client_id` of the next consumers, if they are of one program.
     pub(super) program: Option<&'static str>,
+    /// Whether the next consumers lack the right to create their channels.
+    pub(super) may_not_create: bool,
     /// The connection of the next publishes, and the keys that they give.
     pub(super) publisher: Option<Publisher>,
     pub(super) given: GivenKeys,
@@ -126,6 +128,7 @@ impl Rig {
             refusals: 0,
             timestamp: 1,
             program: None,
+            may_not_create: false,
             publisher: None,
             given: GivenKeys::default(),
             forwarding: None,
@@ -331,7 +334,8 @@ impl Rig {
     pub(super) fn try_publish(&mut self, words: &str, defer_ms: u32) -> PublishResult {
         let mut answer = self.start_publish(words, defer_ms);
         self.settle();
-        answer.try_recv().expect("answered")
+        let result = answer.try_recv().expect("answered");
+        result.map_err(|error| error.cause().clone())
     }
 
     pub(super) fn publish(&mut self, words: &str) {
@@ -364,6 +368,7 @@ impl Rig {
         let client = ClientDescription {
             client_id: self.program.map_or(format!("worker-{id}"), str::to_owned),
             sample_rate,
+            may_not_create: self.may_not_create,
             ..ClientDescription::default()
         };
         self.request(ClientRequest::Subscribe(Subscribe {

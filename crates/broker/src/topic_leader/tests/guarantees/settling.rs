@@ -7,9 +7,9 @@ use nsquorum_topic::Seq;
 use tokio::sync::oneshot;
 
 use super::rig::{NOTHING, ORDER, REQ, Rig};
-use crate::leases::LeaseOutcome::{Buried, Delayed, Finished};
-use crate::leases::LeaseStep::{self, Begin, End, Extend};
-use crate::leases::{DeliveryToken, Settlement};
+use crate::leases::LeaseOutcome::{Buried, Delayed, Finished, Returned};
+use crate::leases::LeaseStep::{self, Begin, End, Extend, LongDelay};
+use crate::leases::{DeliveryToken, Settled, Settlement};
 use crate::operation::{Answer, Consumption, Operation, OperationResult};
 
 const LEASE: Duration = Duration::from_secs(10);
@@ -29,10 +29,17 @@ impl Rig {
         ))
     }
 
-    fn is_done(&mut self, token: DeliveryToken, step: LeaseStep) -> bool {
+    fn settled(&mut self, token: DeliveryToken, step: LeaseStep) -> Settled {
         let mut answer = self.start_settle(token, step);
         self.settle();
-        answer.try_recv().unwrap().unwrap() == Answer::Settled(vec![true])
+        match answer.try_recv().unwrap().unwrap() {
+            Answer::Settled(items) => items[0],
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn is_done(&mut self, token: DeliveryToken, step: LeaseStep) -> bool {
+        self.settled(token, step).is_done
     }
 
     fn receive(&mut self) -> DeliveryToken {
@@ -67,7 +74,7 @@ fn done_comes_after_apply_and_frees_the_key_for_a_connection() {
     rig.rest();
     assert_eq!(
         (answer.try_recv().unwrap(), rig.held(worker)),
-        (Ok(Answer::Settled(vec![true])), vec![2])
+        (Ok(Answer::Settled(vec![Settled::DONE])), vec![2])
     );
     assert_eq!(
         [End(Finished), End(REQ), Extend(LEASE)].map(|step| rig.is_done(token, step)),
@@ -168,4 +175,51 @@ fn a_lease_is_handed_over_once_and_a_late_reason_replaces_none() {
     rig.settle();
     assert!(!rig.is_done(token, End(Buried)));
     assert_eq!(rig.peek("channel=billing").remove(0).failure.unwrap().reason, "later");
+}
+
+#[test]
+fn an_extension_never_shortens_a_lease_and_says_how_long_it_lasts() {
+    let mut rig = receiving("");
+    let token = rig.receive();
+    assert_eq!(rig.settled(token, Extend(LEASE / 10)), Settled::granting(LEASE));
+    rig.pass_ms(9000);
+    let rest = 2 * LEASE - Duration::from_secs(9);
+    assert_eq!(rig.settled(token, Extend(5 * LEASE)), Settled::granting(rest));
+}
+
+#[test]
+fn a_long_delay_is_honoured_up_to_the_longest_step_or_max_defer() {
+    let hour = Duration::from_secs(3600);
+    for (settings, hours) in [
+        ("", 1),
+        ("max_attempts=9&retry=3h,2h", 3),
+        ("max_defer=4h", 4),
+        ("max_defer=9h", 5),
+    ] {
+        let mut rig = receiving(settings);
+        let token = rig.receive();
+        let step = LongDelay {
+            allowed_ms: 3_600_000,
+            wanted_ms: 5 * 3_600_000,
+        };
+        assert_eq!(rig.settled(token, step), Settled::granting(hours * hour), "{settings}");
+        let due = rig
+            .channel("billing")
+            .exception(Seq::new(1))
+            .and_then(|waiting| waiting.not_before);
+        assert_eq!(due, Some(rig.group.state.time().plus_ms(hours * 3_600_000)));
+    }
+}
+
+#[test]
+fn a_returned_message_keeps_its_place_and_its_attempts_and_is_lost_after_its_lease() {
+    let mut rig = receiving("max_attempts=2");
+    for _ in 0..3 {
+        let token = rig.receive();
+        assert_eq!((token.seq.get(), token.attempts.get()), (1, 1));
+        assert!(rig.is_done(token, End(Returned)));
+    }
+    let token = rig.receive();
+    rig.pass_ms(11_000);
+    assert!(!rig.is_done(token, End(Returned)));
 }

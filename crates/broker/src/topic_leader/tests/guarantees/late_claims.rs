@@ -1,0 +1,50 @@
+//! A node returns with deliveries of which the log knows more.
+
+use nsquorum_topic::Seq;
+
+use super::keys::{OTHER_SESSION, with_other_node};
+use super::rig::{NOTHING, REQ, Rig};
+use crate::leases::{DeliveryToken, LeaseEvent};
+use crate::subscription::SubscriptionId;
+use crate::wire::Claim;
+
+/// The other node claims the delivery, and then its consumer fails.
+fn claim_and_fail(rig: &mut Rig, token: DeliveryToken) {
+    let claim = Claim {
+        held: vec![(SubscriptionId(1), token)],
+        ..Claim::default()
+    };
+    let now = rig.now;
+    let leader = rig.roles.leader().expect("it leads");
+    leader.claim(OTHER_SESSION, claim, now);
+    leader.lease_events(&[LeaseEvent { token, outcome: REQ }], now);
+    rig.rest();
+}
+
+#[test]
+fn an_old_delivery_does_not_cut_a_later_retry_short() {
+    let mut rig = with_other_node();
+    rig.set("max_attempts=8&retry=1s,1h");
+    let worker = rig.subscribe("billing", 1);
+    rig.publish("a");
+    let first = rig.end(worker, 1, REQ);
+    rig.pass_ms(2000);
+    rig.end(worker, 1, REQ);
+    let waiting = rig.channel("billing").exception(Seq::new(1));
+    claim_and_fail(&mut rig, first);
+    assert_eq!(rig.channel("billing").exception(Seq::new(1)), waiting);
+}
+
+#[test]
+fn an_old_last_attempt_does_not_undo_a_redrive() {
+    let mut rig = with_other_node();
+    rig.set("max_attempts=2");
+    let worker = rig.subscribe("billing", 1);
+    rig.publish("a");
+    rig.end(worker, 1, REQ);
+    let last = rig.end(worker, 1, REQ);
+    rig.ready(worker, 0);
+    assert_eq!(rig.count("/channel/redrive?channel=billing"), 1);
+    claim_and_fail(&mut rig, last);
+    assert_eq!(rig.unfinished("billing.dead"), NOTHING);
+}
