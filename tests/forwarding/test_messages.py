@@ -172,4 +172,4 @@ class Refusals(SharedNodesTest):
         self.host.restart()
         self.host.publish(self.topic, ["accepted"])
         text = wait_for("producer_refused", lambda: self.cluster.problems("producer_refused").get(self.topic))
-        self.assertIn("still has dead letters (1)", text)
+        self.assertIn("has reported dead letters (1)", text)
