@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub enum SearchPlace {
     /// In the index of dedup keys, at this one. The text is a whole part of the keys that fit.
     Keys(Vec<u8>),
-    /// The same, and the text is anywhere in the last part. From feature level 13 on.
+    /// The same, and the keys end with the text as a whole number. From feature level 13 on.
     Numbers(Vec<u8>),
     /// The same, and the text is a whole part but for its spelling. From feature level 13 on.
     Similar(Vec<u8>),

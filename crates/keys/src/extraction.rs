@@ -25,7 +25,7 @@ pub struct Extracted {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum Caution {
     /// The label and the bytes of XML disagree.
-    #[error("its bytes are not in the encoding that it declares, so letters beyond ASCII may be misread")]
+    #[error("its bytes seem not to be in the encoding that it declares, so letters beyond ASCII may be misread")]
     Mislabelled,
     /// `einvoice` knows the seller by a number without a scheme.
     #[error("the seller is known by a number without a scheme, which another seller may have too")]

@@ -71,9 +71,10 @@ impl SearchText {
             })
     }
 
-    /// Whether the last of a key's several parts has it. That is where `einvoice` has the invoice's number.
-    pub fn is_in_last_part(&self, key: &[u8]) -> bool {
-        memchr::memrchr(b'\n', key).is_some_and(|end| self.is_in(&key[end + 1..]))
+    /// Whether a key ends with it as a whole number, as in `380` and `RE-380`. `einvoice` ends with the invoice's.
+    pub fn is_last_number_of(&self, key: &[u8]) -> bool {
+        let before = key.strip_suffix(self.finder.needle());
+        before.is_some_and(|before| !before.last().is_some_and(u8::is_ascii_digit))
     }
 
     /// Whether a body has it, in any of the encodings of XML, and however JSON or XML may escape it.

@@ -70,15 +70,12 @@ pub(crate) fn is_mislabelled(body: &[u8]) -> bool {
 
 /// Whether the label and the bytes disagree in a way that [`is_mislabelled`] does not tell.
 pub(crate) fn contradicts_label(body: &[u8]) -> bool {
-    let has_utf8_mark = body.starts_with("\u{feff}".as_bytes());
-    let Some(label) = label(if has_utf8_mark { &body[3..] } else { body }) else {
+    let content = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    let Some(label) = label(content) else {
         return false;
     };
-    if label == b"utf-8" || label == b"utf8" {
-        return false;
-    }
-    if label.ends_with(b"ascii") || has_utf8_mark {
-        return !body.is_ascii();
+    if label.ends_with(b"ascii") {
+        return !content.is_ascii();
     }
     let Some(encoding) = other_encoding(body).filter(|_| !body.is_ascii()) else {
         return false;

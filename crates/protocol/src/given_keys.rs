@@ -1,8 +1,10 @@
 //! Keys that a producer gives with a publish: in the topic argument of a command, or in an HTTP request.
 
+use sha2::{Digest as _, Sha256};
+
 use crate::query::Query;
 
-/// A longer key is cut to this many bytes, which is still more than a key may have.
+/// A longer key is shortened to this many bytes, which is still more than a key may have.
 const CARRIED_BYTES_MAX: usize = 256;
 
 /// Keys as the producer gave them. Only the topic's leader knows whether the topic takes them.
@@ -88,6 +90,25 @@ impl GivenKeys {
     }
 }
 
+/// A key that is too long stays too long, and stays different from every other: a forwarding node stores it.
 fn carried(key: &[u8]) -> Box<[u8]> {
-    key[..key.len().min(CARRIED_BYTES_MAX)].into()
+    if key.len() <= CARRIED_BYTES_MAX {
+        return key.into();
+    }
+    let digest = format!("{:x}", Sha256::digest(key));
+    [&key[..CARRIED_BYTES_MAX - digest.len()], digest.as_bytes()]
+        .concat()
+        .into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_keys_that_differ_only_at_their_ends_are_carried_apart() {
+        let [one, other] = [1, 2].map(|last| carried(format!("{}{last}", "k".repeat(300)).as_bytes()));
+        assert_eq!(one.len(), CARRIED_BYTES_MAX);
+        assert_ne!(one, other);
+    }
 }

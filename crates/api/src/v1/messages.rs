@@ -115,9 +115,9 @@ impl Found {
 }
 
 impl Hit {
-    /// Whether it was found only because the text reads as its id without the leading zeros.
+    /// Whether it was found only because the text reads as its id without the leading zeros. With `0x` it is one.
     pub fn is_by_short_id(&self, text: &str) -> bool {
-        self.by == FoundBy::Id && !self.is_named_by(text)
+        self.by == FoundBy::Id && !self.is_named_by(text) && !text.trim().starts_with("0x")
     }
 
     /// Whether it is what this text names, so that the search may pause. A short id may be meant as text.

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_api::{Change, ChangeOptions, Effect, Error, ErrorCode, Message, Peek, Read, TopicChange, TopicSettings};
+use nsquorum_api::{
+    Change, ChangeOptions, Effect, Error, ErrorCode, Id, Message, Peek, Read, TopicChange, TopicSettings,
+};
 use nsquorum_consensus::{Cluster, NodeChange};
 use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::TopicName;
@@ -54,6 +56,10 @@ impl Broker {
             Change::Topic(topic, pause @ TopicChange::PauseChannel(_)) => self.pause(&topic, pause, options).await,
             Change::Topic(topic, change) if change.is_of_settings() => {
                 Box::pin(self.configure(&topic, change, options, missing)).await
+            }
+            Change::Topic(topic, release @ TopicChange::ReleaseKey { id, force: true }) => {
+                Box::pin(self.check_has_dedup_key(&topic, id)).await?;
+                self.change_topic(&topic, release, options).await
             }
             Change::Topic(topic, change) => self.change_topic(&topic, change, options).await,
             Change::ForceDeleteTopic(topic) => self.force_delete_topic(&topic, options).await,
@@ -143,6 +149,22 @@ impl Broker {
             cluster.create_topic_once(topic, options.request)
         };
         done.await.map(|()| Effect::default()).map_err(unavailable)
+    }
+
+    /// Replays skip a message whose key is released, and the state does not know whether it has one.
+    async fn check_has_dedup_key(&self, topic: &TopicName, id: Id) -> Result<(), Error> {
+        let peek = Peek {
+            id: Some(id),
+            ..Peek::default()
+        };
+        let found = match self.peek(topic, peek).await {
+            Err(error) if error.code == ErrorCode::MessageNotFound => return Ok(()),
+            found => found?,
+        };
+        if found.iter().any(|message| message.dedup_key.is_none()) {
+            return Err(ErrorCode::MessageNotFound.because(format!("{id} was stored without a dedup key")));
+        }
+        Ok(())
     }
 
     /// Answers when no node hands out prefetched messages: one wait for those on their way, one for their stay.

@@ -76,7 +76,7 @@ impl Sieve {
             from: place.key().unwrap_or_default(),
             count: KEYS_MAX,
             fits: &|key| match place {
-                SearchPlace::Numbers(_) => self.text.is_in_last_part(key),
+                SearchPlace::Numbers(_) => self.text.is_last_number_of(key),
                 SearchPlace::Similar(_) => self.any_spelling.is_part_of(key),
                 SearchPlace::Keys(_) | SearchPlace::Bodies(_) => self.text.is_part_of(key),
             },

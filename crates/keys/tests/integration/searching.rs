@@ -62,3 +62,13 @@ fn utf8_under_another_label_is_shown_as_it_is_and_its_key_is_doubtful() {
     assert!(found.unwrap().doubt.is_some());
     assert_eq!(nsquorum_keys::as_utf8(body), body);
 }
+
+#[test]
+fn an_invoices_number_is_told_from_longer_numbers_and_from_its_year() {
+    let text = nsquorum_keys::SearchText::new("2026");
+    let is_last = |number: &str| text.is_last_number_of(format!("vat:DE1\n380\n2026\n{number}").as_bytes());
+    assert_eq!(
+        ["2026", "RE-2026", "12026", "RE-2026-7"].map(is_last),
+        [true, true, false, false]
+    );
+}

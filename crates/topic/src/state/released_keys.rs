@@ -49,7 +49,7 @@ impl TopicState {
             return Err(Refusal::StillDeliverable(channel.name().clone()));
         }
         let is_given_up = |channel: &Channel| self.is_dead(channel, seq) || channel.withdrawn().contains(seq);
-        if force && self.channels.is_empty() {
+        if force && !self.channels().any(|channel| channel.begin() <= seq) {
             return Err(Refusal::NoChannelHasFinished);
         }
         if !force && !self.channels().any(is_given_up) {
