@@ -1,11 +1,16 @@
 //! From a parsed change to its right, its effect and its audit record.
 
+use futures_util::future::{join_all, try_join_all};
 use nsquorum_api::v1::Scope;
-use nsquorum_api::{Change, ChangeOptions, Effect, Error, ErrorCode, TopicChange};
-use nsquorum_http::{Action, Described, Refusal, Request, Role, StatusCode, account_of};
+use nsquorum_api::{Change, ChangeOptions, Effect, Error, ErrorCode, SettingValues, TopicChange};
+use nsquorum_display::shortened;
+use nsquorum_http::{Action, Described, Permit, Refusal, Request, Role, StatusCode, account_of};
 use nsquorum_protocol::ChannelName;
 
 use crate::admin::Admin;
+
+/// So much of a set-up's command is repeated in the audit record of each further channel.
+const REPEATED_CHARS_MAX: usize = 200;
 
 pub(crate) fn status_of(code: ErrorCode) -> StatusCode {
     StatusCode::from_u16(code.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
@@ -33,10 +38,28 @@ impl Subject<'_> {
         described.about.channel = self.channel.map(ToString::to_string);
         described
     }
+
+    /// What the audit trail keeps of a set-up's effect. A channel's values have the names of `channel set`.
+    fn part_of(&self, effect: &Effect) -> Effect {
+        let Some(channel) = self.channel else {
+            return effect.clone();
+        };
+        let prefix = format!("{channel}/");
+        let own = |values: &SettingValues| {
+            let values = values.iter();
+            let own = values.filter_map(|(name, value)| Some((name.strip_prefix(&prefix)?.to_owned(), value.clone())));
+            own.collect()
+        };
+        let mut part = effect.clone();
+        part.values = own(&effect.values);
+        part.previous = own(&effect.previous);
+        part.channels.retain(|name| name == channel.as_str());
+        part
+    }
 }
 
 impl Admin {
-    /// Never empty. The audit trail files the change under the first; only a set-up has more.
+    /// Never empty. The audit trail files the change under each; only a set-up has several.
     fn subjects_of<'a>(&self, change: &'a Change, request: &Request) -> Vec<Subject<'a>> {
         let of_channel = |channel| Subject {
             scope: Scope::Channel,
@@ -74,23 +97,11 @@ impl Admin {
         change: &Change,
         options: ChangeOptions,
     ) -> Result<Result<Effect, Error>, Refusal> {
-        let mut subjects = self.subjects_of(change, request);
-        let main = subjects.remove(0);
+        let subjects = self.subjects_of(change, request);
         // The topic may go between this check and the change.
-        let may_create_topic = main.scope != Scope::Channel || !is_limited(request);
+        let may_create_topic = subjects[0].scope != Scope::Channel || !is_limited(request);
         described.about.topic = change.topic().map(ToString::to_string);
-        for other in subjects {
-            let part = other.in_description(described.clone());
-            let _unrecorded = self
-                .access
-                .check_described(request, Action::Administer, part, false)
-                .await?;
-        }
-        let described = main.in_description(described);
-        let permit = self
-            .access
-            .check_described(request, Action::Administer, described, !options.dry_run)
-            .await?;
+        let permits = self.permits(request, described, &subjects, !options.dry_run).await?;
         let result = if may_create_topic {
             self.broker.change(change.clone(), options).await
         } else {
@@ -106,11 +117,42 @@ impl Admin {
             }
             (result, _) => result,
         };
-        match &result {
-            Ok(effect) => permit.answered(StatusCode::OK, Some(effect.clone())).await,
-            Err(error) => permit.answered(status_of(error.code), None).await,
-        }
+        let is_set_up = matches!(change, Change::Topic(_, TopicChange::SetUp(_)));
+        let records = permits
+            .into_iter()
+            .zip(&subjects)
+            .map(|(permit, subject)| match &result {
+                Ok(effect) if is_set_up => permit.answered(StatusCode::OK, Some(subject.part_of(effect))),
+                Ok(effect) => permit.answered(StatusCode::OK, Some(effect.clone())),
+                Err(error) => permit.answered(status_of(error.code), None),
+            });
+        join_all(records).await;
         Ok(result)
+    }
+
+    /// One for each subject. No change is recorded unless the caller has the right to all.
+    async fn permits(
+        &self,
+        request: &Request,
+        mut described: Described,
+        subjects: &[Subject<'_>],
+        is_recorded: bool,
+    ) -> Result<Vec<Permit>, Refusal> {
+        let check = |subject: &Subject<'_>, described: &Described, is_recorded| {
+            let part = subject.in_description(described.clone());
+            self.access
+                .check_described(request, Action::Administer, part, is_recorded)
+        };
+        for other in &subjects[1..] {
+            let _unrecorded = check(other, &described, false).await?;
+        }
+        let mut permits = vec![check(&subjects[0], &described, is_recorded).await?];
+        described.what = described
+            .what
+            .map(|what| shortened(&what, REPEATED_CHARS_MAX).into_owned());
+        let others = subjects[1..].iter().map(|other| check(other, &described, is_recorded));
+        permits.extend(try_join_all(others).await?);
+        Ok(permits)
     }
 
     /// Records a request that could not be parsed, with its status. A caller without the right is refused instead.

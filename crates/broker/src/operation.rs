@@ -6,7 +6,7 @@ use nsquorum_api::{
 };
 use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::{ChannelName, TopicName};
-use nsquorum_topic::{ChannelSetUp, Event, SetUp, Setting};
+use nsquorum_topic::{ChannelSetUp, Event, SetUp, Setting, TopicState};
 
 use crate::leases::{LeaseOutcome, LeaseStep, Settled, Settlement};
 use crate::sifting::{SearchPlace, Sifted};
@@ -143,6 +143,23 @@ pub(crate) fn values_of_set_up(set_up: &SetUp, change: &TopicChange) -> SettingV
         }
     }
     all
+}
+
+/// The present values of what a set-up sets, under the same names.
+pub(crate) fn values_before(set_up: &SetUp, change: &TopicChange, state: &TopicState) -> SettingValues {
+    let channels = set_up.channels.iter().map(|channel| ChannelSetUp {
+        name: channel.name.clone(),
+        changes: state.rules_for(&channel.name).shown().to_vec(),
+    });
+    let present = SetUp {
+        changes: state.settings().all().to_vec(),
+        channels: channels.collect(),
+        force: false,
+    };
+    let new = values_of_set_up(set_up, change);
+    let mut present = values_of_set_up(&present, change);
+    present.retain(|name, _| new.contains_key(name));
+    present
 }
 
 /// A change of settings as one step; `None` for other changes.

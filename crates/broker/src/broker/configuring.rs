@@ -7,7 +7,7 @@ use nsquorum_protocol::TopicName;
 use nsquorum_topic::{Event, MessageIds, Seq, SetUp, Setting, TopicState};
 
 use super::Broker;
-use crate::operation::{parse_set_up, values_of_set_up};
+use crate::operation::{parse_set_up, values_before, values_of_set_up};
 use crate::refusals::{explained, unavailable};
 use crate::topic_context::LeaderLimits;
 
@@ -63,6 +63,7 @@ impl Broker {
         effect.created = true;
         if std::mem::take(&mut effect.repeated) {
             effect.channels = new_channels;
+            effect.previous = values_before(&set_up, &change, &TopicState::new(Seq::default()));
         }
         Ok(effect)
     }

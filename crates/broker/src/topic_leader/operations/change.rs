@@ -9,7 +9,7 @@ use super::plan::{Plan, outdated, plan};
 use super::search::Search;
 use super::step::{Leader, Next};
 use super::sweep::Sweep;
-use crate::operation::{Answer, parse_set_up, values, values_of_set_up};
+use crate::operation::{Answer, parse_set_up, values, values_before, values_of_set_up};
 use crate::refusals::{explained, no_channel, unavailable};
 use crate::repeated_actions::{click_of, is_repeated};
 use crate::topic_leader::batch_content::CommandResult;
@@ -210,15 +210,12 @@ impl RunningChange {
                 self.foresee_settings(values(changes), present, impact)?
             }
             Event::SetUp(set_up) => {
-                let mut present = values(&state.settings().all());
                 for ChannelSetUp { name, .. } in &set_up.channels {
                     if state.channel_by_name(name).is_none() {
                         self.effect.channels.push(name.to_string());
-                        continue;
                     }
-                    let own = values(&state.rules_for(name).shown()).into_iter();
-                    present.extend(own.map(|(setting, value)| (format!("{name}/{setting}"), value)));
                 }
+                let present = values_before(set_up, &self.change, state);
                 self.foresee_settings(values_of_set_up(set_up, &self.change), present, impact)?
             }
             _ => leader.id(state.next_seq()).0,
