@@ -135,17 +135,29 @@ impl TopicLeader {
     ) {
         // An earlier leader does not hear when a lease that it has kept is settled. So its word counts only while no
         // leader after it has settled anything.
-        let (term, is_new) = (self.topic.term.get(), node.is_none() || self.awaited.is_some());
-        let counts = |token: &DeliveryToken| {
-            token.delivery & DeliveryToken::LEASED == 0 || is_new && token.term.get() == term - 1
-        };
+        let term = self.topic.term.get();
+        let is_first = node.is_none() || self.awaited.is_some();
+        let is_current = |token: &DeliveryToken| is_first && token.term.get() == term - 1;
+        let counts = |token: &DeliveryToken| token.delivery & DeliveryToken::LEASED == 0 || is_current(token);
         let mut confirmed: BTreeSet<(ChannelIncarnation, Seq)> = BTreeSet::new();
         for (subscription, token) in held {
             let consumer = ConsumerId {
                 node,
                 subscription: *subscription,
             };
-            if claim_delivery(&mut self.topic, consumer, token, counts(token)) {
+            let served = self.topic.channels.get_mut(token.channel);
+            let is_claimed = match served.and_then(|served| served.in_flight.get_mut(&token.seq)) {
+                Some(held) if held.is(token) => {
+                    held.consumer = consumer;
+                    true
+                }
+                Some(_) => false,
+                None => {
+                    let is_possible = counts(token) && !is_outdated(&self.topic.state, token);
+                    is_possible && put_in_flight(&mut self.topic, consumer, token, is_current(token))
+                }
+            };
+            if is_claimed {
                 confirmed.insert((token.channel, token.seq));
             } else {
                 metrics::counter!("nsquorum_claims_late_total").increment(1);
@@ -162,7 +174,7 @@ impl TopicLeader {
                 };
                 let is_finish = event.outcome == LeaseOutcome::Finished;
                 if is_finish || counts(token) && !is_requeued(&self.topic.state, token) {
-                    put_in_flight(&mut self.topic, consumer, token);
+                    put_in_flight(&mut self.topic, consumer, token, is_current(token));
                 }
             }
             self.lease_event(event, now);
@@ -224,36 +236,24 @@ fn is_outdated(state: &TopicState, token: &DeliveryToken) -> bool {
     })
 }
 
-/// A consumer claims a delivery. Returns whether the claim counts.
-fn claim_delivery(topic: &mut ServedTopic, consumer: ConsumerId, token: &DeliveryToken, may_be_new: bool) -> bool {
-    let held = topic
-        .channels
-        .get_mut(token.channel)
-        .and_then(|served| served.in_flight.get_mut(&token.seq));
-    match held {
-        Some(held) if held.is(token) => {
-            held.consumer = consumer;
-            true
-        }
-        Some(_) => false,
-        None => may_be_new && !is_outdated(&topic.state, token) && put_in_flight(topic, consumer, token),
-    }
-}
-
-/// Puts an earlier leader's delivery in flight, unless this leader has delivered the message itself.
-fn put_in_flight(topic: &mut ServedTopic, consumer: ConsumerId, token: &DeliveryToken) -> bool {
-    let Some(served) = topic.channels.get_mut(token.channel) else {
+/// Puts an earlier leader's delivery in flight, unless this leader has delivered the message itself. It `is_current`
+/// if no leader can have delivered the message since.
+fn put_in_flight(topic: &mut ServedTopic, consumer: ConsumerId, token: &DeliveryToken, is_current: bool) -> bool {
+    let state = &topic.state;
+    let (Some(served), Some(channel)) = (topic.channels.get_mut(token.channel), state.channel(token.channel)) else {
         return false;
     };
     let mut held = InFlight::claimed(consumer, token);
-    // Under a limit the log counts the attempts: the message may have died since, and been redriven.
-    if let Some(channel) = topic.state.channel(token.channel)
-        && channel.rules().max_attempts.is_some()
-    {
-        let logged = channel
-            .exception(token.seq)
-            .map_or(0, |exception| exception.attempts.get());
-        held.attempts = held.attempts.min(Attempts::new(logged.saturating_add(1)));
+    // A redrive leaves no trace of the message, only fewer dead letters than deaths.
+    let dead = state.dead_letters(channel);
+    if !is_current && dead.is_some_and(|dead| dead.total() > dead.numbers().len()) {
+        let logged = channel.exception(token.seq);
+        if logged.is_some_and(|logged| logged.not_before > Some(state.time())) {
+            return false;
+        }
+        let attempts_before = logged.map_or(0, |logged| logged.attempts.get());
+        held.attempts = Attempts::new(attempts_before.saturating_add(1));
+        held.is_doubtful = true;
     }
-    served.hold(token.seq, held, &topic.state)
+    served.hold(token.seq, held, state)
 }

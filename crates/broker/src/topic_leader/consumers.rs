@@ -221,6 +221,11 @@ impl TopicLeader {
         let Some(served) = topic.channels.get_mut(token.channel) else {
             return;
         };
+        let held = served.in_flight.get(&token.seq);
+        let mut event = *event;
+        if held.is_some_and(|held| held.is_doubtful) && event.outcome != LeaseOutcome::Finished {
+            event.outcome = LeaseOutcome::Returned;
+        }
         let holder = match event.outcome {
             LeaseOutcome::Finished | LeaseOutcome::Returned => Box::default(),
             _ => served.holder_name(token.seq).into(),
@@ -230,8 +235,6 @@ impl TopicLeader {
         if released.is_none() && event.outcome != LeaseOutcome::Finished {
             return;
         }
-        // The attempts are the leader's, whatever the token says.
-        let token = released.map_or(token, |held| held.token(token.channel, token.seq));
         if let Some(settings) = &self.context.settings.latency
             && event.outcome == LeaseOutcome::Finished
             && let Some(published_at) = released.and_then(|held| held.published_at)

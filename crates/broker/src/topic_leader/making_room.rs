@@ -1,54 +1,47 @@
-//! Whether writing a topic's unfinished messages again is worth it for its `max_bytes`: bytes freed against bytes
-//! written. A message is taken to have the average size of those that were stored with it.
+//! Which rewrite could make room below a topic's `max_bytes`.
 
 use std::collections::BTreeMap;
 
-use nsquorum_topic::{Channel, Seq, SeqRange, SeqSet, TopicState};
+use nsquorum_topic::{Channel, Seq, SeqRange, TopicState};
 
-/// A topic that refuses publishes writes up to so many bytes for one that it frees. Any other writes at most one.
-const WRITTEN_PER_FREED_WHEN_FULL: u64 = 16;
+use super::rewrite::{Rewrite, Test};
 
-/// Unfinished messages that are worth writing again.
-#[derive(Debug)]
-pub(super) struct Rewrite {
-    pub(super) range: SeqRange,
-    pub(super) wanted: SeqSet,
-    /// What the range counts towards `max_bytes` now.
-    pub(super) old_bytes: u64,
-}
-
-impl Rewrite {
-    /// Of all messages before the backlog, which consumers may finish soon. `part_counts` says how many messages the
-    /// parts have that were written again before, by their last numbers.
-    pub(super) fn before_backlog(state: &TopicState, part_counts: &BTreeMap<Seq, u64>, is_full: bool) -> Option<Self> {
-        let end = end_before_backlog(state)?;
-        let range = SeqRange::until(state.purge_floor(), end)?;
-        let wanted = state.needed_within(range);
-        let mut old_bytes = 0;
-        let mut written = 0;
-        for part in state.retained() {
-            let wanted_count = wanted.count_in(part.range);
-            // The count of an earlier leader's part is unknown. Only a full topic hopes for the best.
-            let guess = if is_full { part.range.count() } else { wanted_count };
-            let count = part_counts.get(&part.range.last()).copied().unwrap_or(guess);
-            old_bytes += part.bytes;
-            written += share(part.bytes, wanted_count, count);
-        }
-        if let Some(first) = state.index_points().next()
-            && let Some(original) = SeqRange::until(state.original_from(), end)
-        {
-            let bytes = state.bytes_from(first)?.saturating_sub(bytes_from(end, state)?);
-            old_bytes += bytes;
-            written += share(bytes, wanted.count_in(original), end.get() - first.next_seq.get());
-        }
-        let freed = old_bytes - written;
-        let written_max = freed * if is_full { WRITTEN_PER_FREED_WHEN_FULL } else { 1 };
-        (freed > 0 && written <= written_max).then_some(Self {
-            range,
-            wanted,
-            old_bytes,
-        })
+/// The rewrite of all messages before the backlog, which consumers may finish soon. `part_counts` says how many
+/// messages the parts have that this leader has written again, by their last numbers.
+pub(super) fn rewrite_for_room(state: &TopicState, part_counts: &BTreeMap<Seq, u64>) -> Option<Rewrite> {
+    let is_full = state.needed_bytes() >= state.settings().max_bytes()?;
+    let end = end_before_backlog(state)?;
+    let range = SeqRange::until(state.purge_floor(), end)?;
+    let wanted = state.needed_within(range);
+    let mut old_bytes = 0;
+    // If each message has the average size of those that were stored with it.
+    let mut written = 0;
+    for part in state.retained() {
+        let count = part_counts.get(&part.range.last()).copied();
+        old_bytes += part.bytes;
+        written += share(
+            part.bytes,
+            wanted.count_in(part.range),
+            count.unwrap_or(part.range.count()),
+        );
     }
+    if let Some(first) = state.index_points().next()
+        && let Some(original) = SeqRange::until(state.original_from(), end)
+    {
+        let bytes = state.bytes_from(first)?.saturating_sub(bytes_from(end, state)?);
+        old_bytes += bytes;
+        written += share(bytes, wanted.count_in(original), end.get() - first.next_seq.get());
+    }
+    let test = Test { old_bytes, is_full };
+    let looks_good = test.is_passed_by(written);
+    // The few that are finished may be the large ones.
+    let is_worth_weighing = is_full && written < old_bytes;
+    (looks_good || is_worth_weighing).then_some(Rewrite {
+        range,
+        wanted,
+        test,
+        must_be_weighed: !(is_full && looks_good),
+    })
 }
 
 /// What `some` of `count` messages take, if all take `bytes`.

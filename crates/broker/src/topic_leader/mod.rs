@@ -58,6 +58,7 @@ mod reader;
 
 mod releasing;
 mod retaining;
+mod rewrite;
 mod schedule;
 mod served_channel;
 mod served_topic;

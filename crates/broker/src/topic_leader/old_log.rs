@@ -10,7 +10,7 @@
 //! the log can stay until the next run. If no other one begins within half a minute, there is a *closing run*,
 //! which leaves nothing out.
 //!
-//! A topic with `max_bytes` also takes a run whenever that frees at least as many bytes as it writes.
+//! A topic with `max_bytes` also takes a run whenever that passes the [test](super::rewrite) that every run must pass.
 //!
 //! A run that is cut off has written some messages twice, and nothing is missing: see [`Event::Retain`].
 
@@ -28,7 +28,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::batch_content::CommandResult;
 use super::log_sizes::{LogBytes, LogSizes};
-use super::making_room::{Rewrite, backlog_begin};
+use super::making_room::{backlog_begin, rewrite_for_room};
+use super::rewrite::{Rejected, Rewrite, Test, Weight, next_to_read};
 use crate::topic_context::LeaderLimits;
 
 /// The time between two looks is longer with many channels, because each of them has to be asked.
@@ -64,6 +65,7 @@ pub(super) struct Retaining {
     has_failed: bool,
     /// How many messages this leader has written again in each part, by the part's last number.
     part_counts: BTreeMap<Seq, u64>,
+    rejected: Rejected,
 }
 
 /// Log that can go after one more run.
@@ -83,11 +85,19 @@ struct Run {
     wanted: SeqSet,
     found: BTreeMap<Seq, RetainedMessage>,
     stage: Stage,
-    /// The log before its end.
-    bytes: u64,
+    test: Test,
+    /// There until its messages are weighed. Nothing is written before.
+    weighing: Option<Weighing>,
     is_closing: bool,
     /// Its place among the runs of all topics.
     _place: OwnedSemaphorePermit,
+}
+
+#[derive(Debug)]
+struct Weighing {
+    unread: SeqSet,
+    weight: Weight,
+    began: Monotonic,
 }
 
 #[derive(Debug)]
@@ -135,6 +145,7 @@ impl Retaining {
             superfluous: None,
             has_failed: false,
             part_counts: BTreeMap::new(),
+            rejected: Rejected::default(),
         }
     }
 
@@ -194,30 +205,44 @@ impl Retaining {
                     .or_else(|| self.making_room(state))
             }
         };
-        let Some((range, wanted, bytes)) = worth else { return };
+        let Some(Rewrite {
+            range,
+            wanted,
+            test,
+            must_be_weighed,
+        }) = worth
+        else {
+            return;
+        };
         tracing::debug!(%range, messages = wanted.len(), "writing unfinished messages into the log again");
+        let weighing = must_be_weighed.then(|| Weighing {
+            unread: wanted.clone(),
+            weight: Weight::new(range),
+            began: now,
+        });
         self.run = Some(Run {
             from: range.first(),
             end: range.last().next(),
             wanted,
             found: BTreeMap::new(),
             stage: Stage::Ready,
-            bytes,
+            test,
+            weighing,
             is_closing: closing.is_some(),
             _place: place,
         });
     }
 
     /// Finished messages must not keep a topic at its `max_bytes`.
-    fn making_room(&self, state: &TopicState) -> Option<(SeqRange, SeqSet, u64)> {
-        let max = state.settings().max_bytes().filter(|_| !self.has_failed)?;
-        let rewrite = Rewrite::before_backlog(state, &self.part_counts, state.needed_bytes() >= max)?;
-        Some((rewrite.range, rewrite.wanted, rewrite.old_bytes))
+    fn making_room(&self, state: &TopicState) -> Option<Rewrite> {
+        if self.has_failed {
+            return None;
+        }
+        rewrite_for_room(state, &self.part_counts).filter(|rewrite| !self.rejected.rules_out(rewrite))
     }
 
-    /// If a run up to `end` is worth it: its range, its messages, and the bytes of log that it frees. Those include
-    /// `superfluous_bytes`.
-    fn worth_writing(&self, end: Seq, superfluous_bytes: u64, state: &TopicState) -> Option<(SeqRange, SeqSet, u64)> {
+    /// The rewrite up to `end`, if the log before is mostly finished. What it frees includes `superfluous_bytes`.
+    fn worth_writing(&self, end: Seq, superfluous_bytes: u64, state: &TopicState) -> Option<Rewrite> {
         let from = state.original_from();
         let range = SeqRange::until(if self.has_failed { from } else { state.purge_floor() }, end)?;
         let mut old_log = self.old_log(end, state);
@@ -237,9 +262,19 @@ impl Retaining {
         // One large message may be among thousands of small ones: their entry counts until all of them are finished.
         let is_wanted = |part: &RetainedPart| wanted.count_in(part.range) > 0;
         let again = state.retained().filter(is_wanted).map(|part| part.bytes).sum();
-        old_log
-            .is_mostly_finished(original, again)
-            .then_some((range, wanted, old_log.bytes))
+        let rewrite = Rewrite {
+            range,
+            wanted,
+            test: Test {
+                old_bytes: old_log.bytes,
+                is_full: false,
+            },
+            must_be_weighed: state
+                .settings()
+                .max_bytes()
+                .is_none_or(|max| state.needed_bytes() < max),
+        };
+        (old_log.is_mostly_finished(original, again) && !self.rejected.rules_out(&rewrite)).then_some(rewrite)
     }
 }
 
@@ -280,7 +315,7 @@ impl Retaining {
             self.is_looked_at = false;
             if run.is_closing {
                 self.superfluous = Some(Superfluous {
-                    bytes: run.bytes,
+                    bytes: run.test.old_bytes,
                     closing_at: now,
                 });
             }
@@ -299,9 +334,23 @@ impl Retaining {
                 return None;
             }
         }
-        // Where these were may be deleted by now.
-        run.wanted.remove_below(state.purge_floor());
-        let to_read = run.next_to_read(state);
+        let needed = |range| state.needed_within(range);
+        if let Some(weighing) = &mut run.weighing {
+            let to_read = next_to_read(&mut weighing.unread, FETCH_MAX, needed);
+            if !to_read.is_empty() {
+                run.stage = Stage::Reading;
+                return Some(NextStep::Read(to_read));
+            }
+            if !run.test.is_passed_by(weighing.weight.bytes) {
+                self.rejected.add(weighing.weight);
+                // So reading in vain takes half of the time at most.
+                self.next_look = now + now.since(weighing.began);
+                self.end_run(now);
+                return None;
+            }
+            run.weighing = None;
+        }
+        let to_read = next_to_read(&mut run.wanted, FETCH_MAX, needed);
         if let Some(event) = run.next_event() {
             if let Event::Retain { range, messages } = &event {
                 let replaced = self.part_counts.extract_if(range.first()..=range.last(), |_, _| true);
@@ -315,7 +364,7 @@ impl Retaining {
         }
         if run.wanted.is_empty() {
             self.superfluous = (!run.is_closing).then_some(Superfluous {
-                bytes: run.bytes,
+                bytes: run.test.old_bytes,
                 closing_at: now + self.look_every * LOOKS_BEFORE_CLOSING,
             });
             self.end_run(now);
@@ -330,8 +379,13 @@ impl Retaining {
         let Some(run) = &mut self.run else { return };
         run.stage = Stage::Ready;
         for message in messages {
-            run.wanted.remove(message.seq);
-            run.found.insert(message.seq, message.into());
+            if let Some(weighing) = &mut run.weighing {
+                weighing.unread.remove(message.seq);
+                weighing.weight.add(&message);
+            } else {
+                run.wanted.remove(message.seq);
+                run.found.insert(message.seq, message.into());
+            }
         }
     }
 
@@ -340,6 +394,9 @@ impl Retaining {
         let Some(run) = &mut self.run else { return };
         run.stage = Stage::Ready;
         run.wanted.remove(seq);
+        if let Some(weighing) = &mut run.weighing {
+            weighing.unread.remove(seq);
+        }
     }
 
     /// A message cannot be read.
@@ -358,24 +415,6 @@ impl Retaining {
 }
 
 impl Run {
-    /// The next messages to read. Leaves out those that consumers have finished since the run began.
-    fn next_to_read(&mut self, state: &TopicState) -> Vec<Seq> {
-        loop {
-            let mut next: Vec<Seq> = self.wanted.iter().take(FETCH_MAX).collect();
-            let ends = next.first().zip(next.last());
-            let Some(range) = ends.and_then(|(first, last)| SeqRange::new(*first, *last)) else {
-                return next;
-            };
-            let needed = state.needed_within(range);
-            for finished in next.extract_if(.., |seq| !needed.contains(*seq)) {
-                self.wanted.remove(finished);
-            }
-            if !next.is_empty() {
-                return next;
-            }
-        }
-    }
-
     /// The next event, if enough messages are there.
     fn next_event(&mut self) -> Option<Event> {
         let mut end = self.wanted.first().unwrap_or(self.end).min(self.end);

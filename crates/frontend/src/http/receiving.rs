@@ -179,7 +179,11 @@ impl HttpFrontend {
                 continue;
             }
             results.push(SettleResult::Done);
-            if let Some(lasts) = asked.time.and_then(|time| time.cut_to(settled.granted)) {
+            // A leader of an earlier release does not say how long a lease lasts.
+            let is_unknown = settled.granted.is_none() && matches!(asked.settlement.step, LeaseStep::Extend(_));
+            if let Some(lasts) = asked.time.and_then(|time| time.cut_to(settled.granted))
+                && !is_unknown
+            {
                 let seconds = lasts.as_millis() as f64 / 1000.0;
                 cut.push(CutDuration { item, seconds });
             }

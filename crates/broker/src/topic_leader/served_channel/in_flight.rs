@@ -23,6 +23,8 @@ pub(in crate::topic_leader) struct InFlight {
     pub(in crate::topic_leader) published_at: Option<LogTime>,
     /// By how much its producer has deferred it.
     pub(in crate::topic_leader) defer_ms: u32,
+    /// It may be from before a redrive, so its failure does not count.
+    pub(in crate::topic_leader) is_doubtful: bool,
 }
 
 impl InFlight {
@@ -49,6 +51,7 @@ impl InFlight {
             delivery: token.delivery,
             published_at: None,
             defer_ms: 0,
+            is_doubtful: false,
         }
     }
 

@@ -47,4 +47,7 @@ fn an_old_last_attempt_does_not_undo_a_redrive() {
     assert_eq!(rig.count("/channel/redrive?channel=billing"), 1);
     claim_and_fail(&mut rig, last);
     assert_eq!(rig.unfinished("billing.dead"), NOTHING);
+    rig.ready(worker, 1);
+    rig.settle();
+    assert_eq!(rig.consumers[worker].held[0].token.attempts.get(), 1);
 }

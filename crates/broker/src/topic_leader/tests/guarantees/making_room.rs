@@ -60,3 +60,30 @@ fn a_topic_with_room_writes_nothing_again_that_frees_less() {
     work(&mut rig, worker, |seq| seq % 3 != 1);
     assert!(rig.group.state.needed_bytes() < 2 << 20);
 }
+
+/// Of each twenty messages, one has 100 KiB and the others next to nothing.
+fn skewed(large_count: u64) -> Rig {
+    let mut rig = Rig::new("max_attempts=2&retry=1h&max_bytes=4MiB");
+    for group in 0..large_count {
+        let small: Vec<String> = (0..19).map(|number| format!("{group}.{number}")).collect();
+        rig.publish(&format!("{group}//{} {}", ".".repeat(100 << 10), small.join(" ")));
+    }
+    rig
+}
+
+#[test]
+fn a_full_topic_has_room_when_its_few_large_messages_are_finished() {
+    let mut rig = skewed(41);
+    assert_eq!(rig.try_publish("more", 0), Err(PublishError::TopicFull));
+    let worker = rig.subscribe("billing", 1000);
+    work(&mut rig, worker, |seq| seq % 20 == 1);
+    rig.publish("more");
+}
+
+#[test]
+fn few_large_messages_are_not_written_again_for_many_small_ones_that_are_finished() {
+    let mut rig = skewed(30);
+    let worker = rig.subscribe("billing", 1000);
+    work(&mut rig, worker, |seq| seq % 20 != 1);
+    assert_eq!(rig.group.state.retained_bytes(), 0);
+}
