@@ -462,11 +462,7 @@ impl MetadataState {
             } => {
                 self.create_topic(name, *at, avoid, Some(set_up))?;
             }
-            MetadataCommand::ForgetSetUp { name, group } => {
-                if let Some(topic) = self.topics.get_mut(name).filter(|topic| topic.group == *group) {
-                    topic.set_up = None;
-                }
-            }
+            MetadataCommand::ForgetSetUp { name, group } => self.forget_set_up(name, *group),
             MetadataCommand::DeleteTopic { name, group, last_seq } => self.delete_topic(name, *group, *last_seq),
             MetadataCommand::AnnounceNode { node, description } => {
                 self.nodes.insert(*node, description.clone());
@@ -533,14 +529,7 @@ impl MetadataState {
                 since_ns,
                 until_ns,
             } => self.hide(topic, *node, *since_ns, *until_ns),
-            MetadataCommand::ForgetGroup { group, node } => {
-                if let Some(nodes) = self.tombstones.get_mut(group) {
-                    nodes.remove(node);
-                    if nodes.is_empty() {
-                        self.tombstones.remove(group);
-                    }
-                }
-            }
+            MetadataCommand::ForgetGroup { group, node } => self.forget_group(*group, *node),
             MetadataCommand::BeginAnew {
                 node,
                 ids_used,
@@ -554,6 +543,21 @@ impl MetadataState {
             }
         }
         Ok(())
+    }
+
+    fn forget_set_up(&mut self, name: &str, group: u64) {
+        if let Some(topic) = self.topics.get_mut(name).filter(|topic| topic.group == group) {
+            topic.set_up = None;
+        }
+    }
+
+    fn forget_group(&mut self, group: u64, node: u64) {
+        if let Some(nodes) = self.tombstones.get_mut(&group) {
+            nodes.remove(&node);
+            if nodes.is_empty() {
+                self.tombstones.remove(&group);
+            }
+        }
     }
 
     fn create_topic(

@@ -63,13 +63,16 @@ impl<D: Disk> TestCluster<D> {
             let record = metadata.topic(&name("orders")).unwrap();
             BTreeSet::from_iter(metadata.wanted_nodes(&record))
         };
-        while wanted() != *nodes {
-            let change = PlacementChange::Move {
-                from: &wanted() - nodes,
-                to: nodes - &wanted(),
-            };
-            drop(within(asked.place_topic(name("orders"), group, change, None)).await);
-        }
+        within(async {
+            while wanted() != *nodes {
+                let change = PlacementChange::Move {
+                    from: &wanted() - nodes,
+                    to: nodes - &wanted(),
+                };
+                drop(asked.place_topic(name("orders"), group, change, None).await);
+            }
+        })
+        .await;
     }
 
     /// Waits until the topic's group has these replicas, as one of them knows.
@@ -358,6 +361,10 @@ async fn a_node_whose_data_a_topic_needs_cannot_join_as_a_new_one() {
     let group = cluster.create(node(1), "orders").await.group;
     cluster.announce_addresses().await;
     let [needed, others] = [[2, 3], [1, 2]].map(|nodes| nodes.map(node));
+    let two = PlacementChange::Count(2);
+    within(cluster.cluster(node(1)).place_topic(name("orders"), group, two, None))
+        .await
+        .unwrap();
     cluster.place(group, &needed.into()).await;
     cluster.until_placed(group, &needed).await;
     cluster.write(group, "on two nodes", &mut ledger).await;

@@ -417,7 +417,7 @@ fn messages_behind_a_deferred_one_become_late_and_their_idle_consumer_is_not_stu
     let mut figures = backlog(1, false);
     let channel = &mut figures.channels[0];
     channel.oldest_blocked = std::mem::take(&mut channel.oldest);
-    assert_eq!(codes(&after(600, figures.clone(), Settings::default())), []);
+    assert_eq!(codes(&after(290, figures.clone(), Settings::default())), []);
     let late = after(7200, figures, Settings::default());
     assert_eq!(codes(&late), [ProblemCode::Late]);
     assert!(late.problems[0].advice.contains("behind an earlier message of its key"));

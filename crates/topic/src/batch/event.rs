@@ -587,14 +587,7 @@ impl Event {
                 let messages = RetainedMessage::read_all(range, kind == kind::RETAIN_WITH_KEYS, content, payload)?;
                 Self::Retain { range, messages }
             }
-            kind::CONFIGURE => Self::Configure {
-                force: content.flag("force")?,
-                changes: Setting::decode_all(content)?,
-                channel: match content.remaining() {
-                    0 => None,
-                    len => Some(read_name(content, len)?),
-                },
-            },
+            kind::CONFIGURE => read_configure(content)?,
             kind::REDRIVE => Self::Redrive {
                 channel: read_channel(content)?,
                 ranges: read_ranges(content)?,
@@ -642,6 +635,17 @@ impl Event {
             unknown => return Err(FormatError::EventKind(unknown)),
         })
     }
+}
+
+fn read_configure(content: &mut Reader<'_>) -> Result<Event, FormatError> {
+    Ok(Event::Configure {
+        force: content.flag("force")?,
+        changes: Setting::decode_all(content)?,
+        channel: match content.remaining() {
+            0 => None,
+            len => Some(read_name(content, len)?),
+        },
+    })
 }
 
 fn read_channel(content: &mut Reader<'_>) -> Result<ChannelIncarnation, FormatError> {
