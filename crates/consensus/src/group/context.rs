@@ -18,7 +18,7 @@ use crate::identity::NodeIdentity;
 use crate::liveness::{HeardLeaders, LeaderLiveness, QuorumClock};
 use crate::locations::LeaderLocations;
 use crate::metadata::MetadataState;
-use crate::raft::{CheckpointBudget, ELECTION_TIMEOUT_MIN_MS, Peers};
+use crate::raft::{CheckpointBudget, Peers};
 use crate::registry::GroupRegistry;
 use crate::replica_id::ReplicaPlacement;
 use crate::reports::Led;
@@ -69,7 +69,8 @@ impl GroupContext {
             cluster_name: "nsquorum".into(),
             // Without ticks this is only a heartbeat's time limit.
             heartbeat_interval: LEASE_RENEWAL_MAX_MS,
-            election_timeout_min: ELECTION_TIMEOUT_MIN_MS,
+            // Without automatic elections this is only the time limit of pre-votes and hand-overs.
+            election_timeout_min: 700,
             election_timeout_max: 900,
             enable_tick: false,
             enable_heartbeat: false,

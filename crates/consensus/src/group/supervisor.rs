@@ -22,7 +22,7 @@ use crate::faults::{Condition, ReplicaFault};
 use crate::liveness::QuorumClock;
 use crate::locations::LeaderLocation;
 use crate::membership::Membership;
-use crate::raft::{GroupStateMachine, RaftTypes};
+use crate::raft::{GroupStateMachine, RaftTypes, RoleChanges};
 use crate::registry::{GroupHandle, GroupRegistry};
 use crate::replica_id::ReplicaId;
 use crate::reports::Led;
@@ -97,7 +97,7 @@ impl GroupSupervisor {
             // Before the group ran, only its first membership was known.
             self.channels.replicas_changed();
         }
-        let mut metrics = self.raft.server_metrics();
+        let mut roles = RoleChanges::new(&self.raft);
         let mut starting: Option<Starting> = None;
         loop {
             self.follow_membership();
@@ -110,7 +110,7 @@ impl GroupSupervisor {
             }
             let waiting = self.purging.is_waiting();
             tokio::select! {
-                changed = metrics.changed() => if changed.is_err() { return },
+                goes_on = roles.next() => if !goes_on { return },
                 changed = reclaimed.changed() => {
                     if changed.is_err() {
                         return;

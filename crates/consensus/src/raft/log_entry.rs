@@ -100,9 +100,12 @@ impl LogEntry {
             _ => None,
         }
     }
-}
 
-impl LogEntry {
+    /// What those take that have been through the log.
+    pub(crate) fn bytes_of(entries: &[Self]) -> usize {
+        entries.iter().filter_map(Self::as_stored).map(Entry::encoded_len).sum()
+    }
+
     /// Whether it stores messages, which take space until they are consumed.
     pub(crate) fn has_messages(&self) -> bool {
         let entry = self
@@ -125,7 +128,7 @@ impl fmt::Display for LogEntry {
 
 impl RaftEntry for LogEntry {
     type CommittedLeaderId = CommittedLeaderId<u64>;
-    type Payload = EntryPayload<Proposal, u64, ()>;
+    type Payload = EntryPayload<Proposal, RaftMembership>;
 
     fn new(log_id: openraft::LogId<Self::CommittedLeaderId>, payload: Self::Payload) -> Self {
         let content = match payload {
@@ -142,12 +145,6 @@ impl RaftEntry for LogEntry {
 
     fn log_id_parts(&self) -> (&Self::CommittedLeaderId, u64) {
         (&self.leader, self.index)
-    }
-
-    fn set_log_id(&mut self, new: openraft::LogId<Self::CommittedLeaderId>) {
-        assert!(self.as_stored().is_none(), "an entry of the log never moves");
-        self.leader = *new.committed_leader_id();
-        self.index = new.index();
     }
 
     fn get_membership(&self) -> Option<RaftMembership> {

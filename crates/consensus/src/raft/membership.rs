@@ -16,7 +16,7 @@ use crate::replica_id::ReplicaId;
 pub(crate) type RaftMembership = openraft::Membership<u64, ()>;
 
 /// A membership and the log entry that set it.
-pub(super) type StoredMembership = openraft::StoredMembership<CommittedLeaderId<u64>, u64, ()>;
+pub(super) type StoredMembership = openraft::StoredMembership<CommittedLeaderId<u64>, RaftMembership>;
 
 const VERSION: u8 = 1;
 /// A joint configuration has two parts.
@@ -111,7 +111,7 @@ pub(super) fn membership_of(stored: &StoredMembership) -> Membership {
     Membership {
         generation: LogIndex::new(stored.log_id().as_ref().map_or(0, openraft::LogId::index)),
         voters,
-        learners: stored.membership().learner_ids().map(ReplicaId::new).collect(),
+        learners: stored.membership().non_write_voter_ids().map(ReplicaId::new).collect(),
     }
 }
 

@@ -1,8 +1,9 @@
 //! openraft behind this crate's own small interface: its types, its log storage, its state machine, its network.
 //!
-//! Nothing above this module names an openraft type, and nothing on disk or on the wire is openraft's encoding: the
-//! alpha may change either with any release (docs/internals/decisions/0001-openraft-alpha.md).
+//! Nothing above this module names an openraft type, and nothing on disk or on the wire is openraft's encoding, which
+//! may change with any release (docs/internals/decisions/0001-openraft.md).
 
+mod apply_lag;
 mod calls;
 mod candidates;
 mod checkpoints;
@@ -23,7 +24,7 @@ mod network;
 mod network_tests;
 mod replica;
 mod responder;
-mod runtime;
+mod role_changes;
 mod serving;
 mod snapshots;
 mod state_machine;
@@ -45,7 +46,7 @@ pub(crate) use membership::{RaftMembership, decode_membership, encode_membership
 pub(crate) use network::{PeerNetworkFactory, Peers};
 pub(crate) use replica::{IncomingRequest, Leadership, RaftAnswerSender, Replica};
 pub(crate) use responder::Callback;
-pub(crate) use runtime::ELECTION_TIMEOUT_MIN_MS;
+pub(crate) use role_changes::RoleChanges;
 pub(crate) use serving::Serving;
 pub(crate) use state_machine::GroupStateMachine;
 pub(crate) use types::RaftTypes;

@@ -1,10 +1,8 @@
 //! openraft's network over the peer links.
 //!
 //! Entries are pipelined: the stream of requests is driven inside the poll of the stream of answers, with no task in
-//! between, and up to [`APPENDS_UNDER_WAY_MAX`] requests are on their way before the first answer. Two rules come from
-//! measurements: the input is polled before anything fails, because openraft's back-off lives inside it (failing
-//! without polling spun at 161 % CPU); and heartbeats go as control frames, which never wait behind entries, because a
-//! leader's lease hangs on their answers.
+//! between, and up to [`APPENDS_UNDER_WAY_MAX`] requests are on their way before the first answer. Heartbeats go as
+//! control frames, which never wait behind entries, because a leader's lease hangs on their answers.
 //!
 //! A request without entries only tells followers how far the log is committed, and the next entries tell the same. It
 //! waits for them up to [`NOTICE_HELD_MAX`]: a lone publisher would otherwise cost each follower two requests a message
@@ -27,6 +25,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, Stream, StreamExt};
 use nsquorum_environment::{Clock, Monotonic};
 use nsquorum_ids::{GroupId, NodeId};
@@ -37,11 +36,11 @@ use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable}
 use openraft::network::v2::RaftNetworkV2;
 use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory};
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{Semaphore, watch};
 use tokio::time::Sleep;
 
 use super::calls::{Call, Calls};
@@ -51,11 +50,10 @@ use super::copying::Copying;
 use super::full_disk::is_withheld;
 use super::log_entry::LogEntry;
 use super::log_holds::LogHolds;
-use super::runtime::VOTE_TIMEOUT;
 use super::snapshots::OutgoingSnapshot;
 use super::state_machine::SnapshotBytes;
 use super::types::RaftTypes;
-use super::wire::{NoReplica, RaftAnswer, RaftLogId, RaftRequest};
+use super::wire::{AppendOutcome, NoReplica, RaftAnswer, RaftLogId, RaftRequest};
 use crate::activity::{Activity, BUSY_LINGER};
 use crate::disk_space::DiskSpaces;
 use crate::membership::Membership;
@@ -63,7 +61,7 @@ use crate::replica_id::{ReplicaId, ReplicaNodes};
 
 type SnapshotOf = openraft::alias::SnapshotOf<RaftTypes, SnapshotBytes>;
 type VoteOf = openraft::alias::VoteOf<RaftTypes>;
-type AppendItem = Result<StreamAppendResult<RaftTypes>, RPCError<RaftTypes>>;
+type AppendItem = Result<AppendResult<RaftTypes>, RPCError<RaftTypes>>;
 pub(super) type AppendStream<'s> = futures_util::stream::BoxStream<'s, AppendItem>;
 
 /// Append requests of one stream that wait for their answers. With requests of 1 MiB the lane's credit is used up
@@ -72,6 +70,10 @@ const APPENDS_UNDER_WAY_MAX: usize = 64;
 /// How long news of a topic's commit wait for entries to go with. Nobody waits for them: publishers are answered by the
 /// leader, and a follower that becomes the leader learns what is committed by committing its own first entry.
 pub(super) const NOTICE_HELD_MAX: Duration = Duration::from_micros(1_500);
+/// How long a candidate waits for a vote. The answer comes when the vote is on the voter's disk, which may take seconds.
+const VOTE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a heartbeat waits for its answer. openraft sends a replica no other one meanwhile.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait before a peer is tried again that is linked, but whose replica does not answer.
 const BACKOFF: Duration = Duration::from_millis(200);
 /// The same for a peer whose disk is full. Each try may carry a mebibyte that it refuses.
@@ -184,17 +186,12 @@ fn too_late() -> Unreachable<RaftTypes> {
     ))
 }
 
-fn entry_bytes(request: &AppendEntriesRequest<RaftTypes>) -> usize {
-    let entries = request.entries.iter().filter_map(LogEntry::as_stored);
-    entries.map(Entry::encoded_len).sum()
-}
-
 impl PeerNetwork {
     /// Takes in what the peer confirms, and notices if it refuses what it had. That is an error: openraft takes it for
     /// impossible, and must not see it.
     fn compare_with_confirmed(
         &mut self,
-        result: &StreamAppendResult<RaftTypes>,
+        result: &AppendResult<RaftTypes>,
         link: Option<LinkEpoch>,
     ) -> Result<(), RPCError<RaftTypes>> {
         // A heartbeat names the last entry that the peer has confirmed to any client of this leader.
@@ -206,13 +203,13 @@ impl PeerNetwork {
                     self.confirmations.confirm(self.nodes.node_of(self.target), link);
                 }
             }
-            Err(StreamAppendError::Conflict(missing)) if is_heartbeat || self.confirmed >= Some(*missing) => {
+            Err(AppendError::Conflict { log_id: missing, .. }) if is_heartbeat || self.confirmed >= Some(*missing) => {
                 if let Some(peers) = &self.peers {
                     (peers.data_lost)(self.nodes.node_of(self.target), self.group);
                 }
                 return Err(unreachable(&io::Error::other("the peer has lost entries")).into());
             }
-            Err(StreamAppendError::Conflict(_) | StreamAppendError::HigherVote(_)) => {}
+            Err(AppendError::Conflict { .. } | AppendError::HigherVote(_)) => {}
         }
         Ok(())
     }
@@ -244,7 +241,11 @@ impl PeerNetwork {
         let Some(budget) = self.copy_budget().filter(|_| !self.is_refused(request)).cloned() else {
             return Ok(());
         };
-        let (bytes, applied, now) = (entry_bytes(request) as u64, self.applied_bytes(), self.now());
+        let (bytes, applied, now) = (
+            LogEntry::bytes_of(&request.entries) as u64,
+            self.applied_bytes(),
+            self.now(),
+        );
         self.allowance.take(bytes, applied, &budget, now)
     }
 
@@ -316,36 +317,31 @@ impl PeerNetwork {
 impl RaftNetworkV2<RaftTypes> for PeerNetwork {
     type SnapshotData = SnapshotBytes;
 
-    async fn append_entries(
-        &mut self,
-        rpc: AppendEntriesRequest<RaftTypes>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<RaftTypes>, RPCError<RaftTypes>> {
-        let call = self.call(self.append_class, RaftRequest::Append(rpc))?;
-        match tokio::time::timeout(option.hard_ttl(), call).await {
-            Ok(Ok(RaftAnswer::Append(answer))) => Ok(answer),
-            Ok(Ok(_)) => Err(mismatch().into()),
-            Ok(Err(error)) => Err(unreachable(&error).into()),
-            Err(_) => Err(too_late().into()),
-        }
+    async fn append_entries(&mut self, rpc: AppendEntriesRequest<RaftTypes>, option: RPCOption) -> AppendItem {
+        let mut answers = self.stream_append(futures_util::stream::iter([rpc]), option).await?;
+        answers.next().await.unwrap_or_else(|| Err(too_late().into()))
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
-        mut input: S,
+        input: S,
         _option: RPCOption,
-    ) -> futures_util::future::BoxFuture<'s, Result<AppendStream<'s>, RPCError<RaftTypes>>>
+    ) -> BoxFuture<'s, Result<AppendStream<'s>, RPCError<RaftTypes>>>
     where
         S: Stream<Item = AppendEntriesRequest<RaftTypes>> + OptionalSend + Unpin + 'static,
     {
         async move {
             if self.peers.is_none() {
-                input.next().await;
                 return Err(alone().into());
             }
             self.allowance.restart(self.applied_bytes());
+            let give_up = if self.append_class == Class::Bulk {
+                self.holds.add_stream(self.target).map(drop).boxed()
+            } else {
+                tokio::time::sleep(HEARTBEAT_TIMEOUT).boxed()
+            };
             let stream = Appends {
-                overtaken: (self.append_class == Class::Bulk).then(|| self.holds.add_stream(self.target)),
+                give_up: Some(give_up),
                 network: self,
                 input: Some(input),
                 under_way: VecDeque::new(),
@@ -430,6 +426,20 @@ struct UnderWay {
     link: Option<LinkEpoch>,
 }
 
+impl UnderWay {
+    fn result_of(&self, outcome: AppendOutcome) -> AppendItem {
+        match outcome {
+            AppendOutcome::Success => Ok(Ok(self.last)),
+            AppendOutcome::Conflict => {
+                // Nothing conflicts with the beginning of the log.
+                let log_id = self.previous.ok_or_else(mismatch)?;
+                Ok(Err(AppendError::Conflict { log_id, hint: None }))
+            }
+            AppendOutcome::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote))),
+        }
+    }
+}
+
 /// The answers to a stream of appends. Polling it drives the requests.
 struct Appends<'s, S> {
     network: &'s mut PeerNetwork,
@@ -445,8 +455,8 @@ struct Appends<'s, S> {
     held: Option<HeldRequest>,
     /// Entries that wait for the copy budget.
     unpaid: Option<HeldRequest>,
-    /// Resolves when entries that the peer lacks are to be purged. Heartbeats have none.
-    overtaken: Option<oneshot::Receiver<()>>,
+    /// Resolves when entries that the peer lacks are to be purged, or when a heartbeat has waited long enough.
+    give_up: Option<BoxFuture<'static, ()>>,
 }
 
 /// A request that is not sent yet.
@@ -560,7 +570,9 @@ where
             self.network.copying.hurry();
         } else if !request.entries.is_empty() {
             let (applied, now) = (self.network.applied_bytes(), self.network.now());
-            self.network.copying.send(entry_bytes(&request), applied, now);
+            self.network
+                .copying
+                .send(LogEntry::bytes_of(&request.entries), applied, now);
         }
         let link = self
             .network
@@ -588,7 +600,7 @@ where
         let this = self.get_mut();
         this.drive(cx);
         if this
-            .overtaken
+            .give_up
             .take_if(|signal| signal.poll_unpin(cx).is_ready())
             .is_some()
         {
@@ -610,12 +622,10 @@ where
             this.network.copying.answered(now);
         }
         let item = match answer {
-            Ok(RaftAnswer::Append(answer)) => {
-                let result = answer.into_stream_result(under_way.previous, under_way.last);
-                this.network
-                    .compare_with_confirmed(&result, under_way.link)
-                    .map(|()| result)
-            }
+            Ok(RaftAnswer::Append(outcome)) => under_way.result_of(outcome).and_then(|result| {
+                this.network.compare_with_confirmed(&result, under_way.link)?;
+                Ok(result)
+            }),
             Ok(_) => Err(mismatch().into()),
             Err(error) => Err(unreachable(&error).into()),
         };

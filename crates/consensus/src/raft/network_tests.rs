@@ -20,7 +20,7 @@ use nsquorum_links::{
 use nsquorum_storage::{ENTRY_HEADER_BYTES, Entry, EntryKind, SpaceState};
 use openraft::network::RPCOption;
 use openraft::network::v2::RaftNetworkV2;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 use openraft::vote::RaftVote;
 use openraft::vote::leader_id_std::{CommittedLeaderId, LeaderId};
 use tokio::sync::{mpsc, watch};
@@ -32,7 +32,7 @@ use super::log_entry::LogEntry;
 use super::network::{AppendStream, NOTICE_HELD_MAX, PeerNetwork, PeerNetworkFactory, Peers};
 use super::replica::RaftAnswerSender;
 use super::types::RaftTypes;
-use super::wire::{CallId, RaftAnswer, RaftLogId, RaftRequest, VoteOf, call_of};
+use super::wire::{AppendOutcome, CallId, RaftAnswer, RaftLogId, RaftRequest, VoteOf, call_of};
 use crate::disk_space::DiskSpaces;
 use crate::membership::{Membership, Voters};
 use crate::replica_id::{ReplicaId, ReplicaNodes, ReplicaPlacement};
@@ -60,8 +60,8 @@ impl Receiver for Follower {
         let commit = request.leader_commit.map(|commit| commit.index());
         self.seen.send((request.entries.len(), commit)).unwrap();
         let answer = match self.has_lost_its_log.load(Ordering::SeqCst) {
-            true => AppendEntriesResponse::Conflict,
-            false => AppendEntriesResponse::Success,
+            true => AppendOutcome::Conflict,
+            false => AppendOutcome::Success,
         };
         let answer = RaftAnswer::Append(answer).encode(call_of(&frame).unwrap());
         self.links.try_send(from.node, lane, Class::Control, answer).unwrap();
@@ -419,7 +419,7 @@ async fn an_answer_waits_for_the_connection_that_it_needs() {
         group: TOPIC,
     };
     let sending = tokio::spawn(async move {
-        let answer = RaftAnswer::Append(AppendEntriesResponse::Success);
+        let answer = RaftAnswer::Append(AppendOutcome::Success);
         answers.send(NodeId::new(1), CallId(7), &answer).await;
     });
     tokio::time::sleep(Duration::from_millis(1)).await;

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use nsquorum_ids::{FEATURE_LEVEL, GroupId, NodeId, Term};
 use nsquorum_links::{Class, Lane, Links, PeerIdentity, Received, SendError, Service};
 use openraft::async_runtime::WatchReceiver;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest, VoteResponse};
 use openraft::vote::RaftVote;
 use openraft::vote::leader_id_std::LeaderId;
 use openraft::{Raft, ReadPolicy, ServerState};
@@ -19,7 +19,7 @@ use super::membership::membership_of;
 use super::membership_change::change_membership;
 use super::state_machine::{GroupStateMachine, SnapshotBytes};
 use super::types::RaftTypes;
-use super::wire::{CallId, RaftAnswer, RaftLogId, SnapshotMeta, VoteOf};
+use super::wire::{AppendOutcome, CallId, RaftAnswer, RaftLogId, SnapshotMeta, VoteOf};
 use crate::liveness::Progress;
 use crate::membership::{Membership, MembershipChange, MembershipError};
 use crate::replica_id::{ReplicaId, ReplicaNodes};
@@ -169,15 +169,36 @@ impl Replica {
         }
     }
 
+    /// If it succeeds, it is answered only when the entry `awaited` is applied.
     pub(crate) fn append(
         &self,
         request: AppendEntriesRequest<RaftTypes>,
-    ) -> BoxFuture<'static, Option<AppendEntriesResponse<RaftTypes>>> {
+        awaited: Option<u64>,
+    ) -> BoxFuture<'static, Option<AppendOutcome>> {
         let raft = self.raft.clone();
-        Box::pin(async move { raft.append_entries(request).await.ok() })
+        Box::pin(async move {
+            match raft.append_entries(request).await.ok()? {
+                Ok(_) => {}
+                Err(AppendError::Conflict { .. }) => return Some(AppendOutcome::Conflict),
+                Err(AppendError::HigherVote(vote)) => return Some(AppendOutcome::HigherVote(vote)),
+            }
+            let mut metrics = raft.data_metrics();
+            while metrics.borrow_and_update().last_applied.as_ref().map(RaftLogId::index) < awaited {
+                metrics.changed().await.ok()?;
+            }
+            Some(AppendOutcome::Success)
+        })
     }
 
-    pub(crate) fn vote(&self, request: VoteRequest<RaftTypes>) -> BoxFuture<'static, Option<VoteResponse<RaftTypes>>> {
+    pub(crate) fn vote(
+        &self,
+        mut request: VoteRequest<RaftTypes>,
+    ) -> BoxFuture<'static, Option<VoteResponse<RaftTypes>>> {
+        // A hand-over ends the lease of the term just before the candidate's, and no other.
+        let own = self.current_vote();
+        let follows_own = own.leader_id().term + 1 == request.vote.leader_id().term;
+        let is_hand_over = request.leadership_transfer_from.is_some() && follows_own;
+        request.leadership_transfer_from = is_hand_over.then_some(own);
         let raft = self.raft.clone();
         Box::pin(async move { raft.vote(request).await.ok() })
     }
@@ -250,8 +271,11 @@ impl Replica {
     /// Asks for votes, if a majority would give them.
     pub(crate) fn campaign(&self) -> BoxFuture<'static, ()> {
         let (raft, begun) = (self.raft.clone(), Begun::new(&self.begun));
+        // openraft begins no pre-vote within a lease of its start, and an only voter has nobody to ask.
+        let id = raft.server_metrics().borrow_watched().id;
+        let has_pre_vote = self.membership().voters().iter().any(|voter| voter.get() != id);
         Box::pin(async move {
-            if raft.trigger().elect(true).await.is_ok() {
+            if raft.trigger().elect(has_pre_vote).await.is_ok() {
                 // Answered behind the vote.
                 drop(raft.with_raft_state(|_| ()).await);
             }
@@ -283,19 +307,17 @@ impl Replica {
     /// Ends this replica's leadership of `term` without a successor. It may be elected again. Changes nothing if a
     /// later term has begun.
     pub(crate) fn step_down(&self, term: Term) -> BoxFuture<'static, ()> {
-        let raft = self.raft.clone();
-        Box::pin(async move {
-            // A vote in the next term, for no replica: openraft goes on leading after a vote for this one. It counts as
-            // part of a transfer, because a leader refuses any other while its lease holds.
-            let next = LeaderId {
-                term: term.get() + 1,
-                voted_for: NO_REPLICA,
-            };
-            let next = VoteOf::from_leader_id(next, false);
-            let mut request = VoteRequest::new(next, raft.data_metrics().borrow_watched().last_log);
-            request.leadership_transfer = true;
-            drop(raft.vote(request).await);
-        })
+        // A vote in the next term, for no replica: openraft goes on leading after a vote for this one. It counts as
+        // part of a hand-over, because a leader refuses any other while its lease holds.
+        let next = LeaderId {
+            term: term.get() + 1,
+            voted_for: NO_REPLICA,
+        };
+        let last = self.raft.data_metrics().borrow_watched().last_log;
+        let mut request = VoteRequest::new(VoteOf::from_leader_id(next, false), last);
+        request.leadership_transfer_from = Some(self.current_vote());
+        let voted = self.vote(request);
+        Box::pin(async move { _ = voted.await })
     }
 
     /// Ends the leadership of a replica that has left the group, even if no other one leads yet. Changes nothing for a

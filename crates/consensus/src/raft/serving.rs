@@ -13,6 +13,7 @@ use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_storage::GroupLog;
 use tokio::sync::mpsc;
 
+use super::apply_lag::ApplyLag;
 use super::full_disk::refuses;
 use super::lost_commits::LostCommits;
 use super::replica::{IncomingRequest, RaftAnswerSender, Replica};
@@ -39,11 +40,18 @@ pub(crate) struct Serving {
     pub(crate) lost_commits: Arc<LostCommits>,
 }
 
+/// What is remembered from one request to the next.
+#[derive(Default)]
+struct Arriving {
+    snapshot: IncomingSnapshot,
+    entries: ApplyLag,
+}
+
 impl Serving {
     /// Runs until the inbox closes.
     pub(crate) async fn run(self, mut inbox: mpsc::UnboundedReceiver<IncomingRequest>) {
         let mut under_way: FuturesUnordered<BoxFuture<'static, ()>> = FuturesUnordered::new();
-        let mut arriving = IncomingSnapshot::default();
+        let mut arriving = Arriving::default();
         loop {
             // Answers first: a new future's first poll hands its request to the core, in the order of arrival.
             tokio::select! {
@@ -57,7 +65,7 @@ impl Serving {
         }
     }
 
-    fn start(&self, asked: IncomingRequest, arriving: &mut IncomingSnapshot) -> BoxFuture<'static, ()> {
+    fn start(&self, asked: IncomingRequest, arriving: &mut Arriving) -> BoxFuture<'static, ()> {
         let IncomingRequest { from, frame } = asked;
         let Some(call) = wire::call_of(&frame) else {
             tracing::error!(group = self.group.get(), %from, "a peer frame without a call number");
@@ -95,12 +103,7 @@ impl Serving {
         })
     }
 
-    fn answer(
-        &self,
-        from: NodeId,
-        request: RaftRequest,
-        arriving: &mut IncomingSnapshot,
-    ) -> BoxFuture<'static, RaftAnswer> {
+    fn answer(&self, from: NodeId, request: RaftRequest, arriving: &mut Arriving) -> BoxFuture<'static, RaftAnswer> {
         let term = request.term();
         if let RaftRequest::Append(append) = &request {
             self.lost_commits.check(term, append);
@@ -116,7 +119,10 @@ impl Serving {
                 metrics::counter!("nsquorum_peer_frames_refused_total", "why" => "no_space").increment(1);
                 Box::pin(std::future::ready(RaftAnswer::Refused(NoReplica::Stopped)))
             }
-            RaftRequest::Append(request) => answered(self.replica.append(request), RaftAnswer::Append),
+            RaftRequest::Append(request) => {
+                let awaited = arriving.entries.awaited_by(&request);
+                answered(self.replica.append(request, awaited), RaftAnswer::Append)
+            }
             RaftRequest::Vote(request) => {
                 let (liveness, candidate) = (Arc::clone(&self.liveness), self.candidate(&request.vote));
                 answered(self.replica.vote(request), move |answer| {
@@ -145,7 +151,7 @@ impl Serving {
             RaftRequest::Transfer(request) => answered(self.replica.transfer(request), |accepted| {
                 RaftAnswer::Transfer { accepted }
             }),
-            RaftRequest::Snapshot(part) => self.take_part(from, part, arriving),
+            RaftRequest::Snapshot(part) => self.take_part(from, part, &mut arriving.snapshot),
             RaftRequest::Digest(request) => answered(self.replica.digest(request), RaftAnswer::Digest),
         }
     }

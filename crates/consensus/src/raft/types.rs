@@ -7,7 +7,6 @@ use openraft::vote::leader_id_std::{CommittedLeaderId, LeaderId};
 
 use super::log_entry::{LogEntry, Proposal};
 use super::responder::Callback;
-use super::runtime::GroupRuntime;
 
 /// Standard Raft leader ids (one leader per term), entries that carry our own encoding, callbacks instead of channels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,9 +21,11 @@ impl RaftTypeConfig for RaftTypes {
     type Term = u64;
     type LeaderId = LeaderId<u64, u64>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
-    type Payload = openraft::EntryPayload<Proposal, u64, ()>;
+    type Membership = openraft::impls::Membership<u64, ()>;
+    type MembershipEdit = openraft::impls::ChangeMembers<u64, ()>;
+    type Payload = openraft::impls::EntryPayload<Proposal, Self::Membership>;
     type Entry = LogEntry;
-    type AsyncRuntime = GroupRuntime;
+    type AsyncRuntime = openraft::impls::TokioRuntime;
     type Responder<T>
         = Callback<T>
     where

@@ -10,7 +10,7 @@ use nsquorum_links::Frame;
 use nsquorum_storage::Entry;
 use nsquorum_topic::Digest;
 use openraft::entry::RaftEntry as _;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
 use openraft::vote::RaftVote;
 use openraft::vote::leader_id_std::{CommittedLeaderId, LeaderId};
 use prost::Message as _;
@@ -77,7 +77,7 @@ pub(crate) struct SnapshotPart {
 /// What the replica answers.
 #[derive(Debug)]
 pub(crate) enum RaftAnswer {
-    Append(AppendEntriesResponse<RaftTypes>),
+    Append(AppendOutcome),
     Vote(VoteResponse<RaftTypes>),
     /// Whether the replica took the leadership over, or stood aside for the one that does.
     Transfer {
@@ -86,6 +86,15 @@ pub(crate) enum RaftAnswer {
     Snapshot(VoteOf),
     Digest(DigestAnswer),
     Refused(NoReplica),
+}
+
+/// What a replica has done with an append. The leader knows which entries it has sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AppendOutcome {
+    Success,
+    /// The replica does not have the previous entry.
+    Conflict,
+    HigherVote(VoteOf),
 }
 
 /// Why a request was not given to a replica.
@@ -242,7 +251,7 @@ impl RaftAnswer {
     /// Refuses what cannot be true for the answer to a request of the term `asked`.
     pub(crate) fn check(&self, asked: u64) -> Result<(), Malformed> {
         let vote = match self {
-            Self::Append(AppendEntriesResponse::HigherVote(vote)) | Self::Snapshot(vote) => vote,
+            Self::Append(AppendOutcome::HigherVote(vote)) | Self::Snapshot(vote) => vote,
             Self::Vote(answer) => &answer.vote,
             Self::Append(_) | Self::Transfer { .. } | Self::Digest(_) | Self::Refused(_) => return Ok(()),
         };
@@ -418,27 +427,23 @@ fn check_order(request: &AppendEntriesRequest<RaftTypes>) -> Result<(), Malforme
     Ok(())
 }
 
-fn append_answer_to_wire(answer: &AppendEntriesResponse<RaftTypes>) -> generated::AppendAnswer {
+fn append_answer_to_wire(answer: &AppendOutcome) -> generated::AppendAnswer {
     use generated::append_answer::Outcome;
     let outcome = match answer {
-        AppendEntriesResponse::Success => Outcome::Success(generated::Nothing {}),
-        AppendEntriesResponse::PartialSuccess(matching) => Outcome::PartialSuccess(generated::Matching {
-            last: matching.as_ref().map(log_id_to_wire),
-        }),
-        AppendEntriesResponse::Conflict => Outcome::Conflict(generated::Nothing {}),
-        AppendEntriesResponse::HigherVote(vote) => Outcome::HigherVote(vote_to_wire(vote)),
+        AppendOutcome::Success => Outcome::Success(generated::Nothing {}),
+        AppendOutcome::Conflict => Outcome::Conflict(generated::Nothing {}),
+        AppendOutcome::HigherVote(vote) => Outcome::HigherVote(vote_to_wire(vote)),
     };
     let outcome = Some(outcome);
     generated::AppendAnswer { outcome }
 }
 
-fn append_answer_from_wire(answer: generated::AppendAnswer) -> Result<AppendEntriesResponse<RaftTypes>, Malformed> {
+fn append_answer_from_wire(answer: generated::AppendAnswer) -> Result<AppendOutcome, Malformed> {
     use generated::append_answer::Outcome;
     Ok(match answer.outcome.ok_or(Malformed("unknown outcome of an append"))? {
-        Outcome::Success(_) => AppendEntriesResponse::Success,
-        Outcome::PartialSuccess(matching) => AppendEntriesResponse::PartialSuccess(matching.last.map(log_id_from_wire)),
-        Outcome::Conflict(_) => AppendEntriesResponse::Conflict,
-        Outcome::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote_from_wire(Some(vote))?),
+        Outcome::Success(_) => AppendOutcome::Success,
+        Outcome::Conflict(_) => AppendOutcome::Conflict,
+        Outcome::HigherVote(vote) => AppendOutcome::HigherVote(vote_from_wire(Some(vote))?),
     })
 }
 
@@ -468,14 +473,15 @@ fn vote_request_to_wire(request: &VoteRequest<RaftTypes>) -> generated::VoteRequ
     generated::VoteRequest {
         vote: Some(vote_to_wire(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id_to_wire),
-        is_leadership_transfer: request.leadership_transfer,
+        is_leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
 fn vote_request_from_wire(request: generated::VoteRequest) -> Result<VoteRequest<RaftTypes>, Malformed> {
     let last = request.last.map(log_id_from_wire);
     let mut read = VoteRequest::new(vote_from_wire(request.vote)?, last);
-    read.leadership_transfer = request.is_leadership_transfer;
+    // The frame does not name the leader that hands over. The voter puts in its own: see `Replica::vote`.
+    read.leadership_transfer_from = request.is_leadership_transfer.then_some(read.vote);
     Ok(read)
 }
 
@@ -629,7 +635,7 @@ mod tests {
             let request = VoteRequest::new(vote(term, 2, false), None);
             assert_eq!(RaftRequest::PreVote(request.clone()).check(3).is_ok(), is_right);
             assert_eq!(RaftRequest::Vote(request).check(3).is_ok(), is_right);
-            let higher = AppendEntriesResponse::HigherVote(vote(term, 2, false));
+            let higher = AppendOutcome::HigherVote(vote(term, 2, false));
             assert_eq!(RaftAnswer::Append(higher).check(3).is_ok(), is_right);
             let answer = VoteResponse::new(vote(term, 2, false), None, true);
             assert_eq!(RaftAnswer::Vote(answer).check(3).is_ok(), is_right);
@@ -640,10 +646,10 @@ mod tests {
     fn votes_transfers_and_snapshots_survive_the_round_trip() {
         let group = GroupId::new(7);
         let mut request = VoteRequest::new(vote(4, 2, false), Some(log_id(3, 8)));
-        request.leadership_transfer = true;
+        request.leadership_transfer_from = Some(request.vote);
         let frame = bytes_of(&RaftRequest::Vote(request.clone()).encode(CallId(1), group));
         assert!(matches!(RaftRequest::decode(&frame, group), Ok(RaftRequest::Vote(read)) if read == request));
-        request.leadership_transfer = false;
+        request.leadership_transfer_from = None;
         let frame = bytes_of(&RaftRequest::PreVote(request.clone()).encode(CallId(1), group));
         assert!(matches!(RaftRequest::decode(&frame, group), Ok(RaftRequest::PreVote(read)) if read == request));
         let transfer = TransferLeaderRequest::new(vote(4, 2, true), 3, None);
@@ -673,10 +679,9 @@ mod tests {
     #[test]
     fn answers_survive_the_round_trip() {
         let answers = [
-            RaftAnswer::Append(AppendEntriesResponse::Success),
-            RaftAnswer::Append(AppendEntriesResponse::PartialSuccess(Some(log_id(3, 8)))),
-            RaftAnswer::Append(AppendEntriesResponse::Conflict),
-            RaftAnswer::Append(AppendEntriesResponse::HigherVote(vote(5, 3, false))),
+            RaftAnswer::Append(AppendOutcome::Success),
+            RaftAnswer::Append(AppendOutcome::Conflict),
+            RaftAnswer::Append(AppendOutcome::HigherVote(vote(5, 3, false))),
             RaftAnswer::Vote(VoteResponse::new(vote(5, 3, false), None, true)),
             RaftAnswer::Transfer { accepted: true },
             RaftAnswer::Snapshot(vote(5, 3, true)),
