@@ -4,15 +4,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use futures_util::StreamExt as _;
 use nsquorum_environment::Environment;
 use nsquorum_ids::{GroupId, LogIndex, NodeId, Term};
 use nsquorum_storage::{
     Durability, Entry, GroupStore, LogId, MemoryStore, NodeStore as _, RocksStore, SpaceState, StoreOptions,
 };
-use openraft::StorageError;
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, RaftLogStorage as _};
 use openraft::testing::log::{StoreBuilder, Suite};
+use openraft::{RaftLogReader as _, StorageError};
 use tokio::sync::watch;
 
 use super::checkpoints::CheckpointBudget;
@@ -124,4 +125,16 @@ async fn an_append_that_a_failed_store_has_not_taken_is_an_error_at_once() {
         .expect("the store works");
     store.fail(nsquorum_storage::StorageError::Closed);
     assert!(log.append([blank(1)], IOFlushed::noop()).await.is_err());
+}
+
+/// openraft would count the entries as applied.
+#[tokio::test]
+async fn entries_to_apply_that_the_log_does_not_have_are_an_error() {
+    let node = OneNode {
+        store: Arc::new(MemoryStore::new(Durability::Immediate)),
+        groups: AtomicU64::new(1),
+    };
+    let ((), mut log, _machine) = node.build().await.expect("a new group opens");
+    let entries: Vec<_> = log.entries_stream(4..5).await.collect().await;
+    assert!(matches!(entries[..], [Err(_)]), "{entries:?}");
 }

@@ -162,23 +162,24 @@ impl RaftLogReader<RaftTypes> for RaftLog {
     }
 
     /// What openraft applies. Its contract lets the stream end where the log ends; a topic's state then refuses what
-    /// comes behind the gap. A range whose first entry is missing fails here.
+    /// comes behind the gap. A range whose first entry is missing fails here. openraft still reads after it has stopped,
+    /// when the group may be deleted.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<LogEntry>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let (from, _) = ends(&range);
+        let (from, asked_to) = ends(&range);
         let (first_kept, to) = self.clamp(&range);
         let log = self.clone();
-        // In pieces, so that applying a long tail after a restart never holds it all in memory.
+        // In pieces, so that one read does not keep a blocking thread for long.
         stream::try_unfold(from, move |next| {
             let log = log.clone();
             async move {
-                if next >= to {
+                if next >= asked_to || next >= to && next > from {
                     return Ok(None);
                 }
                 let missing = || io::Error::other(format!("entry {next} is missing from the log"));
-                if next < first_kept {
+                if next < first_kept || next >= to {
                     return Err(missing());
                 }
                 let entries = log.read(next, to, READ_BYTES_MAX).await?;

@@ -49,7 +49,7 @@ pub(crate) fn decode_membership(mut bytes: &[u8]) -> Result<RaftMembership, Malf
         .map(|_| take_ids(&mut bytes))
         .collect::<Result<Vec<_>, _>>()?;
     let nodes = take_ids(&mut bytes)?;
-    if !bytes.is_empty() {
+    if !bytes.is_empty() || configs.iter().any(BTreeSet::is_empty) {
         return Err(MalformedMembership);
     }
     if configs.is_empty() && nodes.is_empty() {
@@ -168,6 +168,14 @@ mod tests {
         };
         let stored = StoredMembership::new(Some(log_id), joint);
         assert_eq!(membership_of(&stored), expected);
+    }
+
+    #[test]
+    fn a_half_without_voters_is_refused() {
+        let mut out = BytesMut::from(&[VERSION, 1][..]);
+        put_ids(&mut out, std::iter::empty());
+        put_ids(&mut out, [1].into_iter());
+        assert_eq!(decode_membership(&out), Err(MalformedMembership));
     }
 
     #[test]

@@ -33,6 +33,10 @@ pub(super) async fn change_membership(
             let change = ChangeMembers::RemoveNodes(numbers(learners));
             raft.change_membership_if(change, true, unchanged).await
         }
+        // openraft would add a third set of voters, which no entry can hold.
+        MembershipChange::To(_) if known.get_joint_config().len() > 1 => {
+            return Err(MembershipError::Refused("an earlier change is not finished".to_owned()));
+        }
         MembershipChange::To(voters) => {
             let voters = numbers(voters);
             let nodes = voters.iter().map(|id| (*id, ())).collect();

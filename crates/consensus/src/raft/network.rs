@@ -70,7 +70,7 @@ const APPENDS_UNDER_WAY_MAX: usize = 64;
 /// How long news of a topic's commit wait for entries to go with. Nobody waits for them: publishers are answered by the
 /// leader, and a follower that becomes the leader learns what is committed by committing its own first entry.
 pub(super) const NOTICE_HELD_MAX: Duration = Duration::from_micros(1_500);
-/// How long a candidate waits for a vote. The answer comes when the vote is on the voter's disk, which may take seconds.
+/// How long a candidate waits for a vote. It is answered once it is on the voter's disk, which may take seconds.
 const VOTE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a heartbeat waits for its answer. openraft sends a replica no other one meanwhile.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);

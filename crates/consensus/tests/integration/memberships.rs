@@ -42,6 +42,11 @@ impl TestCluster<MemoryDisk> {
             loop {
                 let leader = self.leader(group).await;
                 let node = self.cluster(leader);
+                let is_half_done = matches!(self.membership(leader, group).voters, Voters::Joint { .. });
+                if is_half_done && matches!(change, MembershipChange::To(_)) {
+                    let finished = node.change_membership(group, MembershipChange::Finish);
+                    drop(tokio::time::timeout(CHANGE_MAX, finished).await);
+                }
                 let changed = node.change_membership(group, change.clone());
                 match tokio::time::timeout(Duration::from_secs(5), changed).await {
                     Ok(Ok(())) => return,
