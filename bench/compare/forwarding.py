@@ -129,7 +129,8 @@ def measure_latency(cluster: Cluster, host: Cluster) -> None:
             time.sleep(0.01)
     direct_ms = median(seconds[direct]) * 1000
     forwarded_ms = median(seconds[forwarded]) * 1000
-    print(f"to the consumer: {forwarded_ms:.2f} ms, {forwarded_ms / direct_ms:.2f} times {direct_ms:.2f} ms", flush=True)
+    ratio = forwarded_ms / direct_ms
+    print(f"to the consumer: {forwarded_ms:.2f} ms, {ratio:.2f} times {direct_ms:.2f} ms", flush=True)
 
 
 def forward_backlog(cluster: Cluster, host: Cluster) -> float:

@@ -42,7 +42,7 @@ async fn a_number_is_not_found_by_a_short_id_alone() {
         ["find 1", "find 0x1", "find 2"].map(|words| shell.run(words).code),
         [1, 0, 0]
     );
-    assert!(shell.run("find 1").out.contains("0000000000000001"));
+    assert!(shell.run("find 1").err.contains("0000000000000001"));
 }
 
 #[test]

@@ -60,13 +60,17 @@ impl Run {
                 self.watch(node, other, committed);
             }
             CreateTopicInBadTimes => {
+                let before = self.committed();
                 self.world.kill(node);
                 self.pass(NOTICED);
                 self.change(other, Change::DrainNode(other));
                 self.create_late_topic(other);
                 self.change(other, Change::UndrainNode(other));
                 self.world.start(node);
-                self.watch(node, other, self.committed());
+                // Only the new topic counts as it is now, because dead letters of others are redriven meanwhile.
+                let mut committed = self.committed();
+                committed.extend(before);
+                self.watch(node, other, committed);
             }
             Drain => {
                 let committed = self.committed();
