@@ -31,6 +31,7 @@ mod late_finishes;
 mod latency;
 mod leader_proxy;
 mod leases;
+mod link_news;
 mod nearness;
 mod operation;
 mod outages;

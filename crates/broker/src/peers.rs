@@ -1,6 +1,7 @@
 //! The links to the other nodes, as the topics of this node use them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -8,61 +9,35 @@ use nsquorum_consensus::Cluster;
 use nsquorum_environment::Task;
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_links::{
-    Class, Evidence, Frame, Lane, LinkEpoch, Links, PeerIdentity, PeerState, Received, Receiver, Rejection, SendError,
-    Service,
+    Class, Evidence, Frame, Lane, LinkEpoch, Links, PeerIdentity, Received, Receiver, SendError, Service,
 };
 use nsquorum_topic::SessionId;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use crate::known_nodes::PeerLink;
+use crate::link_news::LinkNews;
 use crate::topic_input::TopicInput;
 
 /// How often this node checks whether it is cut off from leaders. Short compared with the time after which that has
 /// consequences.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-
-/// What is known of a peer's link; a new connection is a new state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Seen {
-    link: PeerLink,
-    epoch: Option<LinkEpoch>,
-}
-
-impl Seen {
-    fn of(state: &PeerState) -> Self {
-        let link = match state {
-            PeerState::Up { identity, .. } => PeerLink::Up(identity.incarnation),
-            // Nobody listens where the node did, or it was restarted on an old copy of its data. In both cases the
-            // process is gone. Anything else may be the network's fault.
-            PeerState::Down {
-                evidence: Evidence::Refused | Evidence::Rejected(Rejection::OldIncarnation),
-                ..
-            } => PeerLink::Gone,
-            PeerState::Down { .. } | PeerState::Connecting => PeerLink::Lost,
-        };
-        Self {
-            link,
-            epoch: state.epoch(),
-        }
-    }
-}
+/// Between two turns of topics that are told of a change of a link.
+const TURN_EVERY: Duration = Duration::from_millis(10);
 
 #[derive(Debug, Default)]
 struct State {
-    /// The topics that are told about the other nodes.
-    topics: BTreeMap<GroupId, mpsc::UnboundedSender<TopicInput>>,
-    /// Those that were told that they may have a leader that this node cannot reach.
+    news: LinkNews,
+    /// The topics that were told that they may have a leader that this node cannot reach.
     told_cut_off: BTreeSet<GroupId>,
-    seen: BTreeMap<NodeId, Seen>,
 }
 
 /// The other nodes.
 pub(crate) struct Peers {
     links: Arc<dyn Links>,
     publish_timeout: Duration,
-    /// One lock for both, so that a topic hears of every change after the state that it began with.
     state: Mutex<State>,
+    /// Whether topics wait for their turn. Spares each step of a topic the lock.
+    has_news: AtomicBool,
 }
 
 impl Peers {
@@ -71,6 +46,7 @@ impl Peers {
             links,
             publish_timeout,
             state: Mutex::default(),
+            has_news: AtomicBool::new(false),
         }
     }
 
@@ -81,15 +57,8 @@ impl Peers {
     /// From now on tells the topic about the other nodes.
     pub(crate) fn add(&self, group: GroupId, topic: mpsc::UnboundedSender<TopicInput>) {
         let mut state = self.state.lock();
-        for (node, seen) in &state.seen {
-            // The topic's task may have ended; ignore the error, here and below.
-            drop(topic.send(TopicInput::Peer {
-                node: *node,
-                link: seen.link,
-            }));
-        }
         state.told_cut_off.remove(&group);
-        state.topics.insert(group, topic);
+        state.news.add(group, topic);
     }
 
     /// The topic was deleted. Ends what clients of this node have there: the leader told them, but perhaps this node
@@ -97,20 +66,38 @@ impl Peers {
     pub(crate) fn remove(&self, group: GroupId) {
         let mut state = self.state.lock();
         state.told_cut_off.remove(&group);
-        if let Some(topic) = state.topics.remove(&group) {
+        if let Some(topic) = state.news.remove(group) {
+            // The topic's task may have ended; ignore the error, here and below.
             drop(topic.send(TopicInput::Deleted));
         }
     }
 
-    /// Tells all topics of every change of the links.
+    /// Tells all topics of the changes of the links.
     pub(crate) async fn watch(self: Arc<Self>) {
         let mut peers = self.links.peers();
         loop {
             let now = Arc::clone(&peers.borrow_and_update());
-            self.follow(&now);
-            if peers.changed().await.is_err() {
+            if self.take_turn(&now) {
+                tokio::time::sleep(TURN_EVERY).await;
+            } else if peers.changed().await.is_err() {
                 return;
             }
+        }
+    }
+
+    /// Returns whether more topics wait.
+    fn take_turn(&self, peers: &nsquorum_links::Peers) -> bool {
+        let mut state = self.state.lock();
+        state.news.follow(peers);
+        let has_news = state.news.take_turn();
+        self.has_news.store(has_news, Ordering::Relaxed);
+        has_news
+    }
+
+    /// The topic is about to act. Puts what it has not been told yet into its inbox.
+    pub(crate) fn inform(&self, group: GroupId) {
+        if self.has_news.load(Ordering::Relaxed) {
+            self.state.lock().news.informed(group);
         }
     }
 
@@ -126,38 +113,16 @@ impl Peers {
 
     fn follow_cuts(&self, cut_off: &BTreeSet<GroupId>) {
         let mut state = self.state.lock();
-        let State {
-            topics, told_cut_off, ..
-        } = &mut *state;
+        let State { news, told_cut_off } = &mut *state;
         let changed: Vec<GroupId> = told_cut_off.symmetric_difference(cut_off).copied().collect();
         for group in changed {
             let is_cut_off = cut_off.contains(&group);
-            if let Some(topic) = topics.get(&group) {
+            if let Some(topic) = news.informed(group) {
                 drop(topic.send(TopicInput::CutOff { is_cut_off }));
                 match is_cut_off {
                     true => told_cut_off.insert(group),
                     false => told_cut_off.remove(&group),
                 };
-            }
-        }
-    }
-
-    fn follow(&self, peers: &nsquorum_links::Peers) {
-        let mut state = self.state.lock();
-        let State { topics, seen, .. } = &mut *state;
-        let mut changes: Vec<(NodeId, PeerLink)> = Vec::new();
-        for (node, peer) in peers {
-            let now = Seen::of(peer);
-            if seen.insert(*node, now) != Some(now) {
-                changes.push((*node, now.link));
-            }
-        }
-        for (node, _) in seen.extract_if(.., |node, _| !peers.contains_key(node)) {
-            changes.push((node, PeerLink::Gone));
-        }
-        for (node, link) in changes {
-            for topic in topics.values() {
-                drop(topic.send(TopicInput::Peer { node, link }));
             }
         }
     }
@@ -186,9 +151,9 @@ impl Receiver for Peers {
     fn up(&self, _: PeerIdentity, _: LinkEpoch) {}
 
     fn frame(&self, from: PeerIdentity, _: LinkEpoch, lane: Lane, frame: Received) {
-        let state = self.state.lock();
+        let mut state = self.state.lock();
         // A topic that does not run here yet asks for its leader when it does.
-        if let Some(topic) = state.topics.get(&lane.group) {
+        if let Some(topic) = state.news.informed(lane.group) {
             let from = session(&from);
             drop(topic.send(TopicInput::Frame { from, frame }));
         }

@@ -267,13 +267,16 @@ impl Broker {
     }
 }
 
-/// Asks all tasks at once; `timeout` is for all together.
+/// Topics that are woken for their statistics before other tasks get a turn.
+const ASKED_AT_ONCE: usize = 64;
+
+/// Asks all tasks; `timeout` is for all together.
 async fn stats_of(
     tasks: Vec<mpsc::UnboundedSender<TopicInput>>,
     channel: Option<&ChannelName>,
     timeout: Duration,
 ) -> Vec<TopicStats> {
-    let ask = |task: mpsc::UnboundedSender<TopicInput>| {
+    let ask = |task: &mpsc::UnboundedSender<TopicInput>| {
         let (answer, answered) = oneshot::channel();
         drop(task.send(TopicInput::Client(ClientRequest::Stats {
             channel: channel.cloned(),
@@ -281,7 +284,11 @@ async fn stats_of(
         })));
         answered
     };
-    let all: Vec<_> = tasks.into_iter().map(ask).collect();
+    let mut all = Vec::with_capacity(tasks.len());
+    for some in tasks.chunks(ASKED_AT_ONCE) {
+        all.extend(some.iter().map(ask));
+        tokio::task::yield_now().await;
+    }
     let timeout = tokio::time::sleep(timeout);
     tokio::pin!(timeout);
     let mut stats = Vec::with_capacity(all.len());

@@ -52,7 +52,7 @@ impl TopicLeader {
         if before.is_some_and(|before| before < incarnation) {
             self.give_up(id, "node_gone");
         }
-        self.end_sessions_before(id, incarnation);
+        self.may_end_sessions = true;
     }
 
     /// Delivers nothing to a node's consumers for now. They keep what they hold.
@@ -112,13 +112,8 @@ impl TopicLeader {
             until: now + AWAIT_CLAIMS,
         });
         for id in self.context.nodes.ids() {
-            if let Some(incarnation) = self.context.nodes.incarnation(id) {
-                self.end_sessions_before(id, incarnation);
-            }
             self.open(id);
         }
-        let me = self.context.settings.session;
-        self.end_sessions_before(me.node, me.incarnation);
     }
 
     /// Begins an association with a node, if it can be reached.

@@ -101,6 +101,8 @@ pub(crate) struct TopicLeader {
     pub(super) associations: BTreeMap<NodeId, NodeAssociation>,
     /// Claims that a new leader waits for. Nothing is delivered before they have come, or the wait is over.
     pub(super) awaited: Option<AwaitedClaims>,
+    /// A node may have started again since the sessions were last looked at.
+    pub(super) may_end_sessions: bool,
     /// The topic is unused, and other lookup services are being asked for its channels. Nothing is proposed until they
     /// have answered.
     pub(super) is_asking_for_channels: bool,
@@ -155,6 +157,7 @@ impl TopicLeader {
             context,
             associations: BTreeMap::new(),
             awaited: None,
+            may_end_sessions: true,
             is_asking_for_channels: false,
             releasing: Releasing::default(),
             judging: Judging::default(),

@@ -22,6 +22,7 @@ const TOPICS_PER_RESERVE: u64 = 16;
 
 impl TopicLeader {
     pub(super) fn publish(&mut self, publish: Publish) {
+        self.end_old_sessions();
         let Some(publish) = self.place_in_session(publish) else {
             return;
         };

@@ -10,8 +10,23 @@ use crate::topic_input::{BodyRoom, Publish, PublishAnswer};
 use crate::wire::{FromLeader, PublishFrame};
 
 impl TopicLeader {
+    /// Ends the sessions of nodes that have started again. That waits for a publish, which alone can begin a session:
+    /// a node's start must not cost an entry in each idle topic.
+    pub(super) fn end_old_sessions(&mut self) {
+        if !std::mem::take(&mut self.may_end_sessions) {
+            return;
+        }
+        for node in self.context.nodes.ids() {
+            if let Some(incarnation) = self.context.nodes.incarnation(node) {
+                self.end_sessions_before(node, incarnation);
+            }
+        }
+        let me = self.context.settings.session;
+        self.end_sessions_before(me.node, me.incarnation);
+    }
+
     /// Ends the sessions of a node's earlier incarnations, if the topic knows any.
-    pub(super) fn end_sessions_before(&mut self, node: NodeId, start: NodeIncarnation) {
+    fn end_sessions_before(&mut self, node: NodeId, start: NodeIncarnation) {
         let is_over = |session: SessionId| session.node == node && session.incarnation < start;
         if let Some(last) = start.get().checked_sub(1)
             && self.topic.state.sessions().any(is_over)

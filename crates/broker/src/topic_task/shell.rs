@@ -156,6 +156,9 @@ impl TopicTask {
                 }
             }
             timer.begin(self.now());
+            if let Some(peers) = &self.peers {
+                peers.inform(self.group);
+            }
             // Before the events: a read may have failed because of what happened in the log, and that has to be known.
             read.extend(std::iter::from_fn(|| reads_done.try_recv().ok()));
             // Everything that has arrived by now belongs to the same step, and so to the same entry.

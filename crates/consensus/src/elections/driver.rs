@@ -9,6 +9,7 @@ use nsquorum_links::{Class, Lane, PeerState, Peers};
 use tokio::sync::watch;
 
 use super::candidacy::Candidacy;
+use super::new_links::Question;
 use super::slow_disk::SlowDiskDetector;
 use super::state::{Elections, WatchedGroup};
 use crate::liveness::HEARTBEAT_INTERVAL;
@@ -21,6 +22,8 @@ const CHANGES_SINCE_VERSION: u32 = 2;
 const CORE_SILENCE_MAX: Duration = Duration::from_secs(2);
 /// The loop looks at most this often, whatever is due.
 const PAUSE_MIN: Duration = Duration::from_millis(4);
+/// Groups that one round of the loop looks at. More would keep heartbeats and other tasks waiting.
+const LOOKS_MAX: usize = 256;
 /// The loop runs at least with every heartbeat. If it has not run for this long, the whole node was paused.
 const STALL: Duration = Duration::from_millis(400);
 /// How long no leader counts as silent after that, because frames that arrived meanwhile are not processed yet.
@@ -104,23 +107,44 @@ impl Elections {
                 continue;
             }
             self.calls.requests_lost(*peer, now);
-            match now {
-                Some(epoch) => {
-                    self.epochs.insert(*peer, epoch);
-                    // A peer that has just connected does not know what this node leads.
-                    self.next_heartbeat = self.environment.clock.now();
-                    // As the replica itself sees it: this loop may not have looked at a new leadership yet.
-                    let leads = |watched: &&WatchedGroup| watched.handle.replica.leadership().leading;
-                    let mut led = Vec::new();
-                    for watched in self.watched.values().filter(leads) {
-                        self.environment.spawn.spawn(watched.handle.replica.peer_is_back(*peer));
-                        led.push(watched.handle.group);
-                    }
-                    // Also those that rest: the peer's replica is asked until it answers.
-                    self.look_soon(led);
+            self.new_links.forget(*peer);
+            let Some(epoch) = now else {
+                self.epochs.remove(peer);
+                continue;
+            };
+            self.epochs.insert(*peer, epoch);
+            // A peer that has just connected does not know what this node leads.
+            self.next_heartbeat = self.environment.clock.now();
+            for (group, watched) in &self.watched {
+                // As the replica itself sees it: this loop may not have looked at a new leadership yet.
+                if watched.handle.replica.leadership().leading && watched.handle.all_nodes().contains(peer) {
+                    self.new_links.add(Question {
+                        group: *group,
+                        peer: *peer,
+                    });
                 }
-                None => drop(self.epochs.remove(peer)),
             }
+        }
+    }
+
+    /// Lets those groups ask a peer that is back whose turn it is.
+    fn ask_in_turn(&mut self, now: Monotonic) {
+        let watched = &self.watched;
+        self.new_links.settle(now, |Question { group, peer }| {
+            let replica = watched.get(&group).map(|watched| &watched.handle.replica);
+            replica.is_none_or(|replica| !replica.is_unconfirmed_on(peer) || !replica.leadership().leading)
+        });
+        while let Some(question) = self.new_links.next() {
+            self.ask(question, now);
+            // Also one that rests: the peer's replica is asked until it answers.
+            self.agenda.set(question.group, now);
+        }
+    }
+
+    pub(super) fn ask(&mut self, question: Question, now: Monotonic) {
+        self.new_links.ask(question, now);
+        if let Some(handle) = self.registry.get(question.group) {
+            self.environment.spawn.spawn(handle.replica.peer_is_back(question.peer));
         }
     }
 
@@ -141,8 +165,10 @@ impl Elections {
         if let Some(group) = self.turns.call(now) {
             self.agenda.set(group, now);
         }
+        self.ask_in_turn(now);
         let mut watched = std::mem::take(&mut self.watched);
-        while let Some(group) = self.agenda.take_due(now) {
+        for _ in 0..LOOKS_MAX {
+            let Some(group) = self.agenda.take_due(now) else { break };
             if let Some(watched) = watched.get_mut(&group)
                 && let Some(next) = self.attend(watched, peers, now)
             {
@@ -179,8 +205,9 @@ impl Elections {
             .leaders
             .next_silence()
             .map(|silence| silence.max(self.silence_counts_from));
-        let next = self.agenda.next().into_iter().chain(silence).chain(self.turns.next());
-        next.fold(self.next_heartbeat, Monotonic::min)
+        let next_question = self.new_links.has_waiting().then_some(now);
+        let next = [self.agenda.next(), silence, self.turns.next(), next_question];
+        next.into_iter().flatten().fold(self.next_heartbeat, Monotonic::min)
     }
 
     /// Looks at one group. Returns when to look again; `None`: when something happens.
@@ -226,7 +253,8 @@ impl Elections {
                 };
                 self.watched.insert(group, watched);
             }
-            self.agenda.set(group, now);
+            // Before those that are looked at because something concerns all groups.
+            self.agenda.set(group, Monotonic::START);
         }
     }
 

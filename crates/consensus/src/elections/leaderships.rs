@@ -88,6 +88,9 @@ impl Elections {
         if std::mem::take(&mut leading.rests) {
             handle.followers.rested(now);
         }
+        if self.waits_for_its_turn(&handle, leading, now) {
+            return None;
+        }
         if handle.decides_alone() {
             handle.liveness.set_yielding(leading.given_up);
             if !leading.given_up {
@@ -153,6 +156,19 @@ impl Elections {
         } else {
             next.max(is_settled_at)
         })
+    }
+
+    /// Whether the group has nothing to do until it may ask a peer that is back. One that is not idle asks at once.
+    fn waits_for_its_turn(&mut self, handle: &GroupHandle, leading: &OwnLeadership, now: Monotonic) -> bool {
+        while let Some(question) = self.new_links.waiting_of(handle.group) {
+            if handle.liveness.rest(now, ACTIVE_FOR) {
+                handle.liveness.set_yielding(leading.given_up);
+                // A leadership without a majority is given up first.
+                return leading.given_up || handle.holds(&self.quorum, leading.since);
+            }
+            self.ask(question, now);
+        }
+        false
     }
 
     /// Whether the group may be given up now. If not, it is looked at again when it may.

@@ -11,7 +11,8 @@
 //!
 //! An idle group takes no time: it has no timer and no heartbeat of its own. Its leadership *rests* until something is
 //! proposed, and a follower that hears its leader waits for nothing else. What concerns all groups wakes all of them: a
-//! link or a clock that changes, a node that falls silent, a disk that fills up.
+//! link or a clock that changes, a node that falls silent, a disk that fills up. They are looked at a few hundred at a
+//! time, and ask a peer that is back in turns ([`new_links`]).
 //!
 //! All of this is about time, never about safety: a wrong decision costs an election. Raft itself prevents two leaders
 //! in one term and lost entries. If a lease is wrong, a message may be delivered twice.
@@ -24,6 +25,7 @@ mod cut_off;
 mod driver;
 mod leaderships;
 mod led_groups;
+mod new_links;
 mod slow_disk;
 mod spreading;
 mod state;

@@ -13,6 +13,7 @@ use super::agenda::Agenda;
 use super::campaigns::Campaigns;
 use super::candidacy::Candidacy;
 use super::led_groups::LedGroups;
+use super::new_links::NewLinks;
 use super::slow_disk::SlowDiskDetector;
 use super::spreading::Spreading;
 use super::turns::Turns;
@@ -85,6 +86,7 @@ pub(crate) struct Elections {
     /// The nodes whose disks were short of space then.
     pub(super) short_of_space: BTreeMap<NodeId, SpaceState>,
     pub(super) epochs: BTreeMap<NodeId, LinkEpoch>,
+    pub(super) new_links: NewLinks,
     pub(super) next_heartbeat: Monotonic,
     pub(super) looked: Monotonic,
     /// Before this time no leader counts as silent.
@@ -138,6 +140,7 @@ impl Elections {
             live: BTreeSet::new(),
             short_of_space: BTreeMap::new(),
             epochs: BTreeMap::new(),
+            new_links: NewLinks::default(),
         }
     }
 }

@@ -152,7 +152,12 @@ impl Replica {
     }
 
     fn is_unconfirmed(&self, replica: ReplicaId) -> bool {
-        self.confirmations.is_unconfirmed(self.nodes.node_of(replica))
+        self.is_unconfirmed_on(self.nodes.node_of(replica))
+    }
+
+    /// Whether the node is linked, and its replica has accepted nothing over that link yet.
+    pub(crate) fn is_unconfirmed_on(&self, node: NodeId) -> bool {
+        self.confirmations.is_unconfirmed(node)
     }
 
     fn remembered_progress(&self) -> Progress {

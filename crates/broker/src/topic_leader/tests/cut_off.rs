@@ -15,6 +15,7 @@ use nsquorum_topic::{
 use super::{at_ms, message, on_node, topic};
 use crate::known_nodes::{GRACE, PeerLink};
 use crate::topic_context::{LeaderLimits, Replicas};
+use crate::topic_input::{BodyRoom, ClientRequest, Publish, PublishAnswer, TopicInput};
 use crate::topic_leader::LeaderOutput;
 use crate::topic_task::{RoleOutput, TopicRoles};
 
@@ -64,7 +65,7 @@ fn state() -> TopicState {
 }
 
 /// A leadership of node 1 begins after all this happened to its link with node 2. Says what becomes of the publishes of
-/// node 2.
+/// node 2 with the next publish of a client.
 fn verdict_after(happened: impl FnOnce(&mut TopicRoles, Monotonic) -> Monotonic) -> SessionVerdict {
     let publish_timeout = Duration::from_secs(5);
     let replicas = Replicas::Several { publish_timeout };
@@ -77,6 +78,21 @@ fn verdict_after(happened: impl FnOnce(&mut TopicRoles, Monotonic) -> Monotonic)
         state: Box::new(state.clone()),
     };
     leader.event(started, now);
+    let proposes = |output: &RoleOutput| matches!(output, RoleOutput::Leader(LeaderOutput::Propose { .. }));
+    assert!(!leader.step(now).iter().any(proposes), "an idle topic writes nothing");
+    let (answer, _answered) = tokio::sync::oneshot::channel();
+    let publish = Publish {
+        messages: vec![message("from node 1")],
+        only: None,
+        given: nsquorum_protocol::GivenKeys::default(),
+        forwarding: None,
+        answer: PublishAnswer::Client(answer),
+        turn: None,
+        place: None,
+        _room: BodyRoom::Nothing,
+    };
+    leader.set_confirmed(true, false);
+    leader.input(TopicInput::Client(ClientRequest::Publish(publish)), now);
     let proposed: Vec<BytesMut> = leader
         .step(now)
         .into_iter()
@@ -85,6 +101,7 @@ fn verdict_after(happened: impl FnOnce(&mut TopicRoles, Monotonic) -> Monotonic)
             _ => None,
         })
         .collect();
+    assert!(!proposed.is_empty());
     for (index, buffer) in (3..).zip(proposed) {
         let payload = Bytes::copy_from_slice(&buffer[nsquorum_storage::ENTRY_HEADER_BYTES..]);
         let batch = BatchView::parse(payload).unwrap();
