@@ -188,6 +188,15 @@ impl Table {
         self.topics.insert(entry.row.topic.as_str().into(), Arc::new(entry));
     }
 
+    /// The same for a row of this node. Returns whether its peers have yet to get it.
+    pub(crate) fn take_own_row(&mut self, me: NodeId, row: TopicRow, now: Now) -> bool {
+        let topic = row.topic.clone();
+        let before = self.topics.get(topic.as_str()).cloned();
+        self.take_row(me, row, now);
+        let both = before.zip(self.topics.get(topic.as_str()));
+        both.is_none_or(|(before, after)| before.reporter != me || before.row != after.row)
+    }
+
     /// The figures, with the times of oldest messages that the row before has.
     pub(crate) fn with_known_times(&self, topic: &str, group: u64, mut figures: TopicFigures) -> TopicFigures {
         if let Some(old) = self.topics.get(topic).filter(|old| old.row.group == group) {
@@ -283,6 +292,25 @@ mod tests {
 
     fn rate(table: &Table, seconds: u64) -> Option<f64> {
         table.topics["orders"].published.rate(at(seconds).at)
+    }
+
+    #[test]
+    fn a_row_is_news_only_if_it_has_changed() {
+        let mut table = Table::default();
+        let mut is_news = |published, seconds: u64| {
+            let now = Now {
+                at: Monotonic::from_nanos(seconds * 1_000_000_000),
+                wall: Timestamp(seconds * 1_000_000_000),
+            };
+            let figures = TopicFigures {
+                published,
+                channels: vec![ChannelFigures::default()],
+                ..TopicFigures::default()
+            };
+            let row = table.own_row("orders".into(), 1, figures, now);
+            table.take_own_row(NodeId::new(1), row, now)
+        };
+        assert_eq!([is_news(1, 0), is_news(1, 2), is_news(2, 4)], [true, false, true]);
     }
 
     #[test]

@@ -71,6 +71,11 @@ async fn receive(shared: Weak<Shared>, mut frames: mpsc::UnboundedReceiver<(Node
                 }));
             }
             Ok(Message::Reply(number, reply)) => {
+                // At once, so that it replaces no row of a later report.
+                if let Some(row) = reply.row.clone() {
+                    let now = monitor.now();
+                    monitor.0.table.lock().take_row(from, row, now);
+                }
                 let open = monitor.0.calls.open.lock();
                 if let Some(call) = open.get(&number) {
                     // Whoever asked may have given up; ignore the error.
@@ -114,12 +119,13 @@ impl Monitor {
         self.0.links.get()?.try_send(to, LANE, Class::Bulk, frame.into()).ok()
     }
 
-    /// Takes figures of a topic that this node leads into its table, and into its next report.
+    /// Takes figures of a topic that this node leads into its table, and into its next report if they are news.
     pub(crate) fn post(&self, topic: &TopicName, group: GroupId, figures: TopicFigures) -> Option<TopicRow> {
         let (me, now, mut table) = (self.0.broker.node_id()?, self.now(), self.0.table.lock());
         let row = table.own_row(topic.to_string(), group.get(), figures, now);
-        table.take_row(me, row.clone(), now);
-        self.0.news.lock().insert(row.topic.clone());
+        if table.take_own_row(me, row.clone(), now) {
+            self.0.news.lock().insert(row.topic.clone());
+        }
         Some(row)
     }
 
@@ -198,13 +204,6 @@ impl Monitor {
             }
         });
         let (own, _) = tokio::join!(self.reply(question), others);
-        let now = self.now();
-        for (node, row) in replies
-            .iter()
-            .filter_map(|(node, reply)| Some((*node, reply.row.clone()?)))
-        {
-            self.0.table.lock().take_row(node, row, now);
-        }
         replies.extend(self.0.broker.node_id().map(|me| (me, own)));
         replies
     }
