@@ -165,6 +165,13 @@ impl SteadyCluster {
         Ok(lengths.values().sum())
     }
 
+    /// The connections from the first node to the others break, and are made anew.
+    pub(super) fn break_links(&self) {
+        for other in &self.nodes[1..] {
+            self.mesh.break_link(self.nodes[0].id, other.id);
+        }
+    }
+
     pub(super) fn kill(&mut self, id: NodeId) {
         self.mesh.kill(id);
         self.nodes.retain(|node| node.id != id);

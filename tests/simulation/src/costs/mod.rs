@@ -6,6 +6,7 @@ mod cluster;
 mod counts;
 mod load;
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ const SETTLING: Duration = Duration::from_secs(5);
 const WARM_UP: Duration = Duration::from_secs(2);
 /// A multiple of the intervals of heartbeats and of the monitors' reports.
 const COUNTED: Duration = Duration::from_secs(6);
+const BURSTS_WATCHED_MS: u32 = 1000;
 const CONSOLE_POLL: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, Args)]
@@ -103,6 +105,8 @@ fn count(arguments: &Arguments) -> Result<()> {
         Ok(COUNTED.as_secs_f64())
     })?;
     print_work(cluster, "per second with a console", poll_console)?;
+    print_work(cluster, "per topic after a scrape", scrape)?;
+    print_bursts_after_new_links(cluster);
     print_work(cluster, "per change of leader", kill_leader)?;
     ensure!(
         load.has_arrived(),
@@ -120,6 +124,44 @@ fn poll_console(cluster: &mut SteadyCluster) -> Result<f64> {
     cluster.pass(CONSOLE_POLL);
     ensure!(answered.try_recv() == Ok(true), "the console got no snapshot");
     Ok(CONSOLE_POLL.as_secs_f64())
+}
+
+/// Asks every node for what `/metrics` shows of its topics, and waits for the monitors' reports. Returns the topics.
+fn scrape(cluster: &mut SteadyCluster) -> Result<f64> {
+    let (answer, answered) = std::sync::mpsc::channel();
+    for node in &cluster.nodes {
+        let broker = node.broker();
+        let answer = answer.clone();
+        drop(
+            node.running
+                .spawn(async move { answer.send(broker.led_stats().await.len()) }),
+        );
+    }
+    cluster.pass(SETTLING);
+    let topics: usize = answered.try_iter().sum();
+    ensure!(topics == cluster.leaders().len(), "the scrapes show {topics} topics");
+    Ok(topics as f64)
+}
+
+/// Prints how many frames of each kind the new links of one node cause, in all and in their busiest millisecond.
+fn print_bursts_after_new_links(cluster: &mut SteadyCluster) {
+    let mut frames: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+    cluster.meter.take();
+    cluster.break_links();
+    for _ in 0..BURSTS_WATCHED_MS {
+        let end = cluster.now() + Duration::from_millis(1);
+        while cluster.now() < end {
+            cluster.step();
+        }
+        for (kind, volume) in cluster.meter.take() {
+            frames.entry(kind).or_default().push(volume.frames);
+        }
+    }
+    for (kind, counts) in frames {
+        let most = counts.iter().max().unwrap_or(&0);
+        println!("after new links: {kind} frames: {}", counts.iter().sum::<u64>());
+        println!("after new links: {kind} frames in one millisecond: {most}");
+    }
 }
 
 /// Kills the leader of the first topic. Returns how many topics that node led.

@@ -64,3 +64,15 @@ fn between_distant_nodes_the_pipeline_fills_and_a_lease_is_kept_for_a_while() {
     );
     assert!(!printed.contains("per idle second: raft"), "{printed}");
 }
+
+#[test]
+fn idle_topics_take_turns_after_new_links_and_send_no_rows_after_a_scrape() {
+    let printed = costs(&["--topics=600"]);
+    for kind in ["raft", "broker"] {
+        let all = count(&printed, &format!("after new links: {kind} frames"));
+        let at_once = count(&printed, &format!("after new links: {kind} frames in one millisecond"));
+        assert!(all >= 700.0 && at_once <= 300.0, "{kind}: {printed}");
+    }
+    let rows = count(&printed, "per topic after a scrape: monitor bytes");
+    assert!(rows <= 100.0, "{printed}");
+}
