@@ -2,7 +2,6 @@
 
 import json
 import os
-import socket
 import struct
 import time
 import urllib.request
@@ -11,76 +10,35 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-from cluster import Cluster, Failure, connect
+from cluster import Cluster, Failure
 from comparison import settle
+from plain_client import BODY_BYTES, Connection, publish_command, resident_mib, sized
 from systems import start_nsquorum
 
-BODY_BYTES = 1000
 BATCH = 200
 BACKLOG = 1_000_000
 LATENCY_SAMPLES = 1000
 IDLE_TOPICS = 10
 IDLE_SECONDS = 30
 FORWARD_SECONDS_MAX = 600
-FRAME_ERROR = 1
-FRAME_MESSAGE = 2
 
 
-class Connection:
-    """Speaks as much of NSQ's protocol as the measurements need."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        self.socket = connect(cluster.addresses[0])
-        self.socket.settimeout(60)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.input = self.socket.makefile("rb")
-        self.socket.sendall(b"  V2")
-
-    def frame(self) -> bytes:
-        """The next frame that is no heartbeat, without its size and type."""
-        while True:
-            size, kind = struct.unpack(">II", self.input.read(8))
-            content = self.input.read(size - 4)
-            if kind == FRAME_ERROR:
-                raise Failure(f"a node answers {content!r}")
-            if kind == FRAME_MESSAGE or content != b"_heartbeat_":
-                return content
-            self.socket.sendall(b"NOP\n")
-
-    def ask(self, command: bytes) -> None:
-        self.socket.sendall(command)
-        self.frame()
+def http_addresses(cluster: Cluster) -> list[str]:
+    return [flag.partition("=")[2] for flag in cluster.flags if flag.startswith("-http-addr=")]
 
 
-def sized(body: bytes) -> bytes:
-    return struct.pack(">I", len(body)) + body
-
-
-def publish_command(topic: str) -> bytes:
-    return f"PUB {topic}\n".encode() + sized(os.urandom(BODY_BYTES))
-
-
-def http_address(cluster: Cluster) -> str:
-    return next(flag for flag in cluster.flags if flag.startswith("-http-addr=")).partition("=")[2]
-
-
-def http(cluster: Cluster, method: str, path: str) -> bytes:
+def http(cluster: Cluster, method: str, path: str, node: int = 0) -> bytes:
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    request = urllib.request.Request(f"http://{http_address(cluster)}{path}", method=method)
+    request = urllib.request.Request(f"http://{http_addresses(cluster)[node]}{path}", method=method)
     with direct.open(request, timeout=60) as answer:
         body: bytes = answer.read()
     return body
 
 
-def stats_of(cluster: Cluster, topic: str) -> dict[str, Any]:
-    stats: dict[str, Any] = json.loads(http(cluster, "GET", f"/stats?format=json&topic={topic}"))["topics"][0]
+def stats_of(cluster: Cluster, topic: str, node: int = 0) -> dict[str, Any]:
+    """Only the topic's leader counts its messages."""
+    stats: dict[str, Any] = json.loads(http(cluster, "GET", f"/stats?format=json&topic={topic}", node))["topics"][0]
     return stats
-
-
-def resident_mib(host: Cluster) -> float:
-    (process,) = host.processes.values()
-    pages = int(Path(f"/proc/{process.pid}/statm").read_text().split()[1])
-    return pages * os.sysconf("SC_PAGESIZE") / (1 << 20)
 
 
 def publish_batches(cluster: Cluster, topic: str, count: int, publishers: int) -> float:
@@ -149,7 +107,7 @@ def forward_backlog(cluster: Cluster, host: Cluster) -> float:
             raise Failure("the backlog does not leave")
         time.sleep(0.1)
     rate = BACKLOG / (time.monotonic() - begin)
-    stored = stats_of(cluster, "backlog")["message_count"]
+    stored = sum(stats_of(cluster, "backlog", node)["message_count"] for node in range(len(cluster.dirs)))
     if stored != BACKLOG:
         raise Failure(f"the cluster has stored {stored} of {BACKLOG} messages")
     return rate
@@ -169,7 +127,7 @@ def measure_backlog(cluster: Cluster, host: Cluster) -> None:
 def run(program: str, folder: Path) -> None:
     with Cluster(folder / "nodes") as cluster, Cluster(folder / "host", nodes=1) as host:
         start_nsquorum(cluster, program)
-        start_nsquorum(host, program, flags=[f"--forward-to={http_address(cluster)}"])
+        start_nsquorum(host, program, flags=[f"--forward-to={http_addresses(cluster)[0]}"])
         measure_idle(host)
         measure_latency(cluster, host)
         measure_backlog(cluster, host)

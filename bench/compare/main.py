@@ -20,6 +20,7 @@ from pathlib import Path
 import chart
 import forwarding
 import invoices
+import memory
 import protection
 import table
 from cluster import Cluster, Failure
@@ -74,7 +75,8 @@ def parse() -> argparse.Namespace:
     protecting = commands.add_parser("protection", help="what encryption, accounts and restore points cost")
     protecting.add_argument("part", choices=protection.PARTS)
     forwarder = commands.add_parser("forwarding", help="what a forwarding node costs")
-    for each in (parser, soaking, protecting, forwarder):
+    weighing = commands.add_parser("memory", help="what a node and each of its topics take in memory")
+    for each in (parser, soaking, protecting, forwarder, weighing):
         text = "an empty or new folder on the disk to measure (a new one in the cache)"
         each.add_argument("--out", type=Path, default=argparse.SUPPRESS, help=text)
     for each in (parser, again):
@@ -165,6 +167,9 @@ def main() -> bool:
         return True
     if options.command == "forwarding":
         forwarding.run(main_program(), new_folder(options))
+        return True
+    if options.command == "memory":
+        memory.run(main_program(), new_folder(options))
         return True
     return soak(options) if options.command == "soak" else compare(options)
 

@@ -1,0 +1,50 @@
+"""What a single node and each of its topics take in memory."""
+
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from cluster import Cluster
+from plain_client import Connection, publish_command, resident_mib
+from systems import start_nsquorum
+
+TOPICS = 200
+ENTRIES = 2000
+PUBLISHERS = 20
+# The allocator returns free pages to the system within this time.
+REST_SECONDS = 12
+
+
+def at_rest(node: Cluster) -> float:
+    time.sleep(REST_SECONDS)
+    return resident_mib(node)
+
+
+def publish(node: Cluster, topics: range, count: int) -> None:
+    """Each publish is an entry of its topic's log, since it waits for the one before."""
+    commands = b"".join(publish_command(f"topic{number}") for number in topics)
+    connection = Connection(node)
+    for _ in range(count):
+        connection.socket.sendall(commands)
+        for _ in topics:
+            connection.frame()
+
+
+def publish_to_all(node: Cluster, count: int) -> None:
+    shares = [range(number, TOPICS, PUBLISHERS) for number in range(PUBLISHERS)]
+    with ThreadPoolExecutor(PUBLISHERS) as pool:
+        list(pool.map(lambda topics: publish(node, topics, count), shares))
+
+
+def run(program: str, folder: Path) -> None:
+    with Cluster(folder / "node", nodes=1) as node:
+        # A small budget, so that its caches do not count as the topics' memory.
+        start_nsquorum(node, program, flags=["--memory-budget=16MiB"])
+        empty = at_rest(node)
+        print(f"without topics: {empty:.0f} MiB", flush=True)
+        published = 0
+        for count in (1, ENTRIES - 1):
+            publish_to_all(node, count)
+            published += count
+            each_kib = (at_rest(node) - empty) * 1024 / TOPICS
+            print(f"each of {TOPICS} topics, with {published:,} published: {each_kib:.0f} KiB", flush=True)
