@@ -43,7 +43,7 @@ pub(crate) struct NodeSettings {
     replace_after: Duration,
     damage_notes: DamageNotes,
     new_topics_per_client: u32,
-    replicas_max: usize,
+    replicas_max: memory_limit::ReplicasMax,
     known_channels: Option<Arc<dyn ChannelSource>>,
     monitor: nsquorum_monitor::Settings,
 }
@@ -93,7 +93,8 @@ impl NodeSettings {
             ephemeral_depth_max: self.ephemeral_depth_max,
             known_channels: self.known_channels.clone(),
             new_topics_per_client: self.new_topics_per_client,
-            replicas_max: self.replicas_max,
+            replicas_max: self.replicas_max.present,
+            earlier_replicas_max: self.replicas_max.earlier,
             set_aside_max: self.memory_budget / BUDGET_BYTES_PER_SET_ASIDE,
             retain_bytes_min: RETAIN_BYTES_MIN,
         })

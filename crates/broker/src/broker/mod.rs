@@ -93,6 +93,8 @@ pub struct BrokerConfig {
     pub new_topics_per_client: u32,
     /// How many replicas of topics fit into this node's memory. With so many, clients create no topic by using it.
     pub replicas_max: usize,
+    /// The same below feature level 13: the nodes that are not upgraded need more memory for each.
+    pub earlier_replicas_max: usize,
     /// Messages of all topics that are deferred, or came back and are remembered with their attempts: beyond it no more
     /// are deferred. Each takes about 300 bytes of memory. The same number separately limits the messages in flight in
     /// all topics that the node leads.

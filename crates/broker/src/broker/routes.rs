@@ -173,7 +173,11 @@ impl Broker {
         let underway = || routes.unclaimed.keys().chain(&routes.creating).filter(is_new).count();
         let at_most = routes.unclaimed.len() + routes.creating.len();
         // The cheap bound first: counting walks over all topics.
-        let replicas_max = self.0.config.replicas_max;
+        let replicas_max = if metadata.feature_level() < nsquorum_topic::Event::MOVING_IN_LEVEL {
+            self.0.config.earlier_replicas_max
+        } else {
+            self.0.config.replicas_max
+        };
         let has_memory = || {
             metadata.topic_count() + at_most < replicas_max
                 || metadata.topic_count_on(cluster.identity().node) + underway() < replicas_max

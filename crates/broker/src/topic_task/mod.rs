@@ -29,9 +29,11 @@
 mod inbox;
 mod roles;
 mod shell;
+mod window_budget;
 mod work_timer;
 
 pub(crate) use inbox::TopicInbox;
 #[cfg(test)]
 pub(crate) use roles::{RoleOutput, TopicRoles};
-pub(crate) use shell::{HURRY_EVERY, TopicTask, WindowBudget};
+pub(crate) use shell::{HURRY_EVERY, TopicTask};
+pub(crate) use window_budget::WindowBudget;

@@ -1,6 +1,5 @@
 //! The task around a topic's roles: gathers inputs, lets the machine step, carries out what it decided.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -14,6 +13,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::inbox::TopicInbox;
 use super::roles::{RoleOutput, TopicRoles};
+use super::window_budget::WindowBudget;
 use super::work_timer::WorkTimer;
 use crate::allowances::Allowances;
 use crate::figures::{FigureBoard, TopicFigures};
@@ -35,37 +35,6 @@ const INPUTS_PER_STEP_MAX: usize = 4096;
 const INPUTS_PER_CLOCK_CHECK: usize = 16;
 /// How often the cluster is told that a client waits for the topic's leader.
 pub(crate) const HURRY_EVERY: Duration = Duration::from_secs(1);
-/// Recent entries that one topic may keep for channels that lag, when the node has room.
-const WINDOW_BYTES_MAX: usize = 4 << 20;
-/// The same when the node has no room.
-const WINDOW_BYTES_MIN: usize = 256 << 10;
-
-/// The node's bound on bytes of recent entries kept in memory by all topics.
-#[derive(Clone, Debug)]
-pub(crate) struct WindowBudget {
-    used: Arc<AtomicUsize>,
-    bytes_max: usize,
-}
-
-impl WindowBudget {
-    pub(crate) fn new(bytes_max: usize) -> Self {
-        Self {
-            used: Arc::new(AtomicUsize::new(0)),
-            bytes_max,
-        }
-    }
-
-    /// Replaces what one topic has reported. Returns how much it may hold from now on.
-    fn report(&self, before: usize, now: usize) -> usize {
-        self.used.fetch_add(now, Ordering::Relaxed);
-        let used = self.used.fetch_sub(before, Ordering::Relaxed) - before;
-        if used < self.bytes_max {
-            WINDOW_BYTES_MAX
-        } else {
-            WINDOW_BYTES_MIN
-        }
-    }
-}
 
 /// The next place where the topic's leader is known to be. Once the topic is deleted there is none.
 async fn located(leader: &mut watch::Receiver<Option<LeaderLocation>>) -> LeaderLocation {

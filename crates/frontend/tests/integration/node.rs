@@ -88,6 +88,7 @@ impl TestNode {
         let broker = Broker::new(BrokerConfig {
             new_topics_per_client: settings.new_topics_per_client,
             replicas_max: settings.replicas_max,
+            earlier_replicas_max: settings.replicas_max,
             set_aside_max: 1_000_000,
             retain_bytes_min: 32 << 20,
             ephemeral_depth_max: 10_000,

@@ -33,6 +33,7 @@ async fn node_knowing(known_channels: Option<Arc<dyn ChannelSource>>) -> Broker 
     let broker = Broker::new(BrokerConfig {
         new_topics_per_client: 0,
         replicas_max: usize::MAX,
+        earlier_replicas_max: usize::MAX,
         set_aside_max: 1_000_000,
         retain_bytes_min: 32 << 20,
         known_channels,

@@ -44,6 +44,7 @@ impl Node {
         let broker = Broker::new(BrokerConfig {
             new_topics_per_client: 0,
             replicas_max: usize::MAX,
+            earlier_replicas_max: usize::MAX,
             set_aside_max: 2_000_000,
             retain_bytes_min,
             ephemeral_depth_max: 10_000,
