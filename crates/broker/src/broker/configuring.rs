@@ -8,7 +8,7 @@ use nsquorum_topic::{Event, MessageIds, Seq, SetUp, Setting, TopicState};
 
 use super::Broker;
 use crate::operation::{parse_set_up, values_before, values_of_set_up};
-use crate::refusals::{explained, unavailable};
+use crate::refusals::{explained, no_topic, unavailable};
 use crate::topic_context::LeaderLimits;
 
 /// What a change of settings does if there is no such topic.
@@ -16,6 +16,13 @@ use crate::topic_context::LeaderLimits;
 pub(super) enum MissingTopic {
     Create,
     Refuse,
+}
+
+/// How a missing topic came to be.
+enum Created {
+    WithSetUp,
+    /// A client was faster, or the cluster is being upgraded.
+    WithoutSetUp,
 }
 
 impl Broker {
@@ -52,9 +59,11 @@ impl Broker {
                 ..Effect::default()
             });
         }
-        self.create_with_set_up(topic, &set_up, options).await?;
-        // Under the same id, so it does nothing more unless a client has created the topic first.
-        let mut effect = match self.configure_existing(topic, &change, options).await {
+        let answer = match self.create_with_set_up(topic, &set_up, options).await? {
+            Created::WithSetUp => self.await_first_set_up(topic, &change, options).await,
+            Created::WithoutSetUp => self.configure_existing(topic, &change, options).await,
+        };
+        let mut effect = match answer {
             Err(error) if error.code == ErrorCode::TopicNotFound => {
                 return Err(unavailable("the topic was created, and somebody has deleted it since"));
             }
@@ -85,6 +94,32 @@ impl Broker {
         Ok(effect)
     }
 
+    /// Waits until the topic's leader has applied the set-up that this request created the topic with. It asks by a
+    /// dry run, which cannot change a later topic of the name. Such a topic does not know the request.
+    async fn await_first_set_up(
+        &self,
+        topic: &TopicName,
+        change: &TopicChange,
+        options: ChangeOptions,
+    ) -> Result<Effect, Error> {
+        let group = self.group_of(topic).ok_or_else(no_topic)?;
+        let dry_run = ChangeOptions {
+            dry_run: true,
+            ..options
+        };
+        match self.change_topic(topic, change.clone(), dry_run).await {
+            Ok(effect) if effect.repeated => {
+                self.forget_first_set_up(topic, group)?;
+                Ok(effect)
+            }
+            Err(error) if error.code == ErrorCode::Unavailable => Err(unavailable(format!(
+                "the topic was created with its settings, but {}",
+                error.detail
+            ))),
+            _ => Err(no_topic()),
+        }
+    }
+
     fn check_first_set_up(&self, set_up: &SetUp) -> Result<(), Error> {
         let new = TopicState::new(Seq::default());
         let checked = new.impact_of(&Event::SetUp(set_up.clone()), new.time());
@@ -100,17 +135,26 @@ impl Broker {
         Ok(())
     }
 
-    /// While the cluster is being upgraded, the topic is created without its set-up.
-    async fn create_with_set_up(&self, topic: &TopicName, set_up: &SetUp, options: ChangeOptions) -> Result<(), Error> {
+    async fn create_with_set_up(
+        &self,
+        topic: &TopicName,
+        set_up: &SetUp,
+        options: ChangeOptions,
+    ) -> Result<Created, Error> {
         let cluster = self.started_cluster()?;
-        let created = match options.request {
-            Some(request) if self.has_level(Event::MOVING_IN_LEVEL) => {
-                let first = FirstSetUp::new(set_up, request, cluster.identity().node);
-                cluster.create_with_set_up(topic.clone(), first)
-            }
-            request => cluster.create_topic_once(topic.clone(), request),
+        let Some(request) = options.request.filter(|_| self.has_level(Event::MOVING_IN_LEVEL)) else {
+            let creation = cluster.create_topic_once(topic.clone(), options.request);
+            creation.await.map_err(unavailable)?;
+            return Ok(Created::WithoutSetUp);
         };
-        created.await.map_err(unavailable)
+        let first = FirstSetUp::new(set_up, request, cluster.identity().node);
+        let creation = cluster.create_with_set_up(topic.clone(), first);
+        creation.await.map_err(unavailable)?;
+        if cluster.metadata().borrow().has_executed(request) {
+            Ok(Created::WithSetUp)
+        } else {
+            Ok(Created::WithoutSetUp)
+        }
     }
 
     fn forget_first_set_up(&self, topic: &TopicName, group: GroupId) -> Result<(), Error> {

@@ -295,6 +295,7 @@ impl RunningChange {
         let has_count = !matches!(self.change, TopicChange::Configure { .. });
         // Where the new channels of a set-up begin; 0 if it creates none.
         let begin = if is_of_settings { first.get() } else { 0 };
+        let is_in_effect = !self.options.dry_run || self.effect.repeated;
         let has_first = messages > 0 || matches!(self.change, TopicChange::Seek { .. });
         Next::Answer(Answer::Effect(Box::new(Effect {
             count: has_count.then_some(messages),
@@ -304,7 +305,7 @@ impl RunningChange {
             dropped,
             kept,
             keys,
-            settings: (is_of_settings && !self.options.dry_run).then(|| leader.settings(self.change.channel())),
+            settings: (is_of_settings && is_in_effect).then(|| leader.settings(self.change.channel())),
             ..std::mem::take(&mut self.effect)
         })))
     }

@@ -43,6 +43,7 @@ impl MetadataState {
                 name, group, from, to, ..
             } => self.nodes_after_move(name, *group, from, to).is_none(),
             MetadataCommand::SetReplicas { name, group, .. } => self.first_replicas(name, *group).is_none(),
+            MetadataCommand::CreateWithSetUp { name, .. } => self.topics.contains_key(name),
             _ => false,
         };
         if is_refused || self.has_executed(request) {
@@ -57,7 +58,27 @@ impl MetadataState {
 
 #[cfg(test)]
 mod tests {
+    use nsquorum_topic::SetUp;
+
     use super::*;
+    use crate::metadata::FirstSetUp;
+
+    #[test]
+    fn of_two_requests_that_create_a_topic_with_a_set_up_only_the_first_is_executed() {
+        let mut state = MetadataState::default();
+        state.set_members([1].into());
+        for request in [7, 8] {
+            let command = Box::new(MetadataCommand::CreateWithSetUp {
+                name: "invoices".to_owned(),
+                at: None,
+                avoid: BTreeSet::new(),
+                set_up: FirstSetUp::new(&SetUp::default(), request, NodeId::new(1)),
+            });
+            state.apply(&MetadataCommand::Once { request, command }).unwrap();
+        }
+        assert!(state.has_executed(7));
+        assert!(!state.has_executed(8));
+    }
 
     #[test]
     fn a_repeated_drain_undoes_no_later_undrain_and_the_last_node_stays() {
