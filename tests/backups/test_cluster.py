@@ -21,7 +21,7 @@ class Cluster(VaultTest):
         self.ask(f"topic replicas {topic} 1 --yes")
         self.until_equal(lambda: len(self.topic(topic)["replicas"]), 1)
         if (present := self.topic(topic)["replicas"][0]["node"]) != self.id_of(node):
-            self.ask(f"topic move {topic} --from {present} --to {self.id_of(node)} --yes")
+            self.move(topic, present, self.id_of(node))
         self.until_healthy()
 
     def sources(self, point):

@@ -150,6 +150,12 @@ class NodesTest(unittest.TestCase):
     def until_equal(self, read, expected):
         until(lambda: (found := read()) == expected or [found], f"expected {expected}")
 
+    def move(self, topic, source, target):
+        """Waits until the target has deleted what it had of the topic."""
+        command = f"topic move {topic} --from {source} --to {target}"
+        self.until_equal(lambda: self.ask(f"{command} --dry-run", code=None).returncode, 0)
+        self.ask(f"{command} --yes")
+
     def assert_closes(self, client):
         """Before the first heartbeat: later the node would close any silent connection."""
         with self.assertRaises(nsq_tcp.Closed):

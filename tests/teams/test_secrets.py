@@ -131,7 +131,7 @@ class Secrets(NodesTest):
         self.ask(f"topic replicas {topic} 1 --yes")
         self.until_equal(lambda: len(self.replicas(topic)), 1)
         if (present := self.replicas(topic)[0]["node"]) != node:
-            self.ask(f"topic move {topic} --from {present} --to {node} --yes")
+            self.move(topic, present, node)
 
     def test_recover_into_encrypts_and_decrypts_and_verify_needs_no_key(self):
         self.start_alone("")

@@ -72,8 +72,8 @@ impl StoreOptions {
     }
 
     /// Scales memtables and caches to the memory that storage may use, in bytes: an eighth for the two memtables
-    /// (between 2 MiB and 256 MiB each), a thirty-second for written entries, and an eighth for blocks. Larger memtables
-    /// and more entries were measured to gain no speed.
+    /// (between 2 MiB and 256 MiB each), a thirty-second for written entries, and an eighth for blocks. Larger
+    /// memtables and more entries were measured to gain no speed.
     pub fn memory_budget(mut self, bytes: u64) -> Self {
         self.memtable_bytes = (bytes / 16).clamp(2 * MIB, 256 * MIB);
         self.cache_bytes = (bytes / 32).clamp(MIB, 256 * MIB);

@@ -162,8 +162,8 @@ impl RaftLogReader<RaftTypes> for RaftLog {
     }
 
     /// What openraft applies. Its contract lets the stream end where the log ends; a topic's state then refuses what
-    /// comes behind the gap. A range whose first entry is missing fails here. openraft still reads after it has stopped,
-    /// when the group may be deleted.
+    /// comes behind the gap. A range whose first entry is missing fails here. openraft still reads after it has
+    /// stopped, when the group may be deleted.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<LogEntry>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,

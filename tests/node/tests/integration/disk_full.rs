@@ -186,6 +186,9 @@ async fn a_start_on_a_full_disk_syncs_what_it_replays() {
         "2MiB",
         "--disk-refuse-all-below",
         "1MiB",
+        // So that one memtable takes all messages, and they stay in the write-ahead log.
+        "--memory-budget",
+        "512MiB",
     ]);
     let mut node = Node::start(&disk.data(), &flags).await.unwrap();
     node.create("orders", &["ledger"]).await.unwrap();
