@@ -47,6 +47,8 @@ pub enum Socket {
     Tcp(TcpStream),
     /// Through the file system.
     Unix(UnixStream),
+    /// After a [rest](Socket::rest) that failed or was cancelled.
+    Closed,
 }
 
 /// A TCP listener with `SO_REUSEADDR`: a node that was killed must be able to return to its port at once.
@@ -132,6 +134,25 @@ fn remove_abandoned(path: &Path) -> io::Result<()> {
 }
 
 impl Socket {
+    /// Waits while the runtime does not watch the socket, so that what arrives meanwhile wakes no thread. Not reading
+    /// would not be enough for that. Closes the socket if it fails or is cancelled.
+    pub async fn rest(&mut self, time: Duration) -> io::Result<()> {
+        match std::mem::replace(self, Self::Closed) {
+            Self::Tcp(stream) => {
+                let unwatched = stream.into_std()?;
+                tokio::time::sleep(time).await;
+                *self = Self::Tcp(TcpStream::from_std(unwatched)?);
+            }
+            Self::Unix(stream) => {
+                let unwatched = stream.into_std()?;
+                tokio::time::sleep(time).await;
+                *self = Self::Unix(UnixStream::from_std(unwatched)?);
+            }
+            Self::Closed => return Err(io::ErrorKind::NotConnected.into()),
+        }
+        Ok(())
+    }
+
     /// What every client's connection has.
     pub(crate) fn set_options(&self) -> io::Result<()> {
         let Self::Tcp(stream) = self else { return Ok(()) };
@@ -146,11 +167,16 @@ impl Socket {
     }
 }
 
+fn closed<T>() -> Poll<io::Result<T>> {
+    Poll::Ready(Err(io::ErrorKind::NotConnected.into()))
+}
+
 impl AsyncRead for Socket {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_read(cx, buffer),
             Self::Unix(stream) => Pin::new(stream).poll_read(cx, buffer),
+            Self::Closed => closed(),
         }
     }
 }
@@ -160,6 +186,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_write(cx, bytes),
             Self::Unix(stream) => Pin::new(stream).poll_write(cx, bytes),
+            Self::Closed => closed(),
         }
     }
 
@@ -171,6 +198,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
             Self::Unix(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
+            Self::Closed => closed(),
         }
     }
 
@@ -182,6 +210,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_flush(cx),
             Self::Unix(stream) => Pin::new(stream).poll_flush(cx),
+            Self::Closed => closed(),
         }
     }
 
@@ -189,13 +218,31 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Self::Tcp(stream) => Pin::new(stream).poll_shutdown(cx),
             Self::Unix(stream) => Pin::new(stream).poll_shutdown(cx),
+            Self::Closed => closed(),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
     use super::*;
+
+    #[tokio::test]
+    async fn what_arrives_before_and_during_a_rest_is_read_after_it() {
+        let loopback: SocketAddr = "127.0.0.1:0".parse().expect("an address");
+        let listener = bind(loopback).expect("a free port");
+        let address = listener.local_addr().expect("bound");
+        let mut client = TcpStream::connect(address).await.expect("somebody listens");
+        let mut socket = Socket::Tcp(listener.accept().await.expect("a connection").0);
+        client.write_all(b"before, ").await.expect("written");
+        let write_and_close = async move { client.write_all(b"during").await };
+        tokio::try_join!(socket.rest(Duration::from_millis(1)), write_and_close).expect("still connected");
+        let mut read = String::new();
+        socket.read_to_string(&mut read).await.expect("read to the end");
+        assert_eq!(read, "before, during");
+    }
 
     #[tokio::test]
     async fn all_addresses_are_those_of_both_families() {

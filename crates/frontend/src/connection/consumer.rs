@@ -24,6 +24,9 @@ use super::output::Output;
 use super::prefetch::{self, Prefetch};
 use crate::config::Corruption;
 
+/// go-nsq needs about 3 ms to finish so many, at its fastest.
+pub(super) const MANY_MESSAGES: usize = 256;
+
 /// How long deliveries beyond a lowered RDY wait for room. Longer than it takes to reach the leader, wherever that is:
 /// then nothing is on its way behind what goes back. Short, because another consumer may have room.
 const RETURN_AFTER: Duration = Duration::from_millis(100);
@@ -172,6 +175,11 @@ impl Consumer {
 
     pub(crate) fn paused_since(&self) -> Option<Monotonic> {
         self.paused_since
+    }
+
+    /// Whether the client holds so many messages that it cannot finish them all while its connection rests.
+    pub(crate) fn holds_many(&self) -> bool {
+        self.leases.len() >= MANY_MESSAGES
     }
 
     /// Bytes that wait for room in the output.

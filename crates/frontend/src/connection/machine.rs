@@ -195,6 +195,11 @@ impl Machine {
         None
     }
 
+    /// Whether the connection may rest after it has carried out what it read.
+    pub(crate) fn may_rest(&self) -> bool {
+        self.consumer.as_ref().is_some_and(Consumer::holds_many)
+    }
+
     /// Whether reading makes sense now.
     pub(crate) fn wants_input(&self) -> bool {
         self.may_execute() && self.held.is_none()

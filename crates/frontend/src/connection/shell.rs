@@ -44,6 +44,9 @@ use crate::transport::Transport;
 const ROUNDS_MAX: usize = 8;
 /// After this time in one wake-up, a connection finishes its round and lets other tasks run.
 const TURN_MAX: Duration = Duration::from_millis(1);
+/// How long the connection of a busy consumer rests after a read. Clients write each `FIN` by itself, and waking for
+/// every few of them would be most of what a message costs.
+const REST: Duration = Duration::from_millis(1);
 /// After so long without traffic the buffers are given back.
 const IDLE_AFTER: Duration = Duration::from_secs(1);
 /// How long, and for how many bytes, a connection that the server ends is read on, so that the client sees the last
@@ -79,6 +82,8 @@ enum Pause {
     Upgrade(Upgrade),
     /// It has had its turn, and has more to do.
     Busy,
+    /// It has nothing more to do, and lets the client's next commands gather.
+    Rest,
 }
 
 /// Serves one connection until it ends.
@@ -98,6 +103,11 @@ pub(crate) async fn run(socket: Socket, parts: ConnectionParts) {
                 None => return,
             },
             Ok(Pause::Busy) => shell.busy.wait().await,
+            Ok(Pause::Rest) => {
+                if let Err(error) = transport.socket().rest(REST).await {
+                    break Err(error);
+                }
+            }
             Ok(Pause::End(end)) => break Ok(end),
             Err(error) => break Err(error),
         }
@@ -147,6 +157,8 @@ struct Shell {
     machine: Machine,
     input: Input,
     input_ended: bool,
+    /// Since the connection last had nothing to do.
+    has_read: bool,
     /// The results of the machine's publishes, in their order.
     tickets: VecDeque<PublishTicket>,
     question: Option<Waiting<bool>>,
@@ -220,6 +232,7 @@ impl Shell {
             machine: Machine::new(machine_parts, now),
             input: Input::new(),
             input_ended: false,
+            has_read: false,
             tickets: VecDeque::new(),
             question: None,
             recall: None,
@@ -321,6 +334,8 @@ impl Shell {
             if progress {
                 self.active_at = now.monotonic;
                 self.buffers_held = true;
+            } else if std::mem::take(&mut self.has_read) && self.machine.may_rest() {
+                return Poll::Ready(Ok(Pause::Rest));
             } else if self.poll_timer(cx, now.monotonic).is_pending() {
                 return Poll::Pending;
             }
@@ -677,6 +692,7 @@ impl Shell {
             Poll::Ready(count) => {
                 let count = count?;
                 self.input_ended = count == 0;
+                self.has_read = true;
                 self.metrics.read_bytes.increment(count as u64);
                 if let Some(room) = &self.room {
                     room.progress()(count);

@@ -1,5 +1,6 @@
 use nsquorum_broker::{LeaseEvent, LeaseOutcome, SubscriptionEvent};
 
+use super::super::consumer::MANY_MESSAGES;
 use super::super::machine::OUTPUT_BYTES_MAX;
 use super::super::request::AwaitedResult;
 use super::*;
@@ -40,6 +41,17 @@ fn a_delivery_becomes_a_message_frame() {
         }
         other => panic!("{other:?}"),
     }
+}
+
+#[test]
+fn only_the_connection_of_a_consumer_with_many_messages_rests() {
+    let mut script = Script::subscribed(2500);
+    for seq in 1..=MANY_MESSAGES as u64 {
+        assert!(!script.machine.may_rest());
+        script.deliver(seq, b"x");
+        script.take_frames();
+    }
+    assert!(script.machine.may_rest());
 }
 
 #[test]
