@@ -16,6 +16,8 @@ use nsquorum_ids::GroupId;
 
 /// An election without an outcome after this time has failed.
 const OUTCOME_MAX: Duration = Duration::from_secs(1);
+/// About the processor time that one election takes at a node.
+const ELECTION_COST: Duration = Duration::from_millis(1);
 const WINDOW_BEGIN: usize = 32;
 const WINDOW_MIN: usize = 8;
 const WINDOW_MAX: usize = 256;
@@ -109,6 +111,11 @@ impl Campaigns {
     /// How long an election takes at the moment.
     pub(super) const fn pace(&self) -> Duration {
         self.pace
+    }
+
+    /// How long the elections that are under way can keep an answer waiting.
+    pub(super) fn backlog(&self) -> Duration {
+        ELECTION_COST * self.under_way.len() as u32
     }
 
     /// Gives up elections that have had no outcome for too long.

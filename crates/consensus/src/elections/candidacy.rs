@@ -32,6 +32,8 @@ pub(super) struct CandidateView {
     pub(super) rank: u32,
     /// How much longer each rank waits than the one before it: as long as an election takes.
     pub(super) stagger: Duration,
+    /// How long other elections can keep an answer waiting. A campaign is not repeated sooner.
+    pub(super) backlog: Duration,
     /// Whether this replica's last campaign has got as far as real votes, which wait for disks.
     pub(super) campaigning: bool,
     /// When this replica last voted for another one that may still win.
@@ -138,7 +140,8 @@ impl Candidacy {
     /// counts more the longer there is no leader.
     pub(super) fn campaigned(&mut self, view: &CandidateView, jitter: Duration) -> Monotonic {
         let now = view.now;
-        let pause = (RETRY_MIN * (1 << self.attempts.min(10))).min(RETRY_MAX);
+        let backoff = RETRY_MIN * (1 << self.attempts.min(10));
+        let pause = backoff.max(view.backlog).min(RETRY_MAX);
         self.attempts += 1;
         self.votes = if view.campaigning { self.votes + 1 } else { 0 };
         let votes_max = VOTES_MAX + VOTES_STAGGER * self.rank(view.rank).min(VOTES_RANK_MAX) + jitter;
@@ -163,6 +166,7 @@ mod tests {
             leader_gone: None,
             rank,
             stagger: Duration::from_millis(150),
+            backlog: Duration::ZERO,
             campaigning: false,
             voted: None,
         }
@@ -186,6 +190,18 @@ mod tests {
         assert_eq!(first.look(view(5_000, None, 2)), CandidacyStep::Campaign);
         // Another one has led since.
         assert_eq!(first.look(view(5_100, Some(5_050), 2)), CandidacyStep::Wait(at(6_250)));
+    }
+
+    #[test]
+    fn a_campaign_is_repeated_later_while_many_elections_are_under_way() {
+        let repeated_at = |backlog_ms| {
+            let busy = CandidateView {
+                backlog: Duration::from_millis(backlog_ms),
+                ..view(0, None, 0)
+            };
+            Candidacy::first(at(0)).campaigned(&busy, Duration::ZERO)
+        };
+        assert_eq!([1, 200, 500].map(repeated_at), [at(15), at(200), at(300)]);
     }
 
     #[test]
