@@ -221,7 +221,7 @@ impl Node {
                     members: peering.founders(),
                     copy_rate: settings.copy_rate,
                     data_lost: Arc::new(move |by, group| {
-                        let why = format!("node {by} misses entries of group {group} in it that it had confirmed");
+                        let why = format!("it lacks entries of group {group} that it had confirmed to node {by}");
                         retire_now(&directory, why)
                     }),
                 };

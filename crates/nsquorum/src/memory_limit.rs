@@ -31,6 +31,7 @@ pub(crate) fn replicas_max(memory_budget: u64) -> ReplicasMax {
     tracing::info!(
         limit_bytes,
         topics_max = replicas.present,
+        topics_max_until_all_nodes_are_upgraded = replicas.earlier,
         "the memory that this process may use"
     );
     replicas

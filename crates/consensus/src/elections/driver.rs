@@ -106,7 +106,7 @@ impl Elections {
             if now == before {
                 continue;
             }
-            self.calls.requests_lost(*peer, now);
+            self.calls.link_changed(*peer, now);
             self.new_links.forget(*peer);
             let Some(epoch) = now else {
                 self.epochs.remove(peer);

@@ -88,7 +88,7 @@ impl Elections {
         if std::mem::take(&mut leading.rests) {
             handle.followers.rested(now);
         }
-        if self.waits_for_its_turn(&handle, leading, now) {
+        if self.rest_until_its_turn(&handle, leading, now) {
             return None;
         }
         if handle.decides_alone() {
@@ -158,12 +158,12 @@ impl Elections {
         })
     }
 
-    /// Whether the group has nothing to do until it may ask a peer that is back. One that is not idle asks at once.
-    fn waits_for_its_turn(&mut self, handle: &GroupHandle, leading: &OwnLeadership, now: Monotonic) -> bool {
+    /// Lets an idle group rest until it may ask a peer that is back; a busy one asks at once. Returns whether it rests.
+    fn rest_until_its_turn(&mut self, handle: &GroupHandle, leading: &OwnLeadership, now: Monotonic) -> bool {
         while let Some(question) = self.new_links.waiting_of(handle.group) {
             if handle.liveness.rest(now, ACTIVE_FOR) {
                 handle.liveness.set_yielding(leading.given_up);
-                // A leadership without a majority is given up first.
+                // Without a majority the leadership is given up at once. Only its hand-over waits for the turn.
                 return leading.given_up || handle.holds(&self.quorum, leading.since);
             }
             self.ask(question, now);

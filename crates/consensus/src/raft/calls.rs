@@ -49,6 +49,7 @@ pub(crate) struct Calls {
     links: Arc<dyn Links>,
     next: AtomicU64,
     waiting: Mutex<BTreeMap<CallId, PendingCall>>,
+    latest_links: Mutex<BTreeMap<NodeId, LinkEpoch>>,
 }
 
 impl Calls {
@@ -58,6 +59,7 @@ impl Calls {
             links,
             next: AtomicU64::new(start << CALLS_PER_START_BITS),
             waiting: Mutex::default(),
+            latest_links: Mutex::default(),
         })
     }
 
@@ -73,6 +75,11 @@ impl Calls {
 
     pub(super) fn link(&self, to: NodeId) -> Option<LinkEpoch> {
         self.links.peers().borrow().get(&to).and_then(|peer| peer.epoch())
+    }
+
+    /// The present link to the peer, or else the last one that has ended.
+    pub(super) fn latest_link(&self, to: NodeId) -> Option<LinkEpoch> {
+        self.link(to).or_else(|| self.latest_links.lock().get(&to).copied())
     }
 
     /// Sends a request to a node's replica of a group. Its place among the requests of its group and class is that of
@@ -145,7 +152,10 @@ impl Calls {
     }
 
     /// The own connection to a peer has ended or was made anew: what was queued for an earlier one is lost.
-    pub(crate) fn requests_lost(&self, to: NodeId, now: Option<LinkEpoch>) {
+    pub(crate) fn link_changed(&self, to: NodeId, now: Option<LinkEpoch>) {
+        if let Some(link) = now {
+            self.latest_links.lock().insert(to, link);
+        }
         self.waiting
             .lock()
             .retain(|_, waiting| waiting.to != to || waiting.epoch.is_none() || waiting.epoch == now);

@@ -135,11 +135,11 @@ impl Replica {
     }
 
     /// How far each replica has the leader's log, if this one leads. Nothing is known of a replica that has not
-    /// confirmed its log since it was linked.
+    /// confirmed its log since it was last linked.
     pub(crate) fn progress(&self) -> Progress {
         let mut progress = self.remembered_progress();
         for (replica, matched) in &mut progress.matched {
-            matched.take_if(|_| self.is_unconfirmed(*replica));
+            matched.take_if(|_| self.confirmations.is_in_doubt(self.nodes.node_of(*replica)));
         }
         progress
     }

@@ -54,6 +54,22 @@ async fn a_replica_of_an_idle_topic_is_never_in_sync_after_its_machine_was_set_b
         }
     })
     .await;
+
+    // Its process ends, as a real node's does. The leader's old knowledge must not count again.
+    cluster.kill(follower);
+    within(async {
+        loop {
+            let status = cluster.cluster(leader).status().await;
+            let replicas = &status.topics[0].1.replicas;
+            let replica = replicas.iter().find(|replica| replica.node == follower).unwrap();
+            assert!(replica.progress.is_none_or(|progress| !progress.in_sync));
+            let row = status.nodes.iter().find(|of| of.node == follower).unwrap();
+            if !row.liveness.is_alive() {
+                break;
+            }
+        }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
