@@ -34,9 +34,7 @@ def measure(cluster: Cluster, column: str, name: str, label: str, seconds: float
     # Many topics are used again, because idle topics cost some systems processor time.
     topic = f"{name}-{system}" + (f"-{label}" if row.topics == 1 else "")
     command = load_command(cluster, seconds * row.length) + row.flags.split()
-    # NATS compresses each stream by itself, in blocks of 8 MiB. Many streams would not fill their first block.
-    topics = 1 if (system, row.figures) == ("nats", "disk") else row.topics
-    command += [f"-system={system}", f"-topic={topic}", f"-topics={topics}", f"-rate={row.rate}"]
+    command += [f"-system={system}", f"-topic={topic}", f"-topics={row.topics}", f"-rate={row.rate}"]
     command += [f"-invoices={row.invoices}"]
     bodies, timeout = row.invoices and invoices.pool(row.invoices), seconds * row.length + SETUP_SECONDS_MAX
     try:

@@ -13,6 +13,7 @@ PEERS = {
     "activemq": "ActiveMQ",
 }
 SYNCING_CLUSTERS = ("kafka", "nats", "rabbitmq")
+CLUSTERS = (*SYNCING_CLUSTERS, "kafka-no-fsync")
 SYNCING_PEERS = (*SYNCING_CLUSTERS, "activemq")
 
 
@@ -47,7 +48,7 @@ BILLING = "-publishers 100 -billing"
 BILLED = f"{PUBLISHED} client_cpu_us"
 KINDS = {"json": "JSON of 1 KB", "xml": "XML of 10 to 30 KB"}
 
-plain = partial(Row, peers=(*SYNCING_CLUSTERS, "kafka-no-fsync"), stage="plain")
+plain = partial(Row, peers=CLUSTERS, stage="plain")
 single = partial(Row, peers=("activemq",), stage="single", nodes=1)
 distant = partial(Row, round_trip_ms=10, length=3, once=True)
 
@@ -57,11 +58,13 @@ def billing_rows() -> Iterator[tuple[str, Row]]:
         name, title = f"{kind}-{topics}", f"{bodies} on {where}"
         row = partial(Row, stage="billing", invoices=kind, topics=topics)
         baseline = (f"{name}-none", "rate ÷ that without settings")
-        yield name, row(f"billing: {title}", BILLING, BILLED, SYNCING_CLUSTERS, baseline=baseline)
+        yield name, row(f"billing: {title}", BILLING, BILLED, CLUSTERS, baseline=baseline)
         yield f"{name}-none", row(f"no settings: {title}", "-publishers 100", "rate cpu_us")
     for kind, bodies in KINDS.items():
-        row = partial(Row, peers=("kafka", "nats"), invoices=kind, topics=50, once=True)
-        yield f"{kind}-disk", row(f"billing: kept {bodies}", f"{BILLING} -volume 10", "disk")
+        row = partial(Row, flags=f"{BILLING} -volume 10", figures="disk", invoices=kind, once=True)
+        yield f"{kind}-50-disk", row(f"billing: kept {bodies} on 50 topics", peers=("kafka",), topics=50)
+        # NATS compresses each stream by itself, in blocks of 8 MiB. Many streams would not fill their first block.
+        yield f"{kind}-1-disk", row(f"billing: kept {bodies} on one topic", peers=("kafka", "nats"))
 
 
 ROWS = {

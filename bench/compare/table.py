@@ -23,8 +23,8 @@ PEER_NOTES = {
     "activemq": "message groups, over STOMP. It does not deduplicate by key, compress or keep a log.",
 }
 DISK_NOTE = (
-    "Bytes on disk omit write-ahead logs and preallocated space. They are nsquorum's tables and blobs after a restart "
-    "and Kafka's segments, both for 50 topics, and NATS's full, compressed blocks of one stream."
+    "Bytes on disk omit write-ahead logs and preallocated space. They are nsquorum's tables and blobs after a restart, "
+    "Kafka's segments, and NATS's full, compressed blocks. 50 streams of NATS would not fill their first blocks."
 )
 
 
