@@ -5,7 +5,7 @@ use nsquorum_broker::TopicChange;
 use nsquorum_protocol::{ChannelName, Frame};
 
 use crate::http::request;
-use crate::node::{Client, Settings, TestNode, ok, topic, within};
+use crate::node::{Client, Settings, TestNode, ok, topic, until_consumers, within};
 
 fn channel(name: &str) -> ChannelName {
     ChannelName::try_from(name).expect("valid")
@@ -110,6 +110,7 @@ async fn what_a_lost_consumer_never_got_goes_to_the_next_at_once_and_costs_no_at
     let mut lost = Client::subscribed(&node, "c", 2500).await;
     assert_eq!(lost.message().await.0, 1);
     drop(lost);
+    within(until_consumers(&node, 0)).await;
     let mut next = Client::subscribed(&node, "c", 2500).await;
     let (first, attempts, _) = next.message().await;
     assert!(first > 1, "the first was delivered and waits for its timeout");

@@ -286,6 +286,12 @@ pub(crate) fn heartbeat() -> Frame {
     Frame::Response(frame::HEARTBEAT.into())
 }
 
+pub(crate) async fn until_consumers(node: &TestNode, count: u64) {
+    while within(node.broker.stats(Some(&topic()), None)).await[0].channels[0].consumer_count != count {
+        tokio::task::yield_now().await;
+    }
+}
+
 pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(DEADLINE, future).await.expect("no hang")
 }

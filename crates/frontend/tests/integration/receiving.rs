@@ -6,7 +6,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::access::with_headers;
-use crate::node::{Client, TestNode, ok, topic, within};
+use crate::node::{Client, TestNode, ok, topic, until_consumers, within};
 
 pub(crate) async fn post(node: &TestNode, path: &str, body: &str) -> (u16, Value) {
     let answer = with_headers(
@@ -32,12 +32,6 @@ pub(crate) async fn start() -> TestNode {
         200
     );
     node
-}
-
-async fn until_consumers(node: &TestNode, count: u64) {
-    while within(node.broker.stats(Some(&topic()), None)).await[0].channels[0].consumer_count != count {
-        tokio::task::yield_now().await;
-    }
 }
 
 #[tokio::test]
