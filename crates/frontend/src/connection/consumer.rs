@@ -24,7 +24,7 @@ use super::output::Output;
 use super::prefetch::{self, Prefetch};
 use crate::config::Corruption;
 
-/// go-nsq needs about 3 ms to finish so many, at its fastest.
+/// A consumer that holds so many stays busy while its connection rests: go-nsq needs 2 to 3 ms to finish them.
 pub(super) const MANY_MESSAGES: usize = 256;
 
 /// How long deliveries beyond a lowered RDY wait for room. Longer than it takes to reach the leader, wherever that is:
@@ -177,7 +177,6 @@ impl Consumer {
         self.paused_since
     }
 
-    /// Whether the client holds so many messages that it cannot finish them all while its connection rests.
     pub(crate) fn holds_many(&self) -> bool {
         self.leases.len() >= MANY_MESSAGES
     }

@@ -44,8 +44,8 @@ use crate::transport::Transport;
 const ROUNDS_MAX: usize = 8;
 /// After this time in one wake-up, a connection finishes its round and lets other tasks run.
 const TURN_MAX: Duration = Duration::from_millis(1);
-/// How long the connection of a busy consumer rests after a read. Clients write each `FIN` by itself, and waking for
-/// every few of them would be most of what a message costs.
+/// How long the connection of a fast consumer rests between reads, at least; it writes nothing meanwhile. Clients write
+/// each `FIN` by itself, and waking for every few of them would be most of what a message costs.
 const REST: Duration = Duration::from_millis(1);
 /// After so long without traffic the buffers are given back.
 const IDLE_AFTER: Duration = Duration::from_secs(1);
@@ -107,11 +107,16 @@ pub(crate) async fn run(socket: Socket, parts: ConnectionParts) {
                 if let Err(error) = transport.socket().rest(REST).await {
                     break Err(error);
                 }
+                shell.read_at = shell.now().monotonic;
             }
             Ok(Pause::End(end)) => break Ok(end),
             Err(error) => break Err(error),
         }
     };
+    if shell.handle.is_some() && end.as_ref().is_err_and(is_reset) {
+        let last_commands = std::future::poll_fn(|cx| shell.poll_last_commands(&mut transport, cx));
+        drop(tokio::time::timeout(LINGER_TIME, last_commands).await);
+    }
     shell.give_back();
     match end {
         Ok(End::Close) => drop(tokio::time::timeout(LINGER_TIME, transport.shutdown()).await),
@@ -123,6 +128,10 @@ pub(crate) async fn run(socket: Socket, parts: ConnectionParts) {
         let access = shell.config.access.clone();
         Box::pin(access.note_refusal(refused.0, &refused.1)).await;
     }
+}
+
+fn is_reset(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset)
 }
 
 async fn linger(transport: &mut Transport) -> io::Result<()> {
@@ -157,8 +166,10 @@ struct Shell {
     machine: Machine,
     input: Input,
     input_ended: bool,
-    /// Since the connection last had nothing to do.
-    has_read: bool,
+    /// The time of the last read, or the end of the last rest.
+    read_at: Monotonic,
+    /// The last read came less than [`REST`] after that.
+    is_client_fast: bool,
     /// The results of the machine's publishes, in their order.
     tickets: VecDeque<PublishTicket>,
     question: Option<Waiting<bool>>,
@@ -232,7 +243,8 @@ impl Shell {
             machine: Machine::new(machine_parts, now),
             input: Input::new(),
             input_ended: false,
-            has_read: false,
+            read_at: now,
+            is_client_fast: false,
             tickets: VecDeque::new(),
             question: None,
             recall: None,
@@ -334,13 +346,29 @@ impl Shell {
             if progress {
                 self.active_at = now.monotonic;
                 self.buffers_held = true;
-            } else if std::mem::take(&mut self.has_read) && self.machine.may_rest() {
+            } else if std::mem::take(&mut self.is_client_fast) && self.machine.may_rest() {
                 return Poll::Ready(Ok(Pause::Rest));
             } else if self.poll_timer(cx, now.monotonic).is_pending() {
                 return Poll::Pending;
             }
         }
         Poll::Ready(Ok(Pause::Busy))
+    }
+
+    /// A write fails as soon as the client has closed its socket. The `FIN`s that it sent before still count.
+    fn poll_last_commands(&mut self, transport: &mut Transport, cx: &mut Context<'_>) -> Poll<()> {
+        loop {
+            let now = self.now();
+            self.poll_commands(cx, now);
+            if self.input_ended || !self.machine.wants_input() {
+                return Poll::Ready(());
+            }
+            match self.poll_read(transport, cx, now) {
+                Ok(true) => {}
+                Ok(false) => return Poll::Pending,
+                Err(_) => return Poll::Ready(()),
+            }
+        }
     }
 
     fn poll_stop(&mut self, cx: &mut Context<'_>) {
@@ -692,7 +720,8 @@ impl Shell {
             Poll::Ready(count) => {
                 let count = count?;
                 self.input_ended = count == 0;
-                self.has_read = true;
+                self.is_client_fast = now.monotonic.since(self.read_at) < REST;
+                self.read_at = now.monotonic;
                 self.metrics.read_bytes.increment(count as u64);
                 if let Some(room) = &self.room {
                     room.progress()(count);

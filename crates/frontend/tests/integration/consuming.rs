@@ -124,6 +124,26 @@ async fn what_a_lost_consumer_never_got_goes_to_the_next_at_once_and_costs_no_at
 }
 
 #[tokio::test]
+async fn a_fin_counts_although_its_consumer_resets_the_connection_right_after_it() {
+    const COUNT: u64 = 20;
+    let node = TestNode::start().await;
+    let mut producer = Client::open(&node).await;
+    for _ in 0..COUNT {
+        producer.publish(&vec![b'x'; 1 << 20]).await;
+        assert_eq!(producer.frame().await, Some(ok()));
+    }
+    let mut consumer = Client::subscribed(&node, "c", 2500).await;
+    assert_eq!(consumer.message().await.0, 1);
+    // The node has more to write, and shares this thread: it finds the reset before it reads again.
+    consumer.send(b"FIN 0000000000000001\n").await;
+    drop(consumer);
+    within(until_consumers(&node, 0)).await;
+    let stats = within(node.broker.stats(Some(&topic()), None)).await;
+    let channel = &stats[0].channels[0];
+    assert_eq!(channel.depth + channel.in_flight_count, COUNT - 1);
+}
+
+#[tokio::test]
 async fn deleting_a_channel_closes_its_consumers_without_a_word() {
     let node = TestNode::start().await;
     let mut consumer = Client::subscribed(&node, "c", 1).await;
