@@ -70,6 +70,7 @@ impl TopicLeader {
             topic: &mut self.topic,
             pipeline: &mut self.pipeline,
             context: &self.context,
+            to_deliver: &mut self.unfinished_bursts,
             has_claims: self.awaited.is_none(),
             is_confirmed: self.is_confirmed,
             now,

@@ -141,6 +141,11 @@ impl RunningChange {
 
     /// The step after an event.
     pub(super) fn applied(&mut self, applied: CommandResult, leader: &mut Leader<'_>) -> Result<Next, Error> {
+        if let TopicChange::ReleaseKey { id, .. } = self.change
+            && let Some(seq) = leader.context.ids.seq_of(id.0)
+        {
+            self.keep_dead_letters(seq, leader);
+        }
         if let Some(Decision::Sought(target)) = applied.map_err(|error| self.against_bound(error))? {
             self.impact.first = target;
         }
@@ -151,6 +156,21 @@ impl RunningChange {
         match std::mem::replace(&mut self.rest, Plan::Nothing) {
             Plan::Sweep(sweep) if !self.mark.is_complete => self.sweep_on(sweep, leader),
             _ => Ok(self.answer(leader)),
+        }
+    }
+
+    /// A release discards nothing if the key has expired since its check. What was [withheld](withhold) for it is
+    /// then offered again.
+    fn keep_dead_letters(&mut self, seq: Seq, leader: &mut Leader<'_>) {
+        let ServedTopic { state, channels, .. } = &mut *leader.topic;
+        for channel in state.dead_in(seq) {
+            self.effect.channels.retain(|name| name != channel.name().as_str());
+            if let Some(view) = channel.view()
+                && let Some(served) = channels.get_mut(view)
+            {
+                served.add_dead_letter(seq, state);
+                leader.to_deliver.insert(view);
+            }
         }
     }
 

@@ -1,5 +1,7 @@
 //! What a step of a request is given, and how it ends.
 
+use std::collections::BTreeSet;
+
 use nsquorum_api::{Error, Id, TopicSettings};
 use nsquorum_environment::Monotonic;
 use nsquorum_protocol::ChannelName;
@@ -20,6 +22,8 @@ pub(in crate::topic_leader) struct Leader<'a> {
     pub(in crate::topic_leader) topic: &'a mut ServedTopic,
     pub(in crate::topic_leader) pipeline: &'a mut Pipeline,
     pub(in crate::topic_leader) context: &'a TopicContext,
+    /// Channels that deliver in the next step.
+    pub(in crate::topic_leader) to_deliver: &'a mut BTreeSet<ChannelIncarnation>,
     /// Before all claims are here, messages that consumers hold look as if they were waiting.
     pub(in crate::topic_leader) has_claims: bool,
     /// Whether a majority has confirmed the leadership lately.

@@ -357,6 +357,22 @@ fn a_release_frees_the_key_for_one_publish_which_comes_last() {
 }
 
 #[test]
+fn a_dead_letter_stays_in_its_view_if_its_key_expires_during_a_release() {
+    let mut rig = Rig::new("dedup_key=body&dedup_window=8s&max_attempts=1");
+    rig.publish("a");
+    let worker = rig.subscribe("billing", 1);
+    rig.end(worker, 1, REQ);
+    rig.pass_ms(7000);
+    rig.now = rig.now + std::time::Duration::from_secs(2);
+    rig.propose();
+    assert_eq!(rig.group.unapplied(), 1, "the expiry is under way");
+    let effect = super::rig::effect(rig.operate("/topic/release_key?id=0000000000000001")).unwrap();
+    assert_eq!((effect.count, effect.channels.len()), (Some(0), 0));
+    let reader = rig.subscribe("billing.dead", 1);
+    assert_eq!(rig.drain(reader), [1]);
+}
+
+#[test]
 fn a_deferred_duplicate_of_a_message_in_flight_is_reported() {
     let mut rig = Rig::new(DEDUP);
     rig.publish("a b");
