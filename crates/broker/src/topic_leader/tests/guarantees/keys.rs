@@ -1,6 +1,6 @@
 //! Idempotent publish.
 
-use nsquorum_api::{ErrorCode, Id};
+use nsquorum_api::{ChangeOptions, ErrorCode, Id, TopicChange};
 use nsquorum_ids::NodeIncarnation;
 use nsquorum_protocol::GivenKeys;
 use nsquorum_storage::SpaceState;
@@ -366,7 +366,19 @@ fn a_dead_letter_stays_in_its_view_if_its_key_expires_during_a_release() {
     rig.now = rig.now + std::time::Duration::from_secs(2);
     rig.propose();
     assert_eq!(rig.group.unapplied(), 1, "the expiry is under way");
-    let effect = super::rig::effect(rig.operate("/topic/release_key?id=0000000000000001")).unwrap();
+    let options = ChangeOptions {
+        request: Some(7),
+        ..ChangeOptions::default()
+    };
+    let effect = rig
+        .change(
+            TopicChange::ReleaseKey {
+                id: Id(1),
+                force: false,
+            },
+            options,
+        )
+        .unwrap();
     assert_eq!((effect.count, effect.channels.len()), (Some(0), 0));
     let reader = rig.subscribe("billing.dead", 1);
     assert_eq!(rig.drain(reader), [1]);
@@ -426,7 +438,6 @@ fn a_refused_batch_names_its_bad_message_and_the_missing_part_of_its_key() {
 
 #[test]
 fn a_forced_release_needs_a_message_that_every_channel_has_finished_and_replays_skip_it() {
-    use nsquorum_api::{ChangeOptions, TopicChange};
     let release = |rig: &mut Rig, force| {
         let effect = rig.change(TopicChange::ReleaseKey { id: Id(1), force }, ChangeOptions::default());
         effect.map(|effect| effect.count).map_err(|error| error.code)
