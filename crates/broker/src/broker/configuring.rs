@@ -142,10 +142,13 @@ impl Broker {
         options: ChangeOptions,
     ) -> Result<Created, Error> {
         let cluster = self.started_cluster()?;
-        let Some(request) = options.request.filter(|_| self.has_level(Event::MOVING_IN_LEVEL)) else {
-            let creation = cluster.create_topic_once(topic.clone(), options.request);
-            creation.await.map_err(unavailable)?;
-            return Ok(Created::WithoutSetUp);
+        let request = match options.request {
+            Some(request) if self.has_level(Event::MOVING_IN_LEVEL) => request,
+            _ => {
+                let creation = cluster.create_topic_once(topic.clone(), options.request);
+                creation.await.map_err(unavailable)?;
+                return Ok(Created::WithoutSetUp);
+            }
         };
         let first = FirstSetUp::new(set_up, request, cluster.identity().node);
         let creation = cluster.create_with_set_up(topic.clone(), first);

@@ -114,7 +114,7 @@ impl Campaigns {
     }
 
     /// How long the elections that are under way can keep an answer waiting.
-    pub(super) fn backlog(&self) -> Duration {
+    pub(super) fn answer_delay(&self) -> Duration {
         ELECTION_COST * self.under_way.len() as u32
     }
 

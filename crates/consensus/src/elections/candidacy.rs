@@ -33,7 +33,7 @@ pub(super) struct CandidateView {
     /// How much longer each rank waits than the one before it: as long as an election takes.
     pub(super) stagger: Duration,
     /// How long other elections can keep an answer waiting. A campaign is not repeated sooner.
-    pub(super) backlog: Duration,
+    pub(super) answer_delay: Duration,
     /// Whether this replica's last campaign has got as far as real votes, which wait for disks.
     pub(super) campaigning: bool,
     /// When this replica last voted for another one that may still win.
@@ -141,7 +141,7 @@ impl Candidacy {
     pub(super) fn campaigned(&mut self, view: &CandidateView, jitter: Duration) -> Monotonic {
         let now = view.now;
         let backoff = RETRY_MIN * (1 << self.attempts.min(10));
-        let pause = backoff.max(view.backlog).min(RETRY_MAX);
+        let pause = backoff.max(view.answer_delay).min(RETRY_MAX);
         self.attempts += 1;
         self.votes = if view.campaigning { self.votes + 1 } else { 0 };
         let votes_max = VOTES_MAX + VOTES_STAGGER * self.rank(view.rank).min(VOTES_RANK_MAX) + jitter;
@@ -166,7 +166,7 @@ mod tests {
             leader_gone: None,
             rank,
             stagger: Duration::from_millis(150),
-            backlog: Duration::ZERO,
+            answer_delay: Duration::ZERO,
             campaigning: false,
             voted: None,
         }
@@ -194,9 +194,9 @@ mod tests {
 
     #[test]
     fn a_campaign_is_repeated_later_while_many_elections_are_under_way() {
-        let repeated_at = |backlog_ms| {
+        let repeated_at = |delay_ms| {
             let busy = CandidateView {
-                backlog: Duration::from_millis(backlog_ms),
+                answer_delay: Duration::from_millis(delay_ms),
                 ..view(0, None, 0)
             };
             Candidacy::first(at(0)).campaigned(&busy, Duration::ZERO)

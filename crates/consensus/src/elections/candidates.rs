@@ -172,7 +172,7 @@ impl Elections {
             leader_gone: gone.map(|_| leadership.term),
             rank: self.rank(handle, leadership.leader, peers),
             stagger: (self.campaigns.pace() * 2).clamp(STAGGER, LEADER_LEASE),
-            backlog: self.campaigns.backlog(),
+            answer_delay: self.campaigns.answer_delay(),
             campaigning: leadership.campaigning,
             voted: handle.liveness.voted().map(|(_, at)| at),
         }

@@ -132,7 +132,7 @@ impl Elections {
         let watched = &self.watched;
         self.new_links.settle(now, |Question { group, peer }| {
             let replica = watched.get(&group).map(|watched| &watched.handle.replica);
-            replica.is_none_or(|replica| !replica.is_unconfirmed_on(peer) || !replica.leadership().leading)
+            replica.is_none_or(|replica| !replica.is_linked_and_unconfirmed(peer) || !replica.leadership().leading)
         });
         while let Some(question) = self.new_links.next() {
             self.ask(question, now);

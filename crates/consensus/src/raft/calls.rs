@@ -49,6 +49,7 @@ pub(crate) struct Calls {
     links: Arc<dyn Links>,
     next: AtomicU64,
     waiting: Mutex<BTreeMap<CallId, PendingCall>>,
+    /// Outlasts a link, so that a replica which confirmed nothing over it stays unconfirmed when the link ends.
     latest_links: Mutex<BTreeMap<NodeId, LinkEpoch>>,
 }
 
@@ -152,6 +153,7 @@ impl Calls {
     }
 
     /// The own connection to a peer has ended or was made anew: what was queued for an earlier one is lost.
+    /// `now` is the present link, if there is one.
     pub(crate) fn link_changed(&self, to: NodeId, now: Option<LinkEpoch>) {
         if let Some(link) = now {
             self.latest_links.lock().insert(to, link);

@@ -38,12 +38,12 @@ impl Confirmations {
     }
 
     /// Whether the node is linked, and its replica has accepted nothing over that link yet.
-    pub(super) fn is_unconfirmed(&self, node: NodeId) -> bool {
-        self.link(node).is_some() && self.is_in_doubt(node)
+    pub(super) fn is_linked_and_unconfirmed(&self, node: NodeId) -> bool {
+        self.link(node).is_some() && self.is_unconfirmed(node)
     }
 
     /// Whether the node's replica has accepted nothing over its latest link, even if that link has ended.
-    pub(super) fn is_in_doubt(&self, node: NodeId) -> bool {
+    pub(super) fn is_unconfirmed(&self, node: NodeId) -> bool {
         let latest = self.calls.as_ref().and_then(|calls| calls.latest_link(node));
         latest.is_some_and(|link| self.links.lock().get(&node) != Some(&link))
     }

@@ -78,8 +78,8 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
 const BACKOFF: Duration = Duration::from_millis(200);
 /// The same for a peer whose disk is full. Each try may carry a mebibyte that it refuses.
 const BACKOFF_WITHOUT_SPACE: Duration = Duration::from_secs(1);
-/// The same without a link. After a new link the group's turn ends the wait. It is kept short, because a
-/// snapshot's wait cannot be ended, and because the log is not purged meanwhile.
+/// How long to wait before a peer without a link is tried again. A new link ends the wait early, except the wait to
+/// send a snapshot. So it must stay short; the log is not purged meanwhile either.
 const BACKOFF_WITHOUT_LINK: Duration = Duration::from_secs(5);
 
 /// The peers of this node's groups.

@@ -139,7 +139,9 @@ impl Replica {
     pub(crate) fn progress(&self) -> Progress {
         let mut progress = self.remembered_progress();
         for (replica, matched) in &mut progress.matched {
-            matched.take_if(|_| self.confirmations.is_in_doubt(self.nodes.node_of(*replica)));
+            if self.confirmations.is_unconfirmed(self.nodes.node_of(*replica)) {
+                *matched = None;
+            }
         }
         progress
     }
@@ -148,16 +150,13 @@ impl Replica {
     /// while nothing is written.
     pub(crate) fn awaits_confirmation(&self) -> bool {
         let mut matched = self.remembered_progress().matched.into_iter();
-        matched.any(|(replica, matched)| matched.is_some() && self.is_unconfirmed(replica))
-    }
-
-    fn is_unconfirmed(&self, replica: ReplicaId) -> bool {
-        self.is_unconfirmed_on(self.nodes.node_of(replica))
+        matched
+            .any(|(replica, matched)| matched.is_some() && self.is_linked_and_unconfirmed(self.nodes.node_of(replica)))
     }
 
     /// Whether the node is linked, and its replica has accepted nothing over that link yet.
-    pub(crate) fn is_unconfirmed_on(&self, node: NodeId) -> bool {
-        self.confirmations.is_unconfirmed(node)
+    pub(crate) fn is_linked_and_unconfirmed(&self, node: NodeId) -> bool {
+        self.confirmations.is_linked_and_unconfirmed(node)
     }
 
     fn remembered_progress(&self) -> Progress {
