@@ -13,7 +13,7 @@ from fixture import SharedNodesTest
 
 MAX_BODY_SIZE = 300_000
 MESSAGES_MAX = 8192
-HEADER = b"NSQf" + struct.pack("<QQ", 7, 0)
+HEADER = b"NSQf" + struct.pack("<QQQQ", 7, 0, 0, 0)
 
 
 def crc32c(data):
@@ -27,7 +27,7 @@ def crc32c(data):
 
 def message(number, body):
     """Without a delay and without keys. crates/api/src/forward.rs describes the format."""
-    return struct.pack("<QIIBBI", number, 0, crc32c(body), 0, 0, len(body)) + body
+    return struct.pack("<QQIIBBI", number, 0, 0, crc32c(body), 0, 0, len(body)) + body
 
 
 GOOD = HEADER + message(1, b"good")
@@ -67,7 +67,7 @@ class Route(SharedNodesTest):
             ("half a header", HEADER[:10], "not a request of a forwarding node"),
             ("half a message's header", GOOD + second[:10], "message 2 is cut short"),
             ("half a body", GOOD + second[:-3], "message 2 is cut short"),
-            ("a length of 4 GiB", GOOD + second[:18] + b"\xff" * 4, "message 2 is cut short"),
+            ("a length of 4 GiB", GOOD + second[:26] + b"\xff" * 4, "message 2 is cut short"),
             ("a changed body", GOOD + second[:-1] + b"!", "message 2 does not match its checksum"),
             ("an empty message", GOOD + message(2, b""), "message 2 is empty"),
             ("number 0", HEADER + message(0, b"x"), "message 1 has an invalid number"),

@@ -10,6 +10,9 @@ from harness.waiting import wait_for
 
 from fixture import SharedNodesTest, invoice, numbered, until_equal
 
+# The bytes of a request that name its run.
+RUN = slice(4, 12)
+
 
 class LostAnswers(SharedNodesTest):
     def test_lost_answers_repeat_no_message(self):
@@ -148,3 +151,39 @@ class Kills(SharedNodesTest):
         for host in (original, copy):
             own = [body for body in stored if body.startswith(("before", host.name))]
             self.assertEqual(own, before + numbered(5, host.name))
+
+
+class Clones(SharedNodesTest):
+    def clone_of(self, original):
+        """A host whose first run the cluster takes for that of `original`, as after a snapshot of its memory."""
+        original.publish(self.topic, ["first of the original"])
+        original.until_forwarded(self.topic)
+        shared_run = self.link.requests[self.topic][0].body[RUN]
+        link = self.site.link(self.cluster)
+
+        def deliver_under_shared_run(request):
+            body = bytearray(request.body)
+            if body[RUN] == link.requests[self.topic][0].body[RUN]:
+                body[RUN] = shared_run
+            return link.deliver(request._replace(body=bytes(body)))
+
+        link.rules[self.topic] = deliver_under_shared_run
+        return self.site.host(link.url, name="clone")
+
+    def test_a_clone_of_a_running_host_loses_nothing(self):
+        clone = self.clone_of(self.host)
+        # The first has the number and the body of the original's message.
+        of_clone = ["first of the original", *numbered(3, "clone")]
+        clone.publish(self.topic, of_clone)
+        clone.until_forwarded(self.topic)
+        self.host.publish(self.topic, numbered(3))
+        self.assert_stored(["first of the original", *of_clone, *numbered(3)])
+        self.assertIn("another machine forwards", clone.process.text())
+        self.assertNotIn("another machine forwards", self.host.process.text())
+
+    def test_a_clone_that_is_behind_the_original_loses_nothing(self):
+        clone = self.clone_of(self.host)
+        self.host.publish(self.topic, numbered(5))
+        self.host.until_forwarded(self.topic)
+        clone.publish(self.topic, numbered(2, "clone"))
+        self.assert_stored(["first of the original", *numbered(5), *numbered(2, "clone")], clone)

@@ -6,14 +6,19 @@
 //! 4    "NSQf"
 //! u64  run
 //! u64  dead letters at the forwarding node, if it reports them now; else 0
+//! u64  number of the newest message that the cluster has of the run; 0 for none
+//! u64  its fingerprint
 //! then the messages, ascending by number:
 //!   u64  number
+//!   u64  fingerprint
 //!   u32  remaining delay in milliseconds
 //!   u32  CRC32C of the body
 //!   u8   bytes of the given dedup key, the key
 //!   u8   bytes of the given order key, the key
 //!   u32  bytes of the body, the body
 //! ```
+
+use std::collections::BTreeSet;
 
 use bytes::{BufMut, Bytes};
 use nsquorum_reader::Reader;
@@ -29,8 +34,8 @@ pub const MESSAGES_MAX: usize = 8192;
 pub const OVERHEAD_BYTES_MAX: usize = HEADER_BYTES + MESSAGE_HEADER_BYTES + 2 * u8::MAX as usize;
 
 const MAGIC: &[u8] = b"NSQf";
-const HEADER_BYTES: usize = 20;
-const MESSAGE_HEADER_BYTES: usize = 22;
+const HEADER_BYTES: usize = 36;
+const MESSAGE_HEADER_BYTES: usize = 30;
 
 /// Messages of one run of a forwarding node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,8 +44,19 @@ pub struct ForwardRequest {
     pub run: u64,
     /// How many dead letters the node reports with this request.
     pub dead_letters: u64,
+    /// The newest message that the cluster has of the run, as far as the node knows. Number 0 means none.
+    pub newest: MessageMark,
     /// Ascending by number. May be empty.
     pub messages: Vec<ForwardedMessage>,
+}
+
+/// Tells a message from one to which a clone of the forwarding node has given the same run and number.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MessageMark {
+    /// Its number at the forwarding node.
+    pub number: u64,
+    /// See [`ForwardedMessage::fingerprint`].
+    pub fingerprint: u64,
 }
 
 /// One message of a [`ForwardRequest`].
@@ -48,6 +64,8 @@ pub struct ForwardRequest {
 pub struct ForwardedMessage {
     /// Its number at the forwarding node.
     pub number: u64,
+    /// Made from its body and the nanosecond of its publish.
+    pub fingerprint: u64,
     /// What is left of its delay.
     pub defer_ms: u32,
     /// Of the body, made where the producer's bytes arrived.
@@ -60,13 +78,16 @@ pub struct ForwardedMessage {
     pub body: Bytes,
 }
 
-/// The cluster's answer. It has every message of the request that is not named as refused.
+/// The cluster's answer. Unless `newest` is set, the cluster has every message of the request that it does not refuse.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForwardAnswer {
     /// Messages that are stored now, were stored before, or are duplicates.
     pub accepted: u64,
     /// The other messages.
     pub refused: Vec<RefusedMessage>,
+    /// The newest message that the cluster has of the run, if the request named another. Then nothing is accepted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest: Option<MessageMark>,
     /// The `--max-msg-size` of the node that answers.
     pub max_msg_size: u64,
 }
@@ -111,8 +132,11 @@ impl ForwardRequest {
         out.put_slice(MAGIC);
         out.put_u64_le(self.run);
         out.put_u64_le(self.dead_letters);
+        out.put_u64_le(self.newest.number);
+        out.put_u64_le(self.newest.fingerprint);
         for message in &self.messages {
             out.put_u64_le(message.number);
+            out.put_u64_le(message.fingerprint);
             out.put_u32_le(message.defer_ms);
             out.put_u32_le(message.crc32c);
             for key in [&message.dedup_key, &message.order_key] {
@@ -136,6 +160,10 @@ impl ForwardRequest {
         }
         let run = reader.u64().ok_or(InvalidRequest::Header)?;
         let dead_letters = reader.u64().ok_or(InvalidRequest::Header)?;
+        let newest = MessageMark {
+            number: reader.u64().ok_or(InvalidRequest::Header)?,
+            fingerprint: reader.u64().ok_or(InvalidRequest::Header)?,
+        };
         let mut messages: Vec<ForwardedMessage> = Vec::new();
         while !reader.is_empty() {
             if messages.len() == MESSAGES_MAX {
@@ -159,8 +187,21 @@ impl ForwardRequest {
         Ok(Self {
             run,
             dead_letters,
+            newest,
             messages,
         })
+    }
+
+    /// The newest message that the cluster has of the run, once it has accepted this request but for `refused`.
+    pub fn newest_after(&self, refused: &BTreeSet<u64>) -> MessageMark {
+        let last_accepted = self.messages.iter().rfind(|message| !refused.contains(&message.number));
+        match last_accepted {
+            Some(last) if last.number > self.newest.number => MessageMark {
+                number: last.number,
+                fingerprint: last.fingerprint,
+            },
+            _ => self.newest,
+        }
     }
 }
 
@@ -179,6 +220,7 @@ impl ForwardedMessage {
 
     fn read(reader: &mut Reader<'_>, whole: &Bytes) -> Option<Self> {
         let number = reader.u64()?;
+        let fingerprint = reader.u64()?;
         let defer_ms = reader.u32()?;
         let crc32c = reader.u32()?;
         let dedup_bytes = reader.u8()?.into();
@@ -189,6 +231,7 @@ impl ForwardedMessage {
         let body = whole.slice_ref(reader.take(body_bytes)?);
         Some(Self {
             number,
+            fingerprint,
             defer_ms,
             crc32c,
             dedup_key,
@@ -205,6 +248,7 @@ mod tests {
     fn message(number: u64, body: &'static str) -> ForwardedMessage {
         ForwardedMessage {
             number,
+            fingerprint: 11,
             defer_ms: 7,
             crc32c: crc32c::crc32c(body.as_bytes()),
             dedup_key: "RE-17".into(),
@@ -217,6 +261,10 @@ mod tests {
         let request = ForwardRequest {
             run: 9,
             dead_letters: 2,
+            newest: MessageMark {
+                number: 2,
+                fingerprint: 5,
+            },
             messages,
         };
         request.encode()
@@ -227,6 +275,7 @@ mod tests {
         let messages = vec![message(3, "a"), message(8, "bc")];
         let request = ForwardRequest::parse(&encoded(messages.clone())).unwrap();
         assert_eq!((request.run, request.dead_letters, request.messages), (9, 2, messages));
+        assert_eq!((request.newest.number, request.newest.fingerprint), (2, 5));
     }
 
     #[test]

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use nsquorum_api::forward::{ForwardRequest, RefusedMessage};
+use nsquorum_api::forward::{ForwardRequest, MessageMark, RefusedMessage};
 use nsquorum_environment::Monotonic;
 use nsquorum_protocol::{ChannelName, GivenKeys};
-use nsquorum_topic::{RunId, Seq};
+use nsquorum_topic::{NewestAccepted, RunId, Seq};
 use tokio::sync::oneshot;
 
 /// The name of the one channel that each topic of a forwarding node has.
@@ -30,6 +30,8 @@ pub(crate) struct Forwarded {
     pub(crate) run: RunId,
     /// Stands for the account that has sent them.
     pub(crate) account: u64,
+    /// The run's newest accepted message, as far as the forwarding node knows.
+    pub(crate) newest: NewestAccepted,
     /// One for each message, ascending by number.
     pub(crate) sources: Vec<ForwardedSource>,
 }
@@ -38,6 +40,7 @@ pub(crate) struct Forwarded {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ForwardedSource {
     pub(crate) number: Seq,
+    pub(crate) fingerprint: u64,
     pub(crate) given: GivenKeys,
 }
 
@@ -59,11 +62,12 @@ pub(crate) enum OutboxRequest {
         count_max: usize,
         answer: oneshot::Sender<ForwardRequest>,
     },
-    /// The cluster has answered for these messages, which are ascending.
+    /// The cluster has answered for the messages of this request.
     Settle {
-        numbers: Vec<u64>,
+        request: ForwardRequest,
         refused: Vec<RefusedMessage>,
     },
+    Compare(Comparison),
     /// The cluster has taken nothing.
     Fail {
         cause: String,
@@ -77,4 +81,12 @@ pub(crate) struct OutboxWait {
     /// A random id, in case the topic has no open run.
     pub(crate) new_run: RunId,
     pub(crate) answer: oneshot::Sender<Backlog>,
+}
+
+/// Asks whether the newest message that the cluster has of a run is this node's own. Answered when that is known.
+#[derive(Debug)]
+pub(crate) struct Comparison {
+    pub(crate) run: RunId,
+    pub(crate) newest: MessageMark,
+    pub(crate) answer: oneshot::Sender<()>,
 }

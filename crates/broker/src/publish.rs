@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use nsquorum_api::Id;
-use nsquorum_topic::KeyError;
+use nsquorum_topic::{KeyError, NewestAccepted};
 use tokio::sync::oneshot;
 
 /// Whatever is done with so many messages at once takes milliseconds ([`nsquorum_environment::run_long`]).
@@ -132,6 +132,8 @@ pub enum Receipt {
     },
     /// The topic has all messages of a forwarded request but these.
     Forwarded(Vec<ForwardRefusal>),
+    /// A forwarded request has not named this message as the newest of its run, so nothing of it was stored.
+    OtherNewest(NewestAccepted),
 }
 
 /// A forwarded message that the topic does not take.

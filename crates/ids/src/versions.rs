@@ -29,7 +29,7 @@
 //! | 10 | settings of retries and limits; the events `Withdraw`, `RetryNow` and `NoteFailure`; state version 6 |
 //! | 11 | the rules `xpath:`, `or:` and `einvoice`, XML in other encodings; `ReleaseKey`, state version 7 |
 //! | 12 | compressed entries, which raise a directory to format 3; the setting `compression` |
-//! | 13 | the events `SetUp`, `KeyFault`, `BeginRun` and `Forwarded`; set-ups in the metadata; state version 8 |
+//! | 13 | the events `SetUp` and `KeyFault`, and those of forwarding; set-ups in the metadata; state version 8 |
 
 use std::ops::RangeInclusive;
 

@@ -5,27 +5,53 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::BufMut;
 
 use crate::format::{FormatError, Reader};
-use crate::{RunId, SeqRange, SeqSet};
+use crate::{RunId, Seq, SeqRange, SeqSet};
 
 /// For all runs of a topic. Forgetting a run loses nothing, but its last request would be stored again if repeated.
 const BYTES_MAX: u64 = 1 << 20;
 /// A run counts at least this much, so a topic remembers up to 4,096 runs.
 const RUN_BYTES_MIN: u64 = 256;
 
+/// The accepted message of a run that has the highest number.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct NewestAccepted {
+    /// Its number at the forwarding node.
+    pub number: Seq,
+    /// Tells it from a message to which a clone of that node has given the same number.
+    pub fingerprint: u64,
+}
+
+impl NewestAccepted {
+    pub(crate) fn encode(self, out: &mut impl BufMut) {
+        out.put_u64_le(self.number.get());
+        out.put_u64_le(self.fingerprint);
+    }
+
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
+        let what = "newest accepted message";
+        Ok(Self {
+            number: Seq::new(reader.u64(what)?),
+            fingerprint: reader.u64(what)?,
+        })
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ForwardedRun {
     id: RunId,
     /// Stands for the account that sent its first request.
     account: u64,
+    newest: NewestAccepted,
     accepted: SeqSet,
     bytes: u64,
 }
 
 impl ForwardedRun {
-    fn new(id: RunId, account: u64, accepted: SeqSet) -> Self {
+    fn new(id: RunId, account: u64, newest: NewestAccepted, accepted: SeqSet) -> Self {
         Self {
             id,
             account,
+            newest,
             bytes: accepted.size_estimate().max(RUN_BYTES_MIN),
             accepted,
         }
@@ -41,16 +67,20 @@ impl Forwarded {
         self.0.iter().rfind(|run| run.id == id).map(|run| &run.accepted)
     }
 
-    pub(crate) fn add(&mut self, id: RunId, account: u64, ranges: &[SeqRange]) {
+    pub(crate) fn newest(&self, id: RunId) -> Option<NewestAccepted> {
+        self.0.iter().rfind(|run| run.id == id).map(|run| run.newest)
+    }
+
+    pub(crate) fn add(&mut self, id: RunId, account: u64, newest: NewestAccepted, ranges: &[SeqRange]) {
         let mut accepted = SeqSet::default();
         for range in ranges {
             accepted.insert(*range);
         }
-        let mut run = ForwardedRun::new(id, account, accepted);
+        let mut run = ForwardedRun::new(id, account, newest, accepted);
         let place = self.0.iter().rposition(|known| known.id == id);
         if let Some(mut known) = place.and_then(|place| self.0.remove(place)) {
             known.accepted.append(&run.accepted);
-            let joined = ForwardedRun::new(id, known.account, known.accepted);
+            let joined = ForwardedRun::new(id, known.account, newest, known.accepted);
             // A run that outgrows the bound alone keeps its latest request, which is the one that may be repeated.
             if joined.bytes <= BYTES_MAX {
                 run = joined;
@@ -80,12 +110,13 @@ impl Forwarded {
         self.0.iter().map(|run| run.bytes).sum()
     }
 
-    /// `u32 runs, each u64 id, u64 account, the number set`.
+    /// `u32 runs, each u64 id, u64 account, u64 newest number, u64 its fingerprint, the number set`.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.put_u32_le(self.0.len() as u32);
         for run in &self.0 {
             out.put_u64_le(run.id.get());
             out.put_u64_le(run.account);
+            run.newest.encode(out);
             run.accepted.encode(out);
         }
     }
@@ -96,7 +127,8 @@ impl Forwarded {
         for _ in 0..reader.u32(what)? {
             let id = RunId::new(reader.u64(what)?);
             let account = reader.u64(what)?;
-            runs.push_back(ForwardedRun::new(id, account, SeqSet::decode(reader)?));
+            let newest = NewestAccepted::decode(reader)?;
+            runs.push_back(ForwardedRun::new(id, account, newest, SeqSet::decode(reader)?));
         }
         Ok(Self(runs))
     }
@@ -105,7 +137,6 @@ impl Forwarded {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Seq;
 
     fn single(number: u64) -> [SeqRange; 1] {
         [SeqRange::single(Seq::new(number))]
@@ -114,11 +145,11 @@ mod tests {
     #[test]
     fn an_account_with_many_runs_loses_its_own_oldest_ones() {
         let mut forwarded = Forwarded::default();
-        forwarded.add(RunId::new(1), 1, &single(7));
+        forwarded.add(RunId::new(1), 1, NewestAccepted::default(), &single(7));
         for id in 2..=4200 {
-            forwarded.add(RunId::new(id), 2, &single(1));
+            forwarded.add(RunId::new(id), 2, NewestAccepted::default(), &single(1));
             // This one stays in use.
-            forwarded.add(RunId::new(2), 2, &single(id));
+            forwarded.add(RunId::new(2), 2, NewestAccepted::default(), &single(id));
         }
         let is_known = |id| forwarded.accepted(RunId::new(id)).is_some();
         assert_eq!([1, 2, 3, 4200].map(is_known), [true, true, false, true]);
@@ -131,7 +162,7 @@ mod tests {
         for request in 0..10_u64 {
             let numbers = (1..=4000).map(|number| (request * 4000 + number) << 20);
             let ranges: Vec<SeqRange> = numbers.flat_map(single).collect();
-            forwarded.add(RunId::new(1), 1, &ranges);
+            forwarded.add(RunId::new(1), 1, NewestAccepted::default(), &ranges);
             assert!(forwarded.bytes() <= BYTES_MAX);
             let accepted = forwarded.accepted(RunId::new(1)).unwrap();
             assert!(ranges.iter().all(|range| accepted.contains(range.first())));

@@ -55,6 +55,7 @@ pub use digest::Digest;
 pub use entry_position::EntryPosition;
 pub use failure::Failure;
 pub use format::FormatError;
+pub use forwarded::NewestAccepted;
 pub use index_points::{INDEX_POINT_BYTES, INDEX_POINTS_MAX, IndexPoint};
 pub use kept::Kept;
 pub use key_faults::{KeyFault, KeyFaults};

@@ -2,6 +2,7 @@
 //!
 //! The cluster recognises a forwarded message by its run and its number. Two copies of a data directory give the same
 //! numbers to different messages, so a run ends at every start of a leader, and the next run has a new random id.
+//! A run that turns out to be shared all the same, with a clone of a running machine, gets a new id too.
 
 use bytes::BufMut;
 
@@ -41,6 +42,12 @@ impl Runs {
             range.is_some_and(&is_needed)
         });
         self.0.push(Run { id, end: OPEN });
+    }
+
+    pub(crate) fn rename(&mut self, old: RunId, new: RunId) {
+        if let Some(run) = self.0.iter_mut().find(|run| run.id == old) {
+            run.id = new;
+        }
     }
 
     /// Ends the open run before `next_seq`.

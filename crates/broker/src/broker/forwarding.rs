@@ -5,15 +5,17 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use nsquorum_api::forward::{ForwardRequest, RefusedMessage};
+use nsquorum_api::forward::{ForwardRequest, MessageMark, RefusedMessage};
 use nsquorum_api::{Error, ErrorCode, TopicChange};
 use nsquorum_protocol::{GivenKeys, TopicName};
-use nsquorum_topic::{Event, LogTime, NewMessage, RunId, Seq};
+use nsquorum_topic::{Event, LogTime, NewMessage, NewestAccepted, RunId, Seq};
 use tokio::sync::oneshot;
 
 use super::Broker;
 use crate::admission::Admitted;
-use crate::forwarding::{Backlog, FORWARD_CHANNEL, Forwarded, ForwardedSource, Forwarding, OutboxRequest, OutboxWait};
+use crate::forwarding::{
+    Backlog, Comparison, FORWARD_CHANNEL, Forwarded, ForwardedSource, Forwarding, OutboxRequest, OutboxWait,
+};
 use crate::publish::{PublishError, PublishTicket};
 use crate::topic_input::{ClientRequest, Publish, TopicInput};
 
@@ -109,6 +111,7 @@ impl Broker {
         for message in request.messages {
             sources.push(ForwardedSource {
                 number: Seq::new(message.number),
+                fingerprint: message.fingerprint,
                 given: GivenKeys {
                     dedup: given_key(&message.dedup_key),
                     order: given_key(&message.order_key),
@@ -126,6 +129,10 @@ impl Broker {
         let forwarded = Forwarded {
             run: RunId::new(request.run),
             account,
+            newest: NewestAccepted {
+                number: Seq::new(request.newest.number),
+                fingerprint: request.newest.fingerprint,
+            },
             sources,
         };
         let (answer, receiver) = oneshot::channel();
@@ -173,9 +180,18 @@ impl Outbox {
     }
 
     /// Finishes the messages of a request that was read. The refused ones among them become dead letters.
-    pub fn settle(&self, request: &ForwardRequest, refused: Vec<RefusedMessage>) {
-        let numbers = request.messages.iter().map(|message| message.number).collect();
-        self.send(OutboxRequest::Settle { numbers, refused });
+    pub fn settle(&self, request: ForwardRequest, refused: Vec<RefusedMessage>) {
+        self.send(OutboxRequest::Settle { request, refused });
+    }
+
+    /// The cluster has answered with the newest message that it has of a run. If that is this node's own, the next
+    /// request names it. Otherwise another machine forwards under the run, and the run gets a new id here.
+    pub async fn compare(&self, run: u64, newest: MessageMark) {
+        let (answer, answered) = oneshot::channel();
+        let run = RunId::new(run);
+        self.send(OutboxRequest::Compare(Comparison { run, newest, answer }));
+        // Without an answer, the next request is answered with the same message again.
+        _ = answered.await;
     }
 
     /// Notes why the cluster has taken nothing, for the list of problems.

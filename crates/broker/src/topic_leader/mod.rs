@@ -17,7 +17,7 @@
 //! - [`associations`] with the other nodes; [`claims`]: what consumers hold when a leadership begins, or a link is
 //!   back; [`questions`]: what the other nodes' clients ask;
 //! - [`ephemeral`]: when ephemeral topics and channels end, and which messages they drop;
-//! - [`outbox`]: what a forwarding node hands to its cluster;
+//! - [`outbox`]: what a forwarding node hands to its cluster; [`shared_runs`]: how it notices a clone;
 //! - [`operations`]: what administrators change and read; [`statistics`];
 //! - [`window`]: the newest entries in memory; [`reader`]: older ones from the log, [`read_ahead`] of deliveries;
 //! - [`old_log`]: when its unfinished messages are written into the log again, so that it can go; [`log_sizes`]: how
@@ -65,6 +65,7 @@ mod served_topic;
 mod sessions;
 mod settlements;
 mod settling;
+mod shared_runs;
 mod sieve;
 mod spared;
 mod statistics;

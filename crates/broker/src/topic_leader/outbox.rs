@@ -3,6 +3,7 @@
 //! The channel `forward` has no consumers and no leases. A message stays unfinished until the cluster has answered for
 //! it, and whatever is read twice the cluster skips.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use nsquorum_api::forward::{ForwardRequest, ForwardedMessage, MESSAGES_MAX, OVERHEAD_BYTES_MAX, RefusedMessage};
@@ -16,7 +17,9 @@ use tokio::sync::oneshot::error::TryRecvError;
 
 use super::leader::{LeaderOutput, LeadershipEnd, TopicLeader};
 use super::log_part::LogPart;
+use super::outbox_state::{Confirmed, Reading};
 use super::reader::{FetchRequest, Found, Reader, ReaderJob};
+use super::shared_runs::fingerprint;
 use crate::forwarding::{Backlog, OutboxRequest, forward_channel};
 
 /// Of a request with several messages. nginx takes no more by default.
@@ -30,7 +33,8 @@ impl TopicLeader {
         match request {
             OutboxRequest::Wait(wait) => self.outbox.waiting = Some(wait),
             OutboxRequest::Read { count_max, answer } => self.read_outbox(count_max, answer),
-            OutboxRequest::Settle { numbers, refused } => self.settle_outbox(&numbers, &refused, now),
+            OutboxRequest::Settle { request, refused } => self.settle_outbox(&request, &refused, now),
+            OutboxRequest::Compare(comparison) => self.compare_newest(comparison),
             OutboxRequest::Fail { cause } => {
                 let since = self.outbox.failing.take().map_or(now, |(since, _)| since);
                 self.outbox.failing = Some((since, cause));
@@ -66,7 +70,7 @@ impl TopicLeader {
         });
     }
 
-    fn outbox_channel(&self) -> Option<&Channel> {
+    pub(super) fn outbox_channel(&self) -> Option<&Channel> {
         self.topic.state.channel_by_name(&forward_channel())
     }
 
@@ -86,6 +90,10 @@ impl TopicLeader {
                 return false;
             }
             self.outbox.preparing = None;
+        }
+        if self.outbox.shared_run.is_some() {
+            self.rename_shared_run(new_run);
+            return false;
         }
         let state = &self.topic.state;
         let is_ephemeral = self.context.settings.name.is_ephemeral();
@@ -153,11 +161,15 @@ impl TopicLeader {
             _ = answer.send(self.request_of(recent));
             return;
         }
-        self.outbox.reading = Some(answer);
+        self.fetch_for_outbox(&seqs, Reading::Request(answer));
+    }
+
+    pub(super) fn fetch_for_outbox(&mut self, seqs: &[Seq], reading: Reading) {
+        self.outbox.reading = Some(reading);
         self.outputs.push(LeaderOutput::Read(ReaderJob::Fetch(FetchRequest {
             term: self.topic.term,
             reader: Reader::Outbox,
-            parts: LogPart::with(&seqs, &self.topic.state),
+            parts: LogPart::with(seqs, &self.topic.state),
             end: self.topic.applied_end,
         })));
     }
@@ -165,6 +177,7 @@ impl TopicLeader {
     /// Messages have been read from the log, or cannot be read.
     pub(super) fn outbox_found(&mut self, found: Found) -> ControlFlow<LeadershipEnd> {
         let mut messages = Vec::new();
+        let mut damage = None;
         match found {
             Found::Messages(found) => messages = found,
             Found::Failed {
@@ -172,23 +185,27 @@ impl TopicLeader {
             } => {
                 // Otherwise it was finished, or written into the log again, while it was being read.
                 let is_in_place = self.topic.state.retained_at(wanted).map(|part| part.index) == again;
-                if is_in_place
-                    && self
-                        .outbox_channel()
-                        .is_some_and(|channel| !channel.is_finished(wanted))
-                {
+                let channel = self.outbox_channel();
+                if is_in_place && channel.is_some_and(|channel| !channel.is_finished(wanted)) {
                     self.give_up_unreadable(wanted, &error.to_string());
-                    self.unreadable(&error)?;
+                    damage = Some(error);
                 }
             }
             // Nothing of the kind was asked for.
             Found::Ahead { .. } | Found::Examined(_) | Found::Row(_) | Found::Sifted(_) => {}
         }
-        let request = self.request_of(messages);
-        if let Some(answer) = self.outbox.reading.take() {
-            _ = answer.send(request);
+        match self.outbox.reading.take() {
+            Some(Reading::Request(answer)) => _ = answer.send(self.request_of(messages)),
+            Some(Reading::Comparison(comparison)) if !messages.is_empty() || damage.is_some() => {
+                self.compare_with(comparison, messages.first());
+            }
+            // The forwarder will ask again.
+            Some(Reading::Comparison(_)) | None => {}
         }
-        ControlFlow::Continue(())
+        match damage {
+            Some(error) => self.unreadable(&error),
+            None => ControlFlow::Continue(()),
+        }
     }
 
     /// As many of these messages, from the first on, as one request takes.
@@ -198,6 +215,7 @@ impl TopicLeader {
             return request;
         };
         request.run = run.get();
+        request.newest = self.outbox.newest_of(run);
         let clock = self.topic.clock(self.stepped_at);
         let key = |key: Option<Key>| key.map(|key| key.bytes().clone()).unwrap_or_default();
         let mut bytes = OVERHEAD_BYTES_MAX;
@@ -212,6 +230,7 @@ impl TopicLeader {
             let delay_ns = due.map_or(0, |due| due.get().saturating_sub(clock.get()));
             let message = ForwardedMessage {
                 number: message.seq.get(),
+                fingerprint: fingerprint(&message),
                 defer_ms: u32::try_from(delay_ns.div_ceil(1_000_000)).unwrap_or(u32::MAX),
                 crc32c: message.crc32c,
                 dedup_key: key(message.keys.dedup),
@@ -233,9 +252,9 @@ impl TopicLeader {
         self.advance_outbox_to(seq.next());
     }
 
-    fn settle_outbox(&mut self, numbers: &[u64], refused: &[RefusedMessage], now: Monotonic) {
+    fn settle_outbox(&mut self, request: &ForwardRequest, refused: &[RefusedMessage], now: Monotonic) {
         self.outbox.failing = None;
-        let Some(last) = numbers.last().map(|last| Seq::new(*last)) else {
+        let Some(last) = request.messages.last().map(|last| Seq::new(last.number)) else {
             return;
         };
         let state = &self.topic.state;
@@ -245,10 +264,14 @@ impl TopicLeader {
         if last >= state.readable_end() {
             return;
         }
-        let refused_numbers: std::collections::BTreeSet<u64> = refused.iter().map(|message| message.number).collect();
-        for number in numbers {
-            let seq = Seq::new(*number);
-            if !refused_numbers.contains(number) && !channel.is_finished(seq) {
+        let refused_numbers: BTreeSet<u64> = refused.iter().map(|message| message.number).collect();
+        self.outbox.confirmed = Some(Confirmed {
+            run: RunId::new(request.run),
+            newest: request.newest_after(&refused_numbers),
+        });
+        for message in &request.messages {
+            let seq = Seq::new(message.number);
+            if !refused_numbers.contains(&message.number) && !channel.is_finished(seq) {
                 self.pipeline.finish(channel.incarnation(), seq, now);
             }
         }

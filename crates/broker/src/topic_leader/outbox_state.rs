@@ -1,14 +1,28 @@
 //! What a leader at a forwarding node knows of its [outbox](super::outbox).
 
 use nsquorum_api::Timestamp;
-use nsquorum_api::forward::ForwardRequest;
+use nsquorum_api::forward::{ForwardRequest, MessageMark};
 use nsquorum_environment::{Monotonic, WallTime};
-use nsquorum_topic::Seq;
+use nsquorum_topic::{RunId, Seq};
 use tokio::sync::oneshot;
 
 use super::batch_content::CommandResult;
 use crate::figures::ForwardingFailure;
-use crate::forwarding::OutboxWait;
+use crate::forwarding::{Comparison, OutboxWait};
+
+/// What messages are being read from the log for.
+#[derive(Debug)]
+pub(super) enum Reading {
+    Request(oneshot::Sender<ForwardRequest>),
+    Comparison(Comparison),
+}
+
+/// The newest message that the cluster has of a run, known to be this node's own.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Confirmed {
+    pub(super) run: RunId,
+    pub(super) newest: MessageMark,
+}
 
 #[derive(Debug)]
 pub(super) struct OutboxState {
@@ -17,9 +31,12 @@ pub(super) struct OutboxState {
     /// Dead letters may have been redriven below the cursor.
     pub(super) must_rewind: bool,
     pub(super) waiting: Option<OutboxWait>,
-    /// Who waits for the messages that are being read from the log.
-    pub(super) reading: Option<oneshot::Sender<ForwardRequest>>,
-    /// The command that creates the channel or begins a run.
+    pub(super) reading: Option<Reading>,
+    /// Of the run that was forwarded last.
+    pub(super) confirmed: Option<Confirmed>,
+    /// A run under which another machine forwards too. It must get a new id before anything more is read.
+    pub(super) shared_run: Option<RunId>,
+    /// The command that creates the channel, or begins or renames a run.
     pub(super) preparing: Option<oneshot::Receiver<CommandResult>>,
     /// Since when the cluster has taken nothing, and the latest cause.
     pub(super) failing: Option<(Monotonic, String)>,
@@ -32,8 +49,18 @@ impl OutboxState {
             must_rewind: true,
             waiting: None,
             reading: None,
+            confirmed: None,
+            shared_run: None,
             preparing: None,
             failing: None,
+        }
+    }
+
+    /// What a request of this run names as its newest accepted message.
+    pub(super) fn newest_of(&self, run: RunId) -> MessageMark {
+        match self.confirmed {
+            Some(confirmed) if confirmed.run == run => confirmed.newest,
+            _ => MessageMark::default(),
         }
     }
 

@@ -9,7 +9,8 @@ use nsquorum_keys::Caution;
 use nsquorum_storage::KeyRow;
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
 use nsquorum_topic::{
-    DedupConflict, Event, Key, KeyError, KeyFault, Keys, MessageIds, NewMessage, Seq, SeqSet, TopicState,
+    DedupConflict, Event, Key, KeyError, KeyFault, Keys, MessageIds, NewMessage, NewestAccepted, Seq, SeqSet,
+    TopicState,
 };
 
 use super::batch_content::Verdict;
@@ -178,6 +179,15 @@ impl<'a> VerdictDraft<'a> {
         examined: ExaminedPublish,
         forwarded: &Forwarded,
     ) -> Result<PublishResult, Arc<ReadError>> {
+        let known_newest = self.known.state.newest_of(forwarded.run);
+        // The accepted numbers may be those of a clone, unless the sender has the newest of them too.
+        if let Some(newest) = known_newest
+            && newest != forwarded.newest
+        {
+            self.keys.resize(messages.len(), None);
+            return Ok(Ok(Receipt::OtherNewest(newest)));
+        }
+        let mut newest = forwarded.newest;
         let accepted_before = self.known.state.accepted_of(forwarded.run);
         let mut accepted = SeqSet::default();
         let mut refused = Vec::new();
@@ -191,7 +201,15 @@ impl<'a> VerdictDraft<'a> {
                 Err(unkeyed) => Fate::Refused(unkeyed.why.error.into()),
             };
             match fate {
-                Fate::Accepted(_) => _ = accepted.add(source.number),
+                Fate::Accepted(_) => {
+                    accepted.add(source.number);
+                    if source.number > newest.number {
+                        newest = NewestAccepted {
+                            number: source.number,
+                            fingerprint: source.fingerprint,
+                        };
+                    }
+                }
                 Fate::Refused(why) if why.is_of_message() => {
                     let number = source.number.get();
                     refused.push(ForwardRefusal { number, why });
@@ -204,6 +222,7 @@ impl<'a> VerdictDraft<'a> {
             self.events.push(Event::Forwarded {
                 run: forwarded.run,
                 account: forwarded.account,
+                newest,
                 ranges: accepted.ranges().collect(),
             });
         }

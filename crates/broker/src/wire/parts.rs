@@ -8,7 +8,7 @@ use nsquorum_api::Id;
 use nsquorum_environment::WallTime;
 use nsquorum_ids::Term;
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Attempts, ChannelIncarnation, KeyError, Seq};
+use nsquorum_topic::{Attempts, ChannelIncarnation, KeyError, NewestAccepted, Seq};
 
 use super::WireError;
 use super::messages::{self, subscribed};
@@ -209,6 +209,20 @@ const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 23] = [
     (PublishError::KeyReusedWithin, messages::PublishResult::KeyReused),
 ];
 
+pub(super) const fn newest_to_wire(newest: NewestAccepted) -> messages::NewestAccepted {
+    messages::NewestAccepted {
+        number: newest.number.get(),
+        fingerprint: newest.fingerprint,
+    }
+}
+
+pub(super) const fn newest_from_wire(newest: messages::NewestAccepted) -> NewestAccepted {
+    NewestAccepted {
+        number: Seq::new(newest.number),
+        fingerprint: newest.fingerprint,
+    }
+}
+
 pub(super) fn publish_answer_to_wire(number: u64, result: &PublishResult) -> messages::PublishAnswer {
     let mut answer = messages::PublishAnswer {
         number,
@@ -233,6 +247,10 @@ pub(super) fn publish_answer_to_wire(number: u64, result: &PublishResult) -> mes
             answer.refused = refused.iter().map(to_wire).collect();
             messages::PublishResult::Forwarded
         }
+        Ok(Receipt::OtherNewest(newest)) => {
+            answer.newest = Some(newest_to_wire(*newest));
+            messages::PublishResult::Forwarded
+        }
         Err(PublishError::KeyReused(id)) => {
             answer.id = Some(id.0);
             messages::PublishResult::KeyReused
@@ -248,6 +266,9 @@ pub(super) fn publish_answer_to_wire(number: u64, result: &PublishResult) -> mes
 }
 
 pub(super) fn publish_result_from_wire(answer: messages::PublishAnswer) -> Result<PublishResult, WireError> {
+    if let Some(newest) = answer.newest {
+        return Ok(Ok(Receipt::OtherNewest(newest_from_wire(newest))));
+    }
     let duplicates = answer.duplicates;
     Ok(match (answer.result(), answer.id.map(Id)) {
         (messages::PublishResult::Stored, None) => Ok(Receipt::Unchecked),

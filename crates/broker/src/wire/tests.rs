@@ -227,9 +227,15 @@ fn operations() -> Vec<Operation> {
         .collect()
 }
 
+const NEWEST: nsquorum_topic::NewestAccepted = nsquorum_topic::NewestAccepted {
+    number: Seq::new(3),
+    fingerprint: u64::MAX,
+};
+
 fn forwarded_publish() -> PublishFrame {
     let source = crate::forwarding::ForwardedSource {
         number: Seq::new(4),
+        fingerprint: 11,
         given: nsquorum_protocol::GivenKeys {
             dedup: Some(Box::from(*b"RE-17")),
             order: Some(Box::from(*b"acme")),
@@ -239,6 +245,7 @@ fn forwarded_publish() -> PublishFrame {
     let forwarded = crate::forwarding::Forwarded {
         run: nsquorum_topic::RunId::new(u64::MAX),
         account: 3,
+        newest: NEWEST,
         sources: vec![source],
     };
     PublishFrame {
@@ -343,6 +350,7 @@ fn every_from_leader() -> Vec<FromLeader> {
             number: 4,
             why: PublishError::KeyReused(Id(7)),
         }])),
+        Ok(crate::Receipt::OtherNewest(NEWEST)),
         Err(PublishError::RunBusy),
         Err(PublishError::InBatch(Box::new(crate::BadMessage {
             place: 317,

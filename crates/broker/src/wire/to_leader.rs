@@ -14,8 +14,8 @@ use super::messages::head::Content;
 use super::messages::{self, question};
 use super::operation::{change_from_wire, operation_to_wire, peek_from_wire, search_place_from_wire, settle_from_wire};
 use super::parts::{
-    channel_name, event_from_wire, event_to_wire, options_from_wire, options_to_wire, split_body, token_from_wire,
-    token_to_wire,
+    channel_name, event_from_wire, event_to_wire, newest_from_wire, newest_to_wire, options_from_wire, options_to_wire,
+    split_body, token_from_wire, token_to_wire,
 };
 use super::{Asked, Claim, Framed, PublishFrame, Question, Subscriber, ToLeader, WireError, earlier};
 use crate::forwarding::{Forwarded, ForwardedSource};
@@ -118,11 +118,13 @@ fn publish_to_wire(publish: &PublishFrame) -> messages::Publish {
 fn forwarded_to_wire(forwarded: &Forwarded) -> messages::Forwarded {
     let sources = forwarded.sources.iter().map(|source| messages::ForwardedSource {
         number: source.number.get(),
+        fingerprint: source.fingerprint,
         dedup_key: source.given.dedup.as_deref().map(Bytes::copy_from_slice),
         order_key: source.given.order.as_deref().map(Bytes::copy_from_slice),
     });
     messages::Forwarded {
         run: forwarded.run.get(),
+        newest: Some(newest_to_wire(forwarded.newest)),
         account: forwarded.account,
         sources: sources.collect(),
     }
@@ -134,6 +136,7 @@ fn forwarded_from_wire(forwarded: messages::Forwarded, message_count: usize) -> 
     }
     let sources = forwarded.sources.into_iter().map(|source| ForwardedSource {
         number: Seq::new(source.number),
+        fingerprint: source.fingerprint,
         given: GivenKeys {
             dedup: source.dedup_key.as_deref().map(Box::from),
             order: source.order_key.as_deref().map(Box::from),
@@ -142,6 +145,7 @@ fn forwarded_from_wire(forwarded: messages::Forwarded, message_count: usize) -> 
     });
     Ok(Arc::new(Forwarded {
         run: RunId::new(forwarded.run),
+        newest: newest_from_wire(forwarded.newest.unwrap_or_default()),
         account: forwarded.account,
         sources: sources.collect(),
     }))

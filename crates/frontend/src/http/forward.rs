@@ -1,7 +1,7 @@
 //! POST /forward: the messages of a forwarding node. They pass the checks of /mpub, but a bad one is refused alone.
 
 use nsquorum_api::ErrorCode;
-use nsquorum_api::forward::{ForwardAnswer, ForwardRequest, OVERHEAD_BYTES_MAX, RefusedMessage};
+use nsquorum_api::forward::{ForwardAnswer, ForwardRequest, MessageMark, OVERHEAD_BYTES_MAX, RefusedMessage};
 use nsquorum_broker::{Receipt, publish_bytes};
 use nsquorum_environment::run_long;
 use nsquorum_http::{BodyError, HttpError, Reply, Request, account_of};
@@ -54,6 +54,16 @@ impl HttpFrontend {
                     number: refusal.number,
                     reason: refusal.why.to_string(),
                 })),
+                Ok(Receipt::OtherNewest(newest)) => {
+                    return Reply::serialized(&ForwardAnswer {
+                        newest: Some(MessageMark {
+                            number: newest.number.get(),
+                            fingerprint: newest.fingerprint,
+                        }),
+                        max_msg_size: limits.max_msg_size as u64,
+                        ..ForwardAnswer::default()
+                    });
+                }
                 Ok(Receipt::Unchecked | Receipt::Checked { .. }) => return Err(HttpError::internal("INTERNAL_ERROR")),
                 Err(error) => return publish_error(error),
             }
@@ -66,6 +76,7 @@ impl HttpFrontend {
         Reply::serialized(&ForwardAnswer {
             accepted: (count - refused.len()) as u64,
             refused,
+            newest: None,
             max_msg_size: limits.max_msg_size as u64,
         })
     }

@@ -266,6 +266,8 @@ impl HttpFrontend {
         let received = clock.now();
         let result = tokio::time::timeout(self.config.publish_timeout, ticket.receipt()).await;
         match result.unwrap_or(Err(PublishError::TimedOut)) {
+            // Nothing was stored, and nothing has failed.
+            Ok(receipt @ Receipt::OtherNewest(_)) => Ok(receipt),
             Ok(receipt) => {
                 self.broker.outages().stored(topic, clock.now());
                 self.metrics.publishes_ok.increment(1);

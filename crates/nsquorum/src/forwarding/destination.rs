@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use nsquorum_api::forward::{FORWARD, ForwardAnswer, ForwardRequest};
+use nsquorum_api::forward::{FORWARD, ForwardAnswer, ForwardRequest, MessageMark};
 use nsquorum_display::shortened;
 use nsquorum_environment::Environment;
 use nsquorum_frontend::tls::server_verifier;
@@ -42,6 +42,8 @@ const FILES_READ_EVERY: Duration = Duration::from_secs(5);
 pub(super) enum Failure {
     /// It was refused for its size.
     TooLarge(String),
+    /// The request has not named this message as the newest that the cluster has of its run.
+    OtherNewest(MessageMark),
     Other(String),
 }
 
@@ -139,8 +141,13 @@ impl Destination {
         let posted = self.post(url, topic, request).await;
         let (status, body) = posted.map_err(|error| Failure::Other(at_url(&error.root_cause().to_string())))?;
         match status {
-            StatusCode::OK => answer_for(request, &body)
-                .ok_or_else(|| Failure::Other(at_url("the answer is not that of an nsquorum node"))),
+            StatusCode::OK => match answer_for(request, &body) {
+                Some(ForwardAnswer {
+                    newest: Some(newest), ..
+                }) => Err(Failure::OtherNewest(newest)),
+                Some(answer) => Ok(answer),
+                None => Err(Failure::Other(at_url("the answer is not that of an nsquorum node"))),
+            },
             StatusCode::PAYLOAD_TOO_LARGE => Err(Failure::TooLarge(at_url(&refusal_text(status, &body)))),
             _ => Err(Failure::Other(at_url(&refusal_text(status, &body)))),
         }
@@ -204,6 +211,9 @@ impl Files {
 /// Any web server may answer 200, and that must finish no message.
 fn answer_for(request: &ForwardRequest, body: &[u8]) -> Option<ForwardAnswer> {
     let answer: ForwardAnswer = serde_json::from_slice(body).ok()?;
+    if let Some(newest) = answer.newest {
+        return (newest != request.newest).then_some(answer);
+    }
     let refused: BTreeSet<u64> = answer.refused.iter().map(|message| message.number).collect();
     let others = request
         .messages

@@ -82,12 +82,16 @@ impl Forwarder {
                 if dead_letters > 0 {
                     self.reported_at = Some(Instant::now());
                 }
-                self.settle(&request, refused);
+                self.settle(request, refused);
+            }
+            Err(Failure::OtherNewest(newest)) => {
+                self.outbox.compare(request.run, newest).await;
+                return self.retry.was_told_newest();
             }
             Err(Failure::TooLarge(_)) if request.messages.len() > 1 => self.retry.was_too_large(request.messages.len()),
             Err(Failure::TooLarge(reason)) if let [message] = &request.messages[..] => {
                 let number = message.number;
-                self.settle(&request, vec![RefusedMessage { number, reason }]);
+                self.settle(request, vec![RefusedMessage { number, reason }]);
             }
             Err(Failure::TooLarge(cause) | Failure::Other(cause)) => {
                 let pause = self.retry.failed();
@@ -120,7 +124,7 @@ impl Forwarder {
         Ok(self.destination.send(address, &self.topic, request).await?.refused)
     }
 
-    fn settle(&mut self, request: &ForwardRequest, refused: Vec<RefusedMessage>) {
+    fn settle(&mut self, request: ForwardRequest, refused: Vec<RefusedMessage>) {
         if self.retry.failures() >= FAILURES_LOGGED_FROM {
             tracing::info!(topic = %self.topic, "the cluster takes messages again");
         }

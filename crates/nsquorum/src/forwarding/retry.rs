@@ -16,6 +16,8 @@ pub(super) struct Retry {
     address: usize,
     count_max: usize,
     failures: usize,
+    /// Whether the cluster has named its newest message since the last success.
+    is_told_newest: bool,
 }
 
 impl Retry {
@@ -25,6 +27,7 @@ impl Retry {
             address: first_address,
             count_max: MESSAGES_MAX,
             failures: 0,
+            is_told_newest: false,
         }
     }
 
@@ -45,12 +48,22 @@ impl Retry {
 
     pub(super) fn succeeded(&mut self) {
         self.failures = 0;
+        self.is_told_newest = false;
         self.count_max = (2 * self.count_max).min(MESSAGES_MAX);
     }
 
     /// A request with `count` messages was refused for its size.
     pub(super) fn was_too_large(&mut self, count: usize) {
         self.count_max = (count / 2).max(1);
+    }
+
+    /// Returns how long to wait before the next request. Being told once is usual after a restart or a lost answer.
+    pub(super) fn was_told_newest(&mut self) -> Duration {
+        if self.is_told_newest {
+            return FIRST_PAUSE;
+        }
+        self.is_told_newest = true;
+        Duration::ZERO
     }
 
     /// Returns how long to wait before the next request.

@@ -5,6 +5,7 @@ use nsquorum_protocol::ChannelName;
 
 use crate::failure::{read_reason, write_reason};
 use crate::format::{FormatError, Reader, read_name};
+use crate::forwarded::NewestAccepted;
 use crate::key_faults::KeyFault;
 use crate::requests::RequestMark;
 use crate::set_up::SetUp;
@@ -173,12 +174,21 @@ pub enum Event {
         /// The run.
         run: RunId,
     },
+    /// At a forwarding node: a run gets another id, because another machine forwards under the old one.
+    RenameRun {
+        /// Its id so far.
+        old: RunId,
+        /// Its id from now on.
+        new: RunId,
+    },
     /// Messages of a forwarding node are accepted: stored with this batch, or found to be duplicates.
     Forwarded {
         /// Their run.
         run: RunId,
         /// Stands for the account that has sent them.
         account: u64,
+        /// The run's newest message, with these.
+        newest: NewestAccepted,
         /// Their numbers at the forwarding node; at least one range.
         ranges: Vec<SeqRange>,
     },
@@ -284,6 +294,7 @@ mod kind {
     pub(super) const FORWARDED: u8 = 29;
     pub(super) const OPEN_CHANNEL: u8 = 30;
     pub(super) const FORCE_RELEASE_KEY: u8 = 31;
+    pub(super) const RENAME_RUN: u8 = 32;
 }
 
 const RANGE_BYTES: usize = 16;
@@ -321,6 +332,7 @@ impl Event {
             | Self::OpenChannel { .. }
             | Self::KeyFault { .. }
             | Self::BeginRun { .. }
+            | Self::RenameRun { .. }
             | Self::Forwarded { .. } => Self::MOVING_IN_LEVEL,
             Self::Withdraw { .. }
             | Self::RetryNow { .. }
@@ -385,6 +397,7 @@ impl Event {
             Self::OpenChannel { .. } => kind::OPEN_CHANNEL,
             Self::KeyFault { .. } => kind::KEY_FAULT,
             Self::BeginRun { .. } => kind::BEGIN_RUN,
+            Self::RenameRun { .. } => kind::RENAME_RUN,
             Self::Forwarded { .. } => kind::FORWARDED,
         }
     }
@@ -401,7 +414,7 @@ impl Event {
             | Self::BeginRun { .. }
             | Self::Release { .. } => 8,
             Self::KeyFault { .. } => 9,
-            Self::Forwarded { ranges, .. } => 16 + ranges.len() * RANGE_BYTES,
+            Self::Forwarded { ranges, .. } => 32 + ranges.len() * RANGE_BYTES,
             Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic => 0,
             Self::Finish { ranges, .. }
             | Self::Redrive { ranges, .. }
@@ -409,7 +422,7 @@ impl Event {
             | Self::RetryNow { ranges, .. } => 8 + ranges.len() * RANGE_BYTES,
             Self::Requeue { .. } => 28,
             Self::NoteFailure { reason, .. } => 17 + reason.len(),
-            Self::EndSession { .. } => 16,
+            Self::EndSession { .. } | Self::RenameRun { .. } => 16,
             Self::Retain { messages, .. } => RANGE_BYTES + RetainedMessage::encoded_len(messages),
             Self::Seek { name, .. } => 9 + name.as_str().len(),
             Self::Configure { .. } | Self::SetUp(_) | Self::Request(_) => {
@@ -516,9 +529,19 @@ impl Event {
                 out.put_u8(fault.code());
             }
             Self::BeginRun { run } => out.put_u64_le(run.get()),
-            Self::Forwarded { run, account, ranges } => {
+            Self::RenameRun { old, new } => {
+                out.put_u64_le(old.get());
+                out.put_u64_le(new.get());
+            }
+            Self::Forwarded {
+                run,
+                account,
+                newest,
+                ranges,
+            } => {
                 out.put_u64_le(run.get());
                 out.put_u64_le(*account);
+                newest.encode(out);
                 write_ranges(ranges, out);
             }
         }
@@ -625,13 +648,13 @@ impl Event {
                 fault: KeyFault::read(content)?,
             },
             kind::BEGIN_RUN => Self::BeginRun {
-                run: RunId::new(content.u64("run")?),
+                run: read_run(content)?,
             },
-            kind::FORWARDED => Self::Forwarded {
-                run: RunId::new(content.u64("run")?),
-                account: content.u64("account")?,
-                ranges: read_ranges(content)?,
+            kind::RENAME_RUN => Self::RenameRun {
+                old: read_run(content)?,
+                new: read_run(content)?,
             },
+            kind::FORWARDED => read_forwarded(content)?,
             unknown => return Err(FormatError::EventKind(unknown)),
         })
     }
@@ -646,6 +669,19 @@ fn read_configure(content: &mut Reader<'_>) -> Result<Event, FormatError> {
             len => Some(read_name(content, len)?),
         },
     })
+}
+
+fn read_forwarded(content: &mut Reader<'_>) -> Result<Event, FormatError> {
+    Ok(Event::Forwarded {
+        run: read_run(content)?,
+        account: content.u64("account")?,
+        newest: NewestAccepted::decode(content)?,
+        ranges: read_ranges(content)?,
+    })
+}
+
+fn read_run(content: &mut Reader<'_>) -> Result<RunId, FormatError> {
+    Ok(RunId::new(content.u64("run")?))
 }
 
 fn read_channel(content: &mut Reader<'_>) -> Result<ChannelIncarnation, FormatError> {

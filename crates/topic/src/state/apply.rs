@@ -267,7 +267,13 @@ impl TopicState {
             }
             Event::KeyFault { seq, fault } => self.key_faults.note(seq, fault, self.wall_time_at(self.time())),
             Event::BeginRun { run } => self.begin_run(run),
-            Event::Forwarded { run, account, ranges } => self.forwarded.add(run, account, &ranges),
+            Event::RenameRun { old, new } => self.runs.rename(old, new),
+            Event::Forwarded {
+                run,
+                account,
+                newest,
+                ranges,
+            } => self.forwarded.add(run, account, newest, &ranges),
             Event::Redrive { channel, ranges } => {
                 let decision = self.redrive(channel, &ranges, effects);
                 effects.push(Effect::Decided(decision));

@@ -1,7 +1,7 @@
 //! What the state knows of forwarded messages: at a forwarding node their runs, at the cluster which it has accepted.
 
 use super::TopicState;
-use crate::{RunId, Seq, SeqSet};
+use crate::{NewestAccepted, RunId, Seq, SeqSet};
 
 impl TopicState {
     /// At a forwarding node: the run of an unfinished message. `None` until the next `BeginRun`.
@@ -12,6 +12,11 @@ impl TopicState {
     /// The numbers of a forwarding node's run that this topic has accepted.
     pub fn accepted_of(&self, run: RunId) -> Option<&SeqSet> {
         self.forwarded.accepted(run)
+    }
+
+    /// The newest of the messages that this topic has accepted of a forwarding node's run.
+    pub fn newest_of(&self, run: RunId) -> Option<NewestAccepted> {
+        self.forwarded.newest(run)
     }
 
     pub(super) fn begin_run(&mut self, run: RunId) {

@@ -86,6 +86,7 @@ impl TopicState {
             | Event::OpenChannel { .. }
             | Event::KeyFault { .. }
             | Event::BeginRun { .. }
+            | Event::RenameRun { .. }
             | Event::Forwarded { .. }
             | Event::Request(_) => Impact::default(),
         })

@@ -24,6 +24,7 @@ fn seed(message_count: u64) -> Bytes {
     let stored = NewMessage::new(Bytes::from_static(b"invoice"), LogTime::new(0));
     let message = |number| ForwardedMessage {
         number,
+        fingerprint: 11,
         defer_ms: 500,
         crc32c: stored.crc32c,
         dedup_key: Bytes::from_static(b"RE-17"),
@@ -34,6 +35,7 @@ fn seed(message_count: u64) -> Bytes {
         run: 7,
         dead_letters: 1,
         messages: (1..=message_count).map(message).collect(),
+        ..ForwardRequest::default()
     };
     request.encode()
 }

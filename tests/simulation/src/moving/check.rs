@@ -89,8 +89,12 @@ impl Evidence<'_> {
         let published: usize = self.hosts.iter().map(|host| host.published.len()).sum();
         let refused: usize = self.hosts.iter().map(|host| host.refused.len()).sum();
         let unanswered: usize = self.hosts.iter().map(|host| host.unanswered).sum();
+        let renamed: usize = self.hosts.iter().map(|host| host.renamed).sum();
         let stored = self.log.messages.len();
-        format!("{published} published, {stored} stored, {refused} refused, {unanswered} requests unanswered")
+        format!(
+            "{published} published, {stored} stored, {refused} refused, {unanswered} requests unanswered, \
+             {renamed} shared runs"
+        )
     }
 }
 

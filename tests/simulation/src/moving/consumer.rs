@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use super::names::{billing, topic};
 use crate::dice::Dice;
 use crate::held_messages::MSG_TIMEOUT;
+use crate::trace;
 
 /// What consumers have seen and done, in the true order.
 #[derive(Clone, Copy, Debug)]
@@ -53,6 +54,7 @@ impl Consumer {
             let handle = Arc::clone(&handle);
             drop(tokio::spawn(async move {
                 tokio::time::sleep(work).await;
+                trace::line(format_args!("moving: the consumer finishes {}", token.seq));
                 consumed.lock().push(Consumed::Finished(token.seq));
                 let outcome = LeaseOutcome::Finished;
                 handle.events(vec![LeaseEvent { token, outcome }]);

@@ -1,12 +1,13 @@
 //! A model of a forwarding node and its producer. It gives up on answers, restarts, and redrives its dead letters.
+//! An idle host may be cloned, and then shares its run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::Duration;
 
-use nsquorum_api::forward::{ForwardRequest, ForwardedMessage};
+use nsquorum_api::forward::{ForwardRequest, ForwardedMessage, MessageMark};
 use nsquorum_broker::{ForwardRefusal, PublishError, Receipt};
-use nsquorum_topic::{LogTime, NewMessage};
+use nsquorum_topic::{LogTime, NewMessage, NewestAccepted};
 
 use super::invoice::Invoice;
 use super::names::topic;
@@ -25,7 +26,7 @@ pub(super) struct Published {
 }
 
 struct Request {
-    numbers: Vec<u64>,
+    sent: ForwardRequest,
     given_up_at: Duration,
     answer: Receiver<Result<Receipt, PublishError>>,
 }
@@ -34,6 +35,12 @@ pub(super) struct Host {
     id: u64,
     dice: Dice,
     run: u64,
+    /// The number of its next message.
+    next_number: u64,
+    /// By run: the newest message that the cluster is known to have.
+    newest: BTreeMap<u64, MessageMark>,
+    /// How often a run has turned out to be shared.
+    pub(super) renamed: usize,
     /// By their numbers at the host.
     pub(super) published: BTreeMap<u64, Published>,
     waiting: BTreeSet<u64>,
@@ -56,6 +63,9 @@ impl Host {
             id,
             run: dice.next(),
             dice,
+            next_number: 1,
+            newest: BTreeMap::new(),
+            renamed: 0,
             published: BTreeMap::new(),
             waiting: BTreeSet::new(),
             dead: BTreeSet::new(),
@@ -66,6 +76,20 @@ impl Host {
             next_publish_at: Duration::ZERO,
             next_request_at: Duration::ZERO,
         }
+    }
+
+    /// A clone of the running host. `None` while it has messages, which both would forward, or may forget a finish.
+    pub(super) fn clone_if_idle(&mut self, id: u64) -> Option<Self> {
+        if !self.is_empty() || self.request.is_some() || self.published.is_empty() {
+            return None;
+        }
+        self.settled_last.clear();
+        Some(Self {
+            run: self.run,
+            next_number: self.next_number,
+            newest: self.newest.clone(),
+            ..Self::new(id, self.dice.next())
+        })
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -87,7 +111,8 @@ impl Host {
             2..5 => self.redrive(),
             _ => {}
         }
-        let number = self.published.len() as u64 + 1;
+        let number = self.next_number;
+        self.next_number += 1;
         let published = Published {
             invoice: self.invoice(number),
             is_after_switch: has_keys,
@@ -122,6 +147,7 @@ impl Host {
         trace::line(format_args!("moving: host {} restarts", self.id));
         self.run = self.dice.next();
         self.request = None;
+        self.newest.clear();
         for number in std::mem::take(&mut self.settled_last) {
             self.dead.remove(&number);
             self.waiting.insert(number);
@@ -140,7 +166,8 @@ impl Host {
         match request.answer.try_recv() {
             Err(TryRecvError::Empty) if world.now() < request.given_up_at => self.request = Some(request),
             Err(_) => self.unanswered += 1,
-            Ok(Ok(Receipt::Forwarded(refusals))) => self.settle(request.numbers, &refusals),
+            Ok(Ok(Receipt::Forwarded(refusals))) => self.settle(&request.sent, &refusals),
+            Ok(Ok(Receipt::OtherNewest(newest))) => self.compare(request.sent.run, newest),
             Ok(Ok(other)) => trace::fail(format_args!("moving: a forwarded request is answered {other:?}")),
             Ok(Err(error)) => trace::line(format_args!("moving: host {} is answered {error:?}", self.id)),
         }
@@ -157,11 +184,13 @@ impl Host {
         let request = ForwardRequest {
             run,
             dead_letters: 0,
+            newest: self.newest.get(&run).copied().unwrap_or_default(),
             messages: numbers.iter().map(|number| self.message(*number)).collect(),
         };
         let node = *self.dice.pick(&world.nodes());
         trace::line(format_args!("moving: host {} sends {numbers:?} to {node}", self.id));
         let account = self.id;
+        let sent = request.clone();
         let delay = self.dice.millis(0, if self.dice.percent(5) { 1000 } else { 0 });
         let answer = world.ask(node, |broker| async move {
             tokio::time::sleep(delay).await;
@@ -172,7 +201,7 @@ impl Host {
         })?;
         let patience = self.dice.millis(0, if self.dice.percent(20) { 10 } else { 3000 });
         Some(Request {
-            numbers,
+            sent,
             given_up_at: world.now() + patience,
             answer,
         })
@@ -182,14 +211,38 @@ impl Host {
         let NewMessage { body, crc32c, .. } = NewMessage::new(self.published[&number].invoice.body(), LogTime::new(1));
         ForwardedMessage {
             number,
+            fingerprint: self.id,
             crc32c,
             body,
             ..ForwardedMessage::default()
         }
     }
 
-    fn settle(&mut self, numbers: Vec<u64>, refusals: &[ForwardRefusal]) {
+    fn compare(&mut self, run: u64, newest: NewestAccepted) {
+        trace::line(format_args!("moving: host {} is answered {newest:?}", self.id));
+        let number = newest.number.get();
+        let fingerprint = newest.fingerprint;
+        let is_from_before_clone = self.published.keys().next().is_some_and(|first| number < *first);
+        if fingerprint == self.id || is_from_before_clone {
+            self.newest.insert(run, MessageMark { number, fingerprint });
+            return;
+        }
+        let new_run = self.dice.next();
+        for published in self.published.values_mut().filter(|published| published.run == run) {
+            published.run = new_run;
+        }
+        if self.run == run {
+            self.run = new_run;
+        }
+        self.settled_last.clear();
+        self.renamed += 1;
+    }
+
+    fn settle(&mut self, sent: &ForwardRequest, refusals: &[ForwardRefusal]) {
         trace::line(format_args!("moving: host {} is answered {refusals:?}", self.id));
+        let refused = refusals.iter().map(|refusal| refusal.number).collect();
+        self.newest.insert(sent.run, sent.newest_after(&refused));
+        let numbers: Vec<u64> = sent.messages.iter().map(|message| message.number).collect();
         for number in &numbers {
             self.waiting.remove(number);
         }

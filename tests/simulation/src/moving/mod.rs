@@ -23,7 +23,9 @@ use crate::replicated::ReplicatedLog;
 use crate::trace;
 use crate::world::World;
 
-const HOSTS: u64 = 3;
+const HOSTS: u64 = 2;
+/// With their clone. With more, the ordered channel cannot drain in time over a slow network.
+const HOSTS_MAX: usize = 3;
 
 pub(crate) struct Moving {
     dice: Dice,
@@ -60,7 +62,19 @@ impl Moving {
             }
             host.forward(world);
         }
+        if !self.is_draining && self.hosts.len() < HOSTS_MAX && self.dice.percent(1) {
+            self.clone_a_host();
+        }
         self.keep_consumer_connected(world);
+    }
+
+    fn clone_a_host(&mut self) {
+        let count = self.hosts.len() as u64;
+        let original = self.dice.below(count) as usize;
+        if let Some(clone) = self.hosts[original].clone_if_idle(count) {
+            trace::line(format_args!("moving: host {count} is a clone of host {original}"));
+            self.hosts.push(clone);
+        }
     }
 
     fn follow(&mut self, world: &World) {

@@ -1,6 +1,6 @@
 //! Runs at a forwarding node, and their accepted numbers at the cluster.
 
-use nsquorum_topic::{Event, RunId, Seq};
+use nsquorum_topic::{Event, NewestAccepted, RunId, Seq};
 
 use super::topic::{Topic, create, range};
 
@@ -62,10 +62,30 @@ fn accepted_numbers_add_up_for_each_run_and_outlast_leaders() {
     let accept = |run, first, last| Event::Forwarded {
         run: RunId::new(run),
         account: 1,
+        newest: NewestAccepted {
+            number: Seq::new(last),
+            fingerprint: 100 + last,
+        },
         ranges: vec![range(first, last)],
     };
     topic.events(&[accept(7, 1, 2), accept(8, 3, 3), accept(7, 4, 4)]);
     topic.start_leader(0);
     let accepted = topic.state.accepted_of(RunId::new(7)).unwrap();
     assert_eq!(accepted.ranges().collect::<Vec<_>>(), [range(1, 2), range(4, 4)]);
+    assert_eq!(topic.state.newest_of(RunId::new(7)).unwrap().fingerprint, 104);
+}
+
+#[test]
+fn a_renamed_run_keeps_its_messages_and_stays_open() {
+    let mut topic = Topic::of_moving_in();
+    topic.events(&[create("forward"), begin(7)]);
+    topic.publish(1);
+    topic.start_leader(0);
+    topic.events(&[begin(8)]);
+    topic.publish(1);
+    topic.events(&[Event::RenameRun {
+        old: RunId::new(8),
+        new: RunId::new(9),
+    }]);
+    assert_eq!(runs(&topic, [1, 2, 3]), [Some(7), Some(9), Some(9)]);
 }

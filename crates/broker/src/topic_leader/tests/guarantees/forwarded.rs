@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use nsquorum_api::Id;
 use nsquorum_protocol::GivenKeys;
-use nsquorum_topic::{RunId, Seq};
+use nsquorum_topic::{NewestAccepted, RunId, Seq};
 use tokio::sync::oneshot;
 
 use super::rig::{DEDUP, Rig};
@@ -13,16 +13,37 @@ use crate::publish::{ForwardRefusal, PublishError, PublishResult, Receipt};
 
 const ALL_ACCEPTED: PublishResult = Ok(Receipt::Forwarded(Vec::new()));
 
-/// One message for each word, numbered from `first`. Each has the rig's given keys.
+fn newest(number: u64) -> NewestAccepted {
+    NewestAccepted {
+        number: Seq::new(number),
+        fingerprint: 100 + number,
+    }
+}
+
+/// From a node that knows the newest accepted message.
 fn start_forward(rig: &mut Rig, run: u64, first: u64, words: &str) -> oneshot::Receiver<PublishResult> {
+    let known = rig.group.state.newest_of(RunId::new(run)).unwrap_or_default();
+    start_naming(rig, known, run, first, words)
+}
+
+/// One message for each word, numbered from `first`. Each has the rig's given keys.
+fn start_naming(
+    rig: &mut Rig,
+    named: NewestAccepted,
+    run: u64,
+    first: u64,
+    words: &str,
+) -> oneshot::Receiver<PublishResult> {
     let given = std::mem::take(&mut rig.given);
     let source = |number| ForwardedSource {
         number: Seq::new(number),
+        fingerprint: newest(number).fingerprint,
         given: given.clone(),
     };
     let forwarded = Forwarded {
         run: RunId::new(run),
         account: 0,
+        newest: named,
         sources: (first..).take(words.split(' ').count()).map(source).collect(),
     };
     rig.forwarding = Some(Forwarding::Inbound(Arc::new(forwarded)));
@@ -46,6 +67,22 @@ fn repeated_overlapping_and_late_requests_store_each_message_once() {
     assert_eq!(forward(&mut rig, 7, 4, "d"), ALL_ACCEPTED);
     assert_eq!(forward(&mut rig, 7, 1, "a b"), ALL_ACCEPTED);
     assert_eq!(rig.stored(), "a b c d");
+}
+
+#[test]
+fn a_request_that_does_not_name_the_newest_message_stores_and_skips_nothing() {
+    let mut rig = Rig::new("");
+    assert_eq!(forward(&mut rig, 7, 1, "a b"), ALL_ACCEPTED);
+    let of_clone = NewestAccepted {
+        fingerprint: 1,
+        ..newest(2)
+    };
+    for named in [NewestAccepted::default(), newest(1), of_clone] {
+        let mut answer = start_naming(&mut rig, named, 7, 2, "x y");
+        rig.settle();
+        assert_eq!(answer.try_recv(), Ok(Ok(Receipt::OtherNewest(newest(2)))));
+    }
+    assert_eq!(rig.stored(), "a b");
 }
 
 #[test]

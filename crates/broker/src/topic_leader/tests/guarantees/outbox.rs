@@ -1,11 +1,11 @@
 //! The outbox of a forwarding node.
 
-use nsquorum_api::forward::{ForwardRequest, RefusedMessage};
+use nsquorum_api::forward::{ForwardRequest, MessageMark, RefusedMessage};
 use nsquorum_topic::RunId;
 use tokio::sync::oneshot;
 
 use super::rig::{NOTHING, Rig};
-use crate::forwarding::{Forwarding, OutboxRequest, OutboxWait};
+use crate::forwarding::{Comparison, Forwarding, OutboxRequest, OutboxWait};
 use crate::topic_context::LeaderLimits;
 use crate::topic_input::ClientRequest;
 
@@ -42,10 +42,75 @@ fn settle(rig: &mut Rig, request: &ForwardRequest, refused: &[u64]) {
         reason: "too big".to_owned(),
     };
     rig.request(ClientRequest::Outbox(OutboxRequest::Settle {
-        numbers: numbers(request),
+        request: request.clone(),
         refused: refused.iter().map(refusal).collect(),
     }));
     rig.rest();
+}
+
+fn mark(request: &ForwardRequest, index: usize) -> MessageMark {
+    MessageMark {
+        number: request.messages[index].number,
+        fingerprint: request.messages[index].fingerprint,
+    }
+}
+
+/// The cluster answers that this is the newest message of run 7.
+fn compare(rig: &mut Rig, newest: MessageMark) {
+    let (answer, mut answered) = oneshot::channel();
+    let run = RunId::new(7);
+    rig.request(ClientRequest::Outbox(OutboxRequest::Compare(Comparison {
+        run,
+        newest,
+        answer,
+    })));
+    rig.settle();
+    answered.try_recv().expect("answered");
+}
+
+#[test]
+fn a_request_names_the_newest_message_that_the_cluster_has_accepted() {
+    let mut rig = host(4 << 20);
+    rig.publish("a b c");
+    let first = read(&mut rig, 7);
+    settle(&mut rig, &first, &[3]);
+    rig.publish("d");
+    assert_eq!(read(&mut rig, 8).newest, mark(&first, 1));
+}
+
+#[test]
+fn the_run_stays_if_the_newest_message_at_the_cluster_is_the_own() {
+    for window_bytes_max in [4 << 20, 0] {
+        let mut rig = host(window_bytes_max);
+        rig.publish("a b");
+        let mut sent = read(&mut rig, 7);
+        let marks = [mark(&sent, 0), mark(&sent, 1)];
+        sent.messages.truncate(1);
+        settle(&mut rig, &sent, &[]);
+        // The first is finished, and the answer for the second was lost.
+        for newest in marks {
+            rig.lead_again();
+            compare(&mut rig, newest);
+            let again = read(&mut rig, 8);
+            assert_eq!((again.run, again.newest), (7, newest));
+        }
+    }
+}
+
+#[test]
+fn a_run_under_which_a_clone_has_forwarded_gets_a_new_id_for_good() {
+    // The clone has given the number to another message, or has come further.
+    for (window_bytes_max, number) in [(4 << 20, 2), (0, 2), (4 << 20, 3)] {
+        let mut rig = host(window_bytes_max);
+        rig.publish("a b");
+        assert_eq!(read(&mut rig, 7).run, 7);
+        compare(&mut rig, MessageMark { number, fingerprint: 1 });
+        assert_eq!(read(&mut rig, 8).run, 8);
+        rig.restart();
+        rig.lead_again();
+        let again = read(&mut rig, 9);
+        assert_eq!((again.run, numbers(&again)), (8, vec![1, 2]));
+    }
 }
 
 #[test]
