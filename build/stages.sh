@@ -15,7 +15,7 @@ heavy_stages=(nodes-rest clusters-rest)
 # These mostly wait, and run in parallel. Each takes its ports from tests/harness, and stage_install_rest must install
 # what it uses.
 script_stages=(console interop-rest stock-nsqd interop-nodes stock-tools ledger snippets backups-rest interop-kills
-    refusals forwarding move migration nsqjs-suite stock-lookup s3 invoices monitoring script-tests)
+    refusals forwarding access move migration nsqjs-suite stock-lookup s3 invoices monitoring script-tests)
 
 deploy_stages=(package docker kubernetes)
 split_stages=(install nodes clusters interop backups simulation)
@@ -273,6 +273,7 @@ stage_tutorial() { step tests/tutorial/run; }
 stage_teams() { step tests/teams/run; }
 stage_snippets() { step tests/snippets/run; }
 stage_forwarding() { step tests/forwarding/run; }
+stage_access() { step tests/access/run; }
 stage_move() { step tests/stock/move/run; }
 stage_refusals() { step tests/refusals/run; }
 stage_console() { step tests/console/run; }
