@@ -5,6 +5,7 @@
 //! effect. This crate knows nothing of NSQ's clients, and decides nothing about a topic.
 
 mod admin;
+mod audit_trail;
 mod backup;
 mod change;
 mod console;
@@ -15,5 +16,6 @@ mod upgrade;
 mod v1;
 
 pub use admin::Admin;
+pub use audit_trail::AuditTrail;
 pub use backup::Backups;
 pub use older_routes::{ChangeRoute, channel_argument, nsqd_refusal, query, refusal, topic_argument};

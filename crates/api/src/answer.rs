@@ -7,8 +7,8 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 
+use crate::as_word;
 use crate::position::{Id, Timestamp};
-use crate::word::as_word;
 
 /// Settings by name, each as it would be set; `None` if it is not set and has no default.
 pub type SettingValues = BTreeMap<String, Option<String>>;

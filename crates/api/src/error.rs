@@ -5,8 +5,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::as_word;
 use crate::position::Id;
-use crate::word::as_word;
 
 /// Why a request was refused, for programs. Only `FOREIGN_PAGE` and `TLS_REQUIRED` have the status 403: NSQ's tools
 /// take that for a wish for TLS.

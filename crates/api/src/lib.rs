@@ -2,13 +2,13 @@
 //!
 //! Server and commands share these types, so neither spells a path or a code by itself.
 
-mod account;
 mod answer;
 mod change;
 pub mod cluster;
 mod error;
 pub mod export;
 pub mod forward;
+mod pattern;
 mod position;
 mod problem;
 mod query;
@@ -17,7 +17,6 @@ mod request;
 pub mod v1;
 mod word;
 
-pub use account::{Account, Grant, MissingRight, Right, is_like};
 pub use answer::{
     ChannelSettings, Count, Death, FailureReason, Message, MessageState, SettingValues, Sought, TopicSettings,
 };
@@ -25,6 +24,7 @@ pub use change::{
     Bound, Change, ChangeOptions, ChannelSetUp, Effect, IDS_MAX, REPLICAS_MAX, Selection, SetUp, TopicChange,
 };
 pub use error::{Error, ErrorCode};
+pub use pattern::is_like;
 pub use position::{Id, InvalidPosition, Position, Timestamp};
 pub use problem::{Problem, ProblemCode, Severity, State, Subject};
 pub use query::{Parameters, QueryText};

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::as_word;
 use crate::position::{Id, Timestamp};
-use crate::word::as_word;
 
 /// Whether publishes and deliveries work, and what the next failure would do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]

@@ -8,10 +8,10 @@ use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use crate::answer::to_base64;
+use crate::as_word;
 use crate::error::Error;
 use crate::position::{Id, Timestamp};
 use crate::query::{Parameters, invalid};
-use crate::word::as_word;
 
 /// Takes a [`ReceiveQuery`], and answers [`Received`].
 pub const RECEIVE: &str = "/receive";

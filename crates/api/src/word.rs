@@ -1,6 +1,7 @@
 //! Enums whose variants are words of requests and answers.
 
 /// Gives an enum `Display` and `FromStr` with the words that serde has for it.
+#[macro_export]
 macro_rules! as_word {
     ($name:ident) => {
         impl std::fmt::Display for $name {
@@ -18,5 +19,3 @@ macro_rules! as_word {
         }
     };
 }
-
-pub(crate) use as_word;

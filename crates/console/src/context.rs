@@ -2,8 +2,9 @@
 
 use std::str::FromStr;
 
+use nsquorum_access::{Account, Right};
 use nsquorum_api::v1::{ActionKind, Failure, Get, Me, Origin, Overview, Range, Role, Route};
-use nsquorum_api::{Account, ErrorCode, Right, Timestamp};
+use nsquorum_api::{ErrorCode, Timestamp};
 use nsquorum_display::duration;
 
 use crate::source::{Source, fetch};

@@ -7,7 +7,6 @@
 //! The heart is the connection's step machine (module `connection`); the HTTP side is a table of routes over the same
 //! broker.
 
-mod audit;
 mod auth;
 mod busy_queue;
 mod client_memory;
@@ -23,7 +22,6 @@ mod tcp;
 pub mod tls;
 mod transport;
 
-pub use audit::AuditTrail;
 #[cfg(any(test, fuzzing))]
 pub use auth::hostile;
 pub use auth::{AuthMethod, AuthSettings, HttpAuthority, without_password};

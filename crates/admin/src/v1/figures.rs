@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use nsquorum_access::Account;
 use nsquorum_api::v1::{
     ChannelDetail, Client, GetChannel, GetChannels, GetClients, GetNode, GetOverview, GetTopic, List, Origin, Route,
     Sort, TopicDetail, parse,
 };
-use nsquorum_api::{Account, Error, ErrorCode, TopicSettings};
+use nsquorum_api::{Error, ErrorCode, TopicSettings};
 use nsquorum_display::shortened;
 use nsquorum_http::{Request, team_of};
 use nsquorum_ids::NodeId;

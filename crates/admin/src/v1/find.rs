@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use nsquorum_access::Right;
 use nsquorum_api::v1::{Found, FoundBy, GetFound, Hit, Suggestion};
-use nsquorum_api::{Error, ErrorCode, Id, Message, Peek, Right};
+use nsquorum_api::{Error, ErrorCode, Id, Message, Peek};
 use nsquorum_broker::{SearchPlace, Sifted};
 use nsquorum_display::counted;
 use nsquorum_http::{Request, account_of};

@@ -15,8 +15,9 @@ use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::Body as _;
 use hyper::header::{HeaderName, HeaderValue};
+use nsquorum_access::Right;
 use nsquorum_api::v1::{self, Answer, Failure, Origin, Route, Scope, SignIn};
-use nsquorum_api::{Effect, Error, ErrorCode, Right};
+use nsquorum_api::{Effect, Error, ErrorCode};
 use nsquorum_http::{
     Action, Described, Method, Query, Refusal, Request, Response, Role, SESSION_COOKIE, SESSION_SECONDS, StatusCode,
     account_of, read_body, team_of,

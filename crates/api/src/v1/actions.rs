@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use crate::answer::TopicSettings;
+use crate::as_word;
 use crate::change::Effect;
 use crate::position::Id;
-use crate::word::as_word;
 
 /// What an action does, and which fields it needs. Those about a channel need `topic` and `channel`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]

@@ -5,9 +5,9 @@ use utoipa::ToSchema;
 
 use crate::FailureReason;
 use crate::answer::{Death, Message, MessageState};
+use crate::as_word;
 use crate::change::Effect;
 use crate::position::{Id, Timestamp};
-use crate::word::as_word;
 
 /// Some messages of a topic, in the order of their ids.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]

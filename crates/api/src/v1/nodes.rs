@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::as_word;
 use crate::position::Timestamp;
 use crate::problem::{Problem, State};
-use crate::word::as_word;
 
 /// Names a node.
 #[derive(Clone, Debug, Default, Eq, PartialEq, Serialize, Deserialize, ToSchema)]

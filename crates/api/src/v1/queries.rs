@@ -6,8 +6,8 @@ use utoipa::{IntoParams, ToSchema};
 use super::nodes::Range;
 use super::topics::{ChannelState, TopicState};
 use crate::answer::MessageState;
+use crate::as_word;
 use crate::position::Id;
-use crate::word::as_word;
 
 /// The order of a list: names ascend, figures descend, and unknown figures come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]

@@ -5,9 +5,9 @@ use utoipa::ToSchema;
 
 use super::nodes::NodeName;
 use crate::answer::SettingValues;
+use crate::as_word;
 use crate::position::{Id, Timestamp};
 use crate::problem::Problem;
-use crate::word::as_word;
 
 /// The first of these that fits a channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]

@@ -21,7 +21,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use nsquorum_api::Account;
+use nsquorum_access::Account;
 use nsquorum_consensus::Cluster;
 use nsquorum_environment::Environment;
 use nsquorum_links::{Links, Receiver, Service};

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nsquorum_api::{ErrorCode, MissingRight, Peek, Position, Right};
+use nsquorum_access::{MissingRight, Right};
+use nsquorum_api::{ErrorCode, Peek, Position};
 use nsquorum_consensus::MetadataState;
 use nsquorum_ids::GroupId;
 use nsquorum_protocol::{ChannelName, TopicName};

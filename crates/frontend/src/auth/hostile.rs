@@ -1,13 +1,12 @@
 //! What holds for any answer of an auth server; asked by tests, and by the fuzzer (`fuzz/`), for which alone it is
 //! public.
 
+use nsquorum_access::ServerGrants;
 use nsquorum_protocol::{ChannelName, TopicName};
-
-use super::Grants;
 
 /// Reads an answer and asks it what it allows.
 pub fn answer(json: &[u8]) {
-    let Ok(grants) = Grants::parse(json) else {
+    let Ok(grants) = ServerGrants::parse(json) else {
         return;
     };
     assert!(

@@ -6,11 +6,9 @@
 
 mod address;
 mod exchange;
-mod grants;
 #[cfg(any(test, fuzzing))]
 pub mod hostile;
 mod over_http;
-mod patterns;
 mod query;
 #[cfg(test)]
 mod tests;
@@ -20,7 +18,6 @@ use std::time::Duration;
 use crate::tls::{ClientTls, TlsError};
 
 pub use address::without_password;
-pub(crate) use grants::Grants;
 pub use over_http::HttpAuthority;
 pub(crate) use query::{Credentials, ask};
 
@@ -69,12 +66,6 @@ pub(crate) enum AuthError {
     Request(#[from] hyper::http::Error),
     #[error("the status is {0}")]
     Status(u16),
-    #[error("the answer is not what it should be: {0}")]
-    Json(#[from] serde_json::Error),
-    #[error("the ttl is {0}")]
-    TimeToLive(i64),
-    #[error("there is no permission {0:?}")]
-    UnknownPermission(String),
-    #[error("{0}")]
-    Pattern(#[from] regex::Error),
+    #[error(transparent)]
+    Answer(#[from] nsquorum_access::InvalidAnswer),
 }

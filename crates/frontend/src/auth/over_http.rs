@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use nsquorum_access::ServerGrants;
 use nsquorum_environment::{Environment, Monotonic};
 use nsquorum_http::{Authority, Judgement, Refusal, Wish};
 use nsquorum_protocol::{ChannelName, TopicName};
 use parking_lot::Mutex;
 
-use super::{AuthSettings, Credentials, Grants, ask};
+use super::{AuthSettings, Credentials, ask};
 use crate::tls::common_name;
 
 /// Clients whose permissions are kept. Beyond it those give way that expire first.
@@ -21,7 +22,7 @@ const KNOWN_MAX: usize = 1024;
 const KNOWN_SECRET_BYTES_MAX: usize = 4 << 10;
 
 struct Known {
-    grants: Arc<Grants>,
+    grants: Arc<ServerGrants>,
     until: Monotonic,
 }
 
@@ -42,7 +43,7 @@ impl HttpAuthority {
         }
     }
 
-    async fn grants(&self, credentials: Credentials) -> Result<Arc<Grants>, Refusal> {
+    async fn grants(&self, credentials: Credentials) -> Result<Arc<ServerGrants>, Refusal> {
         let now = self.environment.clock.now();
         if let Some(known) = self.known.lock().get(&credentials)
             && known.until > now
@@ -80,7 +81,7 @@ impl HttpAuthority {
 
 /// As for a client of the TCP protocol: what concerns a topic needs the permission to publish there, what concerns a
 /// channel the one to subscribe to it.
-fn is_granted(grants: &Grants, wish: &Wish<'_>) -> bool {
+fn is_granted(grants: &ServerGrants, wish: &Wish<'_>) -> bool {
     let Ok(topic) = TopicName::try_from(wish.topic) else {
         return false;
     };

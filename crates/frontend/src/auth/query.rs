@@ -4,6 +4,7 @@ use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
 use hyper::{Method, Request};
+use nsquorum_access::ServerGrants;
 use nsquorum_environment::Random;
 use nsquorum_http::{ServerAnswer, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
@@ -14,7 +15,7 @@ use url::{Position, Url};
 
 use super::address::{self, without_password};
 use super::exchange::exchange;
-use super::{AuthError, AuthMethod, AuthSettings, Grants};
+use super::{AuthError, AuthMethod, AuthSettings};
 
 /// What Go leaves as it is in a query, beside letters and digits.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
@@ -39,7 +40,7 @@ pub(crate) async fn ask(
     settings: &AuthSettings,
     credentials: &Credentials,
     random: &dyn Random,
-) -> Result<Grants, AuthError> {
+) -> Result<ServerGrants, AuthError> {
     // The semaphore is never closed.
     let _question = QUESTIONS.acquire().await;
     let count = settings.addresses.len();
@@ -58,7 +59,7 @@ pub(crate) async fn ask(
     Err(last)
 }
 
-async fn ask_one(settings: &AuthSettings, address: &str, credentials: &Credentials) -> Result<Grants, AuthError> {
+async fn ask_one(settings: &AuthSettings, address: &str, credentials: &Credentials) -> Result<ServerGrants, AuthError> {
     let url = address::parse(address).ok_or_else(|| AuthError::Address(without_password(address)))?;
     let (url, body) = question(settings.method, url, credentials);
     let mut answer = follow_redirects(settings, url.clone(), body.clone()).await?;
@@ -66,7 +67,7 @@ async fn ask_one(settings: &AuthSettings, address: &str, credentials: &Credentia
         answer = follow_redirects(settings, url, body).await?;
     }
     match answer.status {
-        StatusCode::OK => Grants::parse(&answer.body),
+        StatusCode::OK => Ok(ServerGrants::parse(&answer.body)?),
         status => Err(AuthError::Status(status.as_u16())),
     }
 }

@@ -2,6 +2,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use nsquorum_access::ServerGrants;
 use nsquorum_environment::SeededRandom;
 use nsquorum_protocol::{ChannelName, TopicName};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -19,8 +20,8 @@ fn channel(name: &str) -> ChannelName {
     ChannelName::try_from(name).expect("valid")
 }
 
-fn grants(authorizations: &str) -> Grants {
-    Grants::parse(format!(r#"{{"ttl":1,"authorizations":{authorizations}}}"#).as_bytes()).expect(authorizations)
+fn grants(authorizations: &str) -> ServerGrants {
+    ServerGrants::parse(format!(r#"{{"ttl":1,"authorizations":{authorizations}}}"#).as_bytes()).expect(authorizations)
 }
 
 #[test]
@@ -75,9 +76,9 @@ fn an_answer_with_a_fault_is_worth_nothing() {
         r#"{"ttl":60,"authorizations":[{"topic":"t","channels":["["],"permissions":[]}]}"#,
         r#"{"ttl":60,"authorizations":{}}"#,
     ] {
-        assert!(Grants::parse(json.as_bytes()).is_err(), "{json}");
+        assert!(ServerGrants::parse(json.as_bytes()).is_err(), "{json}");
     }
-    let bare = Grants::parse(br#"{"ttl":60,"identity":null,"authorizations":null,"more":1}"#).expect("lenient");
+    let bare = ServerGrants::parse(br#"{"ttl":60,"identity":null,"authorizations":null,"more":1}"#).expect("lenient");
     assert_eq!((bare.count(), &*bare.identity), (0, ""));
 }
 
@@ -243,12 +244,12 @@ async fn a_connection_that_nobody_takes_is_given_up() {
 #[test]
 fn keys_may_have_capitals_and_values_keep_theirs() {
     let json = br#"{"TTL":9,"Authorizations":[{"Topic":"^T$","Channels":[".*"],"PERMISSIONS":["publish"]}]}"#;
-    let grants = Grants::parse(json).expect("valid");
+    let grants = ServerGrants::parse(json).expect("valid");
     assert_eq!(grants.time_to_live.as_secs(), 9);
     assert!(grants.allow(&topic("T"), None) && !grants.allow(&topic("t"), None));
 }
 
-async fn post_to(address: String) -> Result<Grants, AuthError> {
+async fn post_to(address: String) -> Result<ServerGrants, AuthError> {
     ask(
         &settings(vec![address], AuthMethod::Post),
         &credentials(),

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use nsquorum_api::Right;
+use nsquorum_access::Right;
 use nsquorum_api::v1::About;
 use nsquorum_http::{Described, Holder, Refusal, RemoteClient};
 use nsquorum_protocol::{ChannelName, ProtocolError, TopicName};

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use nsquorum_api::Account;
+use nsquorum_access::Account;
+use nsquorum_access::ServerGrants;
 use nsquorum_environment::Monotonic;
 use nsquorum_protocol::ProtocolError;
 
 use super::request::Request;
-use crate::auth::Grants;
 
 /// What is known of the client.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub(super) enum Authority {
     /// The auth server knows it.
     Known {
         secret: Bytes,
-        grants: Box<Grants>,
+        grants: Box<ServerGrants>,
         until: Monotonic,
     },
 }

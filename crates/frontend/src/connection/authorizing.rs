@@ -1,7 +1,8 @@
 //! AUTH, and what the client may do.
 
 use bytes::Bytes;
-use nsquorum_api::Right;
+use nsquorum_access::Right;
+use nsquorum_access::ServerGrants;
 use nsquorum_environment::Monotonic;
 use nsquorum_http::Refusal;
 use nsquorum_protocol::{ChannelName, Command, ProtocolError, TopicName};
@@ -11,7 +12,7 @@ use super::authority::{Asking, Authority, Judgement};
 use super::machine::Machine;
 use super::replies::Reply;
 use super::request::Request;
-use crate::auth::{AuthError, Grants};
+use crate::auth::AuthError;
 
 /// The answer to AUTH, in nsqd's order of keys.
 #[derive(Serialize)]
@@ -107,7 +108,7 @@ impl Machine {
     }
 
     /// What the auth server has said.
-    pub(crate) fn authenticated(&mut self, result: Result<Grants, AuthError>, now: Monotonic) {
+    pub(crate) fn authenticated(&mut self, result: Result<ServerGrants, AuthError>, now: Monotonic) {
         let asking = self
             .asking
             .take()

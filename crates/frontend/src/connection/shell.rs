@@ -16,6 +16,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
+use nsquorum_access::ServerGrants;
 use nsquorum_broker::{
     Admitted, Arriving, Broker, DeliveryReceiver, LeaseEvent, LeaseOutcome, PublishTicket, Publisher, SubscribeError,
     Subscription, SubscriptionEvent, SubscriptionHandle, SubscriptionOptions,
@@ -32,7 +33,7 @@ use super::layers::Upgrade;
 use super::machine::{Machine, MachineParts, Now};
 use super::output::SLICES_MAX;
 use super::request::{AwaitedResult, End, PublishRequest, Request};
-use crate::auth::{self, AuthError, Credentials, Grants};
+use crate::auth::{self, AuthError, Credentials};
 use crate::busy_queue::BusyQueue;
 use crate::config::{Corruption, FrontendConfig};
 use crate::metrics::FrontendMetrics;
@@ -185,7 +186,7 @@ struct Shell {
     seats: Seats,
     /// This consumer's.
     seat: Option<Seat>,
-    authenticating: Option<Waiting<Result<Grants, AuthError>>>,
+    authenticating: Option<Waiting<Result<ServerGrants, AuthError>>>,
     max_defer: Option<Waiting<Result<Option<Duration>, nsquorum_api::Error>>>,
     remote_ip: String,
     common_name: Option<String>,
@@ -518,7 +519,7 @@ impl Shell {
         self.poll_admission(cx, now);
     }
 
-    fn ask(&self, secret: Bytes) -> Waiting<Result<Grants, AuthError>> {
+    fn ask(&self, secret: Bytes) -> Waiting<Result<ServerGrants, AuthError>> {
         let credentials = Credentials {
             common_name: self.common_name.clone().unwrap_or_default(),
             remote_ip: self.remote_ip.clone(),

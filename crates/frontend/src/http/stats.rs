@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use nsquorum_api::Account;
+use nsquorum_access::Account;
 use nsquorum_broker::{Health, SubscriptionStats, TopicStats};
 use nsquorum_environment::WallTime;
 use nsquorum_http::Query;

@@ -14,5 +14,5 @@ pub use client::{ClientTls, server_verifier};
 pub use files::certified_key;
 pub use server::ServerTls;
 pub use session::TlsSession;
-pub(crate) use session::common_name;
+pub use session::common_name;
 pub use settings::{ClientAuth, MinVersion, TlsError, TlsSettings};

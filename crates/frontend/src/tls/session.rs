@@ -43,7 +43,7 @@ impl TlsSession {
 }
 
 /// The last common name of the subject, as in Go.
-pub(crate) fn common_name(certificate: &[u8]) -> Option<String> {
+pub fn common_name(certificate: &[u8]) -> Option<String> {
     let certificate = Certificate::from_der(certificate).ok()?;
     let names = certificate.tbs_certificate.subject.0;
     let mut attributes = names.iter().flat_map(|set| set.0.iter());

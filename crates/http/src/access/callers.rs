@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use hyper::header::{AUTHORIZATION, COOKIE};
+use nsquorum_access::{Account, Right};
+use nsquorum_api::Right;
 use nsquorum_api::v1::{Role, Scope};
-use nsquorum_api::{Account, Right};
 
 use super::audit::Described;
 use super::refusal::Refusal;

@@ -6,7 +6,6 @@
 mod audit;
 mod callers;
 mod foreign_pages;
-mod networks;
 mod refusal;
 mod tokens;
 
@@ -21,7 +20,7 @@ use nsquorum_api::v1::{Me, Role, Scope};
 
 pub use audit::{Auditor, Described, Occasion, Permit};
 pub use callers::{Action, SESSION_COOKIE, account_of, team_of};
-pub use networks::{InvalidNetwork, Network};
+pub use nsquorum_access::{InvalidNetwork, Network};
 pub use refusal::Refusal;
 pub use tokens::{Holder, SESSION_SECONDS, Tokens};
 

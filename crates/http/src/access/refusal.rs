@@ -3,8 +3,9 @@
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, WWW_AUTHENTICATE};
 use metrics::counter;
+use nsquorum_access::MissingRight;
+use nsquorum_api::ErrorCode;
 use nsquorum_api::v1::Role;
-use nsquorum_api::{ErrorCode, MissingRight};
 
 use crate::{RemoteClient, Reply, Response};
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use nsquorum_api::Account;
 use parking_lot::RwLock;
 use ring::{digest, hmac};
 
 use crate::stop::{StopSignal, StopSource};
+use nsquorum_access::Account;
 
 /// How long a session lasts.
 pub const SESSION_SECONDS: u64 = 8 * 3600;

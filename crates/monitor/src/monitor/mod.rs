@@ -7,8 +7,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use nsquorum_access::Account;
 use nsquorum_api::v1::{Channel, Event, GetClients, GetHistory, History as HistoryAnswer, Range};
-use nsquorum_api::{Account, Error, ErrorCode, Timestamp};
+use nsquorum_api::{Error, ErrorCode, Timestamp};
 use nsquorum_broker::{Broker, ClusterStatus, NodeDescription};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;

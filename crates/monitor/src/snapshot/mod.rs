@@ -8,9 +8,10 @@ mod tests;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use nsquorum_access::Account;
 use nsquorum_api::cluster::node_name;
 use nsquorum_api::v1::{Channel, Node, NodeName, Topic, Totals};
-use nsquorum_api::{Account, Problem, ProblemCode, Severity, State};
+use nsquorum_api::{Problem, ProblemCode, Severity, State};
 use nsquorum_broker::{ClusterStatus, Health, LateChannel};
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::ChannelName;

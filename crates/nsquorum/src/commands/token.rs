@@ -2,8 +2,8 @@
 
 use anyhow::anyhow;
 use clap::{Args, Subcommand};
+use nsquorum_access::{Grant, Right};
 use nsquorum_api::v1::Role;
-use nsquorum_api::{Grant, Right};
 use ring::digest::{SHA256, digest};
 use ring::rand::{SecureRandom as _, SystemRandom};
 

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use metrics_exporter_prometheus::PrometheusHandle;
+use nsquorum_admin::AuditTrail;
 use nsquorum_environment::{Environment, run_long};
-use nsquorum_frontend::{AuditTrail, FrontendConfig};
+use nsquorum_frontend::FrontendConfig;
+use nsquorum_frontend::tls::common_name;
 use nsquorum_http::{Operators, StopSignal, Tokens};
 use nsquorum_monitor::Vitals;
 use parking_lot::Mutex;
@@ -137,7 +139,7 @@ pub(super) fn watch(
         .console
         .audit_topic
         .clone()
-        .map(|topic| Arc::new(AuditTrail::new(broker, topic, config.hostname.clone())));
+        .map(|topic| Arc::new(AuditTrail::new(broker, topic, config.hostname.clone(), common_name)));
     if let Some(trail) = trail.clone() {
         config.access.audit_with(trail);
     }

@@ -1,7 +1,8 @@
 use super::super::request::AwaitedResult;
 use super::*;
-use crate::auth::{AuthError, AuthMethod, AuthSettings, Grants};
+use crate::auth::{AuthError, AuthMethod, AuthSettings};
 use crate::tls::ClientTls;
+use nsquorum_access::ServerGrants;
 
 fn open() -> Script {
     let auth = AuthSettings {
@@ -25,9 +26,9 @@ fn auth(secret: &[u8]) -> BytesMut {
     bytes
 }
 
-fn grants(authorizations: &str) -> Grants {
+fn grants(authorizations: &str) -> ServerGrants {
     let json = format!(r#"{{"ttl":10,"identity":"me","identity_url":"http://me","authorizations":{authorizations}}}"#);
-    Grants::parse(json.as_bytes()).expect("an answer")
+    ServerGrants::parse(json.as_bytes()).expect("an answer")
 }
 
 const TOPIC_T: &str = r#"[{"topic":"^t$","channels":[".*"],"permissions":["subscribe","publish"]}]"#;

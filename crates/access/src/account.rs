@@ -3,12 +3,11 @@
 use std::fmt;
 use std::str::FromStr;
 
+use nsquorum_api::v1::Role;
+use nsquorum_api::{as_word, is_like};
 use nsquorum_display::{shortened, visible};
 use nsquorum_protocol::TopicName;
 use serde::{Deserialize, Serialize};
-
-use crate::v1::Role;
-use crate::word::as_word;
 
 /// What an account may do to a topic or a channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -144,21 +143,6 @@ impl fmt::Display for Grant {
         write!(f, "{}={}", self.right, self.topic)?;
         self.channel.iter().try_for_each(|channel| write!(f, "/{channel}"))
     }
-}
-
-/// Whether the whole text has this pattern, in which `*` stands for anything.
-pub fn is_like(pattern: &str, text: &str) -> bool {
-    let Some((first, rest)) = pattern.split_once('*') else {
-        return pattern == text;
-    };
-    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let inner = text.strip_prefix(first).and_then(|text| text.strip_suffix(last));
-    let found = inner.and_then(|inner| {
-        middle
-            .split('*')
-            .try_fold(inner, |rest, part| Some(rest.split_once(part)?.1))
-    });
-    found.is_some()
 }
 
 #[cfg(test)]

@@ -15,8 +15,6 @@ use nsquorum_protocol::TopicName;
 use nsquorum_topic::{LogTime, NewMessage};
 use parking_lot::Mutex;
 
-use crate::tls::common_name;
-
 /// 400 days: a year's audit still finds the year's first day.
 const KEEP: &str = "9600h";
 const RECORDED_WITHIN: Duration = Duration::from_secs(5);
@@ -36,6 +34,8 @@ pub struct AuditTrail {
     broker: Broker,
     topic: TopicName,
     node: String,
+    /// Reads the common name of a certificate.
+    common_name: fn(&[u8]) -> Option<String>,
     /// When reads were recorded, by caller and request.
     reads: Mutex<BTreeMap<String, Monotonic>>,
     /// When the present minute began, and its refusals.
@@ -45,12 +45,13 @@ pub struct AuditTrail {
 impl AuditTrail {
     /// From now on clients cannot publish to the topic. It is created with its first record. `node` is this
     /// node's name.
-    pub fn new(broker: Broker, topic: TopicName, node: String) -> Self {
+    pub fn new(broker: Broker, topic: TopicName, node: String, common_name: fn(&[u8]) -> Option<String>) -> Self {
         broker.reserve_for_audit(topic.clone());
         Self {
             broker,
             topic,
             node,
+            common_name,
             reads: Mutex::default(),
             refusals: Mutex::new((Monotonic::START, BTreeMap::new())),
         }
@@ -94,7 +95,7 @@ impl AuditTrail {
         let (now, text) = (self.broker.wall_time().as_nanos(), |text: &str| {
             shortened(text, TEXT_CHARS_MAX).into_owned()
         });
-        let certified = || common_name(request.client.certificate.as_deref()?);
+        let certified = || (self.common_name)(request.client.certificate.as_deref()?);
         let asked = format!("{} {}?{}", request.method, request.path, request.query);
         let record = AuditRecord {
             request: request.request.clone(),
@@ -125,13 +126,7 @@ impl AuditTrail {
             effect: request.effect.take(),
         };
         let body = Bytes::from(serde_json::to_vec(&record).expect("a record is plain data"));
-        let message = NewMessage {
-            crc32c: crc32c::crc32c(&body),
-            body,
-            defer_ms: 0,
-            published_at: LogTime::new(now),
-            origin: None,
-        };
+        let message = NewMessage::new(body, LogTime::new(now));
         self.broker
             .publish(&self.topic, vec![message], None)
             .receipt()

@@ -6,16 +6,35 @@ use nsquorum_protocol::{ChannelName, TopicName};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-use super::AuthError;
-use super::patterns::{Pattern, compile};
+use crate::server_patterns::{Pattern, compile};
 
 /// The permissions of a client.
 #[derive(Clone, Debug)]
-pub(crate) struct Grants {
-    pub(crate) time_to_live: Duration,
-    pub(crate) identity: String,
-    pub(crate) identity_url: String,
+pub struct ServerGrants {
+    /// How long they count.
+    pub time_to_live: Duration,
+    /// Who the client is.
+    pub identity: String,
+    /// Where to read more about the client.
+    pub identity_url: String,
     grants: Vec<Grant>,
+}
+
+/// Why an auth server's answer is worthless.
+#[derive(Debug, thiserror::Error)]
+pub enum InvalidAnswer {
+    /// It is not the expected JSON.
+    #[error("the answer is not what it should be: {0}")]
+    Json(#[from] serde_json::Error),
+    /// Its `ttl` is not positive.
+    #[error("the ttl is {0}")]
+    TimeToLive(i64),
+    /// It names a permission that does not exist.
+    #[error("there is no permission {0:?}")]
+    UnknownPermission(String),
+    /// A pattern is no regular expression.
+    #[error("{0}")]
+    Pattern(#[from] regex::Error),
 }
 
 /// Some topics and channels, and what may be done there. The patterns match anywhere in a name, as Go's do.
@@ -66,13 +85,13 @@ fn lower_case_keys(value: Value) -> Value {
     }
 }
 
-impl Grants {
+impl ServerGrants {
     /// Reads an auth server's answer. One fault makes all of it worthless: what it was meant to allow cannot be known.
-    pub(crate) fn parse(json: &[u8]) -> Result<Self, AuthError> {
+    pub fn parse(json: &[u8]) -> Result<Self, InvalidAnswer> {
         let answer: AuthServerAnswer = serde_json::from_value(lower_case_keys(serde_json::from_slice(json)?))?;
         let seconds = u64::try_from(answer.ttl).ok().filter(|seconds| *seconds > 0);
         Ok(Self {
-            time_to_live: Duration::from_secs(seconds.ok_or(AuthError::TimeToLive(answer.ttl))?),
+            time_to_live: Duration::from_secs(seconds.ok_or(InvalidAnswer::TimeToLive(answer.ttl))?),
             identity: answer.identity,
             identity_url: answer.identity_url,
             grants: answer
@@ -84,13 +103,13 @@ impl Grants {
     }
 
     /// How many there are; none means that the client is unknown.
-    pub(crate) fn count(&self) -> usize {
+    pub fn count(&self) -> usize {
         self.grants.len()
     }
 
     /// Whether the client may subscribe to the channel, or, without one, publish to the topic. For publishing one of
     /// the channels' patterns has to match the empty name: nsqd's way, which makes `.*` allow it and `archive` not.
-    pub(crate) fn allow(&self, topic: &TopicName, channel: Option<&ChannelName>) -> bool {
+    pub fn allow(&self, topic: &TopicName, channel: Option<&ChannelName>) -> bool {
         let name = channel.map_or("", |channel| channel.as_str());
         self.grants.iter().any(|grant| {
             let permitted = match channel {
@@ -105,14 +124,14 @@ impl Grants {
 }
 
 impl Grant {
-    fn new(authorization: Authorization) -> Result<Self, AuthError> {
+    fn new(authorization: Authorization) -> Result<Self, InvalidAnswer> {
         let known = ["subscribe", "publish"];
         if let Some(unknown) = authorization
             .permissions
             .iter()
             .find(|permission| !known.contains(&permission.as_str()))
         {
-            return Err(AuthError::UnknownPermission(unknown.clone()));
+            return Err(InvalidAnswer::UnknownPermission(unknown.clone()));
         }
         let has = |permission: &str| authorization.permissions.iter().any(|has| has == permission);
         Ok(Self {
