@@ -20,6 +20,33 @@ pub enum Network {
     Addresses(IpNet),
 }
 
+/// What an address is worth to a caller without an account.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Trust {
+    /// It is in none of the networks, and may not administer.
+    #[default]
+    Stranger,
+    /// It is covered by `local`, `cluster` or `all`, and may administer if it proves what all clients must.
+    Nearby,
+    /// It is covered by an address or a network in figures, and administers without proof. So `0.0.0.0/0` grants more
+    /// than `all`.
+    Named,
+}
+
+impl Trust {
+    /// Of the address `ip`, which a caller through the file system lacks. `is_member` knows the cluster's machines.
+    pub fn of(networks: &[Network], ip: Option<IpAddr>, is_here: bool, is_member: impl Fn(IpAddr) -> bool) -> Self {
+        let in_each = networks.iter().map(|network| match network {
+            Network::Addresses(addresses) if ip.is_some_and(|ip| addresses.contains(&ip)) => Self::Named,
+            Network::All => Self::Nearby,
+            Network::Local if is_here => Self::Nearby,
+            Network::Cluster if ip.is_some_and(&is_member) => Self::Nearby,
+            Network::Addresses(_) | Network::Local | Network::None | Network::Cluster => Self::Stranger,
+        });
+        in_each.max().unwrap_or_default()
+    }
+}
+
 /// A text that names no network.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not local, cluster, all, none, an address, or a network such as 10.0.0.0/8")]

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use nsquorum_protocol::{ChannelName, TopicName};
+use nsquorum_protocol::is_valid_name;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
 use crate::server_patterns::{Pattern, compile};
+use crate::{Need, Target};
 
 /// The permissions of a client.
 #[derive(Clone, Debug)]
@@ -107,17 +108,33 @@ impl ServerGrants {
         self.grants.len()
     }
 
+    /// What concerns a topic needs the permission to publish there, and what concerns a channel the permission to
+    /// subscribe to it. No permission covers the cluster, or a name that is invalid.
+    pub(crate) fn cover(&self, need: Need<'_>) -> bool {
+        let Target { topic, channel } = need.target();
+        let Some(topic) = topic.filter(|topic| is_valid_name(topic.as_bytes())) else {
+            return false;
+        };
+        if channel.is_some_and(|channel| !is_valid_name(channel.as_bytes())) {
+            return false;
+        }
+        if matches!(need, Need::Insert(_)) && !self.allow(topic, None) {
+            return false;
+        }
+        self.allow(topic, channel)
+    }
+
     /// Whether the client may subscribe to the channel, or, without one, publish to the topic. For publishing one of
     /// the channels' patterns has to match the empty name: nsqd's way, which makes `.*` allow it and `archive` not.
-    pub fn allow(&self, topic: &TopicName, channel: Option<&ChannelName>) -> bool {
-        let name = channel.map_or("", |channel| channel.as_str());
+    pub fn allow(&self, topic: &str, channel: Option<&str>) -> bool {
+        let name = channel.unwrap_or_default();
         self.grants.iter().any(|grant| {
             let permitted = match channel {
                 Some(_) => grant.may_subscribe,
                 None => grant.may_publish,
             };
             permitted
-                && grant.topic.is_match(topic.as_str().as_bytes())
+                && grant.topic.is_match(topic.as_bytes())
                 && grant.channels.iter().any(|pattern| pattern.is_match(name.as_bytes()))
         })
     }

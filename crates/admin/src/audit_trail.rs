@@ -10,7 +10,7 @@ use nsquorum_api::{ErrorCode, Timestamp, TopicChange};
 use nsquorum_broker::Broker;
 use nsquorum_display::shortened;
 use nsquorum_environment::Monotonic;
-use nsquorum_http::{Auditor, Described, Occasion};
+use nsquorum_http::{AuditEntry, Auditor, Occasion};
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::{LogTime, NewMessage};
 use parking_lot::Mutex;
@@ -87,7 +87,7 @@ impl AuditTrail {
         self.broker.administer(&self.topic, change).await
     }
 
-    async fn store(&self, request: &mut Described, status: Option<u16>, what_chars_max: usize) -> Result<(), String> {
+    async fn store(&self, request: &mut AuditEntry, status: Option<u16>, what_chars_max: usize) -> Result<(), String> {
         if request.request.is_empty() {
             request.request = format!("{:016x}", self.broker.environment().random.next());
             self.prepare().await.map_err(|error| error.to_string())?;
@@ -135,7 +135,7 @@ impl AuditTrail {
             .map_err(|error| error.to_string())
     }
 
-    fn may_record_refusal(&self, request: &Described, now: Monotonic) -> bool {
+    fn may_record_refusal(&self, request: &AuditEntry, now: Monotonic) -> bool {
         let mut minute = self.refusals.lock();
         if now.since(minute.0) >= Duration::from_secs(60) {
             *minute = (now, BTreeMap::new());
@@ -166,7 +166,7 @@ impl AuditTrail {
 }
 
 impl Auditor for AuditTrail {
-    fn record<'a>(&'a self, request: &'a mut Described, occasion: Occasion) -> BoxFuture<'a, bool> {
+    fn record<'a>(&'a self, request: &'a mut AuditEntry, occasion: Occasion) -> BoxFuture<'a, bool> {
         Box::pin(async move {
             let now = self.broker.environment().clock.now();
             let read = format!(

@@ -7,30 +7,24 @@ use hyper::header::ACCEPT;
 use nsquorum_api::ErrorCode;
 use nsquorum_api::v1::{Action, Failure};
 use nsquorum_console::Source;
-use nsquorum_http::{Method, Request, Response, Role, StatusCode};
+use nsquorum_http::{Method, Request, Response, StatusCode};
 
 use super::v1::guarded;
 use crate::admin::Admin;
 
 const HOME: &str = "/console/";
 
-struct Caller<'a> {
+struct OfRequest<'a> {
     admin: &'a Admin,
     request: &'a Request,
 }
 
-impl Source for Caller<'_> {
+impl Source for OfRequest<'_> {
     fn get(&self, path: String) -> BoxFuture<'_, Result<Bytes, Failure>> {
         Box::pin(async move {
             let (path, query) = path.split_once('?').unwrap_or((&path, ""));
             let route = super::v1::route(&Method::GET, path)?;
-            // A link on a foreign page may lead here. That page cannot read what is shown.
-            let action = if route.role() > Role::Viewer {
-                route.role().into()
-            } else {
-                nsquorum_http::Action::Show
-            };
-            self.admin.permit(route, action, query, self.request).await?;
+            self.admin.permit_read(route, query, self.request).await?;
             Ok(self.admin.show(route, query, self.request).await?)
         })
     }
@@ -74,7 +68,7 @@ impl Admin {
 
     /// Answers such a request.
     pub async fn console(&self, request: &Request) -> Response {
-        page(request, &Caller { admin: self, request }).await
+        page(request, &OfRequest { admin: self, request }).await
     }
 
     /// The console of a node that cannot serve yet, if the request asks for the console.

@@ -2,10 +2,11 @@
 
 use std::str::FromStr;
 
+use nsquorum_access::{Need, Refusal, Target};
 use nsquorum_api::{
     Change, ChangeOptions, Error, ErrorCode, Message, Operation, REPLICAS_MAX, Read, Route, TopicChange,
 };
-use nsquorum_http::{Described, HttpError, Query, Refusal, Reply, Request, Response, Scope};
+use nsquorum_http::{AuditEntry, HttpError, Query, Recording, Reply, Request, Response, names_in};
 use nsquorum_ids::NodeId;
 use nsquorum_protocol::{ChannelName, TopicName};
 
@@ -44,6 +45,17 @@ impl From<HttpError> for Malformed {
 }
 
 impl ChangeRoute {
+    /// Who is told that the query cannot be parsed. Otherwise the parsed change says what it needs.
+    const fn need_if_malformed(self, names: Target<'_>) -> Need<'_> {
+        match self {
+            Self::CreateTopic | Self::Topic(_) | Self::Operation(Route::ConfigureTopic | Route::ReleaseKey) => {
+                Need::Operate(names.whole_topic())
+            }
+            Self::Channel(_) | Self::Operation(_) => Need::Operate(names),
+            Self::Node(_) | Self::Replicas | Self::Move => Need::Cluster,
+        }
+    }
+
     fn parse(self, request: &Request) -> Result<Change, Malformed> {
         let given = || query(request);
         let topic = |invalid| topic_argument(&given()?, invalid);
@@ -90,15 +102,9 @@ impl ChangeRoute {
 impl Admin {
     /// Answers such a route, if the caller has the right to the change that it asks for.
     pub async fn change_by(&self, route: ChangeRoute, request: &Request) -> Result<Response, Refusal> {
-        // This scope counts only if the query cannot be parsed.
-        let scope = match route {
-            ChangeRoute::CreateTopic
-            | ChangeRoute::Topic(_)
-            | ChangeRoute::Operation(Route::ConfigureTopic | Route::ReleaseKey) => Scope::Topic,
-            ChangeRoute::Channel(_) | ChangeRoute::Operation(_) => Scope::Channel,
-            ChangeRoute::Node(_) | ChangeRoute::Replicas | ChangeRoute::Move => Scope::Cluster,
-        };
-        let described = Described::of(request, scope);
+        let names = names_in(request.uri().query());
+        let need = route.need_if_malformed(Target::from(&names));
+        let entry = AuditEntry::of(request, need);
         let change = match route.parse(request) {
             Ok(change) => change,
             Err(malformed) => {
@@ -107,7 +113,7 @@ impl Admin {
                     Malformed::WithDetail(error) => refusal(&error).into_response(),
                 };
                 return self
-                    .note_malformed(request, described, response.status(), true)
+                    .note_malformed(request, need, entry, response.status(), Recording::Usual)
                     .await
                     .map(|()| response);
             }
@@ -120,7 +126,7 @@ impl Admin {
             from_nsq_route,
             ..ChangeOptions::default()
         };
-        let reply = match (self.change(request, described, &change, options).await?, &change) {
+        let reply = match (self.change(request, entry, &change, options).await?, &change) {
             (Ok(effect), Change::Topic(_, change)) if !from_nsq_route => {
                 Ok(Reply::RawJson(nsquorum_api::Request::answer(change, &effect)))
             }

@@ -2,8 +2,8 @@
 
 use std::str::FromStr;
 
-use nsquorum_access::{Account, Right};
-use nsquorum_api::v1::{ActionKind, Failure, Get, Me, Origin, Overview, Range, Role, Route};
+use nsquorum_access::{Account, Need, Target};
+use nsquorum_api::v1::{ActionKind, Failure, Get, Me, Origin, Overview, Range, Route};
 use nsquorum_api::{ErrorCode, Timestamp};
 use nsquorum_display::duration;
 
@@ -64,8 +64,7 @@ pub(crate) struct Context<'a> {
 impl Context<'_> {
     pub(crate) async fn get<Q: Get>(&self, query: Q) -> Result<Q::Answer, Failure> {
         // Parts of pages that update themselves would fill the audit trail with refusals.
-        if self.me.role == Role::Team && matches!(Q::ROUTE, Route::Checks | Route::Audit) && self.query.view != "audit"
-        {
+        if self.is_team() && matches!(Q::ROUTE, Route::Checks | Route::Audit) && self.query.view != "audit" {
             return Err(ErrorCode::RoleTooLow
                 .because(format!("that needs the role {}", Q::ROUTE.role()))
                 .into());
@@ -75,22 +74,24 @@ impl Context<'_> {
 
     /// Why the caller may not change this topic or channel, or without them the cluster.
     pub(crate) fn refusal(&self, topic: Option<&str>, channel: Option<&str>) -> Option<String> {
-        if let Some(topic) = topic.filter(|_| !self.me.rights.is_empty()) {
-            let grants = self.me.rights.iter().filter_map(|right| right.parse().ok()).collect();
-            let account = Account {
-                name: String::new(),
-                role: self.me.role,
-                grants,
-                audit_topic: self.overview.audit_topic.clone(),
-            };
-            return account
-                .check(Right::Operate, topic, channel)
-                .err()
-                .map(|why| format!("Not allowed: {why}."));
+        let refusal = self.account().check(Need::Operate(Target { topic, channel })).err()?;
+        if topic.is_some() && !self.me.rights.is_empty() {
+            return Some(format!("Not allowed: {refusal}."));
         }
         let why = self.me.why.as_deref().unwrap_or_default();
-        (self.me.role < Role::Operator)
-            .then(|| format!("This needs the role operator, and you are a {}. {why}", self.me.role))
+        Some(format!(
+            "This needs the role operator, and you are a {}. {why}",
+            self.me.role
+        ))
+    }
+
+    /// Whether the caller sees only its own topics.
+    pub(crate) fn is_team(&self) -> bool {
+        !self.account().allows(Need::AllNames)
+    }
+
+    fn account(&self) -> Account {
+        Account::of_me(&self.me, self.overview.audit_topic.clone())
     }
 
     /// A button that opens the preview of an action.

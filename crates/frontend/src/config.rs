@@ -5,6 +5,7 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nsquorum_access::Policy;
 use nsquorum_broker::Topology;
 use nsquorum_environment::WallTime;
 use nsquorum_http::Access;
@@ -72,11 +73,21 @@ impl FrontendConfig {
         (self.on_corruption)(corruption);
     }
 
+    /// What the TCP port demands of a command. Under the name `nsqd` only this port asks the auth server.
+    pub(crate) fn tcp_policy(&self) -> Policy {
+        Policy {
+            has_auth_server: self.auth.is_some(),
+            // The TLS handshake has demanded it.
+            certificate_at: None,
+            ..self.access.policy()
+        }
+    }
+
     /// What IDENTIFY offers to a new connection.
     pub(crate) fn offered(&self) -> ServerFeatures {
         ServerFeatures {
             tls_v1: self.tls.is_some(),
-            auth_required: self.auth.is_some() || self.access.required_accounts().is_some(),
+            auth_required: self.tcp_policy().demands_proof(),
             ..self.features.clone()
         }
     }

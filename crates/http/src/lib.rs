@@ -28,8 +28,8 @@ mod tls_required;
 
 pub use accepting::{Port, accept};
 pub use access::{
-    Access, AccessSettings, Action, Auditor, Authority, Described, Holder, InvalidNetwork, Judgement, Network,
-    Occasion, Operators, Permit, Refusal, SESSION_COOKIE, SESSION_SECONDS, Tokens, Wish, account_of, team_of,
+    Access, AccessSettings, AuditEntry, Auditor, AuthServer, Holder, Occasion, Operators, Permit, Recording,
+    SESSION_COOKIE, Tokens, account_of, client_of, names_in, refusal_response, team_of,
 };
 pub use body::{BodyError, read_body, read_body_with};
 pub use client::{
@@ -38,7 +38,6 @@ pub use client::{
 pub use gate::Gate;
 pub use handshake::{RenewableAcceptor, log_failed_handshake};
 pub use nsquorum_api::Effect;
-pub use nsquorum_api::v1::{Role, Scope};
 pub use nsquorum_protocol::{InvalidQuery, Query};
 pub use places::{ClientMachine, Place};
 pub use remote::RemoteClient;

@@ -8,10 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
+use nsquorum_access::{Need, Refusal, Target};
 use nsquorum_broker::{Broker, Error, ErrorCode};
 use nsquorum_http::{
-    Access, Effect, HttpError, Method, Query, Refusal, Reply, Request, Resolution, Response, Role, RoutedReply, Scope,
-    Service, StatusCode, account_of,
+    Access, AuditEntry, Effect, HttpError, Method, Query, Recording, Reply, Request, Resolution, Response, RoutedReply,
+    Service, StatusCode, account_of, names_in, refusal_response,
 };
 use nsquorum_protocol::{ChannelName, TopicName};
 use tokio::sync::Semaphore;
@@ -245,16 +246,16 @@ impl Service for LookupFrontend {
         match ROUTER.resolve(request.method(), request.uri().path()) {
             Resolution::Endpoint(endpoint) => {
                 self.access.identify(request);
-                let (action, scope) = endpoint.right();
+                let names = names_in(request.uri().query());
+                let mut need = endpoint.need(Target::from(&names));
                 // Registrations concern all clients, and a channel is created here with its topic.
-                let scope = if account_of(request).is_some_and(|account| account.role < Role::Operator) {
-                    Scope::Cluster
-                } else {
-                    scope
-                };
-                let permit = match self.access.check(request, action, scope).await {
+                if need.is_change() && account_of(request).is_some_and(|account| account.is_limited()) {
+                    need = Need::Cluster;
+                }
+                let describe = || AuditEntry::of(request, need);
+                let permit = match self.access.permit(request, need, Recording::Usual, describe).await {
                     Ok(permit) => permit,
-                    Err(refusal) => return without_https_port(refusal).into_response(),
+                    Err(refusal) => return refusal_response(&without_https_port(refusal)),
                 };
                 let response = match self.answer(endpoint, request).await {
                     Ok(reply) => reply.into_response(),

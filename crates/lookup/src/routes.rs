@@ -1,6 +1,7 @@
 //! The table of endpoints.
 
-use nsquorum_http::{Action, Method, Router, Scope};
+use nsquorum_access::{Need, Target};
+use nsquorum_http::{Method, Router};
 
 /// What can be asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,13 +22,13 @@ pub(crate) enum Endpoint {
 
 impl Endpoint {
     /// What it takes to ask for it. Whoever may consume has to find the producers.
-    pub(crate) const fn right(self) -> (Action, Scope) {
+    pub(crate) const fn need(self, names: Target<'_>) -> Need<'_> {
         match self {
             Self::Ping | Self::Info | Self::Debug | Self::Lookup | Self::Topics | Self::Channels | Self::Nodes => {
-                (Action::Read, Scope::Cluster)
+                Need::Public
             }
-            Self::CreateTopic | Self::DeleteTopic | Self::TombstoneTopic => (Action::Administer, Scope::Topic),
-            Self::CreateChannel | Self::DeleteChannel => (Action::Administer, Scope::Channel),
+            Self::CreateTopic | Self::DeleteTopic | Self::TombstoneTopic => Need::Operate(names.whole_topic()),
+            Self::CreateChannel | Self::DeleteChannel => Need::Operate(names),
         }
     }
 }

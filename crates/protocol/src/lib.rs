@@ -42,7 +42,7 @@ pub use lookup_identify::{InvalidLookupIdentify, LookupIdentify};
 pub use magic::take_magic;
 pub use message_id::{MESSAGE_ID_LENGTH, MessageId};
 pub use mpub::{MpubBodies, MpubBodyError, mpub_binary, mpub_count, mpub_text};
-pub use name::{ChannelName, InvalidName, LOOKING_CHANNEL_PREFIX, MAX_NAME_LENGTH, TopicName};
+pub use name::{ChannelName, InvalidName, LOOKING_CHANNEL_PREFIX, MAX_NAME_LENGTH, TopicName, is_valid_name};
 pub use negotiate::{Compression, Negotiated, ServerFeatures, SessionSettings};
 pub use query::{InvalidQuery, Query};
 pub use quote::go_quote;

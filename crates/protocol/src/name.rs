@@ -37,6 +37,11 @@ pub enum InvalidName {
     },
 }
 
+/// Whether these bytes can name a topic or a channel.
+pub fn is_valid_name(bytes: &[u8]) -> bool {
+    validate(bytes).is_ok()
+}
+
 fn validate(bytes: &[u8]) -> Result<&str, InvalidName> {
     if bytes.len() > MAX_NAME_LENGTH {
         return Err(InvalidName::TooLong { length: bytes.len() });

@@ -1,12 +1,13 @@
 //! POST /api/v1/actions: the JSON form of every change.
 
 use bytes::Bytes;
-use nsquorum_api::v1::{self, About, Action, ActionKind as Kind, ActionQuery, Outcome, Route, Scope};
+use nsquorum_access::{Need, Target};
+use nsquorum_api::v1::{self, Action, ActionKind as Kind, ActionQuery, Outcome, Route};
 use nsquorum_api::{
     Change, ChangeOptions, ChannelSetUp, Error, ErrorCode, IDS_MAX, Position, REPLICAS_MAX, Selection, SetUp,
     TopicChange,
 };
-use nsquorum_http::{Described, Query, Request};
+use nsquorum_http::{AuditEntry, Query, Recording, Request};
 use nsquorum_ids::NodeId;
 use sha2::{Digest as _, Sha256};
 
@@ -96,27 +97,33 @@ fn options_of(action: &Action, change: &Change, request: &Request) -> Result<Cha
     })
 }
 
+fn audit_entry(action: &Action, request: &Request, need: Need<'_>) -> AuditEntry {
+    let bare = Action {
+        reason: None,
+        as_of: None,
+        ..action.clone()
+    };
+    let mut command = bare.command();
+    if action.dry_run {
+        command += " --dry-run";
+    }
+    let query = request.uri().query().unwrap_or_default();
+    AuditEntry {
+        what: Some(command),
+        reason: action.reason.clone(),
+        unaudited: action.unaudited,
+        ..AuditEntry::on_behalf_of(request, Route::Actions.path(), query, need)
+    }
+}
+
 impl Admin {
     pub(crate) async fn act(&self, action: Action, request: &Request) -> Result<Bytes, Error> {
-        let (path, query) = (Route::Actions.path(), request.uri().query().unwrap_or_default());
-        let asked = Described {
-            what: Some(
-                Action {
-                    reason: None,
-                    as_of: None,
-                    ..action.clone()
-                }
-                .command()
-                    + if action.dry_run { " --dry-run" } else { "" },
-            ),
-            about: About {
-                topic: action.topic.clone(),
-                channel: action.channel.clone(),
-            },
-            reason: action.reason.clone(),
-            unaudited: action.unaudited,
-            ..Described::on_behalf_of(request, path, query, Scope::Channel)
-        };
+        // Until the action is parsed, it counts as a change of what it names.
+        let need = Need::Operate(Target {
+            topic: action.topic.as_deref(),
+            channel: action.channel.as_deref(),
+        });
+        let asked = audit_entry(&action, request, need);
         if action.kind == Kind::DisconnectClient {
             refuse_rest(&Action {
                 client: None,
@@ -129,7 +136,13 @@ impl Admin {
         let (options, change) = match parsed.and_then(|change| Ok((options_of(&action, &change, request)?, change))) {
             Ok(parsed) => parsed,
             Err(error) => {
-                let noted = self.note_malformed(request, asked, status_of(error.code), !action.dry_run);
+                let noted = self.note_malformed(
+                    request,
+                    need,
+                    asked,
+                    status_of(error.code),
+                    Recording::of_change(action.dry_run),
+                );
                 return Err(noted.await.map_or_else(refused, |()| error));
             }
         };

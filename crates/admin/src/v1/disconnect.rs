@@ -1,9 +1,10 @@
 //! The action that closes a client's connection, at whichever node it is.
 
 use bytes::Bytes;
-use nsquorum_api::v1::{Action, GetClients, Origin, Outcome, Role, Scope};
+use nsquorum_access::Need;
+use nsquorum_api::v1::{Action, GetClients, Origin, Outcome};
 use nsquorum_api::{Effect, Error, ErrorCode};
-use nsquorum_http::{Described, Request, StatusCode};
+use nsquorum_http::{AuditEntry, Recording, Request, StatusCode};
 
 use super::previews::described;
 use super::{answer, invalid, refused};
@@ -11,14 +12,16 @@ use crate::admin::Admin;
 use crate::change::status_of;
 
 impl Admin {
-    pub(super) async fn disconnect(&self, action: Action, asked: Described, request: &Request) -> Result<Bytes, Error> {
-        let asked = Described {
-            scope: Scope::Cluster,
-            ..asked
-        };
+    pub(super) async fn disconnect(
+        &self,
+        action: Action,
+        entry: AuditEntry,
+        request: &Request,
+    ) -> Result<Bytes, Error> {
+        let recording = Recording::of_change(action.dry_run);
         let permit = self
             .access
-            .check_described(request, Role::Operator.into(), asked, !action.dry_run)
+            .permit(request, Need::Cluster, recording, || entry)
             .await
             .map_err(refused)?;
         let closed = self.close(&action).await;

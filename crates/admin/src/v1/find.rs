@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use nsquorum_access::Right;
+use nsquorum_access::Need;
 use nsquorum_api::v1::{Found, FoundBy, GetFound, Hit, Suggestion};
 use nsquorum_api::{Error, ErrorCode, Id, Message, Peek};
 use nsquorum_broker::{SearchPlace, Sifted};
@@ -154,7 +154,7 @@ impl Cursor {
 }
 
 fn may_read(request: &Request, topic: &str) -> bool {
-    account_of(request).is_none_or(|account| account.check(Right::Read, topic, None).is_ok())
+    account_of(request).is_none_or(|account| account.allows(Need::Search(Some(topic))))
 }
 
 impl Admin {

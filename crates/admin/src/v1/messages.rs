@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use nsquorum_api::v1::{Found, GetBody, GetMessage, GetMessages, MessageDetail, Messages, Role, Whereabouts};
+use nsquorum_access::Need;
+use nsquorum_api::v1::{Found, GetBody, GetMessage, GetMessages, MessageDetail, Messages, Whereabouts};
 use nsquorum_api::{Error, ErrorCode, Id, MESSAGES_MAX, Message, MessageState, Peek, Position};
 use nsquorum_broker::{SearchPlace, Sifted};
 use nsquorum_http::Request;
@@ -270,7 +271,7 @@ impl Admin {
         // The right to publish to a topic does not cover what its consumers say.
         if channels.iter().any(|place| place.failure.is_some())
             && nsquorum_http::account_of(request).is_none()
-            && self.access.me(request).await.role < Role::Reader
+            && !self.access.allows(request, Need::AllBodies).await
         {
             channels.iter_mut().for_each(|place| place.failure = None);
         }

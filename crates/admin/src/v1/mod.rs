@@ -1,13 +1,14 @@
-//! `/api/v1`: who may ask, and how it is answered.
+//! `/api/v1`: how its routes are answered.
 
 mod actions;
 mod audit;
-
 mod disconnect;
 mod figures;
 mod find;
 mod messages;
+mod needs;
 mod previews;
+mod sessions;
 
 use std::time::Duration;
 
@@ -15,13 +16,10 @@ use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::Body as _;
 use hyper::header::{HeaderName, HeaderValue};
-use nsquorum_access::Right;
-use nsquorum_api::v1::{self, Answer, Failure, Origin, Route, Scope, SignIn};
-use nsquorum_api::{Effect, Error, ErrorCode};
-use nsquorum_http::{
-    Action, Described, Method, Query, Refusal, Request, Response, Role, SESSION_COOKIE, SESSION_SECONDS, StatusCode,
-    account_of, read_body, team_of,
-};
+use nsquorum_access::Refusal;
+use nsquorum_api::v1::{self, Answer, Failure, Origin, Route};
+use nsquorum_api::{Error, ErrorCode};
+use nsquorum_http::{Method, Request, Response, StatusCode, read_body, team_of};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -108,33 +106,10 @@ impl Admin {
             return Ok(guarded(ok, &[JSON], self.act(action, request).await?));
         }
         let query = request.uri().query().unwrap_or_default().to_owned();
-        let action = if route.is_post() {
-            Action::Enter
-        } else {
-            route.role().into()
-        };
-        self.permit(route, action, &query, request).await?;
+        self.permit_api(route, &query, request).await?;
         Ok(match route {
-            Route::SignIn => {
-                let SignIn { token } = body(request, BODY_BYTES_MAX).await?;
-                let now = self.broker.environment().clock.wall().as_secs();
-                let session = self
-                    .access
-                    .tokens()
-                    .and_then(|tokens| tokens.begin_session(token.trim(), now));
-                let Some(session) = session else {
-                    // The query is left out, since it may hold the token by mistake.
-                    self.access
-                        .note_refusal(
-                            Described::on_behalf_of(request, route.path(), "", Scope::Cluster),
-                            &Refusal::UnknownToken,
-                        )
-                        .await;
-                    return Err(refused(Refusal::UnknownToken));
-                };
-                with_cookie(request, self.access.cookie_name(), &session, SESSION_SECONDS)
-            }
-            Route::SignOut => with_cookie(request, self.access.cookie_name(), "", 0),
+            Route::SignIn => self.sign_in(request).await?,
+            Route::SignOut => self.sign_out(request),
             Route::Body => {
                 let headers = [
                     ("content-type", "application/octet-stream"),
@@ -159,38 +134,6 @@ impl Admin {
         read.unwrap_or_else(|_| Err(ErrorCode::Unavailable.because("the action has not arrived in time")))
     }
 
-    /// Whether the caller may use a route that changes nothing.
-    pub(super) async fn permit(
-        &self,
-        route: Route,
-        action: Action,
-        query: &str,
-        request: &Request,
-    ) -> Result<(), Error> {
-        Query::parse(Some(query)).map_err(invalid)?;
-        let mut described = Described {
-            reason: None,
-            unaudited: false,
-            ..Described::on_behalf_of(request, route.path(), query, route.scope())
-        };
-        if let (Route::Find, None, Some(account)) = (route, &described.about.topic, account_of(request))
-            && account.role < Role::Reader
-        {
-            let values = [("topics".to_owned(), Some(account.topics_with(Right::Read).join(",")))].into();
-            described.effect = Some(Effect {
-                values,
-                ..Effect::default()
-            });
-        }
-        if route == Route::Audit {
-            described.about.topic = self.monitor.settings().audit_topic.clone();
-        }
-        let checked = self
-            .access
-            .check_described(request, action, described, route != Route::Audit);
-        checked.await.map(drop).map_err(refused)
-    }
-
     /// The body of the answer to a GET that is allowed.
     pub(super) async fn show(&self, route: Route, query: &str, request: &Request) -> Result<Bytes, Error> {
         let origin = async || Ok::<_, Error>(self.monitor.snapshot().await?.origin());
@@ -209,30 +152,4 @@ impl Admin {
             _ => self.of_snapshot(route, query, team_of(request)).await?,
         })
     }
-}
-
-fn with_cookie(request: &Request, name: &str, value: &str, seconds: u64) -> Response {
-    // Behind a proxy only the browser knows.
-    let is_https = request
-        .headers()
-        .get("origin")
-        .is_some_and(|origin| origin.as_bytes().starts_with(b"https://"));
-    let secure = if is_https || Described::of(request, Scope::Cluster).client.is_encrypted {
-        "; Secure"
-    } else {
-        ""
-    };
-    let cookie = |name| format!("{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}");
-    // Signing out also ends a session that an earlier release has begun.
-    let has_earlier = request
-        .headers()
-        .get_all("cookie")
-        .iter()
-        .any(|line| line.as_bytes().get(SESSION_COOKIE.len()) == Some(&b'='));
-    let (own, earlier) = (cookie(name), cookie(SESSION_COOKIE));
-    guarded(
-        StatusCode::OK,
-        &[JSON, ("set-cookie", &own), ("set-cookie", &earlier)][..2 + usize::from(value.is_empty() && has_earlier)],
-        Bytes::from_static(b"{}"),
-    )
 }

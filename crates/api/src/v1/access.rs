@@ -20,23 +20,6 @@ pub enum Role {
 }
 as_word!(Role);
 
-/// What a request acts on, and so which permission of an auth server it needs.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Scope {
-    /// Nodes, replicas, backups or a node's settings. No permission covers them.
-    #[default]
-    Cluster,
-    /// One topic: the permission to publish to it.
-    Topic,
-    /// The same. Without a topic, the route shows a team its own ones.
-    Topics,
-
-    /// One channel: the permission to subscribe to it. Without a channel, the same as [`Scope::Topic`].
-    Channel,
-    /// New messages for one channel: both permissions.
-    TopicAndChannel,
-}
-
 /// The caller.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Me {

@@ -9,7 +9,7 @@ mod queries;
 mod routes;
 mod topics;
 
-pub use access::{Me, Role, Scope, SignIn};
+pub use access::{Me, Role, SignIn};
 pub use actions::{Action, ActionKind, ActionQuery, Outcome};
 pub use messages::{About, Audit, AuditRecord, Found, FoundBy, Hit, MessageDetail, Messages, Suggestion, Whereabouts};
 pub use nodes::{Event, Finding, History, Job, JobKind, Level, Node, NodeName, NodeState, Overview, Range, Totals};

@@ -4,7 +4,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::access::{Me, Role, Scope};
+use super::access::{Me, Role};
 use super::messages::{Audit, Found, MessageDetail, Messages};
 use super::nodes::{Finding, History, Job, Node, NodeName, Overview};
 use super::queries::{
@@ -108,16 +108,6 @@ macro_rules! routes {
                     Self::OpenApi | Self::SignIn | Self::SignOut => Role::Viewer,
                     Self::Body => Role::Reader,
                     Self::Actions => Role::Operator,
-                }
-            }
-
-            /// What it shows.
-            pub const fn scope(self) -> Scope {
-                match self {
-                    Self::Messages => Scope::Channel,
-                    Self::Message | Self::Body | Self::Audit | Self::Topic | Self::Channel => Scope::Topic,
-                    Self::Checks | Self::Actions | Self::SignIn | Self::SignOut => Scope::Cluster,
-                    _ => Scope::Topics,
                 }
             }
 

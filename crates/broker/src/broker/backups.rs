@@ -17,7 +17,7 @@ use crate::refusals::unavailable;
 impl Broker {
     /// `None` until the broker has its cluster.
     pub fn cuts(&self) -> Option<&Cuts> {
-        Some(self.0.cluster.get()?.cuts())
+        Some(self.inner.cluster.get()?.cuts())
     }
 
     /// See [`Cuts::make`].

@@ -245,7 +245,10 @@ impl Broker {
     }
 
     pub(super) fn started_cluster(&self) -> Result<&Arc<dyn Cluster>, Error> {
-        self.0.cluster.get().ok_or_else(|| unavailable("the node is starting"))
+        self.inner
+            .cluster
+            .get()
+            .ok_or_else(|| unavailable("the node is starting"))
     }
 
     /// Whether every leader can make a dry run of every change.
@@ -260,7 +263,7 @@ impl Broker {
 
     /// The highest that every node knows.
     pub fn feature_level(&self) -> FeatureLevel {
-        let cluster = self.0.cluster.get();
+        let cluster = self.inner.cluster.get();
         cluster.map_or(FeatureLevel::FIRST, |cluster| {
             cluster.metadata().borrow().feature_level()
         })

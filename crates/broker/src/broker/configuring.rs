@@ -36,7 +36,7 @@ impl Broker {
         let set_up = parse_set_up(topic, &change)?.unwrap_or_default();
         let mut changes = set_up.changes.iter();
         let limits_bytes = changes.any(|change| matches!(change, Setting::MaxBytes(Some(_))));
-        if limits_bytes && self.0.audit_topic.get() == Some(topic) {
+        if limits_bytes && self.inner.audit_topic.get() == Some(topic) {
             return Err(ErrorCode::InvalidSetting.because("max_bytes: a full audit topic would stop all changes"));
         }
         match self.configure_existing(topic, &change, options).await {

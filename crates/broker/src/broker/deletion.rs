@@ -43,7 +43,7 @@ impl Broker {
             });
         }
         let (group, mut metadata) = (self.group_of(topic).ok_or_else(no_topic)?, cluster.metadata());
-        self.0.deletions.begin(group);
+        self.inner.deletions.begin(group);
         let stopping = |_| unavailable("the node is stopping");
         let deletion = async {
             let mut gone =
@@ -69,7 +69,7 @@ impl Broker {
         let result = result.unwrap_or_else(|_| Err(unavailable("timed out; it may still happen")));
         match result {
             Ok(_) => self.forget(topic, group),
-            Err(_) => self.0.deletions.failed(group),
+            Err(_) => self.inner.deletions.failed(group),
         }
         match result {
             // Somebody else is deleting it.
@@ -84,14 +84,20 @@ impl Broker {
     fn reason_to_skip_deletion(&self, topic: &TopicName) -> Option<&'static str> {
         if self
             .tombstoned_nodes(topic)
-            .contains_key(&self.0.cluster.get()?.identity().node)
+            .contains_key(&self.inner.cluster.get()?.identity().node)
         {
             // The messages belong to all nodes, and consumers get them from the others meanwhile.
             return Some("tombstoned");
         }
-        let known_as = self.0.routes.read().by_name.get(topic).and_then(|route| route.group);
-        let now = self.0.config.environment.clock.now();
-        self.0
+        let known_as = self
+            .inner
+            .routes
+            .read()
+            .by_name
+            .get(topic)
+            .and_then(|route| route.group);
+        let now = self.inner.config.environment.clock.now();
+        self.inner
             .deletions
             .take_repeated(topic, known_as, self.group_of(topic), now)
             .then_some("repeated")
@@ -156,7 +162,7 @@ impl Broker {
 
     /// The nodes that are hidden from those who look the topic up, and since when.
     pub fn tombstoned_nodes(&self, topic: &TopicName) -> BTreeMap<NodeId, WallTime> {
-        let Some(cluster) = self.0.cluster.get() else {
+        let Some(cluster) = self.inner.cluster.get() else {
             return BTreeMap::new();
         };
         let now = cluster.wall_time();

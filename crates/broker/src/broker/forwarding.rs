@@ -40,12 +40,12 @@ pub struct Outbox {
 impl Broker {
     /// From now on this node refuses consumers, other channels and settings, and stores given keys without judging.
     pub fn become_forwarding_node(&self) {
-        self.0.forwards.store(true, Ordering::Relaxed);
+        self.inner.forwards.store(true, Ordering::Relaxed);
     }
 
     /// Whether this is a forwarding node.
     pub fn forwards(&self) -> bool {
-        self.0.forwards.load(Ordering::Relaxed)
+        self.inner.forwards.load(Ordering::Relaxed)
     }
 
     /// Refuses what only the cluster does, if this is a forwarding node.

@@ -27,12 +27,12 @@ impl TopicHost for Broker {
         let Some(topic) = self.hand_to_task(topic) else {
             return;
         };
-        let inbox = self.0.routes.write().claim(&name, group);
-        if let (Some(peers), Some(task)) = (self.0.peers.get(), self.task(&name)) {
+        let inbox = self.inner.routes.write().claim(&name, group);
+        if let (Some(peers), Some(task)) = (self.inner.peers.get(), self.task(&name)) {
             peers.add(group, task);
         }
-        let inner = Arc::clone(&self.0);
-        let spawn = Arc::clone(&self.0.config.environment.spawn);
+        let inner = Arc::clone(&self.inner);
+        let spawn = Arc::clone(&self.inner.config.environment.spawn);
         spawn.spawn(Box::pin(async move {
             let cluster = loop {
                 match inner.cluster.get() {
@@ -73,11 +73,11 @@ impl TopicHost for Broker {
     }
 
     fn topic_stopped(&self, name: &TopicName, group: GroupId) {
-        if let Some(peers) = self.0.peers.get() {
+        if let Some(peers) = self.inner.peers.get() {
             peers.remove(group);
         }
-        let now = self.0.config.environment.clock.now();
-        self.0.deletions.deleted(name, group, now);
+        let now = self.inner.config.environment.clock.now();
+        self.inner.deletions.deleted(name, group, now);
         self.forget(name, group);
     }
 }
@@ -85,7 +85,7 @@ impl TopicHost for Broker {
 impl Broker {
     /// Gives the group to the task that serves the topic already; back if there is none.
     fn hand_to_task(&self, topic: TopicGroup) -> Option<TopicGroup> {
-        let routes = self.0.routes.read();
+        let routes = self.inner.routes.read();
         let route = routes.by_name.get(&topic.name);
         let Some(route) = route.filter(|route| route.group == Some(topic.group)) else {
             return Some(topic);
@@ -101,7 +101,7 @@ impl Broker {
     pub async fn flush(&self) {
         self.cuts().into_iter().for_each(|cuts| cuts.hold().break_off());
         let tasks: Vec<_> = {
-            let routes = self.0.routes.read();
+            let routes = self.inner.routes.read();
             let running = routes.by_name.values().filter(|route| route.group.is_some());
             running.map(|route| route.task.clone()).collect()
         };

@@ -127,10 +127,15 @@ struct Inner {
     forwards: AtomicBool,
 }
 
-/// The broker of a node; clones are handles to the same. The other parts say for which client it is used, if for one
-/// ([`Broker::for_client`]).
+/// The broker of a node. Clones are handles to the same.
 #[derive(Clone)]
-pub struct Broker(Arc<Inner>, Option<IpAddr>, Option<Arc<Account>>);
+pub struct Broker {
+    inner: Arc<Inner>,
+    /// The client whose allowance pays for the topics that this handle creates by first use.
+    client: Option<IpAddr>,
+    /// The account whose rights limit what this handle creates by first use.
+    account: Option<Arc<Account>>,
+}
 
 impl Broker {
     /// A broker without topics. It serves once it has been given to the cluster as its [`TopicHost`] and the cluster to
@@ -158,28 +163,39 @@ impl Broker {
             audit_topic: Arc::default(),
             forwards: AtomicBool::new(false),
         };
-        Self(Arc::new(inner), None, None)
+        Self {
+            inner: Arc::new(inner),
+            client: None,
+            account: None,
+        }
     }
 
     /// A handle for one client: the topics that are created because it uses them are taken off its allowance. Clients
     /// that come through the file system, or whose address is not known, share the unspecified one.
     pub fn for_client(&self, address: IpAddr) -> Self {
-        Self(Arc::clone(&self.0), Some(address), None)
+        Self {
+            inner: Arc::clone(&self.inner),
+            client: Some(address),
+            account: None,
+        }
     }
 
     /// The same handle, which creates by first use only what this account may.
     pub fn for_account(self, account: Option<Arc<Account>>) -> Self {
-        Self(self.0, self.1, account)
+        Self { account, ..self }
     }
 
     /// Gives the broker its cluster; the topics that arrive before wait.
     pub fn connect(&self, cluster: Arc<dyn Cluster>) {
-        if let Some(peers) = self.0.peers.get() {
+        if let Some(peers) = self.inner.peers.get() {
             let watching = Arc::clone(peers).watch_leaders(Arc::downgrade(&cluster));
-            self.0.config.environment.spawn.spawn(Box::pin(watching));
+            self.inner.config.environment.spawn.spawn(Box::pin(watching));
         }
-        assert!(self.0.cluster.set(cluster).is_ok(), "a broker belongs to one cluster");
-        let waiting: Vec<TopicName> = self.0.routes.read().unclaimed.keys().cloned().collect();
+        assert!(
+            self.inner.cluster.set(cluster).is_ok(),
+            "a broker belongs to one cluster"
+        );
+        let waiting: Vec<TopicName> = self.inner.routes.read().unclaimed.keys().cloned().collect();
         for name in waiting {
             self.create_in_background(name);
         }
@@ -194,11 +210,11 @@ impl Broker {
     pub fn link(&self, links: Arc<dyn Links>, publish_timeout: Duration) {
         let peers = Arc::new(Peers::new(Arc::clone(&links), publish_timeout));
         assert!(
-            self.0.peers.set(Arc::clone(&peers)).is_ok(),
+            self.inner.peers.set(Arc::clone(&peers)).is_ok(),
             "a broker has one set of links"
         );
         links.register(Service::Broker, Arc::clone(&peers) as Arc<dyn Receiver>);
-        self.0.config.environment.spawn.spawn(Box::pin(peers.watch()));
+        self.inner.config.environment.spawn.spawn(Box::pin(peers.watch()));
     }
 
     /// Hands messages to the topic's leader, creating the topic on first use. Never waits. The ticket resolves when
@@ -209,7 +225,7 @@ impl Broker {
 
     /// For a connection, which has to end when one of its publishes fails: no later one is stored.
     pub fn publisher(&self) -> Publisher {
-        Publisher::new(self.0.publishers.fetch_add(1, Ordering::Relaxed))
+        Publisher::new(self.inner.publishers.fetch_add(1, Ordering::Relaxed))
     }
 
     /// [Publishes](Self::publish) with keys that the producer gives. They hold for each of the messages.
@@ -268,7 +284,7 @@ impl Broker {
     }
 
     fn send_publish(&self, topic: &TopicName, publish: Publish) {
-        if self.1.is_some() && self.0.audit_topic.get() == Some(topic) {
+        if self.client.is_some() && self.inner.audit_topic.get() == Some(topic) {
             publish.answer_client(Err(PublishError::AuditTopic));
         } else {
             self.send(topic, ClientRequest::Publish(publish));
@@ -306,7 +322,7 @@ impl Broker {
         channel: &ChannelName,
         options: SubscriptionOptions,
     ) -> Result<Subscription, SubscribeError> {
-        let id = SubscriptionId(self.0.subscriptions.fetch_add(1, Ordering::Relaxed));
+        let id = SubscriptionId(self.inner.subscriptions.fetch_add(1, Ordering::Relaxed));
         let (deliveries, receiver) = mpsc::unbounded_channel();
         let (answer, answered) = oneshot::channel();
         let is_poll = options.client.is_poll;
@@ -340,21 +356,21 @@ impl Broker {
 
     /// From now on no handle [for a client](Self::for_client) publishes to this topic. A second call changes nothing.
     pub fn reserve_for_audit(&self, topic: TopicName) {
-        drop(self.0.audit_topic.set(topic));
+        drop(self.inner.audit_topic.set(topic));
     }
 
     /// The node's bound on bytes of unanswered publishes.
     pub fn admission(&self) -> &Admission {
-        &self.0.admission
+        &self.inner.admission
     }
 
     /// The topics whose publishes fail at this node.
     pub fn outages(&self) -> &Outages {
-        &self.0.outages
+        &self.inner.outages
     }
 
     /// Clock, randomness, tasks.
     pub fn environment(&self) -> &Environment {
-        &self.0.config.environment
+        &self.inner.config.environment
     }
 }

@@ -50,7 +50,7 @@ pub enum Health {
 impl Broker {
     /// The topics that exist, by name.
     pub fn topics(&self) -> Vec<TopicName> {
-        self.0
+        self.inner
             .cluster
             .get()
             .map(|cluster| cluster.metadata().borrow().topics().map(|(name, _)| name).collect())
@@ -59,7 +59,7 @@ impl Broker {
 
     /// How many topics there are.
     pub fn topic_count(&self) -> usize {
-        self.0
+        self.inner
             .cluster
             .get()
             .map_or(0, |cluster| cluster.metadata().borrow().topic_count())
@@ -67,19 +67,19 @@ impl Broker {
 
     /// Whether there is such a topic.
     pub fn has_topic(&self, topic: &TopicName) -> bool {
-        let cluster = self.0.cluster.get();
+        let cluster = self.inner.cluster.get();
         cluster.is_some_and(|cluster| cluster.metadata().borrow().topic(topic).is_some())
     }
 
     /// The group of a topic. A later topic of the name has another.
     pub fn group_of(&self, topic: &TopicName) -> Option<GroupId> {
-        let metadata = self.0.cluster.get()?.metadata();
+        let metadata = self.inner.cluster.get()?.metadata();
         metadata.borrow().topic(topic).map(|record| record.group)
     }
 
     /// Which ids the topic's messages have.
     pub(super) fn message_ids(&self, topic: &TopicName) -> MessageIds {
-        let cluster = self.0.cluster.get();
+        let cluster = self.inner.cluster.get();
         cluster.map_or_else(MessageIds::default, |cluster| {
             cluster.metadata().borrow().message_ids(topic)
         })
@@ -105,7 +105,7 @@ impl Broker {
 
     /// The topics that this node leads, by name.
     pub fn led_topics(&self) -> Vec<TopicName> {
-        let Some(cluster) = self.0.cluster.get() else {
+        let Some(cluster) = self.inner.cluster.get() else {
             return Vec::new();
         };
         let me = cluster.identity().node;
@@ -131,7 +131,7 @@ impl Broker {
 
     /// The topics whose replicas this node holds; `None` while it recovers.
     pub fn hosted_topics(&self) -> Option<HostedTopics> {
-        self.0
+        self.inner
             .cluster
             .get()
             .map(|cluster| HostedTopics::new(Arc::clone(cluster)))
@@ -139,18 +139,18 @@ impl Broker {
 
     /// Channels on which clients may have given up on messages lately, of the topics whose replicas this node holds.
     pub fn late_channels(&self) -> Vec<LateChannel> {
-        let cluster = self.0.cluster.get();
+        let cluster = self.inner.cluster.get();
         cluster.map_or_else(Vec::new, |cluster| late_channels(&**cluster))
     }
 
     /// Where the leaders of this node post their figures.
     pub fn figure_board(&self) -> &FigureBoard {
-        &self.0.figures
+        &self.inner.figures
     }
 
     /// The group of a topic and its figures as they are now, if this node leads it.
     pub async fn figures(&self, topic: &TopicName) -> Option<(GroupId, TopicFigures)> {
-        let route = self.0.routes.read().by_name.get(topic).cloned()?;
+        let route = self.inner.routes.read().by_name.get(topic).cloned()?;
         let (group, (answer, answered)) = (route.group?, oneshot::channel());
         drop(route.task.send(TopicInput::Figures { answer }));
         Some((
@@ -161,7 +161,7 @@ impl Broker {
 
     /// The channels of a topic's group as applied here; none if this node has no replica.
     pub fn local_channels(&self, group: GroupId) -> Arc<[ChannelName]> {
-        self.0
+        self.inner
             .cluster
             .get()
             .map_or_else(Arc::default, |cluster| cluster.channel_names().of(group))
@@ -169,7 +169,7 @@ impl Broker {
 
     /// The median of the nodes' wall clocks.
     pub fn wall_time(&self) -> WallTime {
-        self.0
+        self.inner
             .cluster
             .get()
             .map_or_else(|| self.environment().clock.wall(), |cluster| cluster.wall_time())
@@ -177,7 +177,7 @@ impl Broker {
 
     /// The other nodes, with how long each has not answered.
     pub fn silences(&self) -> Vec<(NodeId, Duration)> {
-        let Some(cluster) = self.0.cluster.get() else {
+        let Some(cluster) = self.inner.cluster.get() else {
             return Vec::new();
         };
         let members: Vec<NodeId> = cluster.metadata().borrow().members().collect();
@@ -187,7 +187,7 @@ impl Broker {
 
     /// This node; `None` while it recovers.
     pub fn node_id(&self) -> Option<NodeId> {
-        self.0.cluster.get().map(|cluster| cluster.identity().node)
+        self.inner.cluster.get().map(|cluster| cluster.identity().node)
     }
 
     /// How clients reach the other nodes that hold a topic's log, as far as those have said so and answer.
@@ -204,7 +204,7 @@ impl Broker {
     }
 
     fn others(&self, nodes: impl FnOnce(&dyn Cluster) -> Vec<NodeId>) -> Vec<OtherNode> {
-        let Some(cluster) = self.0.cluster.get() else {
+        let Some(cluster) = self.inner.cluster.get() else {
             return Vec::new();
         };
         let me = cluster.identity().node;
@@ -226,23 +226,24 @@ impl Broker {
 
     /// The cluster as this node sees it; takes a second at most. `None` while the node recovers.
     pub async fn cluster_status(&self) -> Option<ClusterStatus> {
-        Some(self.0.cluster.get()?.status().await)
+        Some(self.inner.cluster.get()?.status().await)
     }
 
     /// Whether this node can serve topics: it has heard of a majority of the storage nodes lately, itself included.
     pub fn is_among_majority(&self) -> bool {
-        let cluster = self.0.cluster.get();
+        let cluster = self.inner.cluster.get();
         cluster.is_some_and(|cluster| cluster.is_quorum(&|node| is_listed(&**cluster, node)))
     }
 
     /// Whether publishes can succeed at this moment. A node whose own disk is full passes them on to nodes that have
     /// space.
     pub fn health(&self) -> Health {
-        let Some(cluster) = self.0.cluster.get() else {
+        let Some(cluster) = self.inner.cluster.get() else {
             return Health::NotOk("recovering".into());
         };
-        let is_alone = self.0.peers.get().is_none() || cluster.metadata().borrow().is_alone(cluster.identity().node);
-        if is_alone && (self.0.config.space)() != SpaceState::Ok {
+        let is_alone =
+            self.inner.peers.get().is_none() || cluster.metadata().borrow().is_alone(cluster.identity().node);
+        if is_alone && (self.inner.config.space)() != SpaceState::Ok {
             Health::NotOk("disk space is below the watermark".into())
         } else if !is_alone && cluster.space(GroupId::METADATA) != SpaceState::Ok {
             Health::NotOk("disk space is below the watermark on too many nodes".into())
@@ -257,7 +258,7 @@ impl Broker {
 
     /// Whether this node carries its share of the replicas, so that the next node may be stopped.
     pub async fn readiness(&self) -> Health {
-        match self.0.cluster.get() {
+        match self.inner.cluster.get() {
             Some(cluster) if self.is_among_majority() => {
                 cluster.readiness().await.map_or_else(Health::NotOk, |()| Health::Ok)
             }

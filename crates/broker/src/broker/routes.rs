@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nsquorum_access::{MissingRight, Right};
+use nsquorum_access::{Need, Refusal, Target};
 use nsquorum_api::{ErrorCode, Peek, Position};
 use nsquorum_consensus::MetadataState;
 use nsquorum_ids::GroupId;
@@ -50,7 +50,7 @@ struct Creating<'a> {
 
 impl Drop for Creating<'_> {
     fn drop(&mut self) {
-        self.broker.0.routes.write().creating.remove(self.topic);
+        self.broker.inner.routes.write().creating.remove(self.topic);
     }
 }
 
@@ -96,7 +96,12 @@ impl Routes {
 impl Broker {
     /// The way to a topic's task, if the topic has a route.
     pub(super) fn task(&self, topic: &TopicName) -> Option<mpsc::UnboundedSender<TopicInput>> {
-        self.0.routes.read().by_name.get(topic).map(|route| route.task.clone())
+        self.inner
+            .routes
+            .read()
+            .by_name
+            .get(topic)
+            .map(|route| route.task.clone())
     }
 
     /// The way to the task of an existing topic. If its group has not started yet, its task will find what waits there.
@@ -104,10 +109,10 @@ impl Broker {
         if let Some(task) = self.task(topic) {
             return Some(task);
         }
-        let cluster = self.0.cluster.get()?;
+        let cluster = self.inner.cluster.get()?;
         let record = cluster.metadata().borrow().topic(topic)?;
         cluster.hurry(record.group);
-        let mut routes = self.0.routes.write();
+        let mut routes = self.inner.routes.write();
         if let Some(route) = routes.by_name.get(topic) {
             return Some(route.task.clone());
         }
@@ -116,7 +121,13 @@ impl Broker {
 
     /// The same, but never the task of an earlier topic of the name, which is about to stop.
     pub(super) fn task_of_latest(&self, topic: &TopicName) -> Option<mpsc::UnboundedSender<TopicInput>> {
-        let routed = self.0.routes.read().by_name.get(topic).and_then(|route| route.group);
+        let routed = self
+            .inner
+            .routes
+            .read()
+            .by_name
+            .get(topic)
+            .and_then(|route| route.group);
         if let Some(earlier) = routed.filter(|_| routed < self.group_of(topic)) {
             self.forget(topic, earlier);
         }
@@ -133,7 +144,7 @@ impl Broker {
             },
             None => input,
         };
-        let mut routes = self.0.routes.write();
+        let mut routes = self.inner.routes.write();
         // Looked up again: another caller may have made the route between the two locks.
         if let Some(route) = routes.by_name.get(topic)
             && !route.task.is_closed()
@@ -161,7 +172,7 @@ impl Broker {
     /// Whether the topic exists, or may be created because somebody uses it. If it may, that takes one topic off the
     /// client's allowance. `routes` knows which others are being created.
     fn may_create(&self, topic: &TopicName, routes: &Routes) -> Result<(), PublishError> {
-        let Some(cluster) = self.0.cluster.get() else {
+        let Some(cluster) = self.inner.cluster.get() else {
             return Ok(()); // the node starts
         };
         let metadata = cluster.metadata();
@@ -175,9 +186,9 @@ impl Broker {
         let at_most = routes.unclaimed.len() + routes.creating.len();
         // The cheap bound first: counting walks over all topics.
         let replicas_max = if metadata.feature_level() < nsquorum_topic::Event::MOVING_IN_LEVEL {
-            self.0.config.earlier_replicas_max
+            self.inner.config.earlier_replicas_max
         } else {
-            self.0.config.replicas_max
+            self.inner.config.replicas_max
         };
         let has_memory = || {
             metadata.topic_count() + at_most < replicas_max
@@ -199,11 +210,9 @@ impl Broker {
     }
 
     /// What the account would need to create this.
-    pub fn missing_right(&self, topic: &TopicName, channel: Option<&ChannelName>) -> Option<MissingRight> {
-        self.2
-            .as_ref()?
-            .check(Right::Create, topic.as_str(), channel.map(ChannelName::as_str))
-            .err()
+    pub fn missing_right(&self, topic: &TopicName, channel: Option<&ChannelName>) -> Option<Refusal> {
+        let target = Target::new(topic.as_str(), channel.map(ChannelName::as_str));
+        self.account.as_ref()?.check(Need::Create(target)).err()
     }
 
     /// What the account would need to subscribe, unless the topic's leader says that the channel exists.
@@ -211,7 +220,7 @@ impl Broker {
         &self,
         topic: &TopicName,
         channel: &ChannelName,
-    ) -> Result<Option<MissingRight>, String> {
+    ) -> Result<Option<Refusal>, String> {
         let Some(missing) = self.missing_right(topic, Some(channel)) else {
             return Ok(None);
         };
@@ -231,12 +240,12 @@ impl Broker {
 
     /// Takes one topic off the client's allowance. Returns whether it had one left.
     fn has_allowance(&self, metadata: &MetadataState, underway: usize) -> bool {
-        let Some(client) = self.1 else { return true };
+        let Some(client) = self.client else { return true };
         let count = (metadata.topic_count() + underway) as u64;
         let share = metadata.topics_max().map_or(u32::MAX, |max| share_of_rest(max, count));
-        let per_hour = self.0.config.new_topics_per_client.min(share);
-        let now = self.0.config.environment.clock.now();
-        self.0.new_topics.take(client, per_hour, now)
+        let per_hour = self.inner.config.new_topics_per_client.min(share);
+        let now = self.inner.config.environment.clock.now();
+        self.inner.new_topics.take(client, per_hour, now)
     }
 
     fn report_refusal(&self, topic: &TopicName, error: &PublishError) {
@@ -247,14 +256,14 @@ impl Broker {
             _ => "client",
         };
         metrics::counter!("nsquorum_topics_refused_total", "why" => why).increment(1);
-        let client = self.1;
+        let client = self.client;
         tracing::warn!(%topic, ?client, %error, "a client uses a topic that does not exist, and it is not created");
     }
 
     /// Creates the topic because a client uses it, if that is allowed; nothing if it exists.
     pub async fn create_topic_by_use(&self, topic: &TopicName) -> Result<(), CreateError> {
         let is_first = {
-            let mut routes = self.0.routes.write();
+            let mut routes = self.inner.routes.write();
             if let Err(why) = self.may_create(topic, &routes) {
                 drop(routes);
                 self.report_refusal(topic, &why);
@@ -271,11 +280,11 @@ impl Broker {
     /// and is read when the group runs. Goes on until no client waits there any more, since each has a timeout of its
     /// own.
     pub(super) fn create_in_background(&self, topic: TopicName) {
-        let Some(cluster) = self.0.cluster.get().cloned() else {
+        let Some(cluster) = self.inner.cluster.get().cloned() else {
             return;
         };
         let broker = self.clone();
-        self.0.config.environment.spawn.spawn(Box::pin(async move {
+        self.inner.config.environment.spawn.spawn(Box::pin(async move {
             loop {
                 let record = cluster.metadata().borrow().topic(&topic);
                 if let Some(record) = record {
@@ -297,7 +306,7 @@ impl Broker {
     }
 
     pub(super) fn forget(&self, name: &TopicName, group: GroupId) {
-        let mut routes = self.0.routes.write();
+        let mut routes = self.inner.routes.write();
         if routes.by_name.get(name).is_some_and(|route| route.group == Some(group)) {
             routes.by_name.remove(name);
         }
@@ -305,7 +314,7 @@ impl Broker {
 
     /// Drops an inbox that no task will read. That answers all requests in it.
     fn forget_unclaimed(&self, name: &TopicName) {
-        let mut routes = self.0.routes.write();
+        let mut routes = self.inner.routes.write();
         if routes.unclaimed.remove(name).is_some() {
             routes.by_name.remove(name);
         }
@@ -313,7 +322,7 @@ impl Broker {
 
     /// Whether a client waits for the topic's group to start. If not, its inbox is dropped.
     fn is_awaited(&self, name: &TopicName) -> bool {
-        let mut routes = self.0.routes.write();
+        let mut routes = self.inner.routes.write();
         let Some(inbox) = routes.unclaimed.get_mut(name) else {
             return false;
         };

@@ -1,6 +1,6 @@
 //! Who did what.
 
-use nsquorum_api::v1::{Audit, AuditRecord, Failure, GetAudit, Role};
+use nsquorum_api::v1::{Audit, AuditRecord, Failure, GetAudit};
 use nsquorum_display::counted;
 
 use super::parts;
@@ -18,7 +18,7 @@ pub(super) fn card(context: &Context<'_>, trail: Result<Audit, Failure>, all: St
         |trail| table(context, &trail.records),
     );
     let more = small("last requests about this channel") + parts::more(all, "All");
-    (context.me.role != Role::Team).then(|| Block::Card("Audit", more, vec![trail]))
+    (!context.is_team()).then(|| Block::Card("Audit", more, vec![trail]))
 }
 
 fn table(context: &Context<'_>, records: &[AuditRecord]) -> Block {

@@ -2,7 +2,6 @@
 //! public.
 
 use nsquorum_access::ServerGrants;
-use nsquorum_protocol::{ChannelName, TopicName};
 
 /// Reads an answer and asks it what it allows.
 pub fn answer(json: &[u8]) {
@@ -13,10 +12,8 @@ pub fn answer(json: &[u8]) {
         grants.time_to_live.as_secs() > 0,
         "an answer that never holds was taken"
     );
-    let topics = ["t", "orders.v2", "logs#ephemeral"].map(|name| TopicName::try_from(name).expect("valid"));
-    let channel = ChannelName::try_from("archive").expect("valid");
-    for topic in &topics {
-        let allowed = grants.allow(topic, None) || grants.allow(topic, Some(&channel));
+    for topic in ["t", "orders.v2", "logs#ephemeral"] {
+        let allowed = grants.allow(topic, None) || grants.allow(topic, Some("archive"));
         assert!(!allowed || grants.count() > 0, "no grant allows it");
     }
 }

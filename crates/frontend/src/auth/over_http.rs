@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use nsquorum_access::ServerGrants;
 use nsquorum_environment::{Environment, Monotonic};
-use nsquorum_http::{Authority, Judgement, Refusal, Wish};
-use nsquorum_protocol::{ChannelName, TopicName};
+use nsquorum_http::{AuthServer, RemoteClient};
 use parking_lot::Mutex;
 
 use super::{AuthSettings, Credentials, ask};
@@ -43,18 +43,18 @@ impl HttpAuthority {
         }
     }
 
-    async fn grants(&self, credentials: Credentials) -> Result<Arc<ServerGrants>, Refusal> {
+    async fn grants(&self, credentials: Credentials) -> Option<Arc<ServerGrants>> {
         let now = self.environment.clock.now();
         if let Some(known) = self.known.lock().get(&credentials)
             && known.until > now
         {
-            return Ok(Arc::clone(&known.grants));
+            return Some(Arc::clone(&known.grants));
         }
         let grants = ask(&self.settings, &credentials, self.environment.random.as_ref()).await;
         // The servers' errors are logged where they are asked.
-        let grants = Arc::new(grants.map_err(|_| Refusal::AuthFailed)?);
+        let grants = Arc::new(grants.ok()?);
         if credentials.secret.len() > KNOWN_SECRET_BYTES_MAX {
-            return Ok(grants);
+            return Some(grants);
         }
         let until = self.environment.clock.now() + grants.time_to_live;
         let mut known = self.known.lock();
@@ -75,35 +75,18 @@ impl HttpAuthority {
                 until,
             },
         );
-        Ok(grants)
+        Some(grants)
     }
 }
 
-/// As for a client of the TCP protocol: what concerns a topic needs the permission to publish there, what concerns a
-/// channel the one to subscribe to it.
-fn is_granted(grants: &ServerGrants, wish: &Wish<'_>) -> bool {
-    let Ok(topic) = TopicName::try_from(wish.topic) else {
-        return false;
-    };
-    match wish.channel.map(ChannelName::try_from) {
-        None => grants.allow(&topic, None),
-        Some(Ok(channel)) => grants.allow(&topic, Some(&channel)),
-        Some(Err(_)) => false,
-    }
-}
-
-impl Authority for HttpAuthority {
-    fn allows<'a>(&'a self, wish: Wish<'a>) -> Judgement<'a> {
-        Box::pin(async move {
-            let certificate = wish.client.certificate.as_deref();
-            let credentials = Credentials {
-                common_name: certificate.and_then(common_name).unwrap_or_default(),
-                remote_ip: wish.client.ip.map(|ip| ip.to_string()).unwrap_or_default(),
-                secret: Bytes::copy_from_slice(wish.secret),
-                tls: wish.client.is_encrypted,
-            };
-            let grants = self.grants(credentials).await?;
-            Ok((grants.identity.clone(), is_granted(&grants, &wish)))
-        })
+impl AuthServer for HttpAuthority {
+    fn grants_of<'a>(&'a self, client: &'a RemoteClient, secret: &'a [u8]) -> BoxFuture<'a, Option<Arc<ServerGrants>>> {
+        let certificate = client.certificate.as_deref();
+        Box::pin(self.grants(Credentials {
+            common_name: certificate.and_then(common_name).unwrap_or_default(),
+            remote_ip: client.ip.map(|ip| ip.to_string()).unwrap_or_default(),
+            secret: Bytes::copy_from_slice(secret),
+            tls: client.is_encrypted,
+        }))
     }
 }

@@ -4,21 +4,12 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use nsquorum_access::ServerGrants;
 use nsquorum_environment::SeededRandom;
-use nsquorum_protocol::{ChannelName, TopicName};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::timeout;
 
 use super::*;
 use crate::tls::MinVersion;
-
-fn topic(name: &str) -> TopicName {
-    TopicName::try_from(name).expect("valid")
-}
-
-fn channel(name: &str) -> ChannelName {
-    ChannelName::try_from(name).expect("valid")
-}
 
 fn grants(authorizations: &str) -> ServerGrants {
     ServerGrants::parse(format!(r#"{{"ttl":1,"authorizations":{authorizations}}}"#).as_bytes()).expect(authorizations)
@@ -27,26 +18,23 @@ fn grants(authorizations: &str) -> ServerGrants {
 #[test]
 fn patterns_match_anywhere_and_publishing_needs_one_for_the_empty_name() {
     let all = r#"[{"topic":".*","channels":[".*"],"permissions":["subscribe","publish"]}]"#;
-    assert!(grants(all).allow(&topic("t"), None) && grants(all).allow(&topic("t"), Some(&channel("c"))));
+    assert!(grants(all).allow("t", None) && grants(all).allow("t", Some("c")));
 
     let some = grants(r#"[{"topic":"voice","channels":["archive","^x$"],"permissions":["subscribe","publish"]}]"#);
-    assert!(some.allow(&topic("invoices"), Some(&channel("my-archive-2"))));
-    assert!(some.allow(&topic("invoices"), Some(&channel("x"))));
-    assert!(!some.allow(&topic("invoices"), Some(&channel("xx"))));
-    assert!(!some.allow(&topic("orders"), Some(&channel("archive"))));
-    assert!(
-        !some.allow(&topic("invoices"), None),
-        "no pattern matches the empty name"
-    );
+    assert!(some.allow("invoices", Some("my-archive-2")));
+    assert!(some.allow("invoices", Some("x")));
+    assert!(!some.allow("invoices", Some("xx")));
+    assert!(!some.allow("orders", Some("archive")));
+    assert!(!some.allow("invoices", None), "no pattern matches the empty name");
 
     let one = grants(r#"[{"topic":"^t$","channels":[".*"],"permissions":["publish"]}]"#);
-    assert!(one.allow(&topic("t"), None) && !one.allow(&topic("t"), Some(&channel("c"))));
+    assert!(one.allow("t", None) && !one.allow("t", Some("c")));
     let two = r#"[{"topic":"^a$","channels":[".*"],"permissions":["publish"]},
                   {"topic":"^b$","channels":[".*"],"permissions":["subscribe"]}]"#;
     let two = grants(two);
     assert_eq!(two.count(), 2);
-    assert!(two.allow(&topic("a"), None) && !two.allow(&topic("b"), None));
-    assert!(two.allow(&topic("b"), Some(&channel("c"))) && !two.allow(&topic("a"), Some(&channel("c"))));
+    assert!(two.allow("a", None) && !two.allow("b", None));
+    assert!(two.allow("b", Some("c")) && !two.allow("a", Some("c")));
 }
 
 #[test]
@@ -246,7 +234,7 @@ fn keys_may_have_capitals_and_values_keep_theirs() {
     let json = br#"{"TTL":9,"Authorizations":[{"Topic":"^T$","Channels":[".*"],"PERMISSIONS":["publish"]}]}"#;
     let grants = ServerGrants::parse(json).expect("valid");
     assert_eq!(grants.time_to_live.as_secs(), 9);
-    assert!(grants.allow(&topic("T"), None) && !grants.allow(&topic("t"), None));
+    assert!(grants.allow("T", None) && !grants.allow("t", None));
 }
 
 async fn post_to(address: String) -> Result<ServerGrants, AuthError> {

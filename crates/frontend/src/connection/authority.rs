@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nsquorum_access::Account;
+use nsquorum_access::Refusal;
 use nsquorum_access::ServerGrants;
 use nsquorum_environment::Monotonic;
-use nsquorum_protocol::ProtocolError;
-
-use super::request::Request;
+use nsquorum_http::AuditEntry;
 
 /// What is known of the client.
 #[derive(Debug)]
@@ -34,10 +33,9 @@ pub(super) enum Asking {
     Renewal(Bytes),
 }
 
-/// Whether a command may run.
-pub(super) enum Judgement {
-    Allowed,
-    /// The shell has to act first, for example to ask again for what has expired.
-    Stale(Request),
-    Refused(ProtocolError),
+/// A command that was refused. It is recorded when the connection has ended, which it does at once.
+#[derive(Debug)]
+pub(super) struct RefusedCommand {
+    pub(super) entry: AuditEntry,
+    pub(super) refusal: Refusal,
 }

@@ -1,170 +1,150 @@
-//! AUTH, and what the client may do.
+//! Asks [`decide`] about each command that publishes or subscribes, and answers a refusal in nsqd's words.
 
-use bytes::Bytes;
-use nsquorum_access::Right;
-use nsquorum_access::ServerGrants;
+use std::net::SocketAddr;
+
+use nsquorum_access::{Caller, Decision, Need, Refusal, Target, decide};
 use nsquorum_environment::Monotonic;
-use nsquorum_http::Refusal;
+use nsquorum_http::{AuditEntry, RemoteClient};
 use nsquorum_protocol::{ChannelName, Command, ProtocolError, TopicName};
-use serde::Serialize;
 
-use super::authority::{Asking, Authority, Judgement};
+use super::authority::{Asking, Authority, RefusedCommand};
 use super::machine::Machine;
-use super::replies::Reply;
 use super::request::Request;
-use crate::auth::AuthError;
 
-/// The answer to AUTH, in nsqd's order of keys.
-#[derive(Serialize)]
-struct Welcome<'a> {
-    identity: &'a str,
-    identity_url: &'a str,
-    permission_count: usize,
+/// Whether a command may run.
+pub(super) enum Clearance {
+    Allowed,
+    /// The shell has to act first, for example to ask again for what has expired.
+    After(Request),
+    Refused(ProtocolError),
+}
+
+/// A command that not every client may send.
+struct Guarded<'a> {
+    verb: &'static str,
+    topic: &'a TopicName,
+    /// Only SUB has one.
+    channel: Option<&'a ChannelName>,
+}
+
+impl<'a> Guarded<'a> {
+    const fn of(command: &'a Command) -> Option<Self> {
+        let (verb, topic, channel) = match command {
+            Command::Pub { topic, .. } => ("PUB", topic, None),
+            Command::Mpub { topic, .. } => ("MPUB", topic, None),
+            Command::LongDelay { topic, .. } | Command::Dpub { topic, .. } => ("DPUB", topic, None),
+            Command::Sub { topic, channel } => ("SUB", topic, Some(channel)),
+            _ => return None,
+        };
+        Some(Self { verb, topic, channel })
+    }
+
+    fn need(&self) -> Need<'a> {
+        match self.channel {
+            Some(channel) => Need::Consume(Target::new(self.topic.as_str(), Some(channel.as_str()))),
+            None => Need::Publish(Some(self.topic.as_str())),
+        }
+    }
+
+    fn error(&self, refusal: &Refusal) -> ProtocolError {
+        match refusal {
+            Refusal::Right(missing) => ProtocolError::missing_right(self.verb, missing),
+            Refusal::NotAllowed => ProtocolError::unauthorized(self.verb, self.topic, self.channel),
+            _ => ProtocolError::auth_first(self.verb),
+        }
+    }
 }
 
 impl Machine {
-    /// AUTH.
-    pub(super) fn authenticate(&mut self, secret: Bytes, now: Monotonic) -> Option<Request> {
-        let known = matches!(&self.authority, Authority::Known { grants, .. } if grants.count() > 0);
-        if known || matches!(self.authority, Authority::Account(_)) {
-            self.refuse(ProtocolError::auth_already_set(), now);
-            return None;
+    /// Whether `command` may run now.
+    pub(super) fn clearance(&mut self, command: &Command, now: Monotonic) -> Clearance {
+        let Some(guarded) = Guarded::of(command) else {
+            return Clearance::Allowed;
+        };
+        let policy = self.config.tcp_policy();
+        // nsqd checks a delay before the permission.
+        if policy.has_auth_server && matches!(command, Command::LongDelay { .. }) {
+            return Clearance::Allowed;
         }
-        if self.config.access.required_accounts().is_some() {
-            let Some(holder) = self.sign_in(&secret) else {
-                self.refused = Some(Box::new((self.described("AUTH", None, None), Refusal::UnknownToken)));
-                self.refuse(ProtocolError::no_authorizations(), now);
-                return None;
-            };
-            self.reply(
-                Reply::Response(welcome(&holder.account.name, "", holder.account.grants.len())),
-                now,
-            );
-            return Some(Request::SignedIn(holder));
+        if let Authority::Known { until, secret, .. } = &self.authority
+            && *until <= now
+        {
+            let secret = secret.clone();
+            self.asking = Some(Asking::Renewal(secret.clone()));
+            return Clearance::After(Request::Authenticate { secret });
         }
-        if self.config.auth.is_none() {
-            // nsqjs sends its secret unasked, and needs its token before the nodes require one.
-            match self
-                .config
-                .access
-                .tokens()
-                .and_then(|tokens| tokens.of_token(secret.trim_ascii()))
-            {
-                Some(holder) => {
-                    self.record.set_identity(&holder.account.name, "");
-                    self.reply(
-                        Reply::Response(welcome(&holder.account.name, "", holder.account.grants.len())),
-                        now,
-                    );
-                }
-                None => self.refuse(ProtocolError::auth_disabled(), now),
-            }
-            return None;
+        let refusal = match decide(&policy, &self.caller(), guarded.need()) {
+            Decision::Allow => return Clearance::Allowed,
+            Decision::Refuse(refusal) => refusal,
+            // A connection has a secret only together with the auth server's answer.
+            Decision::AskAuthServer => Refusal::NoSecret,
+        };
+        // A client with a certificate of the tokens file need not send AUTH.
+        if refusal == Refusal::NoAccount
+            && let Some(holder) = self.sign_in(b"")
+        {
+            return Clearance::After(Request::SignedIn(holder));
         }
-        self.asking = Some(Asking::Auth(secret.clone()));
-        Some(Request::Authenticate { secret })
+        let error = guarded.error(&refusal);
+        if policy.requires_accounts {
+            self.note_refused(guarded.verb, guarded.need(), refusal);
+        }
+        Clearance::Refused(error)
     }
 
-    /// Whether `command` may run now.
-    pub(super) fn judge(&mut self, command: &Command, now: Monotonic) -> Judgement {
-        let Some((verb, topic, channel)) = demand(command) else {
-            return Judgement::Allowed;
-        };
-        if self.config.access.required_accounts().is_some() {
-            return self.judge_by_account(verb, topic, channel);
-        }
-        // nsqd checks a delay before the permission.
-        if self.config.auth.is_none() || matches!(command, Command::LongDelay { .. }) {
-            return Judgement::Allowed;
-        }
+    fn caller(&self) -> Caller<'_> {
         match &self.authority {
-            Authority::Known { grants, until, secret } => {
-                if *until <= now {
-                    let secret = secret.clone();
-                    self.asking = Some(Asking::Renewal(secret.clone()));
-                    Judgement::Stale(Request::Authenticate { secret })
-                } else if grants.allow(topic, channel) {
-                    Judgement::Allowed
-                } else {
-                    Judgement::Refused(ProtocolError::unauthorized(verb, topic, channel))
-                }
-            }
-            Authority::Account(_) | Authority::Unknown => Judgement::Refused(ProtocolError::auth_first(verb)),
+            Authority::Unknown => Caller::default(),
+            Authority::Account(account) => Caller {
+                account: Some(account),
+                ..Caller::default()
+            },
+            Authority::Known { grants, .. } => Caller {
+                has_secret: true,
+                server_grants: Some(grants),
+                ..Caller::default()
+            },
         }
     }
 
     /// Tells operators of a refused publish, unless the client may not publish there: strangers must not raise alerts.
     pub(super) fn note_refusal(&self, topic: Option<&TopicName>, cause: impl std::fmt::Display, now: Monotonic) {
-        let may_publish = match &self.authority {
-            Authority::Unknown => self.config.auth.is_none() && self.config.access.required_accounts().is_none(),
-            Authority::Known { grants, .. } => topic.is_none_or(|topic| grants.allow(topic, None)),
-            Authority::Account(account) => {
-                topic.is_none_or(|topic| account.check(Right::Publish, topic.as_str(), None).is_ok())
-            }
+        let policy = self.config.tcp_policy();
+        let may_publish = match topic {
+            Some(topic) => decide(&policy, &self.caller(), Need::Publish(Some(topic.as_str()))) == Decision::Allow,
+            None => !policy.demands_proof() || !matches!(self.authority, Authority::Unknown),
         };
         if may_publish {
             self.outages.refusals().note(topic, cause, &self.record.client(), now);
         }
     }
 
-    /// What the auth server has said.
-    pub(crate) fn authenticated(&mut self, result: Result<ServerGrants, AuthError>, now: Monotonic) {
-        let asking = self
-            .asking
-            .take()
-            .expect("an answer arrives only for a question that was asked");
-        let grants = match result {
-            Ok(grants) => grants,
-            // Logged where it was asked.
-            Err(_) => {
-                return match self.held.take() {
-                    Some(command) => self.refuse_command(&command, ProtocolError::auth_failed(), now),
-                    None => self.refuse(ProtocolError::auth_failed(), now),
-                };
-            }
-        };
-        self.record.set_identity(&grants.identity, &grants.identity_url);
-        let answer = match &asking {
-            Asking::Auth(_) if grants.count() == 0 => Some(Reply::Error(ProtocolError::no_authorizations())),
-            Asking::Auth(_) => Some(Reply::Response(welcome(
-                &grants.identity,
-                &grants.identity_url,
-                grants.count(),
-            ))),
-            Asking::Renewal(_) => None,
-        };
-        let (Asking::Auth(secret) | Asking::Renewal(secret)) = asking;
-        self.authority = Authority::Known {
-            secret,
-            until: now + grants.time_to_live,
-            grants: Box::new(grants),
-        };
-        match answer {
-            Some(Reply::Error(error)) => self.refuse(error, now),
-            Some(answer) => self.reply(answer, now),
-            None => {}
+    /// A publish has failed because its topic does not exist.
+    pub(super) fn note_missing_topic(&mut self, topic: &TopicName) {
+        let need = Need::Create(Target::new(topic.as_str(), None));
+        if let Decision::Refuse(refusal) = decide(&self.config.tcp_policy(), &self.caller(), need) {
+            self.note_refused("PUB", need, refusal);
         }
     }
-}
 
-fn welcome(identity: &str, identity_url: &str, permission_count: usize) -> Bytes {
-    let welcome = Welcome {
-        identity,
-        identity_url,
-        permission_count,
-    };
-    serde_json::to_vec(&welcome)
-        .expect("numbers and texts always serialise")
-        .into()
-}
+    /// Keeps a refusal for the log and the audit trail.
+    pub(super) fn note_refused(&mut self, verb: &str, need: Need<'_>, refusal: Refusal) {
+        let entry = self.audit_entry(verb, need);
+        self.refused = Some(Box::new(RefusedCommand { entry, refusal }));
+    }
 
-/// What a command needs a permission for.
-fn demand(command: &Command) -> Option<(&'static str, &TopicName, Option<&ChannelName>)> {
-    match command {
-        Command::Pub { topic, .. } => Some(("PUB", topic, None)),
-        Command::Mpub { topic, .. } => Some(("MPUB", topic, None)),
-        Command::LongDelay { topic, .. } | Command::Dpub { topic, .. } => Some(("DPUB", topic, None)),
-        Command::Sub { topic, channel } => Some(("SUB", topic, Some(channel))),
-        _ => None,
+    /// A command, for the audit trail.
+    pub(super) fn audit_entry(&self, verb: &str, need: Need<'_>) -> AuditEntry {
+        let view = self.record.view();
+        let address = view.client.remote_address.parse::<SocketAddr>();
+        let client = RemoteClient {
+            ip: address.ok().map(|address| address.ip()),
+            certificate: view.tls.and_then(|tls| tls.certificate.clone()),
+            ..RemoteClient::default()
+        };
+        AuditEntry {
+            identity: view.identity.map(|identity| identity.name.clone()),
+            ..AuditEntry::of_command(client, verb, need)
+        }
     }
 }

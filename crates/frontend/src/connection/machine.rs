@@ -10,14 +10,14 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use nsquorum_broker::{LeaseTable, Outages, publish_bytes};
 use nsquorum_environment::{Monotonic, Random, WallTime};
-use nsquorum_http::{Described, Refusal};
 use nsquorum_protocol::{
     ChannelName, Command, ConnectionState, DecodeContext, Decoder, Fatality, GivenKeys, IdentifyRequest, InFlightError,
     ProtocolError, ServerFeatures, SessionSettings, TopicName, frame, take_magic,
 };
 use nsquorum_topic::{LogTime, Seq};
 
-use super::authority::{Asking, Authority, Judgement};
+use super::authority::{Asking, Authority, RefusedCommand};
+use super::authorizing::Clearance;
 use super::consumer::Consumer;
 use super::deadlines::Deadlines;
 use super::layers::Layers;
@@ -115,7 +115,7 @@ pub(crate) struct Machine {
     pub(super) layers: Layers,
     pub(super) authority: Authority,
     /// The refusal that ends the connection, for the audit trail.
-    pub(super) refused: Option<Box<(Described, Refusal)>>,
+    pub(super) refused: Option<Box<RefusedCommand>>,
     /// A question to the auth servers.
     pub(super) asking: Option<Asking>,
     pub(super) consumer: Option<Consumer>,
@@ -177,13 +177,13 @@ impl Machine {
                 self.held = Some(command);
                 return None;
             }
-            match self.judge(&command, now.monotonic) {
-                Judgement::Allowed => {}
-                Judgement::Stale(question) => {
+            match self.clearance(&command, now.monotonic) {
+                Clearance::Allowed => {}
+                Clearance::After(question) => {
                     self.held = Some(command);
                     return Some(question);
                 }
-                Judgement::Refused(error) => {
+                Clearance::Refused(error) => {
                     self.refuse_command(&command, error, now.monotonic);
                     return None;
                 }

@@ -5,8 +5,8 @@
 //! ([`authority`]), the consuming half ([`consumer`]) and the deadlines ([`deadlines`]). What it asks of the shell is
 //! in [`request`].
 
-mod accounts;
 mod answers;
+mod authenticating;
 mod authority;
 mod authorizing;
 mod consumer;

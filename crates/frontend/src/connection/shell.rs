@@ -16,7 +16,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::Bytes;
-use nsquorum_access::ServerGrants;
+use nsquorum_access::{Need, ServerGrants, Target};
 use nsquorum_broker::{
     Admitted, Arriving, Broker, DeliveryReceiver, LeaseEvent, LeaseOutcome, PublishTicket, Publisher, SubscribeError,
     Subscription, SubscriptionEvent, SubscriptionHandle, SubscriptionOptions,
@@ -127,7 +127,7 @@ pub(crate) async fn run(socket: Socket, parts: ConnectionParts) {
     drop(transport);
     if let Some(refused) = shell.machine.refused.take() {
         let access = shell.config.access.clone();
-        Box::pin(access.note_refusal(refused.0, &refused.1)).await;
+        Box::pin(access.note_refusal(refused.entry, &refused.refusal)).await;
     }
 }
 
@@ -475,20 +475,21 @@ impl Shell {
         options: SubscriptionOptions,
     ) -> Waiting<Result<Subscription, SubscribeError>> {
         let (broker, access) = (self.broker.clone(), self.config.access.clone());
-        let asked = self.machine.described("SUB", Some(&topic), Some(&channel));
+        let need = Need::Consume(Target::new(topic.as_str(), Some(channel.as_str())));
+        let entry = self.machine.audit_entry("SUB", need);
         Box::pin(async move {
             if let Some(missing) = broker
                 .missing_right_to_use(&topic, &channel)
                 .await
                 .map_err(SubscribeError::Unavailable)?
             {
-                access.note_refusal(asked, &missing.clone().into()).await;
+                access.note_refusal(entry, &missing).await;
                 return Err(SubscribeError::Unavailable(format!(
                     "there is no such channel, and {missing}"
                 )));
             }
             let subscription = broker.subscribe(&topic, &channel, options).await?;
-            access.note_consumer(asked).await;
+            access.note_consumer(entry).await;
             Ok(subscription)
         })
     }

@@ -23,14 +23,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusHandle;
+use nsquorum_access::Target;
 use nsquorum_admin::{Admin, Backups, channel_argument, nsqd_refusal, query, refusal, topic_argument};
 use nsquorum_api::export::{Page, PageStart};
 use nsquorum_api::v1::Route;
 use nsquorum_api::{Effect, Parameters};
 use nsquorum_broker::{Broker, ClientDescription, FORWARDER_AGENT, Health, NodeDescription};
 use nsquorum_http::{
-    Described, HttpError, Method, Refusal, RemoteClient, Reply, Request, Resolution, Response, RoutedReply, Service,
-    StatusCode, account_of, team_of,
+    AuditEntry, HttpError, Method, Reply, Request, Resolution, Response, RoutedReply, Service, StatusCode, account_of,
+    client_of, names_in, refusal_response, team_of,
 };
 use nsquorum_ids::ClusterId;
 use nsquorum_monitor::Monitor;
@@ -41,7 +42,7 @@ use crate::metrics::FrontendMetrics;
 use crate::registry::ConnectionRegistry;
 use crate::settings::EffectiveSettings;
 
-use routes::{BackupAction, Endpoint, ROUTER, SettingAction, Target};
+use routes::{BackupAction, Endpoint, ROUTER, Routed, SettingAction};
 
 type HttpResult = Result<Reply, HttpError>;
 
@@ -289,13 +290,13 @@ impl Service for HttpFrontend {
         self.metrics.http_requests.increment(1);
         self.config.access.identify(request);
         let (endpoint, parameter) = match ROUTER.resolve(request.method(), request.uri().path()) {
-            Resolution::Endpoint(Target::Change(route)) => {
+            Resolution::Endpoint(Routed::Change(route)) => {
                 return Box::pin(self.admin.change_by(route, request))
                     .await
-                    .unwrap_or_else(Refusal::into_response);
+                    .unwrap_or_else(|refusal| refusal_response(&refusal));
             }
-            Resolution::Endpoint(Target::Other(endpoint)) => (endpoint, String::new()),
-            Resolution::WithParameter(Target::Other(endpoint), parameter) => (endpoint, parameter),
+            Resolution::Endpoint(Routed::Other(endpoint)) => (endpoint, String::new()),
+            Resolution::WithParameter(Routed::Other(endpoint), parameter) => (endpoint, parameter),
             Resolution::NotFound if Admin::is_api(request) => {
                 return Box::pin(self.admin.api(request)).await;
             }
@@ -304,55 +305,39 @@ impl Service for HttpFrontend {
             }
             routed => return RoutedReply::of(routed, request),
         };
-        let (access, (action, scope)) = (&self.config.access, endpoint.right());
-        let checked = match endpoint {
-            // A backup is recorded once, and a preview never.
-            Endpoint::Backup(BackupAction::Read | BackupAction::End | BackupAction::Renew | BackupAction::Complete)
-            | Endpoint::PreviewKeys => {
-                access
-                    .check_described(request, action, Described::of(request, scope), false)
-                    .await
-            }
-            Endpoint::OperatorPub => {
-                access
-                    .check_described(
-                        request,
-                        action,
-                        Described {
-                            adds_messages: true,
-                            ..Described::of(request, scope)
-                        },
-                        true,
-                    )
-                    .await
-            }
-            _ => access.check(request, action, scope).await,
-        };
-        let permit = match checked {
+        let names = names_in(request.uri().query());
+        let need = endpoint.need(Target::from(&names));
+        let describe = || AuditEntry::of(request, need);
+        let permit = match self
+            .config
+            .access
+            .permit(request, need, endpoint.recording(), describe)
+            .await
+        {
             Ok(permit) => permit,
-            Err(refusal) => return refusal.into_response(),
+            Err(refusal) => return refusal_response(&refusal),
         };
-        let previous = (endpoint == Endpoint::Setting(SettingAction::Change)).then(|| self.setting_value(&parameter));
-        let response = match self.answer(endpoint, &parameter, request).await {
-            Ok(reply) => reply.into_response(),
-            Err(error) => error.into_response(),
+        let changes_setting = endpoint == Endpoint::Setting(SettingAction::Change);
+        let previous = changes_setting.then(|| self.setting_value(&parameter));
+        let answer = self.answer(endpoint, &parameter, request).await;
+        let effect = match (&answer, previous) {
+            (Ok(_), Some(previous)) => Some(Effect {
+                previous,
+                values: self.setting_value(&parameter),
+                ..Effect::default()
+            }),
+            (Ok(reply), None) if endpoint == Endpoint::OperatorPub => operator_publish::effect_of(reply),
+            _ => None,
         };
-        let effect = previous.map(|previous| Effect {
-            previous,
-            values: self.setting_value(&parameter),
-            ..Effect::default()
-        });
-        let effect = effect
-            .or_else(|| request.extensions_mut().remove())
-            .filter(|_| response.status().is_success());
-        permit.answered(response.status(), effect).await;
+        let response = answer.map_or_else(HttpError::into_response, Reply::into_response);
+        let status = response.status();
+        permit
+            .answered(status, if status.is_success() { effect } else { None })
+            .await;
         response
     }
 }
 
 fn address_of(request: &Request) -> IpAddr {
-    let client = request.extensions().get::<Arc<RemoteClient>>();
-    client
-        .and_then(|client| client.ip)
-        .unwrap_or(Ipv4Addr::UNSPECIFIED.into())
+    client_of(request).ip.unwrap_or(Ipv4Addr::UNSPECIFIED.into())
 }

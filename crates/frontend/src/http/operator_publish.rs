@@ -10,6 +10,20 @@ use nsquorum_topic::MessageKeys;
 use super::publish::key_code;
 use super::{HttpFrontend, HttpResult};
 
+/// The audit record says which message was published, and whether it was a duplicate.
+pub(super) fn effect_of(reply: &Reply) -> Option<Effect> {
+    let Reply::WithHeaders(_, headers) = reply else {
+        return None;
+    };
+    let values = headers
+        .iter()
+        .map(|(name, value)| ((*name).to_owned(), Some(value.clone())));
+    Some(Effect {
+        values: values.collect(),
+        ..Effect::default()
+    })
+}
+
 impl HttpFrontend {
     pub(super) async fn publish_as_operator(&self, request: &mut Request) -> HttpResult {
         if let Err(error) = self
@@ -19,19 +33,7 @@ impl HttpFrontend {
         {
             return nsqd_refusal(&error);
         }
-        let reply = self.publish_one(request).await?;
-        if let Reply::WithHeaders(_, headers) = &reply {
-            // The audit record says which message it is, and whether it was a duplicate.
-            let values = headers
-                .iter()
-                .map(|(name, value)| ((*name).to_owned(), Some(value.clone())))
-                .collect();
-            request.extensions_mut().insert(Effect {
-                values,
-                ..Effect::default()
-            });
-        }
-        Ok(reply)
+        self.publish_one(request).await
     }
 
     pub(super) async fn preview_keys(&self, request: &mut Request) -> HttpResult {

@@ -4,6 +4,7 @@
 //! /mpub.
 
 use bytes::Bytes;
+use nsquorum_access::{Need, Target};
 use nsquorum_api::Effect;
 use nsquorum_api::{
     DUPLICATE_HEADER, DUPLICATES_HEADER, Error, ErrorCode, IDEMPOTENCY_KEY_HEADER, IGNORED_HEADER, MESSAGE_ID_HEADER,
@@ -12,7 +13,7 @@ use nsquorum_broker::{
     Admitted, Arriving, CreateError, MANY_MESSAGES, PublishError, PublishTicket, Receipt, publish_bytes,
 };
 use nsquorum_environment::run_long;
-use nsquorum_http::{BodyError, Described, HttpError, Query, Reply, Request, Scope, StatusCode};
+use nsquorum_http::{AuditEntry, BodyError, HttpError, Query, Reply, Request, StatusCode};
 use nsquorum_protocol::{
     ChannelName, GivenKeys, InvalidKeys, MpubBodyError, TopicName, mpub_binary, mpub_count, mpub_text,
 };
@@ -282,12 +283,8 @@ impl HttpFrontend {
                 if error == PublishError::NoRightToCreate
                     && let Some(missing) = self.broker_for(request).missing_right(topic, None)
                 {
-                    Box::pin(
-                        self.config
-                            .access
-                            .note_refusal(Described::of(request, Scope::Topic), &missing.into()),
-                    )
-                    .await;
+                    let entry = AuditEntry::of(request, Need::Create(Target::new(topic.as_str(), None)));
+                    Box::pin(self.config.access.note_refusal(entry, &missing)).await;
                 }
                 // A delay is noted by its status.
                 if error.is_refusal() && error != PublishError::DeferTooLong {

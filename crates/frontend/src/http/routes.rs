@@ -1,12 +1,13 @@
 //! The table of endpoints.
 
+use nsquorum_access::{Need, Target};
 use nsquorum_admin::ChangeRoute;
 use nsquorum_api::{Change, Route, TopicChange, cluster, forward, receiving};
-use nsquorum_http::{Action, Method, Router, Scope};
+use nsquorum_http::{Method, Recording, Router};
 
 /// Where a route leads.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Target {
+pub(super) enum Routed {
     /// Its right follows from the parsed change.
     Change(ChangeRoute),
     Other(Endpoint),
@@ -42,22 +43,32 @@ pub(super) enum Endpoint {
 }
 
 impl Endpoint {
-    /// What it takes to ask for it.
-    pub(super) const fn right(self) -> (Action, Scope) {
+    /// What it takes to ask for it with these names. Those that it ignores are left out.
+    pub(super) const fn need(self, names: Target<'_>) -> Need<'_> {
         match self {
-            Self::Ping | Self::Ready => (Action::Read, Scope::Cluster),
-            Self::Info | Self::Stats | Self::ClusterStatus => (Action::Show, Scope::Topics),
-            Self::Read(Route::ShowSettings) => (Action::Show, Scope::Topic),
-            Self::Metrics | Self::Setting(SettingAction::Show) => (Action::Show, Scope::Cluster),
-            Self::Read(_) => (Action::Inspect, Scope::Channel),
-            Self::Export => (Action::Inspect, Scope::Topic),
-            Self::Pub | Self::Mpub | Self::Forward => (Action::Publish, Scope::Topic),
-            Self::Receive | Self::Settle | Self::Failure => (Action::Publish, Scope::Channel),
-            Self::OperatorPub | Self::PreviewKeys => (Action::Administer, Scope::Topic),
-            Self::ChannelMpub => (Action::Administer, Scope::TopicAndChannel),
+            Self::Ping | Self::Ready => Need::Public,
+            Self::Info | Self::Stats | Self::ClusterStatus => Need::NameList(names.topic),
+            Self::Read(Route::ShowSettings) => Need::Names(names.topic),
+            Self::Metrics | Self::Setting(SettingAction::Show) => Need::AllNames,
+            Self::Read(_) => Need::Bodies(names),
+            Self::Export => Need::Bodies(names.whole_topic()),
+            Self::Pub | Self::Mpub | Self::Forward => Need::Publish(names.topic),
+            Self::Receive | Self::Settle | Self::Failure => Need::Consume(names),
+            Self::PreviewKeys => Need::Operate(names.whole_topic()),
+            Self::OperatorPub => Need::Insert(names.whole_topic()),
+            Self::ChannelMpub => Need::Insert(names),
             Self::Setting(SettingAction::Change) | Self::SetBlockRate | Self::FreeMemory | Self::Backup(_) => {
-                (Action::Administer, Scope::Cluster)
+                Need::Cluster
             }
+        }
+    }
+
+    /// A backup is recorded when it begins, and a preview never.
+    pub(super) const fn recording(self) -> Recording {
+        match self {
+            Self::Backup(BackupAction::Read | BackupAction::End | BackupAction::Renew | BackupAction::Complete)
+            | Self::PreviewKeys => Recording::OnlyRefusal,
+            _ => Recording::Usual,
         }
     }
 }
@@ -79,14 +90,14 @@ pub(super) enum SettingAction {
     Change,
 }
 
-type Row = (Method, &'static str, Target);
+type Row = (Method, &'static str, Routed);
 
 const fn change(path: &'static str, route: ChangeRoute) -> Row {
-    (Method::POST, path, Target::Change(route))
+    (Method::POST, path, Routed::Change(route))
 }
 
 const fn other(method: Method, path: &'static str, endpoint: Endpoint) -> Row {
-    (method, path, Target::Other(endpoint))
+    (method, path, Routed::Other(endpoint))
 }
 
 const fn operation(route: Route) -> Row {
@@ -96,7 +107,7 @@ const fn operation(route: Route) -> Row {
     }
 }
 
-pub(super) static ROUTER: Router<Target> = Router::new(&ROUTES);
+pub(super) static ROUTER: Router<Routed> = Router::new(&ROUTES);
 
 static ROUTES: [Row; 50] = [
     other(Method::GET, "/ping", Endpoint::Ping),
@@ -205,8 +216,8 @@ mod tests {
     fn topic_and_channel_actions_are_not_mixed_up() {
         let channel: nsquorum_protocol::ChannelName = "c".parse().unwrap();
         let of = |path| match ROUTER.resolve(&Method::POST, path) {
-            Resolution::Endpoint(Target::Change(ChangeRoute::Topic(change))) => change.clone(),
-            Resolution::Endpoint(Target::Change(ChangeRoute::Channel(change))) => change(channel.clone()),
+            Resolution::Endpoint(Routed::Change(ChangeRoute::Topic(change))) => change.clone(),
+            Resolution::Endpoint(Routed::Change(ChangeRoute::Channel(change))) => change(channel.clone()),
             other => panic!("{path}: {other:?}"),
         };
         assert_eq!(of("/topic/unpause"), TopicChange::UnpauseTopic);
@@ -218,7 +229,7 @@ mod tests {
     #[test]
     fn settings_are_shown_and_changed() {
         for (method, action) in [(Method::GET, SettingAction::Show), (Method::PUT, SettingAction::Change)] {
-            let Resolution::WithParameter(Target::Other(endpoint), name) = ROUTER.resolve(&method, "/config/log_level")
+            let Resolution::WithParameter(Routed::Other(endpoint), name) = ROUTER.resolve(&method, "/config/log_level")
             else {
                 panic!("{method}")
             };

@@ -1,8 +1,9 @@
 //! Who may do what over HTTP.
 
+use nsquorum_access::Network;
 use nsquorum_environment::Environment;
 use nsquorum_frontend::HttpAuthority;
-use nsquorum_http::{Access, AccessSettings, Authority, Network};
+use nsquorum_http::{Access, AccessSettings};
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ pub(crate) fn only_from(network: &str) -> AccessSettings {
     AccessSettings {
         admin_networks: vec![network.parse().expect("a network")],
         certificate_at: None,
-        authority: None,
+        auth_server: None,
     }
 }
 
@@ -109,7 +110,7 @@ async fn with_an_auth_server_http_asks_for_the_secret_too() {
     let auth = server.settings().expect("an auth server");
     let authority = HttpAuthority::new(auth, Environment::system());
     let node = node_with(AccessSettings {
-        authority: Some(Arc::new(authority) as Arc<dyn Authority>),
+        auth_server: Some(Arc::new(authority)),
         ..only_from("local")
     })
     .await;

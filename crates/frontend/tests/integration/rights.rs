@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use nsquorum_environment::Environment;
 use nsquorum_frontend::{HttpAuthority, HttpFrontend};
-use nsquorum_http::{AccessSettings, Auditor, Authority, Described, Method, Occasion, Operators, Tokens};
+use nsquorum_http::{AccessSettings, AuditEntry, Auditor, Method, Occasion, Operators, Tokens};
 use nsquorum_lookup::{Directory, Lifetimes, LookupFrontend};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -117,7 +117,7 @@ async fn node_that_grants(authorizations: &Value) -> TestNode {
     server.grant(600, &authorizations.to_string());
     let authority = HttpAuthority::new(server.settings().expect("an auth server"), Environment::system());
     let node = node_with(AccessSettings {
-        authority: Some(Arc::new(authority) as Arc<dyn Authority>),
+        auth_server: Some(Arc::new(authority)),
         ..only_from("all")
     })
     .await;
@@ -306,12 +306,12 @@ async fn over_tcp_a_refusal_names_the_right_and_a_deleted_line_ends_the_connecti
 }
 
 #[derive(Default)]
-struct Trail(Mutex<Vec<Described>>);
+struct Trail(Mutex<Vec<AuditEntry>>);
 
 impl Auditor for Trail {
     fn record<'a>(
         &'a self,
-        request: &'a mut Described,
+        request: &'a mut AuditEntry,
         _: Occasion,
     ) -> Pin<Box<dyn Future<Output = bool> + Send + 'a>> {
         self.0.lock().push(request.clone());

@@ -1,14 +1,15 @@
-//! Which requests are written into the audit trail, and when.
+//! What the audit trail is told of a request.
 
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use hyper::StatusCode;
+use nsquorum_access::Need;
 use nsquorum_api::Effect;
-use nsquorum_api::v1::{About, Scope};
+use nsquorum_api::v1::About;
 
-use super::tokens::Holder;
+use super::callers::{account_of, client_of};
 use crate::{Query, RemoteClient, Request};
 
 /// Why a request is recorded.
@@ -24,27 +25,39 @@ pub enum Occasion {
     Refused(StatusCode),
 }
 
-/// A request, as the audit trail describes it.
+/// Whether an allowed request is recorded. A refusal always is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Recording {
+    /// If it changes something or shows bodies.
+    Usual,
+    /// No: it is a preview, or a further step of what is recorded already.
+    OnlyRefusal,
+}
+
+impl Recording {
+    /// For a change, or for its dry run.
+    pub const fn of_change(is_dry_run: bool) -> Self {
+        if is_dry_run { Self::OnlyRefusal } else { Self::Usual }
+    }
+}
+
+/// A request, as the audit trail describes it. It has no part in the decision.
 #[derive(Clone, Debug, Default)]
-pub struct Described {
+pub struct AuditEntry {
     /// Tells requests apart; empty until the first record is written.
     pub request: String,
     /// The other end.
     pub client: Arc<RemoteClient>,
-    /// The name of its token, or who the auth server says it is.
+    /// The name of its account, or who the auth server says it is.
     pub identity: Option<String>,
-    /// Its method.
+    /// Its method, or `TCP`.
     pub method: String,
-    /// Its path.
+    /// Its path, or its TCP command.
     pub path: String,
     /// Its query.
     pub query: String,
     /// What it asks, if path and query do not say that.
     pub what: Option<String>,
-    /// What kind of thing it acts on.
-    pub scope: Scope,
-    /// Whether it is a change that publishes.
-    pub adds_messages: bool,
     /// The topic and the channel that it acts on.
     pub about: About,
     /// Why, in the caller's words.
@@ -55,36 +68,59 @@ pub struct Described {
     pub effect: Option<Effect>,
 }
 
-impl Described {
-    /// A request whose query names what it acts on. A name outside of `scope` is ignored, as the route ignores it.
-    pub fn of(request: &Request, scope: Scope) -> Self {
+impl AuditEntry {
+    /// Of an HTTP request. It is about what the need names, whatever else the query has.
+    pub fn of(request: &Request, need: Need<'_>) -> Self {
         let uri = request.uri();
-        Self::on_behalf_of(request, uri.path(), uri.query().unwrap_or_default(), scope)
+        let query = Query::parse(uri.query()).unwrap_or_default();
+        Self {
+            reason: text_in(&query, "reason"),
+            unaudited: matches!(query.get("unaudited"), Some(b"true" | b"1")),
+            ..Self::on_behalf_of(request, uri.path(), uri.query().unwrap_or_default(), need)
+        }
     }
 
-    /// The same for another path and query, which the node asks for the caller of `request`.
-    pub fn on_behalf_of(request: &Request, path: &str, query_text: &str, scope: Scope) -> Self {
-        let query = Query::parse(Some(query_text)).unwrap_or_default();
-        let text = |name| query.get(name).map(|value| String::from_utf8_lossy(value).into_owned());
+    /// Of another path and query, which the node asks for the caller of `request`.
+    pub fn on_behalf_of(request: &Request, path: &str, query: &str, need: Need<'_>) -> Self {
         Self {
-            client: request.extensions().get().cloned().unwrap_or_default(),
-            identity: request
-                .extensions()
-                .get::<Holder>()
-                .map(|holder| holder.account.name.clone()),
+            client: client_of(request),
+            identity: account_of(request).map(|account| account.name.clone()),
             method: request.method().to_string(),
             path: path.to_owned(),
-            query: query_text.to_owned(),
-            scope,
-            about: About {
-                topic: text("topic").filter(|_| scope != Scope::Cluster),
-                channel: text("channel").filter(|_| matches!(scope, Scope::Channel | Scope::TopicAndChannel)),
-            },
-            reason: text("reason"),
-            unaudited: matches!(query.get("unaudited"), Some(b"true" | b"1")),
+            query: query.to_owned(),
+            about: need.target().into(),
             ..Self::default()
         }
     }
+
+    /// Of a command of one of NSQ's TCP protocols.
+    pub fn of_command(client: RemoteClient, verb: &str, need: Need<'_>) -> Self {
+        let target = need.target();
+        let names: Vec<&str> = target.topic.into_iter().chain(target.channel).collect();
+        let query = names.join(" ");
+        Self {
+            client: Arc::new(client),
+            method: "TCP".to_owned(),
+            path: verb.to_owned(),
+            what: Some(format!("{verb} {query}").trim_end().to_owned()),
+            query,
+            about: target.into(),
+            ..Self::default()
+        }
+    }
+}
+
+/// The topic and the channel that a query names, valid or not: a stranger gets 401 before 400.
+pub fn names_in(query: Option<&str>) -> About {
+    let query = Query::parse(query).unwrap_or_default();
+    About {
+        topic: text_in(&query, "topic"),
+        channel: text_in(&query, "channel"),
+    }
+}
+
+fn text_in(query: &Query, name: &str) -> Option<String> {
+    Some(String::from_utf8_lossy(query.get(name)?).into_owned())
 }
 
 /// Writes the audit trail.
@@ -92,21 +128,31 @@ pub trait Auditor: Send + Sync {
     /// Resolves to whether the request may go on: its record is stored, or need not be.
     fn record<'a>(
         &'a self,
-        request: &'a mut Described,
+        entry: &'a mut AuditEntry,
         occasion: Occasion,
     ) -> Pin<Box<dyn Future<Output = bool> + Send + 'a>>;
 }
 
+/// A change whose first record is stored.
+pub(super) struct BegunChange {
+    pub(super) auditor: Arc<dyn Auditor>,
+    pub(super) entry: AuditEntry,
+}
+
 /// A request that may go on.
 #[must_use = "the outcome of a change has to be recorded"]
-pub struct Permit(pub(super) Option<(Arc<dyn Auditor>, Described)>);
+pub struct Permit(pub(super) Option<Box<BegunChange>>);
 
 impl Permit {
     /// Records how a change was answered. The answer stands whether or not that succeeds.
     pub async fn answered(self, status: StatusCode, effect: Option<Effect>) {
-        if let Some((auditor, mut request)) = self.0 {
-            request.effect = effect.filter(|effect| *effect != Effect::default());
-            auditor.record(&mut request, Occasion::Changed(status)).await;
-        }
+        let Some(mut change) = self.0 else {
+            return;
+        };
+        change.entry.effect = effect.filter(|effect| *effect != Effect::default());
+        change
+            .auditor
+            .record(&mut change.entry, Occasion::Changed(status))
+            .await;
     }
 }

@@ -8,9 +8,21 @@ use std::net::IpAddr;
 use hyper::Uri;
 use hyper::header::{HOST, HeaderMap, HeaderValue, ORIGIN};
 use hyper::http::uri::Authority;
+use nsquorum_access::Page;
+
+/// For which page a browser has sent these headers. `own_names` is `--admin-hosts`.
+pub(super) fn page_of(headers: &HeaderMap, own_names: &[String]) -> Page {
+    if is_from_foreign_page(headers, |_| true) {
+        Page::Foreign
+    } else if is_from_foreign_page(headers, |name| is_own_name(name, own_names)) {
+        Page::UnderOtherName
+    } else {
+        Page::Own
+    }
+}
 
 /// Whether a browser sent this for a page that did not come from this port. `is_own` judges the page's host name.
-pub(super) fn is_from_foreign_page(headers: &HeaderMap, is_own: impl Fn(&str) -> bool) -> bool {
+fn is_from_foreign_page(headers: &HeaderMap, is_own: impl Fn(&str) -> bool) -> bool {
     let sites = headers.get_all("sec-fetch-site");
     if sites.iter().any(|site| site != "same-origin" && site != "none") {
         return true;
@@ -31,14 +43,15 @@ pub(super) fn is_from_foreign_page(headers: &HeaderMap, is_own: impl Fn(&str) ->
 
 /// Whether this may be a GET of a page whose host name was made to mean this machine. Such a request names no origin.
 /// No page can send `Sec-Fetch-Site: none`, so programs may.
-pub(super) fn is_for_foreign_host(headers: &HeaderMap, is_own: impl Fn(&str) -> bool) -> bool {
-    let is_own = |host: &HeaderValue| Authority::try_from(host.as_bytes()).is_ok_and(|host| is_own(host.host()));
+pub(super) fn is_for_foreign_host(headers: &HeaderMap, own_names: &[String]) -> bool {
+    let is_own =
+        |host: &HeaderValue| Authority::try_from(host.as_bytes()).is_ok_and(|host| is_own_name(host.host(), own_names));
     headers.get("sec-fetch-site").is_none_or(|site| site != "none") && !headers.get_all(HOST).iter().all(is_own)
 }
 
 /// A name proves nothing: its owner can let it mean this machine as soon as the page is loaded, and then the page seems
 /// to come from here. So only addresses count, `localhost`, and the names that the operator calls own.
-pub(super) fn is_own_name(name: &str, own_names: &[String]) -> bool {
+fn is_own_name(name: &str, own_names: &[String]) -> bool {
     let mut names = own_names.iter().map(String::as_str).chain(["localhost"]);
     names.any(|own| name.eq_ignore_ascii_case(own)) || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
 }
@@ -53,7 +66,7 @@ mod tests {
         for (name, value) in headers {
             map.append(*name, HeaderValue::from_static(value));
         }
-        is_from_foreign_page(&map, |name| is_own_name(name, &[]))
+        page_of(&map, &[]) != Page::Own
     }
 
     #[test]

@@ -1,7 +1,4 @@
-//! Who may do what over HTTP and at the lookup service: one policy for all ports of a node.
-//!
-//! What a client has to prove before it may publish over TCP, it has to prove here too. Administration is possible from
-//! the networks that an operator names. docs/operating/security.md tells operators.
+//! Access at the HTTP ports and the lookup service: finds out who calls, asks [`decide`], and writes the audit trail.
 
 mod audit;
 mod callers;
@@ -16,17 +13,18 @@ use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 
 use metrics::counter;
-use nsquorum_api::v1::{Me, Role, Scope};
+use nsquorum_access::{Caller, Decision, Need, Network, Policy, Refusal, ServerGrants, Trust, decide};
+use nsquorum_api::v1::{Me, Role};
 
-pub use audit::{Auditor, Described, Occasion, Permit};
-pub use callers::{Action, SESSION_COOKIE, account_of, team_of};
-pub use nsquorum_access::{InvalidNetwork, Network};
-pub use refusal::Refusal;
-pub use tokens::{Holder, SESSION_SECONDS, Tokens};
+pub use audit::{AuditEntry, Auditor, Occasion, Permit, Recording, names_in};
+pub use callers::{SESSION_COOKIE, account_of, client_of, team_of};
+pub use refusal::refusal_response;
+pub use tokens::{Holder, Tokens};
 
+use self::audit::BegunChange;
 use self::callers::bearer;
+use self::foreign_pages::{is_for_foreign_host, page_of};
 use crate::{RemoteClient, Request};
-use foreign_pages::{is_for_foreign_host, is_from_foreign_page, is_own_name};
 
 /// Who has a role, and under which names the node is reached.
 pub struct Operators {
@@ -40,26 +38,14 @@ pub struct Operators {
     pub now: Box<dyn Fn() -> u64 + Send + Sync>,
 }
 
-/// What a client wants to do that has shown a secret. Names are as they came.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wish<'a> {
-    /// Who.
-    pub client: &'a RemoteClient,
-    /// What it would send with AUTH.
-    pub secret: &'a [u8],
-    /// Where.
-    pub topic: &'a [u8],
-    /// A channel of the topic, if it is about one.
-    pub channel: Option<&'a [u8]>,
-}
-
-/// An answer of [`Authority::allows`].
-pub type Judgement<'a> = Pin<Box<dyn Future<Output = Result<(String, bool), Refusal>> + Send + 'a>>;
-
 /// Knows what clients with a secret may do.
-pub trait Authority: Send + Sync {
-    /// Says who the client is, and whether it has the permission.
-    fn allows<'a>(&'a self, wish: Wish<'a>) -> Judgement<'a>;
+pub trait AuthServer: Send + Sync {
+    /// Resolves to `None` if no server answers.
+    fn grants_of<'a>(
+        &'a self,
+        client: &'a RemoteClient,
+        secret: &'a [u8],
+    ) -> Pin<Box<dyn Future<Output = Option<Arc<ServerGrants>>> + Send + 'a>>;
 }
 
 /// Settings of [`Access`].
@@ -70,16 +56,16 @@ pub struct AccessSettings {
     /// If clients must show a certificate: the port where HTTP is served over TLS, 0 if nowhere.
     pub certificate_at: Option<u16>,
     /// If clients must AUTH: who is asked.
-    pub authority: Option<Arc<dyn Authority>>,
+    pub auth_server: Option<Arc<dyn AuthServer>>,
 }
 
 type IsMember = Box<dyn Fn(IpAddr) -> bool + Send + Sync>;
 
-/// Decides about requests. Clones are the same.
+/// See the module documentation. Clones are the same.
 #[derive(Clone)]
-pub struct Access(Arc<Policy>);
+pub struct Access(Arc<Shared>);
 
-struct Policy {
+struct Shared {
     settings: AccessSettings,
     is_member: OnceLock<IsMember>,
     cookie_name: OnceLock<String>,
@@ -87,20 +73,18 @@ struct Policy {
     auditor: OnceLock<Arc<dyn Auditor>>,
 }
 
-/// Whether a client may administer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Standing {
-    Stranger,
-    /// If it proves what all clients have to.
-    Permitted,
-    /// Its address was named.
-    Trusted,
+/// A decision that is final.
+struct Verdict {
+    result: Result<(), Refusal>,
+    /// What the auth server has said, if it was asked.
+    server_grants: Option<Arc<ServerGrants>>,
+    may_skip_audit: bool,
 }
 
 impl Access {
     /// The policy of these settings.
     pub fn new(settings: AccessSettings) -> Self {
-        Self(Arc::new(Policy {
+        Self(Arc::new(Shared {
             settings,
             is_member: OnceLock::new(),
             cookie_name: OnceLock::new(),
@@ -114,7 +98,7 @@ impl Access {
         Self::new(AccessSettings {
             admin_networks: vec![Network::All],
             certificate_at: None,
-            authority: None,
+            auth_server: None,
         })
     }
 
@@ -138,14 +122,13 @@ impl Access {
         self.0.operators.get()?.tokens.as_deref()
     }
 
-    /// The same, if clients must have one of them.
+    /// The tokens, if clients must have one of them.
     pub fn required_accounts(&self) -> Option<&Tokens> {
-        self.0
-            .operators
-            .get()
-            .filter(|operators| operators.requires_accounts)?
-            .tokens
-            .as_deref()
+        if self.policy().requires_accounts {
+            self.tokens()
+        } else {
+            None
+        }
     }
 
     /// Browsers share cookies between the ports of a host, so each cluster names its own.
@@ -178,237 +161,191 @@ impl Access {
         }
     }
 
-    /// Logs, counts and records a refusal.
-    pub async fn note_refusal(&self, mut asked: Described, refusal: &Refusal) {
-        refusal.note(&asked.client, &asked.path);
-        if let Some(auditor) = self.0.auditor.get() {
-            auditor.record(&mut asked, Occasion::Refused(refusal.status())).await;
+    /// What the HTTP ports demand of clients.
+    pub fn policy(&self) -> Policy {
+        Policy {
+            requires_accounts: self
+                .0
+                .operators
+                .get()
+                .is_some_and(|operators| operators.requires_accounts),
+            has_auth_server: self.0.settings.auth_server.is_some(),
+            certificate_at: self.0.settings.certificate_at,
         }
     }
 
-    /// Records a consumer if it gets dead letters. It goes on while the trail is down, as all consumers do.
-    pub async fn note_consumer(&self, asked: Described) {
-        if let Some(auditor) = self.0.auditor.get()
-            && asked.about.channel.as_ref().is_some_and(|name| name.ends_with(".dead"))
-        {
-            auditor
-                .record(
-                    &mut Described {
-                        unaudited: true,
-                        ..asked
-                    },
-                    Occasion::Read,
-                )
-                .await;
-        }
-    }
-
-    /// Whether a request may do this to what its query names. It is recorded in the audit trail.
+    /// Lets a request go on if its caller may do what it needs to. `describe` is called only if there is something to
+    /// record.
     ///
     /// # Errors
-    /// Why not.
-    pub async fn check(&self, request: &Request, action: Action, scope: Scope) -> Result<Permit, Refusal> {
-        let asks_nobody = action == Action::Publish && !self.demands_proof() && !self.is_foreign(request, false);
-        if action == Action::Read || asks_nobody {
-            return Ok(Permit(None));
-        }
-        self.check_described(request, action, Described::of(request, scope), true)
-            .await
-    }
-
-    /// The same for a request that is described otherwise than by its query. Unless it `is_recorded`, only a
-    /// refusal is.
-    ///
-    /// # Errors
-    /// Why not.
-    pub async fn check_described(
+    /// Why the request must not go on.
+    pub async fn permit(
         &self,
         request: &Request,
-        action: Action,
-        mut described: Described,
-        is_recorded: bool,
+        need: Need<'_>,
+        recording: Recording,
+        describe: impl FnOnce() -> AuditEntry,
     ) -> Result<Permit, Refusal> {
-        // Only operators may go on while the trail is down.
-        described.unaudited = described.unaudited
-            && account_of(request).is_none_or(|account| account.role == Role::Operator)
-            && self.judge(request, Action::Administer, &mut described).await.is_ok();
-        let judged = self.judge(request, action, &mut described).await;
-        let auditor = self
-            .0
-            .auditor
-            .get()
-            .filter(|_| matches!(action, Action::Inspect | Action::Administer));
-        if let Err(refusal) = judged {
-            match auditor.is_some() || described.identity.is_some() || refusal == Refusal::UnknownToken {
-                true => self.note_refusal(described, &refusal).await,
-                false => refusal.note(&described.client, &described.path),
+        let verdict = self.verdict(request, need).await;
+        let is_recorded = recording == Recording::Usual && (need.is_change() || need.shows_bodies());
+        if verdict.result.is_ok() && !is_recorded {
+            return Ok(Permit(None));
+        }
+        let mut entry = describe();
+        entry.unaudited &= verdict.may_skip_audit;
+        if let Some(grants) = verdict.server_grants {
+            entry.identity = Some(grants.identity.clone());
+        }
+        if let Err(refusal) = verdict.result {
+            let administers = need.is_change() || need.shows_bodies();
+            if administers || entry.identity.is_some() || refusal == Refusal::UnknownToken {
+                self.note_refusal(entry, &refusal).await;
+            } else {
+                log_refusal(&entry, &refusal);
             }
             return Err(refusal);
         }
-        let Some(auditor) = auditor.filter(|_| is_recorded) else {
+        self.record_allowed(entry, need).await
+    }
+
+    async fn record_allowed(&self, mut entry: AuditEntry, need: Need<'_>) -> Result<Permit, Refusal> {
+        let Some(auditor) = self.0.auditor.get().cloned() else {
             return Ok(Permit(None));
         };
-        let occasion = if action == Action::Administer {
+        let occasion = if need.is_change() {
             Occasion::Change
         } else {
             Occasion::Read
         };
-        if !auditor.record(&mut described, occasion).await {
-            Refusal::Unaudited.note(&described.client, &described.path);
+        if !auditor.record(&mut entry, occasion).await {
+            log_refusal(&entry, &Refusal::Unaudited);
             return Err(Refusal::Unaudited);
         }
-        Ok(Permit(
-            (occasion == Occasion::Change).then(|| (Arc::clone(auditor), described)),
-        ))
+        if need.is_change() {
+            Ok(Permit(Some(Box::new(BegunChange { auditor, entry }))))
+        } else {
+            Ok(Permit(None))
+        }
+    }
+
+    /// Logs, counts and records a refusal.
+    pub async fn note_refusal(&self, mut entry: AuditEntry, refusal: &Refusal) {
+        log_refusal(&entry, refusal);
+        if let Some(auditor) = self.0.auditor.get() {
+            let occasion = Occasion::Refused(refusal::status_of(refusal));
+            auditor.record(&mut entry, occasion).await;
+        }
+    }
+
+    /// Records a consumer if it gets dead letters. It goes on while the trail is down, as all consumers do.
+    pub async fn note_consumer(&self, mut entry: AuditEntry) {
+        if let Some(auditor) = self.0.auditor.get()
+            && entry.about.channel.as_ref().is_some_and(|name| name.ends_with(".dead"))
+        {
+            entry.unaudited = true;
+            auditor.record(&mut entry, Occasion::Read).await;
+        }
+    }
+
+    /// Whether the caller may do this. Nothing is logged.
+    pub async fn allows(&self, request: &Request, need: Need<'_>) -> bool {
+        self.verdict(request, need).await.result.is_ok()
     }
 
     /// What the caller may do without naming a topic. Nothing is logged.
     pub async fn me(&self, request: &Request) -> Me {
-        let account = account_of(request);
-        let mut refusal = None;
-        for action in [Action::Inspect, Action::Administer] {
-            refusal = refusal.or(self.judge(request, action, &mut Described::default()).await.err());
+        let mut refusal = self.verdict(request, Need::AllBodies).await.result.err();
+        if refusal.is_none() {
+            refusal = self.verdict(request, Need::Cluster).await.result.err();
         }
-        let by_address = if refusal.is_none() {
-            Role::Operator
-        } else {
-            Role::Viewer
+        let account = account_of(request);
+        let role = match account {
+            Some(account) => account.role,
+            None if refusal.is_none() => Role::Operator,
+            None => Role::Viewer,
         };
+        let grants = account.iter().flat_map(|account| &account.grants);
         Me {
-            role: account.map_or(by_address, |account| account.role),
+            role,
             name: account.map(|account| account.name.clone()),
-            rights: account
-                .iter()
-                .flat_map(|account| &account.grants)
-                .map(ToString::to_string)
-                .collect(),
+            rights: grants.map(ToString::to_string).collect(),
             why: refusal.map(|refusal| format!("{refusal}. {}", refusal.code().advice())),
             may_sign_in: self.tokens().is_some(),
             signed_in: request.extensions().get::<callers::SignedIn>().is_some(),
         }
     }
 
-    fn is_own_name(&self, name: &str) -> bool {
-        is_own_name(
-            name,
-            self.0.operators.get().map_or(&[], |operators| &operators.own_names),
-        )
-    }
-
-    /// A page whose name was made to mean this machine has no token and no cookie, so with those any name will do.
-    fn is_foreign(&self, request: &Request, any_name: bool) -> bool {
-        is_from_foreign_page(request.headers(), |name| any_name || self.is_own_name(name))
-    }
-
-    /// Whether a client may register a producer. There is no way for it to prove anything.
+    /// Whether a client may register a producer.
     pub fn may_register(&self, client: &RemoteClient) -> bool {
-        let may = match self.standing(client) {
-            Standing::Trusted => true,
-            Standing::Permitted => !self.demands_proof(),
-            Standing::Stranger => false,
+        let caller = Caller {
+            trust: self.trust_in(client),
+            ..Caller::default()
         };
+        let may = decide(&self.policy(), &caller, Need::Register) == Decision::Allow;
         if !may {
             counter!("nsquorum_requests_refused_total", "why" => "register").increment(1);
         }
         may
     }
 
-    /// Notes who the auth server says the client is, if it was asked. A token or certificate of the file
-    /// decides alone.
-    async fn judge(&self, request: &Request, action: Action, asked: &mut Described) -> Result<(), Refusal> {
-        // Every connection has one. Who is nobody may nothing.
-        let nobody = RemoteClient::default();
-        let client = request
-            .extensions()
-            .get::<Arc<RemoteClient>>()
-            .map_or(&nobody, |client| &**client);
-        let is_closed = self.required_accounts().is_some();
-        let account = account_of(request).filter(|_| is_closed || action != Action::Publish);
-        let any_name = account.is_some() || matches!(action, Action::View | Action::Enter);
-        if action != Action::Show && self.is_foreign(request, any_name) {
-            return Err(Refusal::ForeignPage);
+    async fn verdict(&self, request: &Request, need: Need<'_>) -> Verdict {
+        let client = client_of(request);
+        let secret = bearer(request);
+        let own_names = self.0.operators.get().map_or(&[][..], |operators| &operators.own_names);
+        let caller = Caller {
+            trust: self.trust_in(&client),
+            account: account_of(request).map(Arc::as_ref),
+            has_certificate: client.certificate.is_some(),
+            has_secret: secret.is_some(),
+            server_grants: None,
+            page: page_of(request.headers(), own_names),
+            uses_other_host: is_for_foreign_host(request.headers(), own_names),
+        };
+        let mut decision = decide(&self.policy(), &caller, need);
+        let mut server_grants = None;
+        if decision == Decision::AskAuthServer
+            && let Some(server) = &self.0.settings.auth_server
+        {
+            server_grants = server.grants_of(&client, secret.unwrap_or_default()).await;
+            let server_grants = server_grants.as_deref();
+            decision = decide(
+                &self.policy(),
+                &Caller {
+                    server_grants,
+                    ..caller
+                },
+                need,
+            );
         }
-        if let Some(account) = account {
-            // Who acts by its rights is a client, and shows the certificate that all clients must.
-            let is_client = action == Action::Publish
-                || !account.grants.is_empty() && matches!(action, Action::Inspect | Action::Administer);
-            if let (true, Some(https_port), None) = (is_client, self.0.settings.certificate_at, &client.certificate) {
-                return Err(Refusal::NoCertificate { https_port });
-            }
-            return callers::judge(account, action, asked);
-        }
-        let standing = self.standing(client);
-        match action {
-            Action::Read | Action::Enter => Ok(()),
-            _ if is_closed && (standing != Standing::Trusted || action == Action::Publish) => {
-                Err(bearer(request).map_or(Refusal::NoAccount, |_| Refusal::UnknownToken))
-            }
-            Action::Show | Action::View => Ok(()),
-            Action::Publish => self.prove(client, request, asked).await,
-            _ if standing == Standing::Stranger => Err(Refusal::Network),
-            Action::Inspect if is_for_foreign_host(request.headers(), |name| self.is_own_name(name)) => {
-                Err(Refusal::ForeignHost)
-            }
-            _ if standing == Standing::Trusted => Ok(()),
-            Action::Inspect | Action::Administer => self.prove(client, request, asked).await,
+        let result = match decision {
+            Decision::Allow => Ok(()),
+            Decision::Refuse(refusal) => Err(refusal),
+            Decision::AskAuthServer => Err(Refusal::AuthFailed),
+        };
+        Verdict {
+            result,
+            server_grants,
+            may_skip_audit: caller.may_skip_audit(),
         }
     }
 
-    fn standing(&self, client: &RemoteClient) -> Standing {
+    fn trust_in(&self, client: &RemoteClient) -> Trust {
         let is_member = |ip| self.0.is_member.get().is_some_and(|is_member| is_member(ip));
-        let networks = self.0.settings.admin_networks.iter();
-        let standings = networks.map(|network| match network {
-            Network::Addresses(addresses) if client.ip.is_some_and(|ip| addresses.contains(&ip)) => Standing::Trusted,
-            Network::All => Standing::Permitted,
-            Network::Local if client.is_here => Standing::Permitted,
-            Network::Cluster if client.ip.is_some_and(is_member) => Standing::Permitted,
-            Network::Addresses(_) | Network::Local | Network::None | Network::Cluster => Standing::Stranger,
-        });
-        standings.max().unwrap_or(Standing::Stranger)
+        Trust::of(&self.0.settings.admin_networks, client.ip, client.is_here, is_member)
     }
+}
 
-    fn demands_proof(&self) -> bool {
-        let settings = &self.0.settings;
-        settings.certificate_at.is_some() || settings.authority.is_some() || self.required_accounts().is_some()
-    }
-
-    /// Asks for what TCP clients have to prove.
-    async fn prove(&self, client: &RemoteClient, request: &Request, asked: &mut Described) -> Result<(), Refusal> {
-        if let (Some(https_port), None) = (self.0.settings.certificate_at, &client.certificate) {
-            return Err(Refusal::NoCertificate { https_port });
-        }
-        let Some(authority) = &self.0.settings.authority else {
-            return Ok(());
-        };
-        let secret = bearer(request).ok_or(Refusal::NoSecret)?;
-        let wish = |channel| Wish {
-            client,
-            secret,
-            topic: asked.about.topic.as_deref().unwrap_or_default().as_bytes(),
-            channel,
-        };
-        let channel = asked.about.channel.as_deref().map(str::as_bytes);
-        let channels: &[_] = match asked.scope {
-            Scope::Cluster | Scope::Topic | Scope::Topics => &[None],
-            Scope::Channel => &[channel],
-            Scope::TopicAndChannel => &[None, channel],
-        };
-        for channel in channels {
-            let (identity, is_allowed) = authority.allows(wish(*channel)).await?;
-            asked.identity = Some(identity);
-            if !is_allowed || asked.scope == Scope::Cluster {
-                return Err(Refusal::NotAllowed);
-            }
-        }
-        Ok(())
-    }
+fn log_refusal(entry: &AuditEntry, refusal: &Refusal) {
+    counter!("nsquorum_requests_refused_total", "why" => refusal.name()).increment(1);
+    let ip = entry.client.ip.map(tracing::field::display);
+    tracing::warn!(client = ip, path = entry.path, "refused a request: {refusal}");
 }
 
 impl fmt::Debug for Access {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Access")
             .field("admin_networks", &self.0.settings.admin_networks)
-            .field("demands_proof", &self.demands_proof())
+            .field("policy", &self.policy())
             .finish_non_exhaustive()
     }
 }

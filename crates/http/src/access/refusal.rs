@@ -1,124 +1,32 @@
-//! Why a request may not do what it wants.
+//! A refusal as an HTTP answer.
 
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, WWW_AUTHENTICATE};
-use metrics::counter;
-use nsquorum_access::MissingRight;
+use nsquorum_access::Refusal;
 use nsquorum_api::ErrorCode;
-use nsquorum_api::v1::Role;
 
-use crate::{RemoteClient, Reply, Response};
+use crate::{Reply, Response};
 
-/// Why a request may not do what it wants.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
-    /// A browser sent it for a page of somebody else.
-    #[error("a browser sent it for a page of somebody else")]
-    ForeignPage,
-    /// Administration, from elsewhere than allowed.
-    #[error("--admin-networks names who may do this")]
-    Network,
-    /// Clients have to show a certificate.
-    #[error("clients need a certificate")]
-    NoCertificate {
-        /// The port where they can show it, or 0.
-        https_port: u16,
-    },
-    /// Clients have to AUTH, and there is no secret.
-    #[error("clients have to send their secret: Authorization: Bearer ...")]
-    NoSecret,
-    /// The auth server does not allow it.
-    #[error("the auth server does not allow it")]
-    NotAllowed,
-    /// No auth server has answered. The same request may succeed later.
-    #[error("no auth server has answered")]
-    AuthFailed,
-    /// Bodies, under a host name that may be somebody else's.
-    #[error("the host name of the request is not in --admin-hosts")]
-    ForeignHost,
-    /// Its token or certificate has a lower role.
-    #[error("that needs the role {0}")]
-    Role(Role),
-    /// Its account lacks this.
-    #[error(transparent)]
-    Right(#[from] MissingRight),
-    /// Accounts are required, and it has shown no token.
-    #[error("that needs an account: sign in, or show a token")]
-    NoAccount,
-    /// Its token is not in the file.
-    #[error("this node does not know the token")]
-    UnknownToken,
-    /// It cannot be recorded.
-    #[error("the audit trail cannot be written")]
-    Unaudited,
+pub(super) fn status_of(refusal: &Refusal) -> StatusCode {
+    StatusCode::from_u16(refusal.code().status()).unwrap_or(StatusCode::UNAUTHORIZED)
 }
 
-impl Refusal {
-    /// The name in metrics.
-    const fn name(&self) -> &'static str {
-        match self {
-            Self::ForeignPage => "foreign_page",
-            Self::Network => "network",
-            Self::NoCertificate { .. } => "certificate",
-            Self::NoSecret | Self::NotAllowed => "auth",
-            Self::AuthFailed => "auth_failed",
-            Self::ForeignHost => "foreign_host",
-            Self::Role(_) => "role",
-            Self::Right(_) => "right",
-            Self::NoAccount | Self::UnknownToken => "account",
-            Self::Unaudited => "unaudited",
+/// The complete response, in nsqd's manner.
+pub fn refusal_response(refusal: &Refusal) -> Response {
+    let code = refusal.code();
+    let body = match refusal {
+        Refusal::NoCertificate { https_port } if *https_port > 0 => {
+            return Reply::TlsRequired(*https_port).into_response();
         }
-    }
-
-    pub(super) fn note(&self, client: &RemoteClient, path: &str) {
-        counter!("nsquorum_requests_refused_total", "why" => self.name()).increment(1);
-        let ip = client.ip.map(tracing::field::display);
-        tracing::warn!(client = ip, path, "refused a request: {self}");
-    }
-
-    /// Its code. Some have the status 401 where 403 would be right: NSQ's tools take every 403 for a wish to speak
-    /// TLS, and would show that the connection to port 0 failed.
-    pub const fn code(&self) -> ErrorCode {
-        match self {
-            Self::NoCertificate { https_port: 1.. } => ErrorCode::TlsRequired,
-            Self::ForeignPage => ErrorCode::ForeignPage,
-            Self::Network => ErrorCode::NotInAdminNetworks,
-            Self::NoCertificate { .. } => ErrorCode::CertificateRequired,
-            Self::Right(_) => ErrorCode::MissingRight,
-            Self::UnknownToken => ErrorCode::UnknownToken,
-            Self::NoAccount | Self::NoSecret => ErrorCode::AuthRequired,
-            Self::NotAllowed => ErrorCode::Unauthorized,
-            Self::AuthFailed => ErrorCode::AuthFailed,
-            Self::ForeignHost => ErrorCode::ForeignHost,
-            Self::Role(_) => ErrorCode::RoleTooLow,
-            Self::Unaudited => ErrorCode::AuditUnavailable,
+        Refusal::Right(_) | Refusal::NoAccount | Refusal::UnknownToken => {
+            serde_json::to_string(&code.because(refusal)).unwrap_or_default()
         }
+        _ => format!("{{\"message\":\"{code}\"}}"),
+    };
+    let mut response = Reply::Refusal(status_of(refusal), body.into()).into_response();
+    if code == ErrorCode::AuthRequired {
+        let scheme = HeaderValue::from_static("Bearer");
+        response.headers_mut().insert(WWW_AUTHENTICATE, scheme);
     }
-
-    /// The status of the answer.
-    pub fn status(&self) -> StatusCode {
-        StatusCode::from_u16(self.code().status()).unwrap_or(StatusCode::UNAUTHORIZED)
-    }
-
-    /// The complete response, in nsqd's manner.
-    pub fn into_response(self) -> Response {
-        if let Self::NoCertificate {
-            https_port: https_port @ 1..,
-        } = self
-        {
-            return Reply::TlsRequired(https_port).into_response();
-        }
-        let body = match self {
-            Self::Right(_) | Self::NoAccount | Self::UnknownToken => {
-                serde_json::to_string(&self.code().because(&self)).unwrap_or_default()
-            }
-            _ => format!("{{\"message\":\"{}\"}}", self.code()),
-        };
-        let mut response = Reply::Refusal(self.status(), body.into()).into_response();
-        if self.code() == ErrorCode::AuthRequired {
-            let scheme = HeaderValue::from_static("Bearer");
-            response.headers_mut().insert(WWW_AUTHENTICATE, scheme);
-        }
-        response
-    }
+    response
 }

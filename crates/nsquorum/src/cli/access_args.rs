@@ -4,10 +4,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use nsquorum_access::Network;
 use nsquorum_api::v1::{Finding, Level};
 use nsquorum_environment::Environment;
 use nsquorum_frontend::{AuthSettings, HttpAuthority};
-use nsquorum_http::{Access, AccessSettings, Authority, Network};
+use nsquorum_http::{Access, AccessSettings, AuthServer};
 use nsquorum_monitor::{advice, finding};
 
 use super::heading;
@@ -82,13 +83,13 @@ impl AccessArgs {
         if self.is_as_in_nsqd {
             return Access::of_nsqd();
         }
-        let authority = |auth: &AuthSettings| -> Arc<dyn Authority> {
+        let auth_server = |auth: &AuthSettings| -> Arc<dyn AuthServer> {
             Arc::new(HttpAuthority::new(auth.clone(), environment.clone()))
         };
         Access::new(AccessSettings {
             admin_networks: self.admin_networks.clone(),
             certificate_at,
-            authority: auth.map(authority),
+            auth_server: auth.map(auth_server),
         })
     }
 }

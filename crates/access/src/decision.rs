@@ -1,0 +1,131 @@
+//! The one decision.
+
+#[cfg(test)]
+mod tests;
+
+use crate::{Account, Caller, Need, Page, Refusal, Trust};
+
+/// What a node demands of its clients.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Policy {
+    /// `--require-accounts`.
+    pub requires_accounts: bool,
+    /// Whether an auth server says what clients may do.
+    pub has_auth_server: bool,
+    /// If clients must show a certificate: the port where HTTP is served over TLS, or 0 if there is none.
+    pub certificate_at: Option<u16>,
+}
+
+impl Policy {
+    /// Whether a client must show anything before it may publish.
+    pub const fn demands_proof(&self) -> bool {
+        self.requires_accounts || self.has_auth_server || self.certificate_at.is_some()
+    }
+}
+
+/// The answer of [`decide`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[must_use]
+pub enum Decision {
+    /// The request may go on.
+    Allow,
+    /// It may not.
+    Refuse(Refusal),
+    /// Ask the auth server about the caller's secret, and decide again with its answer.
+    AskAuthServer,
+}
+
+/// Whether the caller may do what it needs to. Every publish comes through here, so allowing allocates nothing.
+pub fn decide(policy: &Policy, caller: &Caller<'_>, need: Need<'_>) -> Decision {
+    // Without --require-accounts a token neither limits a client nor stands in for the auth server.
+    let account = if need.is_of_client() && !policy.requires_accounts {
+        None
+    } else {
+        caller.account
+    };
+    if is_for_foreign_page(caller.page, account.is_some(), need) {
+        return Decision::Refuse(Refusal::ForeignPage);
+    }
+    match account {
+        Some(account) => decide_for_account(policy, caller, account, need),
+        None => decide_for_anonymous(policy, caller, need),
+    }
+}
+
+/// A foreign page may cause a request for names, because it cannot read the answer.
+fn is_for_foreign_page(page: Page, has_account: bool, need: Need<'_>) -> bool {
+    if need == Need::Public || need.shows_names() {
+        return false;
+    }
+    match page {
+        Page::Own => false,
+        Page::UnderOtherName => !has_account && need != Need::OwnPage,
+        Page::Foreign => true,
+    }
+}
+
+/// An account decides alone: its address and the auth server neither add nor take away anything.
+fn decide_for_account(policy: &Policy, caller: &Caller<'_>, account: &Account, need: Need<'_>) -> Decision {
+    // An account with rights belongs to a client, and shows the certificate that all clients must.
+    let administers = need.shows_bodies() || need.is_change();
+    let acts_as_client = need.is_of_client() || (administers && !account.grants.is_empty());
+    if acts_as_client && let Some(refusal) = missing_certificate(policy, caller) {
+        return Decision::Refuse(refusal);
+    }
+    match account.check(need) {
+        Ok(()) => Decision::Allow,
+        Err(refusal) => Decision::Refuse(refusal),
+    }
+}
+
+fn decide_for_anonymous(policy: &Policy, caller: &Caller<'_>, need: Need<'_>) -> Decision {
+    if matches!(need, Need::Public | Need::OwnPage) {
+        return Decision::Allow;
+    }
+    // A named address stands in for an administrator's account, but never for a client's.
+    if policy.requires_accounts && (caller.trust != Trust::Named || need.is_of_client()) {
+        let refusal = if caller.has_secret {
+            Refusal::UnknownToken
+        } else {
+            Refusal::NoAccount
+        };
+        return Decision::Refuse(refusal);
+    }
+    if need.shows_names() || matches!(need, Need::Create(_)) {
+        return Decision::Allow;
+    }
+    if need.is_of_client() {
+        return decide_for_client(policy, caller, need);
+    }
+    match caller.trust {
+        Trust::Stranger => Decision::Refuse(Refusal::Network),
+        _ if need.shows_bodies() && caller.uses_other_host => Decision::Refuse(Refusal::ForeignHost),
+        Trust::Named => Decision::Allow,
+        Trust::Nearby => decide_for_client(policy, caller, need),
+    }
+}
+
+/// Demands what the node demands of every client: a certificate, and the auth server's consent.
+fn decide_for_client(policy: &Policy, caller: &Caller<'_>, need: Need<'_>) -> Decision {
+    if let Some(refusal) = missing_certificate(policy, caller) {
+        return Decision::Refuse(refusal);
+    }
+    if !policy.has_auth_server {
+        return Decision::Allow;
+    }
+    if !caller.has_secret {
+        return Decision::Refuse(Refusal::NoSecret);
+    }
+    match caller.server_grants {
+        None => Decision::AskAuthServer,
+        Some(grants) if grants.cover(need) => Decision::Allow,
+        Some(_) => Decision::Refuse(Refusal::NotAllowed),
+    }
+}
+
+fn missing_certificate(policy: &Policy, caller: &Caller<'_>) -> Option<Refusal> {
+    match policy.certificate_at {
+        Some(https_port) if !caller.has_certificate => Some(Refusal::NoCertificate { https_port }),
+        _ => None,
+    }
+}

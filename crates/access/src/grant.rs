@@ -1,0 +1,125 @@
+//! Rights on topics and channels.
+
+use std::fmt;
+use std::str::FromStr;
+
+use nsquorum_api::{as_word, is_like};
+use nsquorum_display::{shortened, visible};
+use nsquorum_protocol::{MAX_NAME_LENGTH, TopicName};
+use serde::{Deserialize, Serialize};
+
+/// What an account may do to a topic or a channel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Right {
+    /// Publish to a topic.
+    Publish,
+    /// Subscribe to a channel, or receive from it over HTTP.
+    Consume,
+    /// See a topic's bodies, keys and dead letters.
+    Read,
+    /// Change it.
+    Operate,
+    /// Create it by first use.
+    Create,
+}
+as_word!(Right);
+
+/// `RIGHT=TOPIC` or `RIGHT=TOPIC/CHANNEL`, where `*` stands for anything. A topic includes its channels.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Grant {
+    pub(crate) right: Right,
+    pub(crate) topic: String,
+    channel: Option<String>,
+}
+
+/// The grant that a request would need.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the account lacks the right {0}")]
+pub struct MissingRight(Grant);
+
+impl MissingRight {
+    pub(crate) fn new(right: Right, topic: &str, channel: Option<&str>) -> Self {
+        let shown = |name| visible(&shortened(name, MAX_NAME_LENGTH)).into_owned();
+        Self(Grant {
+            right,
+            topic: shown(topic),
+            channel: channel.map(shown),
+        })
+    }
+}
+
+impl Grant {
+    /// Whether it is about this topic. No `*` stands for the audit topic.
+    pub(crate) fn covers_topic(&self, topic: &str, is_audit_topic: bool) -> bool {
+        self.topic == topic || (!is_audit_topic && is_like(&self.topic, topic))
+    }
+
+    /// Whether it is about this channel of its topic, or without one about the whole topic. No `*` stands for a channel
+    /// of dead letters.
+    pub(crate) fn covers_channel(&self, channel: Option<&str>) -> bool {
+        let Some(name) = channel else {
+            return self.channel.is_none();
+        };
+        let pattern = self.channel.as_deref().unwrap_or("*");
+        pattern == name || (!name.ends_with(".dead") && is_like(pattern, name))
+    }
+}
+
+impl FromStr for Grant {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (right, names) = text.split_once('=').ok_or("a right is written like publish=invoices")?;
+        let right = right
+            .parse()
+            .map_err(|_| "the rights are publish, consume, read, operate and create")?;
+        let (topic, channel) = names
+            .split_once('/')
+            .map_or((names, None), |(topic, channel)| (topic, Some(channel)));
+        let is_pattern = |name: &str| name.replace('*', "x").parse::<TopicName>().is_ok();
+        match (right, channel) {
+            _ if !is_pattern(topic) || !channel.is_none_or(is_pattern) => {
+                Err("a right has one name, of letters, digits and . _ - *")
+            }
+            (Right::Publish | Right::Read, Some(_)) => Err("publish and read take a topic without a channel"),
+            (Right::Consume, None) => Err("consume takes TOPIC/CHANNEL, or TOPIC/*"),
+            (_, Some(name)) if name.contains('*') && name.ends_with(".dead") => {
+                Err("a channel of dead letters needs its whole name")
+            }
+            _ => Ok(Self {
+                right,
+                topic: topic.to_owned(),
+                channel: channel.map(str::to_owned),
+            }),
+        }
+    }
+}
+
+impl fmt::Display for Grant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}={}", self.right, self.topic)?;
+        self.channel.iter().try_for_each(|channel| write!(f, "/{channel}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_right_that_could_never_match_is_refused() {
+        for wrong in [
+            "publish",
+            "write=a",
+            "publish=",
+            "publish=a,b",
+            "read=a/b",
+            "consume=a",
+            "consume=a/*.dead",
+            "operate=a/",
+        ] {
+            assert!(wrong.parse::<Grant>().is_err(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Why a request may not do what it wants.
+
+use nsquorum_api::ErrorCode;
+use nsquorum_api::v1::Role;
+
+use crate::MissingRight;
+
+/// Why a request may not do what it wants.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// A browser sent it for a page of somebody else.
+    #[error("a browser sent it for a page of somebody else")]
+    ForeignPage,
+    /// Administration, from elsewhere than allowed.
+    #[error("--admin-networks names who may do this")]
+    Network,
+    /// Clients have to show a certificate.
+    #[error("clients need a certificate")]
+    NoCertificate {
+        /// The port where they can show it, or 0.
+        https_port: u16,
+    },
+    /// Clients have to AUTH, and there is no secret.
+    #[error("clients have to send their secret: Authorization: Bearer ...")]
+    NoSecret,
+    /// The auth server does not allow it.
+    #[error("the auth server does not allow it")]
+    NotAllowed,
+    /// No auth server has answered. The same request may succeed later.
+    #[error("no auth server has answered")]
+    AuthFailed,
+    /// Bodies, under a host name that may be somebody else's.
+    #[error("the host name of the request is not in --admin-hosts")]
+    ForeignHost,
+    /// Its token or certificate has a lower role.
+    #[error("that needs the role {0}")]
+    Role(Role),
+    /// Its account lacks this.
+    #[error(transparent)]
+    Right(#[from] MissingRight),
+    /// Accounts are required, and it has shown no token.
+    #[error("that needs an account: sign in, or show a token")]
+    NoAccount,
+    /// Its token is not in the file.
+    #[error("this node does not know the token")]
+    UnknownToken,
+    /// It cannot be recorded.
+    #[error("the audit trail cannot be written")]
+    Unaudited,
+}
+
+impl Refusal {
+    /// The name in metrics.
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::ForeignPage => "foreign_page",
+            Self::Network => "network",
+            Self::NoCertificate { .. } => "certificate",
+            Self::NoSecret | Self::NotAllowed => "auth",
+            Self::AuthFailed => "auth_failed",
+            Self::ForeignHost => "foreign_host",
+            Self::Role(_) => "role",
+            Self::Right(_) => "right",
+            Self::NoAccount | Self::UnknownToken => "account",
+            Self::Unaudited => "unaudited",
+        }
+    }
+
+    /// Its code. Some have the status 401 where 403 would be right: NSQ's tools take every 403 for a wish to speak
+    /// TLS, and would show that the connection to port 0 failed.
+    pub const fn code(&self) -> ErrorCode {
+        match self {
+            Self::NoCertificate { https_port: 1.. } => ErrorCode::TlsRequired,
+            Self::ForeignPage => ErrorCode::ForeignPage,
+            Self::Network => ErrorCode::NotInAdminNetworks,
+            Self::NoCertificate { .. } => ErrorCode::CertificateRequired,
+            Self::Right(_) => ErrorCode::MissingRight,
+            Self::UnknownToken => ErrorCode::UnknownToken,
+            Self::NoAccount | Self::NoSecret => ErrorCode::AuthRequired,
+            Self::NotAllowed => ErrorCode::Unauthorized,
+            Self::AuthFailed => ErrorCode::AuthFailed,
+            Self::ForeignHost => ErrorCode::ForeignHost,
+            Self::Role(_) => ErrorCode::RoleTooLow,
+            Self::Unaudited => ErrorCode::AuditUnavailable,
+        }
+    }
+}
