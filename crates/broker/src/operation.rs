@@ -6,7 +6,7 @@ use nsquorum_api::{
 };
 use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::{ChannelName, TopicName};
-use nsquorum_topic::{ChannelSetUp, Event, SetUp, Setting, TopicState};
+use nsquorum_topic::{ChannelSetUp, SetUp, Setting, TopicState};
 
 use crate::leases::{LeaseOutcome, LeaseStep, Settled, Settlement};
 use crate::sifting::{SearchPlace, Sifted};
@@ -16,7 +16,7 @@ pub(crate) enum Operation {
     /// Does nothing. Its answer travels behind all earlier deliveries.
     Barrier,
     Read(Read),
-    /// It has an id only if the cluster has [`Event::REQUESTS_LEVEL`].
+    /// It has an id only if the cluster has [`FeatureLevel::REQUESTS`].
     Change(TopicChange, ChangeOptions),
     Consume(ChannelName, Consumption),
     /// One step of a search for a text.
@@ -64,11 +64,11 @@ impl Operation {
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
             Self::Barrier | Self::Read(_) => FeatureLevel::FIRST,
-            Self::Change(change, _) if self.has_id() => level_of(change).max(Event::REQUESTS_LEVEL),
+            Self::Change(change, _) if self.has_id() => level_of(change).max(FeatureLevel::REQUESTS),
             Self::Change(change, _) => level_of(change),
-            Self::Consume(..) => Event::FAILURES_LEVEL,
-            Self::Find(..) => Event::KEYS_LEVEL,
-            Self::Export(_) => Event::BACKUPS_LEVEL,
+            Self::Consume(..) => FeatureLevel::FAILURES,
+            Self::Find(..) => FeatureLevel::KEYS,
+            Self::Export(_) => FeatureLevel::BACKUPS,
         }
     }
 
@@ -108,18 +108,18 @@ pub(crate) fn level_of(change: &TopicChange) -> FeatureLevel {
                 .filter_map(|(name, value)| Setting::parse(name, value).ok());
             valid
                 .map(|setting| setting.feature_level())
-                .fold(Event::SETTINGS_LEVEL, Ord::max)
+                .fold(FeatureLevel::SETTINGS, Ord::max)
         }
-        TopicChange::SetUp(_) | TopicChange::ReleaseKey { force: true, .. } => Event::MOVING_IN_LEVEL,
-        TopicChange::ReleaseKey { .. } => Event::KEYS_LEVEL,
+        TopicChange::SetUp(_) | TopicChange::ReleaseKey { force: true, .. } => FeatureLevel::MOVING_IN,
+        TopicChange::ReleaseKey { .. } => FeatureLevel::KEYS,
         TopicChange::Retry(..)
         | TopicChange::Seek {
             with_withdrawn: true, ..
         }
         | TopicChange::Redrive(_, Selection::Among(_))
-        | TopicChange::Discard(_, Selection::Among(_)) => Event::FAILURES_LEVEL,
+        | TopicChange::Discard(_, Selection::Among(_)) => FeatureLevel::FAILURES,
         _ if change.is_of_nsqd() => FeatureLevel::FIRST,
-        _ => Event::SETTINGS_LEVEL,
+        _ => FeatureLevel::SETTINGS,
     }
 }
 

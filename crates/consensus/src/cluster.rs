@@ -53,7 +53,7 @@ pub trait Cluster: Send + Sync {
     }
 
     /// The same for an administrator. `request`, here and below, is an id under which the change takes effect at most
-    /// once. It needs [`Event::REQUESTS_LEVEL`](nsquorum_topic::Event::REQUESTS_LEVEL).
+    /// once. It needs [`FeatureLevel::REQUESTS`](nsquorum_ids::FeatureLevel::REQUESTS).
     fn create_topic_once(
         &self,
         name: TopicName,

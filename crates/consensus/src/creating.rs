@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_ids::NodeId;
+use nsquorum_ids::{FeatureLevel, NodeId};
 use nsquorum_protocol::TopicName;
 
 use crate::command_submission::Commands;
@@ -38,7 +38,7 @@ fn command_for(name: &TopicName, set_up: Option<&FirstSetUp>, sources: &StatusSo
     let metadata = Arc::clone(&sources.metadata.borrow());
     let answers = |node: NodeId| sources.quorum.answers(node);
     let mut avoid = BTreeSet::new();
-    if metadata.feature_level() >= MetadataCommand::MOVING_SINCE {
+    if metadata.feature_level() >= FeatureLevel::MOVING_REPLICAS {
         let unfit = metadata
             .members()
             .filter(|node| !answers(*node) || !sources.spaces.has_space(*node));

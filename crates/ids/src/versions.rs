@@ -14,22 +14,6 @@
 //! | 9 | searches and releases of keys; said only from feature level 11 on |
 //! | 10 | the steps of a backup's cut, and pages of an export; said only from feature level 12 on |
 //! | 11 | set-ups of topics, and forwarded requests; said only from feature level 13 on |
-//!
-//! | feature level | what changed |
-//! |---|---|
-//! | 1 | the first: all entries and events that `docs/internals/format.md` describes |
-//! | 2 | the metadata command `announce_topic_limit` |
-//! | 3 | the event `Retain`: unfinished messages are written into a topic's log again |
-//! | 4 | metadata commands about nodes that join and leave, and about where topics are |
-//! | 5 | `delete_topic` bounds the names of deleted topics that the metadata keep |
-//! | 6 | the metadata commands `note_damage` and `forget_damage`; `place_topic` prefers intact replicas |
-//! | 7 | a leader start has a margin, which the log clock subtracts |
-//! | 8 | events of settings, keys, dead letters and the kept log; version 4 of the state; thinned index points |
-//! | 9 | executed requests are remembered: the event `Request`, version 5 of the state, the metadata command `once` |
-//! | 10 | settings of retries and limits; the events `Withdraw`, `RetryNow` and `NoteFailure`; state version 6 |
-//! | 11 | the rules `xpath:`, `or:` and `einvoice`, XML in other encodings; `ReleaseKey`, state version 7 |
-//! | 12 | compressed entries, which raise a directory to format 3; the setting `compression` |
-//! | 13 | the events `SetUp` and `KeyFault`, and those of forwarding; set-ups in the metadata; state version 8 |
 
 use std::ops::RangeInclusive;
 
@@ -42,10 +26,38 @@ use crate::FeatureLevel;
 /// another meaning of an old one. They are only said over links whose version has them.
 pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 2..=11;
 
+/// What each level adds to [`FeatureLevel::FIRST`].
+impl FeatureLevel {
+    /// The metadata command `announce_topic_limit`.
+    pub const TOPIC_LIMIT: Self = Self::new(2);
+    /// The event `Retain`: unfinished messages are written into a topic's log again.
+    pub const RETAIN: Self = Self::new(3);
+    /// Metadata commands about nodes that join and leave, and about where topics are.
+    pub const MOVING_REPLICAS: Self = Self::new(4);
+    /// `delete_topic` bounds the names of deleted topics that the metadata keep.
+    pub const RETIRED_BOUNDED: Self = Self::new(5);
+    /// The metadata commands `note_damage` and `forget_damage`; `place_topic` prefers intact replicas.
+    pub const DAMAGE_NOTES: Self = Self::new(6);
+    /// A leader start has a margin, which the log clock subtracts.
+    pub const CLOCK_MARGIN: Self = Self::new(7);
+    /// Events of settings, keys, dead letters and the kept log; version 4 of the state; thinned index points.
+    pub const SETTINGS: Self = Self::new(8);
+    /// Executed requests are remembered: the event `Request`, version 5 of the state, the metadata command `once`.
+    pub const REQUESTS: Self = Self::new(9);
+    /// Settings of retries and limits; the events `Withdraw`, `RetryNow` and `NoteFailure`; version 6 of the state.
+    pub const FAILURES: Self = Self::new(10);
+    /// The rules `xpath:`, `or:` and `einvoice`, XML in other encodings; searches; `ReleaseKey`; state version 7.
+    pub const KEYS: Self = Self::new(11);
+    /// Cuts and exports; the setting `compression`, whose entries raise a directory to format 3.
+    pub const BACKUPS: Self = Self::new(12);
+    /// Set-ups, key faults and forwarding; the key of receipts in the metadata; version 8 of the state.
+    pub const MOVING_IN: Self = Self::new(13);
+}
+
 /// The highest feature level that this release can apply: what a node announces. Leaders write at the cluster's level,
 /// which all nodes know.
 ///
 /// A new kind of entry, event or metadata command needs a new level, and so do a new field of a metadata command and
 /// another meaning of anything old. So does another encoding of a topic's state: releases with the same level compare
 /// digests of it.
-pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::new(13);
+pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::MOVING_IN;

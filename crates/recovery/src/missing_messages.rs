@@ -69,7 +69,12 @@ mod tests {
         for body in bodies {
             batch.push_message(&NewMessage::new((*body).into(), LogTime::new(1)));
         }
-        let payload = batch.finish(Term::new(1), state.next_seq(), LogTime::new(1), Event::RETAIN_LEVEL);
+        let payload = batch.finish(
+            Term::new(1),
+            state.next_seq(),
+            LogTime::new(1),
+            nsquorum_ids::FeatureLevel::RETAIN,
+        );
         let at = EntryPosition {
             index: LogIndex::new(index),
             term: Term::new(1),

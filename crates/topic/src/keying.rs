@@ -5,7 +5,6 @@ use nsquorum_keys::{Caution, Encodings, Extracted, Key, KeyError, KeyRule, Keys,
 use nsquorum_protocol::GivenKeys;
 
 use crate::key_policies::{DedupConflict, MissingKey};
-use crate::levels;
 use crate::settings::Settings;
 
 /// What the rules make of one message.
@@ -25,9 +24,9 @@ impl Settings {
     /// The keys of a message, by the rules and by what its producer gave.
     pub fn keys_of(&self, body: &[u8], given: &GivenKeys, level: FeatureLevel) -> Result<MessageKeys, NoKey> {
         // Further encodings are read only when all nodes can, or an older leader would refuse a retry.
-        let encodings = if level >= levels::MOVING_IN {
+        let encodings = if level >= FeatureLevel::MOVING_IN {
             Encodings::All
-        } else if level >= levels::KEYS {
+        } else if level >= FeatureLevel::KEYS {
             Encodings::Declared
         } else {
             Encodings::Utf8

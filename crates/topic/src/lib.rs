@@ -27,7 +27,6 @@ mod kept;
 mod key_faults;
 mod key_policies;
 mod keying;
-mod levels;
 mod log_clock;
 mod message_ids;
 mod numbers;

@@ -11,7 +11,6 @@ use nsquorum_keys::KeyRule;
 use crate::Attempts;
 use crate::format::{FormatError, Reader};
 use crate::key_policies::{DedupConflict, MissingKey};
-use crate::levels;
 use crate::pacing::{Rate, RetrySchedule, parse_count};
 use crate::spans::{DAY, parse_span, span_text};
 
@@ -194,13 +193,13 @@ impl Setting {
     /// The level that the cluster must have before it is set.
     pub fn feature_level(&self) -> FeatureLevel {
         match self {
-            Self::DedupKey(Some(rule)) | Self::OrderKey(Some(rule)) if !rule.is_of_first_rules() => levels::KEYS,
-            Self::Compression(_) => levels::COMPRESSION,
+            Self::DedupKey(Some(rule)) | Self::OrderKey(Some(rule)) if !rule.is_of_first_rules() => FeatureLevel::KEYS,
+            Self::Compression(_) => FeatureLevel::BACKUPS,
             Self::MissingKey(Some(MissingKey::Store)) | Self::DedupConflict(Some(DedupConflict::Store)) => {
-                levels::MOVING_IN
+                FeatureLevel::MOVING_IN
             }
-            _ if self.is_of_first_settings() => levels::SETTINGS,
-            _ => levels::FAILURES,
+            _ if self.is_of_first_settings() => FeatureLevel::SETTINGS,
+            _ => FeatureLevel::FAILURES,
         }
     }
 
@@ -489,7 +488,7 @@ impl Settings {
     /// Whether a leader compresses its entries in a cluster of this level. `None`: unless it encrypts them, since
     /// compressed lengths tell of the content.
     pub fn compresses(&self, level: FeatureLevel) -> Option<bool> {
-        if level < levels::COMPRESSION {
+        if level < FeatureLevel::BACKUPS {
             Some(false)
         } else {
             self.compression.or(self.span().is_none().then_some(false))

@@ -90,7 +90,7 @@ fn with_settings() -> [Bytes; 2] {
     }
     [(first, 4), (second, 5)].map(|(builder, first_seq)| {
         builder
-            .finish(TERM, Seq::new(first_seq), LogTime::new(4_000), Event::SETTINGS_LEVEL)
+            .finish(TERM, Seq::new(first_seq), LogTime::new(4_000), FeatureLevel::SETTINGS)
             .freeze()
     })
 }
@@ -124,7 +124,7 @@ fn with_failures() -> Bytes {
         builder.push_event(&event);
     }
     builder
-        .finish(TERM, Seq::new(5), LogTime::new(5_000), Event::KEYS_LEVEL)
+        .finish(TERM, Seq::new(5), LogTime::new(5_000), FeatureLevel::KEYS)
         .freeze()
 }
 

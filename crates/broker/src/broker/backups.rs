@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use nsquorum_api::Error;
 use nsquorum_api::export::{Page, PageStart};
 use nsquorum_consensus::Cuts;
-use nsquorum_ids::NodeId;
+use nsquorum_ids::{FeatureLevel, NodeId};
 use nsquorum_protocol::TopicName;
-use nsquorum_topic::Event;
 
 use super::Broker;
 use super::change::misunderstood;
@@ -22,13 +21,13 @@ impl Broker {
 
     /// See [`Cuts::make`].
     pub async fn cut(&self, sources: &BTreeMap<NodeId, u64>) -> Result<u64, Error> {
-        self.await_level(Event::BACKUPS_LEVEL).await?;
+        self.await_level(FeatureLevel::BACKUPS).await?;
         self.started_cluster()?.cuts().make(sources).await.map_err(unavailable)
     }
 
     /// Messages of a topic exactly as they are stored.
     pub async fn export(&self, topic: &TopicName, start: PageStart) -> Result<Page, Error> {
-        self.await_level(Event::BACKUPS_LEVEL).await?;
+        self.await_level(FeatureLevel::BACKUPS).await?;
         match self.ask(topic, Operation::Export(start)).await? {
             Answer::Page(page) => Ok(page),
             _ => Err(misunderstood()),

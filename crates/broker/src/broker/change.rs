@@ -9,7 +9,7 @@ use nsquorum_api::{
 use nsquorum_consensus::{Cluster, NodeChange};
 use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::TopicName;
-use nsquorum_topic::{Event, Settings};
+use nsquorum_topic::Settings;
 use tokio::sync::oneshot;
 
 use super::configuring::MissingTopic;
@@ -45,11 +45,11 @@ impl Broker {
             self.check_change_for_forwarding(change)?;
             options.as_of = options.as_of.filter(|_| change.takes_bound());
             if !change.is_of_nsqd() || *change == TopicChange::EmptyTopic && options.as_of.is_some() {
-                self.await_level(level_of(change).max(Event::SETTINGS_LEVEL)).await?;
+                self.await_level(level_of(change).max(FeatureLevel::SETTINGS)).await?;
             }
         }
         let id = || options.request.unwrap_or_else(|| self.environment().random.next());
-        options.request = self.has_level(Event::REQUESTS_LEVEL).then(id);
+        options.request = self.has_level(FeatureLevel::REQUESTS).then(id);
         match change {
             Change::CreateTopic(topic) => self.create(topic, options).await,
             Change::Topic(topic, TopicChange::DeleteTopic) => self.delete_topic(&topic, options).await,
@@ -85,7 +85,7 @@ impl Broker {
 
     /// The settings of a topic and its channels.
     pub async fn settings(&self, topic: &TopicName) -> Result<TopicSettings, Error> {
-        self.await_level(Event::SETTINGS_LEVEL).await?;
+        self.await_level(FeatureLevel::SETTINGS).await?;
         match self.ask(topic, Operation::Read(Read::Settings)).await? {
             Answer::Settings(settings) => Ok(settings),
             _ => Err(misunderstood()),
@@ -94,7 +94,7 @@ impl Broker {
 
     /// The `max_defer` of a topic, if it exists and has one.
     pub async fn max_defer(&self, topic: &TopicName) -> Result<Option<Duration>, Error> {
-        if !self.has_level(Event::FAILURES_LEVEL) {
+        if !self.has_level(FeatureLevel::FAILURES) {
             return Ok(None);
         }
         match self.typed_settings(topic).await {
@@ -110,17 +110,17 @@ impl Broker {
 
     /// Whether every leader can [sift](Self::sift).
     pub fn can_sift(&self) -> bool {
-        self.has_level(Event::KEYS_LEVEL)
+        self.has_level(FeatureLevel::KEYS)
     }
 
     /// Whether every leader knows [`SearchPlace::Numbers`] and [`SearchPlace::Similar`].
     pub fn can_sift_loosely(&self) -> bool {
-        self.has_level(Event::MOVING_IN_LEVEL)
+        self.has_level(FeatureLevel::MOVING_IN)
     }
 
     /// One step of a search for a text.
     pub async fn sift(&self, topic: &TopicName, text: &str, place: SearchPlace) -> Result<Sifted, Error> {
-        self.await_level(Event::KEYS_LEVEL).await?;
+        self.await_level(FeatureLevel::KEYS).await?;
         match self.ask(topic, Operation::Find(text.to_owned(), place)).await? {
             Answer::Sifted(sifted) => Ok(sifted),
             _ => Err(misunderstood()),
@@ -129,7 +129,7 @@ impl Broker {
 
     /// Messages of a topic, which stay as they are.
     pub async fn peek(&self, topic: &TopicName, peek: Peek) -> Result<Vec<Message>, Error> {
-        self.await_level(Event::SETTINGS_LEVEL).await?;
+        self.await_level(FeatureLevel::SETTINGS).await?;
         match self.ask(topic, Operation::Read(Read::Messages(peek))).await? {
             Answer::Messages(messages) => Ok(messages),
             _ => Err(misunderstood()),
@@ -253,7 +253,7 @@ impl Broker {
 
     /// Whether every leader can make a dry run of every change.
     pub fn has_dry_runs(&self) -> bool {
-        self.has_level(Event::REQUESTS_LEVEL)
+        self.has_level(FeatureLevel::REQUESTS)
     }
 
     /// Whether every node knows this feature level.

@@ -2,7 +2,7 @@
 
 use nsquorum_api::{Bound, ChangeOptions, Effect, Error, ErrorCode, TopicChange};
 use nsquorum_consensus::FirstSetUp;
-use nsquorum_ids::GroupId;
+use nsquorum_ids::{FeatureLevel, GroupId};
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::{Event, MessageIds, Seq, SetUp, Setting, TopicState};
 
@@ -143,7 +143,7 @@ impl Broker {
     ) -> Result<Created, Error> {
         let cluster = self.started_cluster()?;
         let request = match options.request {
-            Some(request) if self.has_level(Event::MOVING_IN_LEVEL) => request,
+            Some(request) if self.has_level(FeatureLevel::MOVING_IN) => request,
             _ => {
                 let creation = cluster.create_topic_once(topic.clone(), options.request);
                 creation.await.map_err(unavailable)?;

@@ -7,8 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use nsquorum_api::forward::{ForwardRequest, MessageMark, RefusedMessage};
 use nsquorum_api::{Error, ErrorCode, TopicChange};
+use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::{GivenKeys, TopicName};
-use nsquorum_topic::{Event, LogTime, NewMessage, NewestAccepted, RunId, Seq};
+use nsquorum_topic::{LogTime, NewMessage, NewestAccepted, RunId, Seq};
 use tokio::sync::oneshot;
 
 use super::Broker;
@@ -146,7 +147,7 @@ impl Broker {
             place: None,
             _room: admitted.into(),
         };
-        if self.has_level(Event::MOVING_IN_LEVEL) {
+        if self.has_level(FeatureLevel::MOVING_IN) {
             self.send_publish(topic, publish);
         } else {
             publish.answer_client(Err(PublishError::ForwardingNeedsUpgrade));

@@ -24,10 +24,11 @@ use std::time::Duration;
 use nsquorum_access::Account;
 use nsquorum_consensus::Cluster;
 use nsquorum_environment::Environment;
+use nsquorum_ids::FeatureLevel;
 use nsquorum_links::{Links, Receiver, Service};
 use nsquorum_protocol::{ChannelName, GivenKeys, TopicName};
 use nsquorum_storage::SpaceState;
-use nsquorum_topic::{Event, NewMessage};
+use nsquorum_topic::NewMessage;
 use parking_lot::RwLock;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -274,7 +275,7 @@ impl Broker {
             place: None,
             _room: admitted.into(),
         };
-        if publish.given.has_parameter() && !self.has_level(Event::SETTINGS_LEVEL) {
+        if publish.given.has_parameter() && !self.has_level(FeatureLevel::SETTINGS) {
             // A leader of an earlier release would store the messages and drop the keys.
             publish.answer_client(Err(PublishError::UpgradeNotFinished));
         } else {

@@ -7,9 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_api::{Error, ErrorCode, Id};
-use nsquorum_ids::GroupId;
+use nsquorum_ids::{FeatureLevel, GroupId};
 use nsquorum_protocol::{ChannelName, TopicName};
-use nsquorum_topic::Event;
 use tokio::time::timeout;
 
 use super::change::misunderstood;
@@ -107,7 +106,7 @@ impl Broker {
         cancelled: impl Future<Output = ()>,
     ) -> Result<Vec<Polled>, Error> {
         self.refuse_if_forwarding()?;
-        self.await_level(Event::FAILURES_LEVEL).await?;
+        self.await_level(FeatureLevel::FAILURES).await?;
         let client = Arc::new(ClientDescription {
             is_poll: true,
             ..poll.client.clone()
@@ -191,7 +190,7 @@ impl Broker {
         said: Consumption,
     ) -> Result<Vec<Settled>, Error> {
         self.refuse_if_forwarding()?;
-        self.await_level(Event::FAILURES_LEVEL).await?;
+        self.await_level(FeatureLevel::FAILURES).await?;
         match self.ask(topic, Operation::Consume(channel.clone(), said)).await? {
             Answer::Settled(done) => Ok(done),
             _ => Err(misunderstood()),

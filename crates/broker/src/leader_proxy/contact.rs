@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nsquorum_consensus::LeaderLocation;
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::NodeId;
+use nsquorum_ids::{FeatureLevel, NodeId};
 use nsquorum_topic::ChannelIncarnation;
 use tokio::sync::oneshot;
 
@@ -244,7 +244,7 @@ impl LeaderProxy {
                 subscription,
                 mut delivery,
             } => {
-                delivery.allows_prefetch &= self.context.feature_level >= nsquorum_topic::batch::Event::SETTINGS_LEVEL;
+                delivery.allows_prefetch &= self.context.feature_level >= FeatureLevel::SETTINGS;
                 let (token, bytes) = (delivery.token, delivery.weight_bytes());
                 let is_there = self.consumers.get_mut(&subscription).is_some_and(|consumer| {
                     consumer.unwritten_bytes = consumer.unwritten_bytes.map(|unwritten| unwritten + bytes);

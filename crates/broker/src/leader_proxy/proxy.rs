@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{NodeId, Term};
-use nsquorum_topic::{ChannelIncarnation, Event, SESSION_WINDOW, Seq};
+use nsquorum_ids::{FeatureLevel, NodeId, Term};
+use nsquorum_topic::{ChannelIncarnation, SESSION_WINDOW, Seq};
 use tokio::sync::mpsc;
 
 use super::questions::OpenQuestion;
@@ -168,7 +168,7 @@ impl LeaderProxy {
                     feature_level,
                     ..
                 } = &self.context;
-                let may_be_earlier = operation.feature_level().max(*feature_level) < Event::REQUESTS_LEVEL;
+                let may_be_earlier = operation.feature_level().max(*feature_level) < FeatureLevel::REQUESTS;
                 match may_be_earlier
                     .then(|| earlier::Question::of(&operation, &settings.name, *group))
                     .transpose()

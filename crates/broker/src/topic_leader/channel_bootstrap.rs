@@ -5,7 +5,7 @@
 //! takes care of that, because everything that reaches the log goes through it. If it dies before the channels are
 //! created, the next leader finds the topic unused and asks again.
 
-use nsquorum_ids::Term;
+use nsquorum_ids::{FeatureLevel, Term};
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::Event;
 
@@ -23,7 +23,7 @@ impl TopicLeader {
         }
         if let Some(set_up) = first.set_up() {
             // The metadata take a set-up only at this level.
-            self.context.feature_level = self.context.feature_level.max(Event::MOVING_IN_LEVEL);
+            self.context.feature_level = self.context.feature_level.max(FeatureLevel::MOVING_IN);
             self.pipeline
                 .marked_command(Event::SetUp(set_up), Some(first.mark()), None);
         }

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
+use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Channel, ChannelIncarnation, Event, LogTime, Refusal, RequeueCause, TopicState};
 
@@ -65,7 +66,7 @@ impl TopicLeader {
             return;
         }
         // Only `OpenChannel` is checked again when it is applied.
-        let event = if self.context.feature_level < Event::MOVING_IN_LEVEL || self.context.is_audit {
+        let event = if self.context.feature_level < FeatureLevel::MOVING_IN || self.context.is_audit {
             Event::CreateChannel { name }
         } else {
             Event::OpenChannel { name }

@@ -3,9 +3,9 @@
 use std::ops::ControlFlow;
 
 use nsquorum_environment::Monotonic;
+use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::ChannelName;
 use nsquorum_storage::{ENTRY_HEADER_BYTES, SpaceState, StorageError};
-use nsquorum_topic::Event;
 
 use super::examining::ExaminedPublish;
 use super::judging::refuses_one_channel;
@@ -34,7 +34,7 @@ impl TopicLeader {
         let needs_verdict = has_limits || has_keys || publish.forwarded().is_some();
         if publish.forwarded().is_some() {
             // The node that took the request has seen the cluster at this level.
-            self.context.feature_level = self.context.feature_level.max(Event::MOVING_IN_LEVEL);
+            self.context.feature_level = self.context.feature_level.max(FeatureLevel::MOVING_IN);
         }
         match self.publish_refusal(&publish) {
             None if needs_verdict => self.pipeline.publish_unjudged(publish),

@@ -5,6 +5,7 @@
 use std::ops::ControlFlow;
 
 use nsquorum_environment::Monotonic;
+use nsquorum_ids::FeatureLevel;
 use nsquorum_storage::SpaceState;
 use nsquorum_topic::{Event, SeqRange};
 
@@ -17,7 +18,7 @@ impl TopicLeader {
     /// Begins a run if it is time for one, or goes on with it.
     pub(super) fn retain(&mut self, now: Monotonic) {
         let topic = &self.topic;
-        if self.context.feature_level < Event::RETAIN_LEVEL || self.context.space == SpaceState::RefuseAll {
+        if self.context.feature_level < FeatureLevel::RETAIN || self.context.space == SpaceState::RefuseAll {
             return self.retaining.put_off(now);
         }
         self.retaining

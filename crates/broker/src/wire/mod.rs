@@ -132,7 +132,7 @@ pub(crate) struct Question {
 /// What is asked.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Asked {
-    /// Carry this out. Asked only from [`Event::REQUESTS_LEVEL`](nsquorum_topic::Event::REQUESTS_LEVEL) on.
+    /// Carry this out. Asked only from [`FeatureLevel::REQUESTS`](nsquorum_ids::FeatureLevel::REQUESTS) on.
     Operation(Operation),
     /// The same below that level.
     Earlier(earlier::Question),

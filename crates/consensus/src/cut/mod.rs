@@ -54,7 +54,7 @@ impl Cuts {
     }
 
     /// Freezes each source for the backup with that number, and returns the cut's number. The cluster must have
-    /// [`Event::BACKUPS_LEVEL`](nsquorum_topic::Event::BACKUPS_LEVEL).
+    /// [`FeatureLevel::BACKUPS`](nsquorum_ids::FeatureLevel::BACKUPS).
     ///
     /// # Errors
     /// Why what the sources have frozen is no cut. Another attempt may succeed.

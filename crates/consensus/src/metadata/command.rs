@@ -136,11 +136,6 @@ pub(crate) enum MetadataCommand {
 const ANNOUNCED_TEXT_MAX: usize = 1024;
 
 impl MetadataCommand {
-    /// Since this level replicas can move.
-    pub(crate) const MOVING_SINCE: FeatureLevel = FeatureLevel::new(4);
-    /// Since this level damage can be noted without a repair, and moves heed it.
-    pub(crate) const DAMAGE_NOTES_SINCE: FeatureLevel = FeatureLevel::new(6);
-
     /// The node joins, and says nothing else.
     #[cfg(test)]
     pub(crate) fn admit(node: u64, address: impl Into<String>, level: u16) -> Self {
@@ -168,7 +163,7 @@ impl MetadataCommand {
     /// read the log any more.
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
-            Self::CreateTopic { avoid, .. } if !avoid.is_empty() => Self::MOVING_SINCE,
+            Self::CreateTopic { avoid, .. } if !avoid.is_empty() => FeatureLevel::MOVING_REPLICAS,
             Self::Barrier
             | Self::CreateTopic { .. }
             | Self::DeleteTopic { .. }
@@ -178,10 +173,10 @@ impl MetadataCommand {
             | Self::ForgetGroup { .. } => FeatureLevel::FIRST,
             // Never proposed: a stopped node's directory gets it, when no other node is left.
             Self::BeginAnew { .. } => FeatureLevel::FIRST,
-            Self::AnnounceTopicLimit { .. } => FeatureLevel::new(2),
-            Self::Once { command, .. } => command.feature_level().max(nsquorum_topic::Event::REQUESTS_LEVEL),
+            Self::AnnounceTopicLimit { .. } => FeatureLevel::TOPIC_LIMIT,
+            Self::Once { command, .. } => command.feature_level().max(FeatureLevel::REQUESTS),
             Self::CreateWithSetUp { .. } | Self::ForgetSetUp { .. } | Self::MoveReplicas { .. } => {
-                nsquorum_topic::Event::MOVING_IN_LEVEL
+                FeatureLevel::MOVING_IN
             }
             Self::AdmitNode { .. }
             | Self::DrainNode { .. }
@@ -191,8 +186,8 @@ impl MetadataCommand {
             | Self::PlaceTopic { .. }
             | Self::SettleTopic { .. }
             | Self::ForgetReplica { .. }
-            | Self::ReplaceDamaged { .. } => Self::MOVING_SINCE,
-            Self::NoteDamage { .. } | Self::ForgetDamage { .. } => Self::DAMAGE_NOTES_SINCE,
+            | Self::ReplaceDamaged { .. } => FeatureLevel::MOVING_REPLICAS,
+            Self::NoteDamage { .. } | Self::ForgetDamage { .. } => FeatureLevel::DAMAGE_NOTES,
         }
     }
 

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nsquorum_ids::{GroupId, NodeId};
+use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
 
 use super::command::MetadataCommand;
 use super::placements::Placement;
@@ -45,7 +45,7 @@ impl MetadataState {
         if nodes.is_empty() || !are_known || before.left.iter().any(is_busy) {
             return None;
         }
-        if self.feature_level() >= MetadataCommand::DAMAGE_NOTES_SINCE
+        if self.feature_level() >= FeatureLevel::DAMAGE_NOTES
             && self.gives_up_intact_replica(group, &self.nodes_of(group, &before.wanted), nodes)
         {
             return None;
@@ -88,7 +88,7 @@ impl MetadataState {
         to: BTreeSet<u64>,
         is_by_hand: bool,
     ) -> MetadataCommand {
-        if self.feature_level() < nsquorum_topic::Event::MOVING_IN_LEVEL {
+        if self.feature_level() < FeatureLevel::MOVING_IN {
             return MetadataCommand::PlaceTopic {
                 name: name.to_owned(),
                 group,

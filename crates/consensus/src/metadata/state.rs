@@ -158,7 +158,6 @@ impl MetadataState {
     const VERSION_WITH_ID_STEPS: u32 = 3;
     /// Names of deleted topics that are kept. Any client can add more, with ephemeral topics.
     const RETIRED_MAX: usize = 10_000;
-    const RETIRED_BOUNDED_SINCE: FeatureLevel = FeatureLevel::new(5);
 
     /// The topics, by name.
     pub fn topics(&self) -> impl Iterator<Item = (TopicName, TopicRecord)> + '_ {
@@ -424,7 +423,7 @@ impl MetadataState {
     /// The metadata group's membership has changed.
     pub(crate) fn set_members(&mut self, members: BTreeSet<u64>) {
         let before = std::mem::replace(&mut self.members, members);
-        if self.feature_level() >= MetadataCommand::MOVING_SINCE {
+        if self.feature_level() >= FeatureLevel::MOVING_REPLICAS {
             // They belong to the cluster until they are removed, even if they have not said where they are.
             let former = before
                 .difference(&self.members)
@@ -600,7 +599,7 @@ impl MetadataState {
             let last_id = self.ids_of(name).of(Seq::new(last_seq));
             self.id_steps.remove(name);
             self.retired.insert(name.to_owned(), last_id);
-            if self.retired.len() > Self::RETIRED_MAX && self.feature_level() >= Self::RETIRED_BOUNDED_SINCE {
+            if self.retired.len() > Self::RETIRED_MAX && self.feature_level() >= FeatureLevel::RETIRED_BOUNDED {
                 // All new topics begin above the ids of the forgotten ones.
                 self.ids_used = std::mem::take(&mut self.retired)
                     .into_values()
@@ -654,7 +653,7 @@ impl MetadataState {
     /// The nodes on which a new topic begins: on all, or, if there are more than it needs, where it is used and on
     /// those that have the fewest replicas, in as many zones as possible.
     pub(crate) fn first_nodes(&self, at: Option<u64>, avoid: &BTreeSet<u64>) -> BTreeSet<u64> {
-        if self.feature_level() < MetadataCommand::MOVING_SINCE {
+        if self.feature_level() < FeatureLevel::MOVING_REPLICAS {
             return self.members.clone();
         }
         let has_run = |node: &u64| self.members.contains(node) || self.nodes.contains_key(node);

@@ -10,7 +10,6 @@ use nsquorum_environment::Environment;
 use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
 use nsquorum_links::{Lane, Service};
 use nsquorum_storage::NodeStore as _;
-use nsquorum_topic::LeaderStart;
 
 use crate::cluster::{PATIENCE, TestCluster, name, node, until, within};
 use crate::disk::{Disk, MemoryDisk, RocksDisk};
@@ -540,8 +539,8 @@ async fn leaders_write_at_a_new_feature_level_when_the_last_node_knows_it() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_begins_with_a_margin_when_all_nodes_know_margins() {
     let cluster = TestCluster::<MemoryDisk>::start(3).await;
-    let before = FeatureLevel::new(LeaderStart::MARGIN_LEVEL.get() - 1);
-    for (topic, level, margin_ms) in [("before", before, 0), ("after", LeaderStart::MARGIN_LEVEL, 250)] {
+    let before = FeatureLevel::new(FeatureLevel::CLOCK_MARGIN.get() - 1);
+    for (topic, level, margin_ms) in [("before", before, 0), ("after", FeatureLevel::CLOCK_MARGIN, 250)] {
         for id in cluster.ids() {
             within(cluster.cluster(id).announce_level(level)).await.unwrap();
         }

@@ -1,5 +1,6 @@
 //! Keys and searches, through the ports.
 
+use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::Frame;
 use serde_json::{Value, json};
 
@@ -59,10 +60,7 @@ async fn a_search_goes_by_keys_ids_and_bodies_and_is_complete_only_at_its_end() 
 #[tokio::test]
 async fn during_an_upgrade_a_search_comes_to_its_end_and_the_later_rules_wait() {
     let node = TestNode::start().await;
-    node.cluster
-        .announce_level(nsquorum_topic::Event::FAILURES_LEVEL)
-        .await
-        .unwrap();
+    node.cluster.announce_level(FeatureLevel::FAILURES).await.unwrap();
     post(&node, "/mpub?topic=t", &("y\n".repeat(2000) + "x")).await;
     let page = get(&node, "/api/v1/find?q=x").await;
     assert_eq!(

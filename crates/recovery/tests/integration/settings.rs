@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use nsquorum_consensus::Machine as _;
-use nsquorum_ids::Term;
+use nsquorum_ids::{FeatureLevel, Term};
 use nsquorum_storage::{CheckpointSlot, GroupLog as _, NodeStore as _, RocksStore};
 use nsquorum_topic::{
     Attempts, ChannelIncarnation, Event, INDEX_POINT_BYTES, Key, Keys, LogTime, NewMessage, RequeueCause, Seq,
@@ -18,7 +18,7 @@ const KEYS: [&str; 4] = ["first", "second", "replaced", "later"];
 /// Leaves a stopped node whose topic has settings, and then what `fill` adds. Returns the topic's state.
 fn stopped(path: &Path, seed: u64, fill: impl FnOnce(&mut Topic)) -> TopicState {
     let node = Node::new(path, seed);
-    node.raise_level(Event::SETTINGS_LEVEL.get());
+    node.raise_level(FeatureLevel::SETTINGS.get());
     let mut topic = node.topic(ORDERS);
     let settings = [("dedup_key", "given"), ("max_attempts", "2"), ("protect", "on")];
     let configure = Event::Configure {

@@ -10,7 +10,7 @@ use crate::key_faults::KeyFault;
 use crate::requests::RequestMark;
 use crate::set_up::SetUp;
 use crate::settings::Setting;
-use crate::{Attempts, ChannelIncarnation, LogTime, MedianTime, RunId, Seq, SeqRange, SessionId, levels};
+use crate::{Attempts, ChannelIncarnation, LogTime, MedianTime, RunId, Seq, SeqRange, SessionId};
 use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation};
 
 use super::EVENT_HEADER_BYTES;
@@ -300,24 +300,6 @@ mod kind {
 const RANGE_BYTES: usize = 16;
 
 impl Event {
-    /// The level that the cluster must have for [`Event::Retain`].
-    pub const RETAIN_LEVEL: FeatureLevel = FeatureLevel::new(3);
-
-    /// The level that the cluster must have for settings, and for all that they switch on.
-    pub const SETTINGS_LEVEL: FeatureLevel = levels::SETTINGS;
-
-    /// The level that the cluster must have for [`Event::Request`].
-    pub const REQUESTS_LEVEL: FeatureLevel = FeatureLevel::new(9);
-
-    /// The level that the cluster must have for retries, limits, withdrawals and failure reasons.
-    pub const FAILURES_LEVEL: FeatureLevel = levels::FAILURES;
-    /// The level that the cluster must have for the later key rules, other encodings, searches and released keys.
-    pub const KEYS_LEVEL: FeatureLevel = levels::KEYS;
-    /// The level from which every node can take part in a cut, and export a topic.
-    pub const BACKUPS_LEVEL: FeatureLevel = levels::COMPRESSION;
-    /// The level that the cluster must have for set-ups, key faults and forwarded messages.
-    pub const MOVING_IN_LEVEL: FeatureLevel = levels::MOVING_IN;
-
     /// The level that the cluster must have before a leader puts this into a batch: a replica that does not know the
     /// event could not read the batch.
     pub fn feature_level(&self) -> FeatureLevel {
@@ -325,15 +307,15 @@ impl Event {
             Self::Configure { changes, .. } => changes
                 .iter()
                 .map(Setting::feature_level)
-                .fold(Self::SETTINGS_LEVEL, Ord::max),
-            Self::ReleaseKey { force: true, .. } => Self::MOVING_IN_LEVEL,
-            Self::ReleaseKey { .. } => Self::KEYS_LEVEL,
+                .fold(FeatureLevel::SETTINGS, Ord::max),
+            Self::ReleaseKey { force: true, .. } => FeatureLevel::MOVING_IN,
+            Self::ReleaseKey { .. } => FeatureLevel::KEYS,
             Self::SetUp(_)
             | Self::OpenChannel { .. }
             | Self::KeyFault { .. }
             | Self::BeginRun { .. }
             | Self::RenameRun { .. }
-            | Self::Forwarded { .. } => Self::MOVING_IN_LEVEL,
+            | Self::Forwarded { .. } => FeatureLevel::MOVING_IN,
             Self::Withdraw { .. }
             | Self::RetryNow { .. }
             | Self::NoteFailure { .. }
@@ -343,7 +325,7 @@ impl Event {
             | Self::Requeue {
                 cause: RequeueCause::Buried,
                 ..
-            } => Self::FAILURES_LEVEL,
+            } => FeatureLevel::FAILURES,
             Self::CreateChannel { .. }
             | Self::DeleteChannel { .. }
             | Self::EmptyChannel { .. }
@@ -357,9 +339,9 @@ impl Event {
             | Self::Requeue { .. }
             | Self::EndSession { .. }
             | Self::SetClocks { .. } => FeatureLevel::FIRST,
-            Self::Retain { .. } => Self::RETAIN_LEVEL,
-            Self::Request(_) => Self::REQUESTS_LEVEL,
-            Self::Redrive { .. } | Self::Seek { .. } | Self::Release { .. } => Self::SETTINGS_LEVEL,
+            Self::Retain { .. } => FeatureLevel::RETAIN,
+            Self::Request(_) => FeatureLevel::REQUESTS,
+            Self::Redrive { .. } | Self::Seek { .. } | Self::Release { .. } => FeatureLevel::SETTINGS,
         }
     }
 

@@ -4,7 +4,7 @@ use bytes::{BufMut, BytesMut};
 
 use crate::MedianTime;
 use crate::format::{FormatError, Reader};
-use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation, Term};
+use nsquorum_ids::{NodeId, NodeIncarnation, Term};
 
 use super::extension::Fields;
 
@@ -24,14 +24,11 @@ pub struct LeaderStart {
     /// What the wall clocks show when it starts. The log clock goes on by how far they have moved.
     pub median: MedianTime,
     /// Subtracted from the time by which the log clock goes on, because leaders do not know the median exactly. It is 0
-    /// below [`MARGIN_LEVEL`](Self::MARGIN_LEVEL).
+    /// below [`CLOCK_MARGIN`](nsquorum_ids::FeatureLevel::CLOCK_MARGIN).
     pub margin_ms: u16,
 }
 
 impl LeaderStart {
-    /// From this feature level on a leader start may have a margin.
-    pub const MARGIN_LEVEL: FeatureLevel = FeatureLevel::new(7);
-
     /// Whether a release with directory format 1 wrote it: only its incarnations have no count in their upper half.
     ///
     /// The entries of such a leader are applied as that release applied them. Its checkpoints lack what later releases

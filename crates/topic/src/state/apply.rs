@@ -11,7 +11,7 @@ use crate::index_points::UNKNOWN_TIME;
 use crate::session::SessionVerdict;
 use crate::settings::Settings;
 use crate::{Attempts, ChannelIncarnation, EntryPosition, LogTime, RequeueCause, Seq, SeqRange};
-use nsquorum_ids::FEATURE_LEVEL;
+use nsquorum_ids::{FEATURE_LEVEL, FeatureLevel};
 
 /// As many as a topic can have channels.
 const ENDED_VIEWS_MAX: usize = 10_000;
@@ -98,8 +98,8 @@ impl TopicState {
     fn is_possible(&self, event: &Event) -> bool {
         let exists = |seq: Seq| seq.get() > 0 && seq < self.next_seq();
         match event {
-            _ if self.version < VERSION_FAILURES && event.feature_level() >= Event::FAILURES_LEVEL => false,
-            _ if self.version < VERSION_MOVING_IN && event.feature_level() >= Event::MOVING_IN_LEVEL => false,
+            _ if self.version < VERSION_FAILURES && event.feature_level() >= FeatureLevel::FAILURES => false,
+            _ if self.version < VERSION_MOVING_IN && event.feature_level() >= FeatureLevel::MOVING_IN => false,
             Event::Finish { ranges, .. } | Event::Withdraw { ranges, .. } => {
                 ranges.iter().all(|range| exists(range.first()) && exists(range.last()))
             }
@@ -112,13 +112,13 @@ impl TopicState {
     fn accept(&mut self, at: EntryPosition, header: &BatchHeader, batch: &BatchView) -> Accepted {
         self.applied = Some((at.index, at.term));
         self.clock.advance(header.time);
-        if header.feature_level >= Event::RETAIN_LEVEL {
+        if header.feature_level >= FeatureLevel::RETAIN {
             self.version = self.version.max(VERSION_RETAINED);
         }
-        if header.feature_level >= Event::FAILURES_LEVEL {
+        if header.feature_level >= FeatureLevel::FAILURES {
             self.move_to_failures_version();
         }
-        if header.feature_level >= Event::MOVING_IN_LEVEL {
+        if header.feature_level >= FeatureLevel::MOVING_IN {
             self.version = VERSION_MOVING_IN;
         }
         let mut effects = Vec::new();
@@ -155,7 +155,7 @@ impl TopicState {
         };
         let latest = (header.count > 0).then(latest);
         self.points.record(at, header.first_seq, latest);
-        if header.feature_level >= Event::SETTINGS_LEVEL {
+        if header.feature_level >= FeatureLevel::SETTINGS {
             self.points.thin();
         }
         self.walk.advance(header);

@@ -12,10 +12,10 @@ use nsquorum_api::{
     Change, ChangeOptions, ChannelSetUp, Effect, ErrorCode, Id, Position, Selection, SetUp, TopicChange,
 };
 use nsquorum_consensus::Cluster as _;
-use nsquorum_ids::{GroupId, NodeId};
+use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::{GroupLog as _, NodeStore as _};
-use nsquorum_topic::{Event, LogTime, NewMessage};
+use nsquorum_topic::{LogTime, NewMessage};
 
 use self::check::{Asked, LogPosition, Request};
 use crate::dice::Dice;
@@ -60,7 +60,7 @@ impl Changes {
         let node: NodeId = *self.dice.pick(&world.nodes());
         let metadata = Arc::clone(&world.running(node)?.cluster()?.metadata().borrow());
         // A real node serves only when its metadata are current.
-        (metadata.feature_level() >= Event::FAILURES_LEVEL).then_some(())?;
+        (metadata.feature_level() >= FeatureLevel::FAILURES).then_some(())?;
         let group = metadata.topic(&topic()).map_or(0, |record| record.group.get());
         let (place, asked) = (self.requests.len(), self.aim(self.choose(group), node, world)?);
         trace::line(format_args!("changing/{place} goes to {node}: {asked:?}"));

@@ -1,7 +1,7 @@
 //! Carries a change out. A dry run takes the same steps, and stops before it proposes.
 
 use nsquorum_api::{Bound, ChangeOptions, Effect, Error, ErrorCode, Position, SettingValues, TopicChange};
-use nsquorum_ids::NodeId;
+use nsquorum_ids::{FeatureLevel, NodeId};
 use nsquorum_topic::{ChannelIncarnation, ChannelSetUp, Decision, Event, Executed, Impact, RequestMark, Seq};
 use tokio::sync::oneshot;
 
@@ -287,7 +287,7 @@ impl RunningChange {
 
     fn propose(&self, event: Event, leader: &mut Leader<'_>) -> Next {
         withhold(&event, leader.topic);
-        let is_logged = leader.context.feature_level >= Event::REQUESTS_LEVEL;
+        let is_logged = leader.context.feature_level >= FeatureLevel::REQUESTS;
         if !is_logged {
             let now = leader.topic.clock(leader.now);
             leader

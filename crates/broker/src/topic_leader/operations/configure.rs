@@ -1,6 +1,7 @@
 //! What a change of settings checks at the leader, and which event it needs. The state checks the settings themselves.
 
 use nsquorum_api::{Error, TopicChange};
+use nsquorum_ids::FeatureLevel;
 use nsquorum_topic::{ChannelSetUp, Event, SetUp, Setting, TopicState};
 
 use super::step::Leader;
@@ -73,7 +74,7 @@ fn event_for(change: &TopicChange, mut set_up: SetUp, leader: &Leader<'_>) -> Ev
             force: false,
         };
     }
-    if leader.context.feature_level < Event::MOVING_IN_LEVEL || leader.context.is_audit && is_protecting_alone(&set_up)
+    if leader.context.feature_level < FeatureLevel::MOVING_IN || leader.context.is_audit && is_protecting_alone(&set_up)
     {
         return Event::Configure {
             channel: None,

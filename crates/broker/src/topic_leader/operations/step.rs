@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use nsquorum_api::{Error, Id, TopicSettings};
 use nsquorum_environment::Monotonic;
+use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Channel, ChannelIncarnation, Event, Refusal, Seq, SeqRange};
 use tokio::sync::oneshot;
@@ -62,7 +63,7 @@ impl Leader<'_> {
 
     /// The event by which an administrator finishes these messages for good.
     pub(super) fn withdrawal(&self, channel: ChannelIncarnation, ranges: Vec<SeqRange>) -> Event {
-        match self.context.feature_level >= Event::FAILURES_LEVEL {
+        match self.context.feature_level >= FeatureLevel::FAILURES {
             true => Event::Withdraw { channel, ranges },
             false => Event::Finish { channel, ranges },
         }

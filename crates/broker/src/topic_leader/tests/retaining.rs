@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use nsquorum_ids::FeatureLevel;
 use nsquorum_storage::SpaceState;
-use nsquorum_topic::{Event, Seq};
+use nsquorum_topic::Seq;
 
 use super::channel;
 use super::group::ME;
@@ -321,7 +321,7 @@ fn nothing_is_written_again_before_all_nodes_can_read_it_or_on_a_full_disk() {
         rest(&mut history);
         assert_eq!(history.group.retained, 0);
         history.space = SpaceState::Ok;
-        history.leader.set_feature_level(Event::RETAIN_LEVEL);
+        history.leader.set_feature_level(FeatureLevel::RETAIN);
         rest(&mut history);
         assert_eq!(history.group.retained, 1);
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use futures_util::future::join_all;
 use nsquorum_api::cluster::{Cut, Node, Report};
-use nsquorum_topic::Event;
+use nsquorum_ids::FeatureLevel;
 
 use super::coverage::Coverage;
 use super::manifest::Manifest;
@@ -45,7 +45,7 @@ impl Sources {
         join_all(earlier.into_iter().map(NodeFiles::end)).await;
         (manifest.incomplete_topics, manifest.frozen_at, self.last_cut) = (chosen?, Some(now()), None);
         // A cluster that has just started may not show its level yet.
-        let is_earlier = |level: u16| level < Event::BACKUPS_LEVEL.get();
+        let is_earlier = |level: u16| level < FeatureLevel::BACKUPS.get();
         if report
             .nodes
             .iter()

@@ -1,7 +1,7 @@
 //! The bytes of keys, of the events for settings, and of states of version 4 and 5.
 
 use bytes::Bytes;
-use nsquorum_ids::{LogIndex, NodeId, Term};
+use nsquorum_ids::{FeatureLevel, LogIndex, NodeId, Term};
 use nsquorum_topic::{
     BatchBuilder, BatchView, ChannelIncarnation, EntryPosition, Event, Key, Keys, LogTime, RequestMark,
     RetainedMessage, SeekTarget, Seq, TopicState,
@@ -38,7 +38,7 @@ fn assert_spelled(bytes: &[u8], text: &str) {
 
 fn payload(builder: BatchBuilder, first: Seq) -> Bytes {
     builder
-        .finish(Term::new(1), first, LogTime::new(5), Event::SETTINGS_LEVEL)
+        .finish(Term::new(1), first, LogTime::new(5), FeatureLevel::SETTINGS)
         .freeze()
 }
 
@@ -249,7 +249,7 @@ fn version_5_adds_executed_requests_for_five_minutes_and_ended_views() {
 #[test]
 fn the_state_of_version_6_is_pinned() {
     let mut topic = Topic::new();
-    topic.level = Event::FAILURES_LEVEL;
+    topic.level = FeatureLevel::FAILURES;
     topic.events(&[configure(None, "keep=9h"), configure(Some("b"), "rate=5/m")]);
     topic.time = HOUR;
     topic.apply(batch(&[], 3));

@@ -1,7 +1,7 @@
 //! A topic whose every batch is an index point, and the events that the tests give it.
 
 use bytes::Bytes;
-use nsquorum_ids::{LogIndex, NodeId, NodeIncarnation, Term};
+use nsquorum_ids::{FeatureLevel, LogIndex, NodeId, NodeIncarnation, Term};
 use nsquorum_topic::{
     Accepted, Applied, Attempts, BatchBuilder, BatchView, Channel, ChannelIncarnation, Decision, Effect, EntryPosition,
     Event, INDEX_POINT_BYTES, LeaderStart, LogTime, MedianTime, NewMessage, Refusal, RequeueCause, RetainedMessage,
@@ -26,14 +26,14 @@ impl Topic {
             index: 0,
             term: 1,
             time: 0,
-            level: Event::SETTINGS_LEVEL,
+            level: FeatureLevel::SETTINGS,
         }
     }
 
     /// Its batches have the feature level of set-ups and forwarding.
     pub(super) fn of_moving_in() -> Self {
         Self {
-            level: Event::MOVING_IN_LEVEL,
+            level: FeatureLevel::MOVING_IN,
             ..Self::new()
         }
     }

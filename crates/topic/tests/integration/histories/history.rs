@@ -407,9 +407,9 @@ impl History {
     fn append_batch(&mut self, batch: &NaiveBatch) -> bool {
         let level = self.administering.as_ref().map_or(FeatureLevel::FIRST, |_| {
             if self.naive.is_upgraded() {
-                Event::KEYS_LEVEL
+                FeatureLevel::KEYS
             } else {
-                Event::SETTINGS_LEVEL
+                FeatureLevel::SETTINGS
             }
         });
         let (payload, kept_from) = (encode(batch, level), self.naive.kept_from);
