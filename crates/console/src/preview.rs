@@ -4,12 +4,12 @@ use askama::Template;
 use nsquorum_api::v1::{Action, ActionKind as Kind, Failure, GetChannel, GetNodes, GetOverview, GetTopic, Outcome};
 use nsquorum_api::{ErrorCode, SettingValues, State};
 use nsquorum_display::{shortened, visible};
+use nsquorum_topic::SettingSpec;
 
 use crate::context::{Query, href};
 use crate::letters::{self, FILTER};
 use crate::source::{Source, decode, fetch};
 use crate::views::parts::failure_text;
-use crate::views::settings::SETTINGS;
 use crate::widgets::form::Field;
 use crate::widgets::inline::{Line, button, code, copy, dim, prose};
 
@@ -219,11 +219,10 @@ fn setting_inputs(query: &Query, settings: Option<SettingValues>, action: &mut A
         let (field, memory) = (format!("set.{name}"), format!("was.{name}"));
         let before = query.raw(&memory).or(present.as_deref()).unwrap_or_default();
         let value = query.raw(&field).unwrap_or(before);
-        let hint = SETTINGS
-            .iter()
-            .find(|known| known.0 == name)
-            .map_or("", |known| known.1);
-        fields.extend([Field::text(&field, &name, hint, value), Field::hidden(&memory, before)]);
+        let hint = SettingSpec::named(&name)
+            .map(|spec| format!("{}, such as {}", spec.plain_values(), spec.example))
+            .unwrap_or_default();
+        fields.extend([Field::text(&field, &name, &hint, value), Field::hidden(&memory, before)]);
         if value != before {
             action.settings.insert(name, value.to_owned());
         }

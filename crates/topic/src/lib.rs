@@ -72,5 +72,5 @@ pub use seq_set::SeqSet;
 pub use session::{SESSION_WINDOW, SESSIONS_MAX, SessionVerdict};
 pub use session_id::SessionId;
 pub use set_up::{ChannelSetUp, SetUp};
-pub use settings::{ChannelRules, ChannelSettings, InvalidSetting, Setting, Settings};
+pub use settings::{ChannelRules, ChannelSettings, InvalidSetting, SETTINGS, Setting, SettingSpec, Settings};
 pub use state::{Accepted, Applied, Decision, Effect, Impossible, Refusal, RefusedPart, TopicState, Usage};

@@ -1,23 +1,22 @@
 //! Settings of a topic and of its channels. A setting has one form as text, for people and in the log.
 
+mod table;
+mod text;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::BufMut;
-use bytesize::ByteSize;
 use nsquorum_ids::FeatureLevel;
 use nsquorum_keys::KeyRule;
 
+pub use self::table::{SETTINGS, SettingSpec};
+use self::text::{ALONE_OR_SHARED, CONFLICT_WORDS, MISSING_KEY_WORDS, SWITCH, Words, bytes_text, text_or_off, word_of};
 use crate::Attempts;
 use crate::format::{FormatError, Reader};
 use crate::key_policies::{DedupConflict, MissingKey};
-use crate::pacing::{Rate, RetrySchedule, parse_count};
-use crate::spans::{DAY, parse_span, span_text};
-
-const ATTEMPTS_MAX: u16 = 1000;
-
-/// A hundred years, which the log clock can still count.
-const SPAN_MAX: Duration = Duration::from_secs(100 * 366 * 24 * 3600);
+use crate::pacing::{Rate, RetrySchedule};
+use crate::spans::span_text;
 
 const DEDUP_WINDOW_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
 
@@ -65,105 +64,46 @@ pub enum Setting {
 #[error("{0}")]
 pub struct InvalidSetting(String);
 
-/// The words for no and yes.
-type Words = [&'static str; 2];
-
-const SWITCH: Words = ["off", "on"];
-const LAST_ATTEMPT: Words = ["alone", "shared"];
-
-const MISSING_KEY: [(&str, MissingKey); 3] = [
-    ("refuse", MissingKey::Refuse),
-    ("accept", MissingKey::Accept),
-    ("store", MissingKey::Store),
-];
-const CONFLICT: [(&str, DedupConflict); 3] = [
-    ("refuse", DedupConflict::Refuse),
-    ("ignore", DedupConflict::Ignore),
-    ("store", DedupConflict::Store),
-];
-
 impl Setting {
     /// Reads a setting. An empty value removes it.
     pub fn parse(name: &str, value: &str) -> Result<Self, InvalidSetting> {
         let value = Some(value.trim()).filter(|value| !value.is_empty());
-        let choice = |words| value.map(|value| parse_choice(value, words)).transpose();
-        let span = || {
-            read(
-                value,
-                |text| parse_span(text, SPAN_MAX),
-                "a duration in whole seconds up to 100 years, such as 90m, 720h or 30d",
-            )
-        };
-        let unless_off = value.filter(|value| *value != "off");
-        let rule = || {
-            value
-                .map(str::parse::<KeyRule>)
-                .transpose()
-                .map_err(|why| why.to_string())
-        };
-        let setting = match name {
-            "max_attempts" => read_or_off(value, parse_attempts, "a number from 1 to 1000").map(Self::MaxAttempts),
-            "retry" => read_or_off(
-                value,
-                RetrySchedule::parse,
-                "up to 16 steps from 1s to 30d, such as 10s,1m,1h",
-            )
-            .map(Self::Retry),
-            "rate" => read_or_off(value, Rate::parse, "1 to 1000000 with /s, /m or /h").map(Self::Rate),
-            "max_in_flight" => read_or_off(value, parse_count, "a number from 1 to 1000000").map(Self::MaxInFlight),
-            "last_attempt" => choice(LAST_ATTEMPT).map(Self::ShareLastAttempt),
-            "http_receive" => choice(SWITCH).map(Self::HttpReceive),
-            "max_bytes" => read(unless_off, parse_bytes, "a size from 1MiB on, such as 50GiB").map(Self::MaxBytes),
-            // A delay is stored as milliseconds in 32 bits.
-            "max_defer" => read(
-                unless_off,
-                |text| parse_span(text, 49 * DAY),
-                "a duration from 1s to 49d",
-            )
-            .map(Self::MaxDefer),
-            "compression" => read(
-                value.filter(|value| *value != "auto"),
-                |text| parse_choice(text, SWITCH).ok(),
-                "auto, on or off",
-            )
-            .map(Self::Compression),
-            "order" => choice(SWITCH).map(Self::Order),
-            "keep" => span().map(Self::Keep),
-            "dedup_key" => rule().map(Self::DedupKey),
-            "order_key" => rule().map(Self::OrderKey),
-            "missing_key" => read_word(value, &MISSING_KEY).map(Self::MissingKey),
-            "dedup_window" => span().map(Self::DedupWindow),
-            "dedup_conflict" => read_word(value, &CONFLICT).map(Self::DedupConflict),
-            "protect" => choice(SWITCH).map(Self::Protect),
-            _ => {
-                let names = Settings::default().all().map(|setting| setting.name());
-                Err(format!("no such setting; there are {}", names.join(", ")))
-            }
+        let setting = match SettingSpec::named(name) {
+            Some(spec) => (spec.read)(value),
+            None => Err(format!(
+                "no such setting; there are {}",
+                SETTINGS.map(|spec| spec.name).join(", ")
+            )),
         };
         setting.map_err(|why| InvalidSetting(format!("{:.64}: {why}", name.escape_debug().to_string())))
     }
 
+    /// Its row of the table.
+    const fn spec(&self) -> &'static SettingSpec {
+        match self {
+            Self::MaxAttempts(_) => &table::MAX_ATTEMPTS,
+            Self::Order(_) => &table::ORDER,
+            Self::Keep(_) => &table::KEEP,
+            Self::DedupKey(_) => &table::DEDUP_KEY,
+            Self::OrderKey(_) => &table::ORDER_KEY,
+            Self::MissingKey(_) => &table::MISSING_KEY,
+            Self::DedupWindow(_) => &table::DEDUP_WINDOW,
+            Self::DedupConflict(_) => &table::DEDUP_CONFLICT,
+            Self::Protect(_) => &table::PROTECT,
+            Self::Retry(_) => &table::RETRY,
+            Self::Rate(_) => &table::RATE,
+            Self::MaxInFlight(_) => &table::MAX_IN_FLIGHT,
+            Self::ShareLastAttempt(_) => &table::LAST_ATTEMPT,
+            Self::HttpReceive(_) => &table::HTTP_RECEIVE,
+            Self::MaxBytes(_) => &table::MAX_BYTES,
+            Self::MaxDefer(_) => &table::MAX_DEFER,
+            Self::Compression(_) => &table::COMPRESSION,
+        }
+    }
+
     /// Its name.
     pub const fn name(&self) -> &'static str {
-        match self {
-            Self::MaxAttempts(_) => "max_attempts",
-            Self::Order(_) => "order",
-            Self::Keep(_) => "keep",
-            Self::DedupKey(_) => "dedup_key",
-            Self::OrderKey(_) => "order_key",
-            Self::MissingKey(_) => "missing_key",
-            Self::DedupWindow(_) => "dedup_window",
-            Self::DedupConflict(_) => "dedup_conflict",
-            Self::Protect(_) => "protect",
-            Self::Retry(_) => "retry",
-            Self::Rate(_) => "rate",
-            Self::MaxInFlight(_) => "max_in_flight",
-            Self::ShareLastAttempt(_) => "last_attempt",
-            Self::HttpReceive(_) => "http_receive",
-            Self::MaxBytes(_) => "max_bytes",
-            Self::MaxDefer(_) => "max_defer",
-            Self::Compression(_) => "compression",
-        }
+        self.spec().name
     }
 
     /// Its value as [`parse`](Self::parse) reads it; `None` if it is removed.
@@ -176,10 +116,10 @@ impl Setting {
             Self::MaxInFlight(count) => count.map(text_or_off),
             Self::MaxBytes(bytes) => bytes.map(bytes_text),
             Self::Compression(choice) => word(choice, SWITCH).or(Some("auto".to_owned())),
-            Self::ShareLastAttempt(choice) => word(choice, LAST_ATTEMPT),
+            Self::ShareLastAttempt(choice) => word(choice, ALONE_OR_SHARED),
             Self::Order(choice) | Self::Protect(choice) | Self::HttpReceive(choice) => word(choice, SWITCH),
-            Self::MissingKey(choice) => word_of(*choice, &MISSING_KEY),
-            Self::DedupConflict(choice) => word_of(*choice, &CONFLICT),
+            Self::MissingKey(choice) => word_of(*choice, &MISSING_KEY_WORDS),
+            Self::DedupConflict(choice) => word_of(*choice, &CONFLICT_WORDS),
             Self::Keep(span) | Self::DedupWindow(span) | Self::MaxDefer(span) => span.map(span_text),
             Self::DedupKey(rule) | Self::OrderKey(rule) => rule.as_ref().map(ToString::to_string),
         }
@@ -194,28 +134,16 @@ impl Setting {
     pub fn feature_level(&self) -> FeatureLevel {
         match self {
             Self::DedupKey(Some(rule)) | Self::OrderKey(Some(rule)) if !rule.is_of_first_rules() => FeatureLevel::KEYS,
-            Self::Compression(_) => FeatureLevel::BACKUPS,
             Self::MissingKey(Some(MissingKey::Store)) | Self::DedupConflict(Some(DedupConflict::Store)) => {
                 FeatureLevel::MOVING_IN
             }
-            _ if self.is_of_first_settings() => FeatureLevel::SETTINGS,
-            _ => FeatureLevel::FAILURES,
+            _ => self.spec().level,
         }
     }
 
     /// Whether releases below feature level 10 know its name.
-    const fn is_of_first_settings(&self) -> bool {
-        !matches!(
-            self,
-            Self::Retry(_)
-                | Self::Rate(_)
-                | Self::MaxInFlight(_)
-                | Self::ShareLastAttempt(_)
-                | Self::HttpReceive(_)
-                | Self::MaxBytes(_)
-                | Self::MaxDefer(_)
-                | Self::Compression(_)
-        )
+    fn is_of_first_settings(&self) -> bool {
+        self.spec().level == FeatureLevel::SETTINGS
     }
 
     /// From version 6 on a state holds the settings that differ from `defaults`. Earlier ones hold all that they know.
@@ -247,77 +175,6 @@ impl Setting {
         };
         (0..count).map(|_| read()).collect()
     }
-}
-
-fn parse_choice(value: &str, words: Words) -> Result<bool, String> {
-    let place = words.iter().position(|word| *word == value);
-    place
-        .map(|place| place == 1)
-        .ok_or_else(|| format!("is {} or {}", words[1], words[0]))
-}
-
-fn read_word<T: Copy>(value: Option<&str>, words: &[(&str, T); 3]) -> Result<Option<T>, String> {
-    let find = |text: &str| words.iter().find(|(word, _)| *word == text).map(|(_, choice)| *choice);
-    let [first, second, third] = words.map(|(word, _)| word);
-    read(value, find, &format!("{first}, {second} or {third}"))
-}
-
-fn word_of<T: Copy + PartialEq>(choice: Option<T>, words: &[(&str, T)]) -> Option<String> {
-    let found = words.iter().find(|(_, known)| Some(*known) == choice);
-    found.map(|(word, _)| (*word).to_owned())
-}
-
-fn read<T>(value: Option<&str>, parse: impl Fn(&str) -> Option<T>, wanted: &str) -> Result<Option<T>, String> {
-    value
-        .map(|value| parse(value).ok_or_else(|| format!("is {wanted}")))
-        .transpose()
-}
-
-fn read_or_off<T>(
-    value: Option<&str>,
-    parse: fn(&str) -> Option<T>,
-    wanted: &str,
-) -> Result<Option<Option<T>>, String> {
-    let parse = |text: &str| {
-        if text == "off" {
-            Some(None)
-        } else {
-            parse(text).map(Some)
-        }
-    };
-    read(value, parse, &format!("{wanted}, or off"))
-}
-
-fn text_or_off(value: Option<impl ToString>) -> String {
-    value.map_or("off".to_owned(), |value| value.to_string())
-}
-
-fn parse_attempts(value: &str) -> Option<Attempts> {
-    value
-        .parse()
-        .ok()
-        .filter(|count| (1..=ATTEMPTS_MAX).contains(count))
-        .map(Attempts::new)
-}
-
-/// The library computes in floating point, which is exact below 2^53.
-fn parse_bytes(value: &str) -> Option<u64> {
-    Some(value.parse::<ByteSize>().ok()?.as_u64()).filter(|bytes| (1 << 20..1 << 53).contains(bytes))
-}
-
-fn bytes_text(bytes: u64) -> String {
-    let units = [
-        (1 << 40, "TiB"),
-        (1 << 30, "GiB"),
-        (1_000_000_000, "GB"),
-        (1 << 20, "MiB"),
-        (1_000_000, "MB"),
-    ];
-    let (size, unit) = units
-        .into_iter()
-        .find(|(size, _)| bytes.is_multiple_of(*size))
-        .unwrap_or((1, ""));
-    format!("{}{unit}", bytes / size)
 }
 
 /// What is set for a channel, or as the default for all channels of a topic.

@@ -3,65 +3,13 @@
 use nsquorum_api::SettingValues;
 use nsquorum_api::v1::{ActionKind, TopicDetail};
 use nsquorum_display::counted;
+use nsquorum_topic::SettingSpec;
 
 use super::parts::{more, topic_href, unknown};
 use crate::context::Context;
 use crate::widgets::block::Block;
 use crate::widgets::inline::{Line, bold, code, dim, prose, small};
 use crate::widgets::table::Table;
-
-/// Name, examples of values, and meaning.
-pub(crate) const SETTINGS: [(&str, &str, &str); 17] = [
-    ("retry", "10s,1m,1h, or off", "The wait after each failed attempt"),
-    (
-        "last_attempt",
-        "alone or shared",
-        "Whether a last attempt after a timeout is made alone",
-    ),
-    ("rate", "25/s, or off", "The most deliveries, to all consumers together"),
-    (
-        "max_in_flight",
-        "10, or off",
-        "The most messages that all consumers hold",
-    ),
-    ("http_receive", "on or off", "Whether workers may consume over HTTP"),
-    ("max_bytes", "50GiB", "With so much log new messages are refused"),
-    ("max_defer", "45d", "The longest delay of a deferred publish"),
-    (
-        "compression",
-        "off",
-        "Compress new messages: on, off, or auto for a kept log",
-    ),
-    ("dedup_key", "json:/invoice_id, or given", "Where dedup keys come from"),
-    ("dedup_window", "7d", "How long a dedup key is remembered"),
-    (
-        "dedup_conflict",
-        "refuse, ignore or store",
-        "What happens to another body under a known key",
-    ),
-    (
-        "missing_key",
-        "refuse, accept or store",
-        "What happens to a message without its key",
-    ),
-    ("order_key", "json:/customer, or given", "Where order keys come from"),
-    (
-        "order",
-        "on or off",
-        "Whether the messages of a key are delivered one after the other",
-    ),
-    (
-        "max_attempts",
-        "1 to 1000, or off",
-        "Deliveries until a message is a dead letter",
-    ),
-    ("keep", "30d", "How long finished messages stay in the log"),
-    (
-        "protect",
-        "on or off",
-        "Whether deleting, emptying, seeking and configuring are refused",
-    ),
-];
 
 /// `None` also for `off`.
 fn value<'a>(settings: &'a SettingValues, name: &str) -> Option<&'a str> {
@@ -89,10 +37,7 @@ pub(super) fn table(settings: Option<&SettingValues>) -> Block {
     };
     let mut table = Table::new("Settings", "Setting|Value|~Meaning");
     for (name, value) in settings {
-        let meaning = SETTINGS
-            .iter()
-            .find(|known| known.0 == name)
-            .map_or("", |known| known.2);
+        let meaning = SettingSpec::named(name).map_or("", |spec| spec.meaning);
         let value = value.as_ref().map_or_else(|| dim("not set"), code);
         table.row(name, "", vec![bold(name), value, dim(meaning).class("free")]);
     }

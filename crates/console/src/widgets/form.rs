@@ -16,17 +16,17 @@ pub(crate) struct Field {
     input: Input,
     name: String,
     label: String,
-    hint: &'static str,
+    hint: String,
     value: String,
 }
 
 impl Field {
-    pub(crate) fn text(name: &str, label: &str, hint: &'static str, value: &str) -> Self {
+    pub(crate) fn text(name: &str, label: &str, hint: &str, value: &str) -> Self {
         Self {
             input: Input::Text,
             name: name.to_owned(),
             label: label.to_owned(),
-            hint,
+            hint: hint.to_owned(),
             value: value.to_owned(),
         }
     }

@@ -66,7 +66,7 @@ enum ChannelCommand {
     /// Delete a channel with all its messages. That cannot be undone.
     Delete(Named),
     /// Change settings of a channel. Topic and channel are created if they are missing.
-    #[command(after_help = settings::CHANNEL_SETTINGS)]
+    #[command(after_help = settings::channel_help())]
     Set {
         #[command(flatten)]
         named: Named,

@@ -3,6 +3,7 @@
 use nsquorum_api::v1::Action;
 use nsquorum_api::{Read, SettingValues, TopicSettings};
 use nsquorum_display::visible;
+use nsquorum_topic::{SETTINGS, SettingSpec};
 
 use super::changing::Changing;
 use super::reaching::parse;
@@ -10,34 +11,32 @@ use super::reading::ask;
 use super::views;
 use crate::complaint::complain;
 
-/// What `--help` says about them.
-pub(super) const TOPIC_SETTINGS: &str = "\
-Settings (NAME= removes one):
-  dedup_key=RULE           store a message once, however often it is published
-  dedup_window=168h        for how long
-  dedup_conflict=refuse    another body under a known key: refuse, ignore, or store it once too
-  order_key=RULE           which messages ordered channels deliver one after the other
-  missing_key=refuse       a message without a key: refuse; accept it if the key is absent; or store it always
-  keep=720h                keep finished messages, to replay them
-  max_bytes=50GiB          refuse new messages while the topic needs so much log
-  max_defer=45d            the longest delay of a deferred publish, up to 49d
-  compression=off          or on; auto compresses a topic that keeps its log
-  max_attempts=8, order=on for all channels, as every other setting of `channel set`
-  protect=on               refuse to delete, empty, seek, finish and configure
+const RULES: &str = "\
+A key rule is `einvoice`, `einvoice:buyer`, `json:/seller,json:/number`, `xpath:/*/ID,or://Header/@id`, `xml:/*/ID`,
+`given` or `body`. With `,or:body` at its end, a message without the key gets one of its own. `nsquorum key test` tries
+a rule.";
 
-A RULE is `einvoice`, `einvoice:buyer`, `json:/seller,json:/number`, `xpath:/*/ID,or://Header/@id`, `xml:/*/ID`, `given`
-or `body`. With `,or:body` at its end, a message without the key gets one of its own. `nsquorum key test` tries a rule.";
+/// What `topic set --help` says about the settings.
+pub(super) fn topic_help() -> String {
+    let own = help_lines(|spec| !spec.is_of_channel());
+    let inherited = "Each setting of `channel set` can be set here too, as the default of all channels.";
+    format!("Settings (NAME= removes one):\n{own}\n{inherited}\n\n{RULES}")
+}
 
-/// The same for a channel.
-pub(super) const CHANNEL_SETTINGS: &str = "\
-Settings (NAME= goes back to the topic's):
-  max_attempts=8       after so many deliveries a message is a dead letter: 1 to 1000, or off
-  retry=10s,1m,1h      the wait after the first, second and each further failure; needs max_attempts
-  last_attempt=alone   after a timeout, give the last attempt to a consumer that holds nothing else; or shared
-  order=on             send a message only when all earlier ones of its order key are finished
-  rate=25/s            send no faster, to all consumers together: /s, /m or /h
-  max_in_flight=10     send nothing while all consumers together hold so many
-  http_receive=on      let workers use /receive and /settle";
+/// What `channel set --help` says about the settings.
+pub(super) fn channel_help() -> String {
+    let own = help_lines(SettingSpec::is_of_channel);
+    format!("Settings (NAME= goes back to the topic's):\n{}", own.trim_end())
+}
+
+fn help_lines(is_shown: impl Fn(&SettingSpec) -> bool) -> String {
+    let shown = SETTINGS.into_iter().filter(|spec| is_shown(spec));
+    let lines = shown.map(|spec| {
+        let typed = format!("{}={}", spec.name, spec.example);
+        format!("  {typed:26}{}\n  {:26}{}\n", spec.meaning, "", spec.plain_values())
+    });
+    lines.collect()
+}
 
 /// Reads `NAME=VALUE`.
 pub(super) fn parse_setting(text: &str) -> Result<(String, String), &'static str> {

@@ -60,7 +60,7 @@ enum TopicCommand {
     /// Create a topic.
     Create(Changed),
     /// Change settings of a topic, which is created if it is missing.
-    #[command(after_help = settings::TOPIC_SETTINGS)]
+    #[command(after_help = settings::topic_help())]
     Set {
         #[command(flatten)]
         changed: Changed,

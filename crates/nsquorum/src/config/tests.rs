@@ -251,6 +251,10 @@ fn the_reference_page_follows_from_the_declarations() {
         let end = begin + page[begin..].find("\n\n").unwrap();
         page.replace_range(begin..end, &example::under(heading).map(row).collect::<String>());
     }
+    let header = "| setting | of | values | default | meaning |\n|---|---|---|---|---|";
+    let begin = page.find(header).unwrap() + header.len();
+    let end = begin + page[begin..].find("\n\n").unwrap();
+    page.replace_range(begin..end, &nsquorum_topic::SETTINGS.map(topic_setting_row).concat());
     if std::env::var_os("NSQUORUM_WRITE_REFERENCE").is_some() {
         std::fs::write(&path, &page).unwrap();
     }
@@ -258,4 +262,20 @@ fn the_reference_page_follows_from_the_declarations() {
         page == std::fs::read_to_string(&path).unwrap(),
         "run this test with NSQUORUM_WRITE_REFERENCE=1"
     );
+}
+
+fn topic_setting_row(spec: &nsquorum_topic::SettingSpec) -> String {
+    let of = if spec.is_of_channel() {
+        "channel, topic"
+    } else {
+        "topic"
+    };
+    let name = match spec.guide {
+        Some(guide) => format!("[`{}`](../{guide})", spec.name),
+        None => format!("`{}`", spec.name),
+    };
+    format!(
+        "\n| {name} | {of} | {} | {} | {} |",
+        spec.values, spec.default, spec.meaning
+    )
 }
