@@ -1,6 +1,8 @@
 //! Accounts: a role on all topics, and rights on single ones.
 
 use nsquorum_api::v1::{Me, Role};
+use nsquorum_display::{shortened, visible};
+use nsquorum_protocol::MAX_NAME_LENGTH;
 
 use crate::{Grant, MissingRight, Need, Refusal, Right};
 
@@ -34,34 +36,36 @@ impl Account {
         if self.role >= need.role() {
             return Ok(());
         }
-        let role_too_low = Err(Refusal::Role(need.role()));
-        let channel = need.target().channel;
         let topic = match need.target().topic {
             Some(topic) if !topic.is_empty() => topic,
             _ if matches!(need, Need::NameList(_)) => return Ok(()),
             _ if matches!(need, Need::Search(_)) && self.readable_topics().next().is_some() => return Ok(()),
-            _ => return role_too_low,
+            _ => return Err(Refusal::Role(need.role())),
         };
-        if self.grants.is_empty() && !need.is_of_client() {
-            return role_too_low;
+        if need.shows_names() {
+            return self.check_sight(topic);
         }
-        match need {
-            Need::Names(_) | Need::NameList(_) if self.grants_on(topic).next().is_some() => Ok(()),
-            Need::Names(_) | Need::NameList(_) | Need::Bodies(_) | Need::Search(_) => {
-                self.require(Right::Read, topic, None)
-            }
-            Need::Publish(_) => self.require(Right::Publish, topic, None),
-            Need::Consume(_) => self.require(Right::Consume, topic, channel),
-            Need::Create(_) => self.require(Right::Create, topic, channel),
-            Need::Operate(_) => self.require(Right::Operate, topic, channel),
-            Need::Insert(_) => {
-                self.require(Right::Publish, topic, None)?;
-                self.require(Right::Operate, topic, channel)
-            }
-            Need::Public | Need::OwnPage | Need::AllNames | Need::AllBodies | Need::Cluster | Need::Register => {
-                role_too_low
+        let Some(missing) = self.missing_for(need, topic) else {
+            return Err(Refusal::Role(need.role()));
+        };
+        if missing.is_empty() {
+            Ok(())
+        } else if self.grants.is_empty() && !need.is_of_client() {
+            Err(Refusal::RoleOrRight(need.role(), missing))
+        } else {
+            Err(Refusal::Right(missing))
+        }
+    }
+
+    /// The rights that a request with several needs lacks, so that one refusal can name them all.
+    pub fn missing_for_all(&self, needs: &[Need<'_>]) -> MissingRight {
+        let mut all = MissingRight::default();
+        for need in needs {
+            if let Err(Refusal::Right(missing)) = self.check(*need) {
+                all.extend(missing);
             }
         }
+        all
     }
 
     /// Whether [`check`](Self::check) allows this.
@@ -85,12 +89,48 @@ impl Account {
         reading.map(|grant| grant.topic.as_str())
     }
 
-    fn require(&self, right: Right, topic: &str, channel: Option<&str>) -> Result<(), Refusal> {
-        let mut grants = self.grants_on(topic);
-        if grants.any(|grant| grant.right == right && grant.covers_channel(channel)) {
-            return Ok(());
+    fn check_sight(&self, topic: &str) -> Result<(), Refusal> {
+        if self.sees(topic) {
+            Ok(())
+        } else if self.grants.is_empty() {
+            Err(Refusal::Role(Role::Viewer))
+        } else {
+            let shown = visible(&shortened(topic, MAX_NAME_LENGTH)).into_owned();
+            Err(Refusal::NoRightOnTopic(shown))
         }
-        Err(MissingRight::new(right, topic, channel).into())
+    }
+
+    /// The rights on `topic` that this need takes and the account lacks. `None` if no right is enough.
+    fn missing_for(&self, need: Need<'_>, topic: &str) -> Option<MissingRight> {
+        let channel = need.target().channel;
+        let mut missing = MissingRight::default();
+        let mut require = |right: Right, channel: Option<&str>| {
+            let mut grants = self.grants_on(topic);
+            let has_it = grants.any(|grant| grant.right == right && grant.covers_channel(channel));
+            if !has_it {
+                missing.add(right, topic, channel);
+            }
+            has_it
+        };
+        match need {
+            Need::Bodies(_) | Need::Search(_) => _ = require(Right::Read, None),
+            Need::Publish(_) => _ = require(Right::Publish, None),
+            Need::Create(_) => _ = require(Right::Create, channel),
+            Need::Operate(_) => _ = require(Right::Operate, channel),
+            Need::Insert(_) => {
+                require(Right::Publish, None);
+                require(Right::Operate, channel);
+            }
+            Need::Consume(_) => {
+                let may_consume = require(Right::Consume, channel);
+                // An ephemeral channel is created by its consumer, so that would be the next refusal.
+                if !may_consume && channel.is_some_and(|name| name.ends_with("#ephemeral")) {
+                    require(Right::Create, channel);
+                }
+            }
+            _ => return None,
+        }
+        Some(missing)
     }
 
     fn grants_on(&self, topic: &str) -> impl Iterator<Item = &Grant> {

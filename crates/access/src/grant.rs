@@ -8,6 +8,9 @@ use nsquorum_display::{shortened, visible};
 use nsquorum_protocol::{MAX_NAME_LENGTH, TopicName};
 use serde::{Deserialize, Serialize};
 
+/// A set-up may have thousands of channels. A refusal names so many missing rights, and counts the rest.
+const NAMED_MAX: usize = 10;
+
 /// What an account may do to a topic or a channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -33,19 +36,47 @@ pub struct Grant {
     channel: Option<String>,
 }
 
-/// The grant that a request would need.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the account lacks the right {0}")]
-pub struct MissingRight(Grant);
+/// The grants that an account lacks, and that together would be enough.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MissingRight(Vec<Grant>);
 
 impl MissingRight {
-    pub(crate) fn new(right: Right, topic: &str, channel: Option<&str>) -> Self {
+    /// Tools make up another ephemeral name for each connection, so the pattern of all such names is asked for.
+    pub(crate) fn add(&mut self, right: Right, topic: &str, channel: Option<&str>) {
         let shown = |name| visible(&shortened(name, MAX_NAME_LENGTH)).into_owned();
-        Self(Grant {
+        let channel = match channel {
+            Some(name) if right != Right::Operate && name.ends_with("#ephemeral") => Some("*#ephemeral"),
+            other => other,
+        };
+        self.0.push(Grant {
             right,
             topic: shown(topic),
             channel: channel.map(shown),
-        })
+        });
+    }
+
+    pub(crate) fn extend(&mut self, more: Self) {
+        self.0.extend(more.0);
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Such as `the rights publish=a and operate=a`.
+    pub(crate) fn in_words(&self) -> String {
+        let named: Vec<String> = self.0.iter().take(NAMED_MAX).map(ToString::to_string).collect();
+        let noun = if named.len() == 1 { "right" } else { "rights" };
+        match self.0.len() - named.len() {
+            0 => format!("the {noun} {}", named.join(" and ")),
+            more => format!("the {noun} {} and {more} more", named.join(" and ")),
+        }
+    }
+}
+
+impl fmt::Display for MissingRight {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the account lacks {}", self.in_words())
     }
 }
 

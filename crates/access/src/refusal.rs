@@ -35,9 +35,15 @@ pub enum Refusal {
     /// Its token or certificate has a lower role.
     #[error("that needs the role {0}")]
     Role(Role),
+    /// Its account has a lower role and no rights. Either would do.
+    #[error("that needs the role {0}, or {rights}", rights = .1.in_words())]
+    RoleOrRight(Role, MissingRight),
     /// Its account lacks this.
-    #[error(transparent)]
-    Right(#[from] MissingRight),
+    #[error("{0}")]
+    Right(MissingRight),
+    /// Its account may not see this topic.
+    #[error("the account has no right on the topic {0}; any right on it is enough to see it")]
+    NoRightOnTopic(String),
     /// Accounts are required, and it has shown no token.
     #[error("that needs an account: sign in, or show a token")]
     NoAccount,
@@ -59,8 +65,8 @@ impl Refusal {
             Self::NoSecret | Self::NotAllowed => "auth",
             Self::AuthFailed => "auth_failed",
             Self::ForeignHost => "foreign_host",
-            Self::Role(_) => "role",
-            Self::Right(_) => "right",
+            Self::Role(_) | Self::RoleOrRight(..) => "role",
+            Self::Right(_) | Self::NoRightOnTopic(_) => "right",
             Self::NoAccount | Self::UnknownToken => "account",
             Self::Unaudited => "unaudited",
         }
@@ -74,13 +80,13 @@ impl Refusal {
             Self::ForeignPage => ErrorCode::ForeignPage,
             Self::Network => ErrorCode::NotInAdminNetworks,
             Self::NoCertificate { .. } => ErrorCode::CertificateRequired,
-            Self::Right(_) => ErrorCode::MissingRight,
+            Self::Right(_) | Self::NoRightOnTopic(_) => ErrorCode::MissingRight,
             Self::UnknownToken => ErrorCode::UnknownToken,
             Self::NoAccount | Self::NoSecret => ErrorCode::AuthRequired,
             Self::NotAllowed => ErrorCode::Unauthorized,
             Self::AuthFailed => ErrorCode::AuthFailed,
             Self::ForeignHost => ErrorCode::ForeignHost,
-            Self::Role(_) => ErrorCode::RoleTooLow,
+            Self::Role(_) | Self::RoleOrRight(..) => ErrorCode::RoleTooLow,
             Self::Unaudited => ErrorCode::AuditUnavailable,
         }
     }

@@ -76,9 +76,11 @@ impl Admin {
         // The topic may go between this check and the change.
         let may_create_topic = !is_limited || needs[0].target().channel.is_none();
         entry.about.topic = change.topic().map(ToString::to_string);
-        let permits = self
-            .permits(request, entry, &needs, Recording::of_change(options.dry_run))
-            .await?;
+        let permits = self.permits(request, entry, &needs, Recording::of_change(options.dry_run));
+        let permits = permits.await.map_err(|refusal| match (refusal, account_of(request)) {
+            (Refusal::Right(_), Some(account)) => Refusal::Right(account.missing_for_all(&needs)),
+            (refusal, _) => refusal,
+        })?;
         let result = if may_create_topic {
             self.broker.change(change.clone(), options).await
         } else {

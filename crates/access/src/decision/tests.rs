@@ -321,3 +321,38 @@ fn under_another_host_name_only_an_account_reads_bodies_or_acts_from_a_page() {
         format!("{NAMES} {BODIES} {CLIENT} {CHANGES}")
     );
 }
+
+#[test]
+fn a_refusal_names_all_that_would_be_enough() {
+    let tail = Need::Consume(Target::new("pay", Some("tail123#ephemeral")));
+    for (role, rights, need, text) in [
+        (
+            Role::Team,
+            "read=pay",
+            Need::Insert(TOPIC),
+            "the rights publish=pay and operate=pay",
+        ),
+        (
+            Role::Team,
+            "read=pay",
+            tail,
+            "the rights consume=pay/*#ephemeral and create=pay/*#ephemeral",
+        ),
+        (Role::Team, "create=pay", tail, "the right consume=pay/*#ephemeral"),
+        (
+            Role::Team,
+            "read=other",
+            Need::Names(Some("pay")),
+            "any right on it is enough to see it",
+        ),
+        (
+            Role::Viewer,
+            "",
+            Need::Operate(CHANNEL),
+            "the role operator, or the right operate=pay/c",
+        ),
+    ] {
+        let refusal = account(role, rights).check(need).unwrap_err().to_string();
+        assert!(refusal.ends_with(text), "{refusal}");
+    }
+}

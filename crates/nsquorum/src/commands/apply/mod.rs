@@ -18,7 +18,7 @@ use self::plan::Plan;
 use self::previewing::{Previewed, Previewer, tell_of_new_channels};
 use super::changing::Changing;
 use super::output::{paragraphs, print};
-use super::reaching::{Nodes, Refusal, parse};
+use super::reaching::{Nodes, Refusal, code_of, parse};
 use super::reading::ask;
 use crate::complaint::complain;
 use crate::config::read_text;
@@ -57,6 +57,14 @@ async fn settings_of(nodes: &Nodes, topic: &TopicName) -> anyhow::Result<Option<
         }
         answer => parse(answer.with_context(|| topic.to_string())?),
     }
+}
+
+/// Any right lets an account see a topic. Only the refusal of the change itself names the rights that `apply` needs.
+async fn refusal_of_change(changing: &Changing, nodes: &Nodes, wanted: &file::WantedTopic) -> Option<anyhow::Error> {
+    let plan = Plan::of(wanted, None, &mut file::Mistakes::default()).ok()?;
+    let action = requests::in_one_step(&wanted.name, &plan.set_up?);
+    let error = changing.post(nodes, action, true).await.err()?;
+    Some(error.context(wanted.name.to_string()))
 }
 
 pub(super) async fn export(nodes: &Nodes, mut topics: Vec<TopicName>) -> anyhow::Result<()> {
@@ -102,6 +110,9 @@ pub(crate) async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
     for wanted in topics {
         let (present, known) = match settings_of(&nodes, &wanted.name).await {
             Err(_) if !mistakes.is_empty() => break,
+            Err(error) if code_of(&error) == Some(ErrorCode::MissingRight) => {
+                return Err(refusal_of_change(changing, &nodes, &wanted).await.unwrap_or(error));
+            }
             present => (present?, mistakes.len()),
         };
         let plan = Plan::of(&wanted, present.as_ref(), &mut mistakes)?;
