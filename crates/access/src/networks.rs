@@ -20,6 +20,34 @@ pub enum Network {
     Addresses(IpNet),
 }
 
+impl Network {
+    /// What it makes of the addresses that it covers.
+    pub const fn trust(&self) -> Trust {
+        match self {
+            Self::None => Trust::Stranger,
+            Self::Local | Self::Cluster | Self::All => Trust::Nearby,
+            Self::Addresses(_) => Trust::Named,
+        }
+    }
+
+    /// Whether it covers every machine that reaches the node over one version of IP.
+    pub fn is_everywhere(&self) -> bool {
+        match self {
+            Self::All => true,
+            Self::Addresses(addresses) => addresses.prefix_len() == 0,
+            Self::Local | Self::Cluster | Self::None => false,
+        }
+    }
+
+    /// Its figures, if they cover more than one address.
+    pub fn range(&self) -> Option<IpNet> {
+        match self {
+            Self::Addresses(addresses) if addresses.prefix_len() < addresses.max_prefix_len() => Some(*addresses),
+            _ => None,
+        }
+    }
+}
+
 /// What an address is worth to a caller without an account.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trust {
@@ -36,14 +64,14 @@ pub enum Trust {
 impl Trust {
     /// Of the address `ip`, which a caller through the file system lacks. `is_member` knows the cluster's machines.
     pub fn of(networks: &[Network], ip: Option<IpAddr>, is_here: bool, is_member: impl Fn(IpAddr) -> bool) -> Self {
-        let in_each = networks.iter().map(|network| match network {
-            Network::Addresses(addresses) if ip.is_some_and(|ip| addresses.contains(&ip)) => Self::Named,
-            Network::All => Self::Nearby,
-            Network::Local if is_here => Self::Nearby,
-            Network::Cluster if ip.is_some_and(&is_member) => Self::Nearby,
-            Network::Addresses(_) | Network::Local | Network::None | Network::Cluster => Self::Stranger,
+        let covering = networks.iter().filter(|network| match network {
+            Network::Addresses(addresses) => ip.is_some_and(|ip| addresses.contains(&ip)),
+            Network::All => true,
+            Network::Local => is_here,
+            Network::Cluster => ip.is_some_and(&is_member),
+            Network::None => false,
         });
-        in_each.max().unwrap_or_default()
+        covering.map(Network::trust).max().unwrap_or_default()
     }
 }
 

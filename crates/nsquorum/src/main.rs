@@ -4,6 +4,7 @@
 //! (`bench`), `backup` and `restore`, and tools for the directory of a stopped node (`verify`, `repair`, `recover`).
 //! Here everything is put together; what it does is in the libraries.
 
+mod access_checks;
 mod allocator;
 mod backup_guard;
 mod beginning;

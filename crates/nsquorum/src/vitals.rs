@@ -11,10 +11,11 @@ use nsquorum_api::v1::{Finding, Level};
 use nsquorum_display::duration;
 use nsquorum_environment::{Environment, WallTime};
 use nsquorum_frontend::tls::ServerTls;
+use nsquorum_http::Access;
 use nsquorum_monitor::{Vitals, advice, finding};
 
 use crate::cli::ServeArgs;
-use crate::machine;
+use crate::{access_checks, machine};
 
 /// Readings over which a percentile is taken: a minute.
 const READINGS_MAX: usize = 31;
@@ -96,6 +97,7 @@ impl VitalsReader {
     /// `reserve_bytes` is the free space below which the node refuses publishes.
     pub(crate) fn new(
         args: &ServeArgs,
+        access: &Access,
         reserve_bytes: u64,
         prometheus: PrometheusHandle,
         environment: Environment,
@@ -105,7 +107,7 @@ impl VitalsReader {
         measure_certificate();
         metrics::gauge!("nsquorum_storage_reserve_bytes").set(reserve_bytes as f64);
         let mut findings = machine::check(&args.data_path, args.memory_budget);
-        findings.extend(args.access.findings(args.tls.tls_cert.is_some(), args.is_restricted()));
+        findings.extend(access_checks::findings(args, access));
         let limits = format!(
             "--max-msg-size={} --max-body-size={} --msg-timeout={:?} --max-req-timeout={:?} --max-rdy-count={} --audit-topic={}",
             args.max_msg_size,

@@ -161,6 +161,11 @@ impl Access {
         }
     }
 
+    /// `--admin-networks`.
+    pub fn admin_networks(&self) -> &[Network] {
+        &self.0.settings.admin_networks
+    }
+
     /// What the HTTP ports demand of clients.
     pub fn policy(&self) -> Policy {
         Policy {

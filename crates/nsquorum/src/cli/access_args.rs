@@ -5,11 +5,9 @@ use std::sync::Arc;
 
 use clap::Args;
 use nsquorum_access::Network;
-use nsquorum_api::v1::{Finding, Level};
 use nsquorum_environment::Environment;
 use nsquorum_frontend::{AuthSettings, HttpAuthority};
 use nsquorum_http::{Access, AccessSettings, AuthServer};
-use nsquorum_monitor::{advice, finding};
 
 use super::heading;
 
@@ -42,36 +40,6 @@ pub(crate) struct AccessArgs {
 }
 
 impl AccessArgs {
-    /// What `doctor` says of these flags.
-    pub(crate) fn findings(&self, has_tls: bool, is_restricted: bool) -> [Finding; 3] {
-        let is_open = self.admin_networks.contains(&Network::All) && !self.require_accounts;
-        let is_plain = self.admin_tokens_file.is_some() && !has_tls;
-        let word = |is_so: bool, so: &str, otherwise: &str| if is_so { so } else { otherwise }.to_owned();
-        [
-            advice(
-                "open_access",
-                is_restricted,
-                word(is_restricted, "no", "anybody may publish and consume"),
-                "no",
-                "Set --require-accounts, or keep the ports private.",
-            ),
-            finding(
-                "admin_networks",
-                (Some(!is_open), Level::Warning),
-                word(is_open, "all", "restricted"),
-                "not all",
-                "Name networks in --admin-networks, and give operators tokens.",
-            ),
-            finding(
-                "tokens_without_tls",
-                (Some(!is_plain), Level::Warning),
-                word(is_plain, "yes", "no"),
-                "no",
-                "Set --tls-cert and --tls-key, and use the HTTPS port.",
-            ),
-        ]
-    }
-
     /// The policy. `certificate_at` is the port of HTTPS if clients must show a certificate, `auth` says who is asked
     /// if they must AUTH.
     pub(crate) fn policy(

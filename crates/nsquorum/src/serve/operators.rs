@@ -144,7 +144,13 @@ pub(super) fn watch(
         config.access.audit_with(trail);
     }
     let reader = run_long(true, || {
-        VitalsReader::new(args, node.reserve_bytes(), prometheus, environment.clone())
+        VitalsReader::new(
+            args,
+            &config.access,
+            node.reserve_bytes(),
+            prometheus,
+            environment.clone(),
+        )
     });
     let reader = Arc::new(Mutex::new(reader));
     let is_sole_seed = node.peering().is_some_and(|peering| peering.is_sole_seed);
