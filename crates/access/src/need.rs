@@ -76,6 +76,8 @@ pub enum Need<'a> {
     Operate(Target<'a>),
     /// Publish as an administrator, perhaps to one channel.
     Insert(Target<'a>),
+    /// Change what the lookup service says of a topic or channel. That concerns all clients, so no right is enough.
+    ChangeLookup(Target<'a>),
     /// Change nodes, replicas or a node's settings, or make a backup.
     Cluster,
     /// Register a producer at the lookup service. Its protocol has no way to show a token.
@@ -93,7 +95,8 @@ impl<'a> Need<'a> {
             | Self::Consume(target)
             | Self::Create(target)
             | Self::Operate(target)
-            | Self::Insert(target) => target,
+            | Self::Insert(target)
+            | Self::ChangeLookup(target) => target,
             Self::Public | Self::OwnPage | Self::AllNames | Self::AllBodies | Self::Cluster | Self::Register => {
                 Target {
                     topic: None,
@@ -120,7 +123,10 @@ impl<'a> Need<'a> {
 
     /// Whether it is an administrator's change.
     pub const fn is_change(self) -> bool {
-        matches!(self, Self::Operate(_) | Self::Insert(_) | Self::Cluster)
+        matches!(
+            self,
+            Self::Operate(_) | Self::Insert(_) | Self::ChangeLookup(_) | Self::Cluster
+        )
     }
 
     /// The lowest role that is enough for every topic.
@@ -134,6 +140,7 @@ impl<'a> Need<'a> {
             | Self::Create(_)
             | Self::Operate(_)
             | Self::Insert(_)
+            | Self::ChangeLookup(_)
             | Self::Cluster
             | Self::Register => Role::Operator,
         }

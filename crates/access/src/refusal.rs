@@ -14,6 +14,9 @@ pub enum Refusal {
     /// Administration, from elsewhere than allowed.
     #[error("--admin-networks names who may do this")]
     Network,
+    /// A producer wants to register at the lookup service, from an address that is not enough for that.
+    #[error("--admin-networks names who may register a producer")]
+    Registration,
     /// Clients have to show a certificate.
     #[error("clients need a certificate")]
     NoCertificate {
@@ -61,6 +64,7 @@ impl Refusal {
         match self {
             Self::ForeignPage => "foreign_page",
             Self::Network => "network",
+            Self::Registration => "register",
             Self::NoCertificate { .. } => "certificate",
             Self::NoSecret | Self::NotAllowed => "auth",
             Self::AuthFailed => "auth_failed",
@@ -78,7 +82,7 @@ impl Refusal {
         match self {
             Self::NoCertificate { https_port: 1.. } => ErrorCode::TlsRequired,
             Self::ForeignPage => ErrorCode::ForeignPage,
-            Self::Network => ErrorCode::NotInAdminNetworks,
+            Self::Network | Self::Registration => ErrorCode::NotInAdminNetworks,
             Self::NoCertificate { .. } => ErrorCode::CertificateRequired,
             Self::Right(_) | Self::NoRightOnTopic(_) => ErrorCode::MissingRight,
             Self::UnknownToken => ErrorCode::UnknownToken,

@@ -108,6 +108,11 @@ impl ServerGrants {
         self.grants.len()
     }
 
+    /// Whether the server vouches for `identity`. One that grants nothing may just repeat what the client has sent.
+    pub const fn is_known(&self) -> bool {
+        !self.grants.is_empty()
+    }
+
     /// What concerns a topic needs the permission to publish there, and what concerns a channel the permission to
     /// subscribe to it. No permission covers the cluster, or a name that is invalid.
     pub(crate) fn cover(&self, need: Need<'_>) -> bool {

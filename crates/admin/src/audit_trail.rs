@@ -1,6 +1,5 @@
 //! The audit trail: a protected topic into which nodes publish what administrators ask.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,23 +8,19 @@ use nsquorum_api::v1::{About, AuditRecord};
 use nsquorum_api::{ErrorCode, Timestamp, TopicChange};
 use nsquorum_broker::Broker;
 use nsquorum_display::shortened;
-use nsquorum_environment::Monotonic;
-use nsquorum_http::{AuditEntry, Auditor, Occasion};
+use nsquorum_http::{AuditEntry, Auditor, Occasion, StatusCode};
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::{LogTime, NewMessage};
 use parking_lot::Mutex;
 
+use crate::audit_limits::{RefusalQuota, Repeats};
+
 /// 400 days: a year's audit still finds the year's first day.
 const KEEP: &str = "9600h";
 const RECORDED_WITHIN: Duration = Duration::from_secs(5);
-/// A page asks every two seconds. The same read by the same caller is recorded once in this time.
-const READ_AGAIN_AFTER: Duration = Duration::from_secs(600);
-const READS_MAX: usize = 1000;
-/// So many refusals of each name and kind are recorded in a minute. Strangers count as one name. The metrics have all.
-const REFUSALS_MAX: u32 = 20;
-const REFUSED_NAMES_MAX: usize = 1000;
 const RELEASE_EVERY: Duration = Duration::from_secs(3600);
 const TEXT_CHARS_MAX: usize = 2000;
+const LOGGED_CHARS_MAX: usize = 200;
 /// The command of a permitted change may name a thousand messages.
 const COMMAND_CHARS_MAX: usize = 32_000;
 
@@ -36,10 +31,8 @@ pub struct AuditTrail {
     node: String,
     /// Reads the common name of a certificate.
     common_name: fn(&[u8]) -> Option<String>,
-    /// When reads were recorded, by caller and request.
-    reads: Mutex<BTreeMap<String, Monotonic>>,
-    /// When the present minute began, and its refusals.
-    refusals: Mutex<(Monotonic, BTreeMap<String, u32>)>,
+    repeats: Mutex<Repeats>,
+    refusals: Mutex<RefusalQuota>,
 }
 
 impl AuditTrail {
@@ -52,8 +45,8 @@ impl AuditTrail {
             topic,
             node,
             common_name,
-            reads: Mutex::default(),
-            refusals: Mutex::new((Monotonic::START, BTreeMap::new())),
+            repeats: Mutex::default(),
+            refusals: Mutex::new(RefusalQuota::new()),
         }
     }
 
@@ -92,23 +85,15 @@ impl AuditTrail {
             request.request = format!("{:016x}", self.broker.environment().random.next());
             self.prepare().await.map_err(|error| error.to_string())?;
         }
-        let (now, text) = (self.broker.wall_time().as_nanos(), |text: &str| {
-            shortened(text, TEXT_CHARS_MAX).into_owned()
-        });
-        let certified = || (self.common_name)(request.client.certificate.as_deref()?);
+        let now = self.broker.wall_time().as_nanos();
+        let text = |text: &str| shortened(text, TEXT_CHARS_MAX).into_owned();
         let asked = format!("{} {}?{}", request.method, request.path, request.query);
         let record = AuditRecord {
             request: request.request.clone(),
             time: Timestamp(now),
             node: self.node.clone(),
             address: request.client.ip.map(|ip| ip.to_string()),
-            identity: request
-                .identity
-                .clone()
-                .filter(|name| !name.is_empty())
-                .or_else(certified)
-                .as_deref()
-                .map(text),
+            identity: self.name_of(request),
             method: request.method.clone(),
             path: text(&request.path),
             query: text(&request.query),
@@ -135,83 +120,92 @@ impl AuditTrail {
             .map_err(|error| error.to_string())
     }
 
-    fn may_record_refusal(&self, request: &AuditEntry, now: Monotonic) -> bool {
-        let mut minute = self.refusals.lock();
-        if now.since(minute.0) >= Duration::from_secs(60) {
-            *minute = (now, BTreeMap::new());
+    /// An account's name has no space, so a claimed name never equals one.
+    fn name_of(&self, entry: &AuditEntry) -> Option<String> {
+        let non_empty = |name: &Option<String>| name.clone().filter(|name| !name.is_empty());
+        if let Some(name) = non_empty(&entry.identity) {
+            return Some(shortened(&name, TEXT_CHARS_MAX).into_owned());
         }
-        let kind = match request.path.as_str() {
-            "/pub" | "/mpub" | "PUB" | "MPUB" | "DPUB" => "publish",
-            "/receive" | "/settle" | "/failure" | "SUB" => "consume",
-            "/api/v1/sign-in" => "sign-in",
-            _ => &request.method,
-        };
-        let name = request
-            .identity
-            .as_deref()
-            .filter(|_| minute.1.len() < REFUSED_NAMES_MAX)
-            .unwrap_or_default();
-        let count = minute.1.entry(format!("{kind} {name:.200}")).or_default();
-        *count = count.saturating_add(1);
-        *count <= REFUSALS_MAX
+        let in_certificate = || (self.common_name)(entry.client.certificate.as_deref()?);
+        let claimed = non_empty(&entry.claimed_name).or_else(in_certificate)?;
+        Some(format!("{} (claimed)", shortened(&claimed, TEXT_CHARS_MAX)))
     }
 
-    fn remember_read(&self, read: String, now: Monotonic) {
-        let mut reads = self.reads.lock();
-        if reads.len() >= READS_MAX {
-            reads.clear();
+    /// What a request is recognised by, if its repeats are not recorded.
+    fn repeat_key(&self, entry: &AuditEntry, occasion: Occasion) -> Option<String> {
+        let query = match occasion {
+            // Whoever follows the trail would otherwise read the record of each own read, for ever.
+            Occasion::Read if entry.about.topic.as_deref() == Some(self.topic.as_str()) => self.topic.as_str(),
+            Occasion::Read | Occasion::SignedIn => &entry.query,
+            Occasion::Refused(_) if entry.is_polling => &entry.query,
+            Occasion::Refused(_) | Occasion::Change | Occasion::Changed(_) => return None,
+        };
+        Some(format!(
+            "{occasion:?} {:?} {:?} {} {query}",
+            entry.client.ip, entry.identity, entry.path
+        ))
+    }
+
+    /// Returns whether the request may go on.
+    async fn record_now(&self, entry: &mut AuditEntry, occasion: Occasion) -> bool {
+        let now = self.broker.environment().clock.now();
+        let repeat_key = self.repeat_key(entry, occasion);
+        if repeat_key.as_ref().is_some_and(|key| self.repeats.lock().has(key, now)) {
+            return true;
         }
-        reads.insert(read, now);
+        let status = match occasion {
+            Occasion::Refused(_) if !self.refusals.lock().admit(entry, now) => return true,
+            Occasion::Change | Occasion::Read => None,
+            Occasion::SignedIn => Some(StatusCode::OK.as_u16()),
+            Occasion::Changed(status) | Occasion::Refused(status) => Some(status.as_u16()),
+        };
+        // Whoever overrides the trail must not wait for it so long that the own request runs out of time.
+        let time_max = if entry.unaudited {
+            RECORDED_WITHIN / 5
+        } else {
+            RECORDED_WITHIN
+        };
+        let chars_max = match occasion {
+            Occasion::Change | Occasion::Changed(_) if entry.what.is_some() => COMMAND_CHARS_MAX,
+            _ => TEXT_CHARS_MAX,
+        };
+        let stored = tokio::time::timeout(time_max, self.store(entry, status, chars_max)).await;
+        let Err(cause) = stored.unwrap_or_else(|_| Err("it took too long".to_owned())) else {
+            if let Some(key) = repeat_key {
+                self.repeats.lock().remember(key, now);
+            }
+            return true;
+        };
+        log_lost_record(entry, occasion, &cause);
+        if entry.unaudited && status.is_none() {
+            metrics::counter!("nsquorum_unaudited_requests_total").increment(1);
+        }
+        entry.unaudited
     }
 }
 
+/// A query may have a key or a search text, which belong in no log. A command has neither.
+fn log_lost_record(entry: &AuditEntry, occasion: Occasion, cause: &str) {
+    let short = |text: &Option<String>| {
+        text.as_deref()
+            .map(|text| shortened(text, LOGGED_CHARS_MAX).into_owned())
+    };
+    tracing::warn!(
+        cause,
+        path = ?entry.path,
+        what = ?short(&entry.what),
+        topic = ?short(&entry.about.topic),
+        channel = ?short(&entry.about.channel),
+        identity = ?short(&entry.identity),
+        client = ?entry.client.ip,
+        ?occasion,
+        goes_on = entry.unaudited,
+        "an audit record is not stored"
+    );
+}
+
 impl Auditor for AuditTrail {
-    fn record<'a>(&'a self, request: &'a mut AuditEntry, occasion: Occasion) -> BoxFuture<'a, bool> {
-        Box::pin(async move {
-            let now = self.broker.environment().clock.now();
-            let read = format!(
-                "{:?} {:?} {} {}",
-                request.client.ip, request.identity, request.path, request.query
-            );
-            let was_read = || {
-                self.reads
-                    .lock()
-                    .get(&read)
-                    .is_some_and(|at| now.since(*at) < READ_AGAIN_AFTER)
-            };
-            let status = match occasion {
-                Occasion::Read if was_read() => return true,
-                Occasion::Refused(_) if !self.may_record_refusal(request, now) => return true,
-                Occasion::Change | Occasion::Read => None,
-                Occasion::Changed(status) | Occasion::Refused(status) => Some(status.as_u16()),
-            };
-            // Whoever overrides the trail must not wait for it so long that the own request runs out of time.
-            let time_max = if request.unaudited {
-                RECORDED_WITHIN / 5
-            } else {
-                RECORDED_WITHIN
-            };
-            let chars_max = match occasion {
-                Occasion::Change | Occasion::Changed(_) if request.what.is_some() => COMMAND_CHARS_MAX,
-                _ => TEXT_CHARS_MAX,
-            };
-            let stored = tokio::time::timeout(time_max, self.store(request, status, chars_max)).await;
-            let Err(cause) = stored.unwrap_or_else(|_| Err("it took too long".to_owned())) else {
-                if occasion == Occasion::Read && read.len() <= TEXT_CHARS_MAX {
-                    self.remember_read(read, now);
-                }
-                return true;
-            };
-            let (path, query, what) = (
-                &request.path,
-                shortened(&request.query, 200),
-                request.what.as_deref().map(|what| shortened(what, 200)),
-            );
-            tracing::warn!(cause, ?path, ?query, ?what, client = ?request.client.ip, ?occasion, goes_on = request.unaudited, "an audit record is not stored");
-            if request.unaudited && status.is_none() {
-                metrics::counter!("nsquorum_unaudited_requests_total").increment(1);
-            }
-            request.unaudited
-        })
+    fn record<'a>(&'a self, entry: &'a mut AuditEntry, occasion: Occasion) -> BoxFuture<'a, bool> {
+        Box::pin(self.record_now(entry, occasion))
     }
 }

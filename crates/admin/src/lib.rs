@@ -5,6 +5,7 @@
 //! effect. This crate knows nothing of NSQ's clients, and decides nothing about a topic.
 
 mod admin;
+mod audit_limits;
 mod audit_trail;
 mod backup;
 mod change;

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-use nsquorum_access::{Need, Refusal, Target};
+use nsquorum_access::{Refusal, Target};
 use nsquorum_broker::{Broker, Error, ErrorCode};
 use nsquorum_http::{
     Access, AuditEntry, Effect, HttpError, Method, Query, Recording, Reply, Request, Resolution, Response, RoutedReply,
-    Service, StatusCode, account_of, names_in, refusal_response,
+    Service, StatusCode, names_in, refusal_response,
 };
 use nsquorum_protocol::{ChannelName, TopicName};
 use tokio::sync::Semaphore;
@@ -247,11 +247,7 @@ impl Service for LookupFrontend {
             Resolution::Endpoint(endpoint) => {
                 self.access.identify(request);
                 let names = names_in(request.uri().query());
-                let mut need = endpoint.need(Target::from(&names));
-                // Registrations concern all clients, and a channel is created here with its topic.
-                if need.is_change() && account_of(request).is_some_and(|account| account.is_limited()) {
-                    need = Need::Cluster;
-                }
+                let need = endpoint.need(Target::from(&names));
                 let describe = || AuditEntry::of(request, need);
                 let permit = match self.access.permit(request, need, Recording::Usual, describe).await {
                     Ok(permit) => permit,

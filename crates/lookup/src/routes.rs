@@ -27,8 +27,8 @@ impl Endpoint {
             Self::Ping | Self::Info | Self::Debug | Self::Lookup | Self::Topics | Self::Channels | Self::Nodes => {
                 Need::Public
             }
-            Self::CreateTopic | Self::DeleteTopic | Self::TombstoneTopic => Need::Operate(names.whole_topic()),
-            Self::CreateChannel | Self::DeleteChannel => Need::Operate(names),
+            Self::CreateTopic | Self::DeleteTopic | Self::TombstoneTopic => Need::ChangeLookup(names.whole_topic()),
+            Self::CreateChannel | Self::DeleteChannel => Need::ChangeLookup(names),
         }
     }
 }

@@ -8,6 +8,7 @@ use std::path::Path;
 use anyhow::{Context as _, bail};
 use nsquorum_links::ClusterSecret;
 use nsquorum_storage::{EncryptionKeys, IDENTITY_FILE};
+use ring::rand::{SecureRandom as _, SystemRandom};
 use rustix::fs::Mode;
 use rustix::process::{geteuid, umask};
 
@@ -42,6 +43,14 @@ pub(crate) fn refuse_other_owner(directory: &Path) -> anyhow::Result<()> {
         );
     }
     Ok(())
+}
+
+/// 32 bytes that nobody can guess.
+pub(crate) fn random_key() -> anyhow::Result<[u8; 32]> {
+    let mut key = [0; 32];
+    let filled = SystemRandom::new().fill(&mut key);
+    filled.map_err(|_| anyhow::anyhow!("the system gives no random bytes"))?;
+    Ok(key)
 }
 
 /// Whether this process runs as root, as which nodes rarely do.

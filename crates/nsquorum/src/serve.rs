@@ -12,6 +12,7 @@ mod plain_port;
 mod runtime;
 mod settings;
 mod signals;
+mod tokens_file;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -93,7 +94,7 @@ pub(crate) fn check(args: &ServeArgs) -> anyhow::Result<()> {
     Destination::of(args, &Environment::system())?;
     fitting_keys(args)?;
     if let Some(path) = &args.access.admin_tokens_file {
-        operators::load(args, path)?;
+        tokens_file::read_faultless(path)?;
     }
     anyhow::ensure!(!is_removed(&args.data_path), was_removed().cause);
     Ok(())

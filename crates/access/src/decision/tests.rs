@@ -26,7 +26,7 @@ const CHANNEL: Target<'_> = Target::new("pay", Some("c"));
 const PUBLISH: Need<'_> = Need::Publish(Some("pay"));
 
 /// Each kind of need, by the word that the tests call it.
-const NEEDS: [(&str, Need<'_>); 16] = [
+const NEEDS: [(&str, Need<'_>); 17] = [
     ("public", Need::Public),
     ("sign-in", Need::OwnPage),
     ("list", Need::NameList(None)),
@@ -41,13 +41,14 @@ const NEEDS: [(&str, Need<'_>); 16] = [
     ("operate-topic", Need::Operate(TOPIC)),
     ("operate-channel", Need::Operate(CHANNEL)),
     ("insert", Need::Insert(CHANNEL)),
+    ("lookup", Need::ChangeLookup(TOPIC)),
     ("cluster", Need::Cluster),
     ("register", Need::Register),
 ];
 const NAMES: &str = "public sign-in list names all-names";
 const BODIES: &str = "bodies search all-bodies";
 const CLIENT: &str = "publish consume create";
-const CHANGES: &str = "operate-topic operate-channel insert cluster register";
+const CHANGES: &str = "operate-topic operate-channel insert lookup cluster register";
 
 fn allowed(policy: &Policy, caller: &Caller<'_>) -> String {
     let allowed = NEEDS
@@ -231,7 +232,10 @@ fn an_operators_token_is_no_client_beside_an_auth_server() {
 #[test]
 fn a_secret_has_only_what_the_auth_server_grants_and_never_the_cluster() {
     for (grants, expected) in [
-        (server_grants("publish", ".*"), "bodies publish create operate-topic"),
+        (
+            server_grants("publish", ".*"),
+            "bodies publish create operate-topic lookup",
+        ),
         (server_grants("subscribe", "^c$"), "consume create operate-channel"),
     ] {
         let caller = Caller {

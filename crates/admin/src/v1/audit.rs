@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use nsquorum_api::v1::{Audit, AuditRecord, GetAudit, Route};
-use nsquorum_api::{Error, ErrorCode, Id, Peek, Position, is_like};
+use nsquorum_api::{Error, ErrorCode, Id, Peek, Position, cluster, is_like};
 use nsquorum_monitor::limit_of;
 use nsquorum_protocol::TopicName;
 
@@ -14,21 +14,38 @@ use crate::admin::Admin;
 const WINDOW: u64 = 50;
 
 fn fits(record: &AuditRecord, query: &GetAudit) -> bool {
-    let is = |wanted: &Option<String>, of| wanted.is_none() || wanted == of;
-    let reach = record
-        .effect
-        .as_ref()
-        .and_then(|effect| effect.values.get("topics")?.as_deref())
-        .unwrap_or("*");
-    let searches_it = record.path == Route::Find.path()
-        && record.subject.topic.is_none()
-        && reach
-            .split(',')
-            .any(|pattern| is_like(pattern, query.topic.as_deref().unwrap_or_default()));
-    (is(&query.topic, &record.subject.topic) || searches_it)
-        && is(&query.channel, &record.subject.channel)
-        && (is(&query.who, &record.identity) || is(&query.who, &record.address))
+    let is_by = |who: &String| [&record.identity, &record.address].contains(&&Some(who.clone()));
+    query.topic.as_ref().is_none_or(|topic| concerns_topic(record, topic))
+        && query
+            .channel
+            .as_ref()
+            .is_none_or(|channel| concerns_channel(record, channel))
+        && query.who.as_ref().is_none_or(is_by)
         && (query.changes != Some(true) || record.is_change())
+}
+
+/// A backup reads every topic, and a search without a topic those that its caller may read.
+fn concerns_topic(record: &AuditRecord, topic: &str) -> bool {
+    if let Some(named) = &record.subject.topic {
+        return named == topic;
+    }
+    if record.path == Route::Find.path() {
+        let searched = record
+            .effect
+            .as_ref()
+            .and_then(|effect| effect.values.get("topics")?.as_deref());
+        return searched
+            .unwrap_or("*")
+            .split(',')
+            .any(|pattern| is_like(pattern, topic));
+    }
+    record.path == cluster::BACKUP
+}
+
+/// A channel's dead letters are part of it.
+fn concerns_channel(record: &AuditRecord, channel: &str) -> bool {
+    let named = record.subject.channel.as_deref();
+    named.is_some_and(|named| named == channel || named.strip_suffix(".dead") == Some(channel))
 }
 
 impl Admin {

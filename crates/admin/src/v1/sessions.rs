@@ -4,7 +4,7 @@ use bytes::Bytes;
 use nsquorum_access::{Need, Refusal, SESSION_SECONDS};
 use nsquorum_api::Error;
 use nsquorum_api::v1::{Route, SignIn};
-use nsquorum_http::{AuditEntry, Request, Response, SESSION_COOKIE, StatusCode, client_of};
+use nsquorum_http::{AuditEntry, Occasion, Request, Response, SESSION_COOKIE, Session, StatusCode, client_of};
 
 use super::{BODY_BYTES_MAX, JSON, body, guarded, refused};
 use crate::admin::Admin;
@@ -14,13 +14,17 @@ impl Admin {
         let SignIn { token } = body(request, BODY_BYTES_MAX).await?;
         let now = self.broker.environment().clock.wall().as_secs();
         // The query is left out, since it may hold the token by mistake.
-        let entry = AuditEntry::on_behalf_of(request, Route::SignIn.path(), "", Need::OwnPage);
+        let mut entry = AuditEntry::on_behalf_of(request, Route::SignIn.path(), "", Need::OwnPage);
         let tokens = self.access.tokens();
-        let Some(session) = tokens.and_then(|tokens| tokens.begin_session(token.trim(), now)) else {
+        let Some(Session { cookie: value, account }) =
+            tokens.and_then(|tokens| tokens.begin_session(token.trim(), now))
+        else {
             self.access.note_refusal(entry, &Refusal::UnknownToken).await;
             return Err(refused(Refusal::UnknownToken));
         };
-        let cookie = cookie(request, self.access.cookie_name(), &session, SESSION_SECONDS);
+        entry.identity = Some(account.name.clone());
+        self.access.note(entry, Occasion::SignedIn).await;
+        let cookie = cookie(request, self.access.cookie_name(), &value, SESSION_SECONDS);
         Ok(guarded(
             StatusCode::OK,
             &[JSON, ("set-cookie", &cookie)],

@@ -137,7 +137,7 @@ pub struct AuditRecord {
     pub node: String,
     /// Where the request came from.
     pub address: Option<String>,
-    /// The name of its token or certificate, or who the auth server says it is.
+    /// The name of its account, or who the auth server says it is. Any other name ends with ` (claimed)`.
     pub identity: Option<String>,
     /// Its method.
     pub method: String,
@@ -185,6 +185,7 @@ impl AuditRecord {
                 "/api/v1/sign-in",
                 "/pub",
                 "/mpub",
+                "/forward",
                 "/receive",
                 "/settle",
                 "/failure",

@@ -26,7 +26,7 @@ struct Welcome<'a> {
 impl Machine {
     /// AUTH.
     pub(super) fn authenticate(&mut self, secret: Bytes, now: Monotonic) -> Option<Request> {
-        let known = matches!(&self.authority, Authority::Known { grants, .. } if grants.count() > 0);
+        let known = matches!(&self.authority, Authority::Known { grants, .. } if grants.is_known());
         if known || matches!(self.authority, Authority::Account(_)) {
             self.refuse(ProtocolError::auth_already_set(), now);
             return None;
@@ -46,13 +46,19 @@ impl Machine {
             return Some(Request::Authenticate { secret });
         }
         // nsqjs sends its secret unasked, and needs its token before the nodes require one.
-        let tokens = self.config.access.tokens();
+        let access = self.config.access.clone();
+        let tokens = access.tokens();
         match tokens.and_then(|tokens| tokens.of_token(secret.trim_ascii())) {
             Some(holder) => {
                 self.record.set_identity(&holder.account.name, "");
                 self.welcome_account(&holder.account, now);
             }
-            None => self.refuse(ProtocolError::auth_disabled(), now),
+            None => {
+                if tokens.is_some() {
+                    self.note_refused("AUTH", Need::Public, Refusal::UnknownToken);
+                }
+                self.refuse(ProtocolError::auth_disabled(), now);
+            }
         }
         None
     }
@@ -81,6 +87,7 @@ impl Machine {
             Ok(grants) => grants,
             // Logged where it was asked.
             Err(_) => {
+                self.note_refused("AUTH", Need::Public, Refusal::AuthFailed);
                 return match self.held.take() {
                     Some(command) => self.refuse_command(&command, ProtocolError::auth_failed(), now),
                     None => self.refuse(ProtocolError::auth_failed(), now),
@@ -89,7 +96,7 @@ impl Machine {
         };
         self.record.set_identity(&grants.identity, &grants.identity_url);
         let answer = match &asking {
-            Asking::Auth(_) if grants.count() == 0 => Some(Reply::Error(ProtocolError::no_authorizations())),
+            Asking::Auth(_) if !grants.is_known() => Some(Reply::Error(ProtocolError::no_authorizations())),
             Asking::Auth(_) => Some(Reply::Response(welcome(
                 &grants.identity,
                 &grants.identity_url,
@@ -104,7 +111,10 @@ impl Machine {
             grants: Box::new(grants),
         };
         match answer {
-            Some(Reply::Error(error)) => self.refuse(error, now),
+            Some(Reply::Error(error)) => {
+                self.note_refused("AUTH", Need::Public, Refusal::NotAllowed);
+                self.refuse(error, now);
+            }
             Some(answer) => self.reply(answer, now),
             None => {}
         }

@@ -86,9 +86,7 @@ impl Machine {
             return Clearance::After(Request::SignedIn(holder));
         }
         let error = guarded.error(&refusal);
-        if policy.requires_accounts {
-            self.note_refused(guarded.verb, guarded.need(), refusal);
-        }
+        self.note_refused(guarded.verb, guarded.need(), refusal);
         Clearance::Refused(error)
     }
 
@@ -142,9 +140,13 @@ impl Machine {
             certificate: view.tls.and_then(|tls| tls.certificate.clone()),
             ..RemoteClient::default()
         };
-        AuditEntry {
-            identity: view.identity.map(|identity| identity.name.clone()),
-            ..AuditEntry::of_command(client, verb, need)
+        let mut entry = AuditEntry::of_command(client, verb, need);
+        match &self.authority {
+            Authority::Known { grants, .. } => entry.name_by(grants),
+            Authority::Account(_) | Authority::Unknown => {
+                entry.identity = view.identity.map(|identity| identity.name.clone())
+            }
         }
+        entry
     }
 }

@@ -166,7 +166,12 @@ async fn no_secret_reaches_the_cluster() {
 async fn a_token_reaches_only_what_its_role_may() {
     for (role, expected) in [("viewer", ""), ("reader", OF_READER)] {
         let (mut node, tokens) = (node_that_grants(&json!([])).await, Tokens::new(b"key", None));
-        assert!(tokens.load(format!("team {role} {HASH}").as_bytes()).is_empty());
+        assert!(
+            tokens
+                .load(format!("team {role} {HASH}").as_bytes())
+                .mistakes
+                .is_empty()
+        );
         node.config.access.recognise_operators(Operators {
             tokens: Some(Arc::new(tokens)),
             own_names: Vec::new(),
@@ -192,7 +197,12 @@ async fn node_with_account(rights: &str) -> TestNode {
     ] {
         assert!(passes(&node, &format!("POST {path}"), "x").await);
     }
-    assert!(tokens.load(format!("shop team {HASH} {rights}").as_bytes()).is_empty());
+    assert!(
+        tokens
+            .load(format!("shop team {HASH} {rights}").as_bytes())
+            .mistakes
+            .is_empty()
+    );
     node.config.access.recognise_operators(Operators {
         tokens: Some(Arc::new(tokens)),
         own_names: Vec::new(),

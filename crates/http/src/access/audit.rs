@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use nsquorum_access::Need;
+use nsquorum_access::{Need, ServerGrants};
 use nsquorum_api::Effect;
 use nsquorum_api::v1::About;
 
@@ -21,6 +21,8 @@ pub enum Occasion {
     Changed(StatusCode),
     /// It is about to show bodies.
     Read,
+    /// It has signed in to the console.
+    SignedIn,
     /// It was refused so.
     Refused(StatusCode),
 }
@@ -50,6 +52,10 @@ pub struct AuditEntry {
     pub client: Arc<RemoteClient>,
     /// The name of its account, or who the auth server says it is.
     pub identity: Option<String>,
+    /// A name that nobody vouches for. It counts only without `identity`.
+    pub claimed_name: Option<String>,
+    /// Whether programs repeat such a request every few seconds, as a scraper without its token does.
+    pub is_polling: bool,
     /// Its method, or `TCP`.
     pub method: String,
     /// Its path, or its TCP command.
@@ -89,6 +95,7 @@ impl AuditEntry {
             path: path.to_owned(),
             query: query.to_owned(),
             about: need.target().into(),
+            is_polling: need.shows_names(),
             ..Self::default()
         }
     }
@@ -105,7 +112,17 @@ impl AuditEntry {
             what: Some(format!("{verb} {query}").trim_end().to_owned()),
             query,
             about: target.into(),
+            is_polling: need == Need::Register,
             ..Self::default()
+        }
+    }
+
+    /// Names the caller as the auth server does.
+    pub fn name_by(&mut self, grants: &ServerGrants) {
+        if grants.is_known() {
+            self.identity = Some(grants.identity.clone());
+        } else {
+            self.claimed_name = Some(grants.identity.clone());
         }
     }
 }

@@ -19,7 +19,7 @@ use nsquorum_api::v1::{Me, Role};
 pub use audit::{AuditEntry, Auditor, Occasion, Permit, Recording, names_in};
 pub use callers::{SESSION_COOKIE, account_of, client_of, team_of};
 pub use refusal::refusal_response;
-pub use tokens::{Holder, Tokens};
+pub use tokens::{Holder, Reload, Session, Tokens};
 
 use self::audit::BegunChange;
 use self::callers::bearer;
@@ -199,15 +199,10 @@ impl Access {
         let mut entry = describe();
         entry.unaudited &= verdict.may_skip_audit;
         if let Some(grants) = verdict.server_grants {
-            entry.identity = Some(grants.identity.clone());
+            entry.name_by(&grants);
         }
         if let Err(refusal) = verdict.result {
-            let administers = need.is_change() || need.shows_bodies();
-            if administers || entry.identity.is_some() || refusal == Refusal::UnknownToken {
-                self.note_refusal(entry, &refusal).await;
-            } else {
-                log_refusal(&entry, &refusal);
-            }
+            self.note_refusal(entry, &refusal).await;
             return Err(refusal);
         }
         self.record_allowed(entry, need).await
@@ -233,22 +228,24 @@ impl Access {
         }
     }
 
-    /// Logs, counts and records a refusal.
-    pub async fn note_refusal(&self, mut entry: AuditEntry, refusal: &Refusal) {
-        log_refusal(&entry, refusal);
+    /// Records what has happened already, and goes on whether or not that succeeds.
+    pub async fn note(&self, mut entry: AuditEntry, occasion: Occasion) {
         if let Some(auditor) = self.0.auditor.get() {
-            let occasion = Occasion::Refused(refusal::status_of(refusal));
             auditor.record(&mut entry, occasion).await;
         }
     }
 
+    /// Logs, counts and records a refusal. Every refusal of every port comes through here.
+    pub async fn note_refusal(&self, entry: AuditEntry, refusal: &Refusal) {
+        log_refusal(&entry, refusal);
+        self.note(entry, Occasion::Refused(refusal::status_of(refusal))).await;
+    }
+
     /// Records a consumer if it gets dead letters. It goes on while the trail is down, as all consumers do.
     pub async fn note_consumer(&self, mut entry: AuditEntry) {
-        if let Some(auditor) = self.0.auditor.get()
-            && entry.about.channel.as_ref().is_some_and(|name| name.ends_with(".dead"))
-        {
+        if entry.about.channel.as_ref().is_some_and(|name| name.ends_with(".dead")) {
             entry.unaudited = true;
-            auditor.record(&mut entry, Occasion::Read).await;
+            self.note(entry, Occasion::Read).await;
         }
     }
 
@@ -286,11 +283,7 @@ impl Access {
             trust: self.trust_in(client),
             ..Caller::default()
         };
-        let may = decide(&self.policy(), &caller, Need::Register) == Decision::Allow;
-        if !may {
-            counter!("nsquorum_requests_refused_total", "why" => "register").increment(1);
-        }
-        may
+        decide(&self.policy(), &caller, Need::Register) == Decision::Allow
     }
 
     async fn verdict(&self, request: &Request, need: Need<'_>) -> Verdict {

@@ -1,6 +1,7 @@
 //! The accounts that count at this moment, and how their holders learn of a revocation.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use nsquorum_access::{Account, CredentialHash, SessionKey, TokensFile};
@@ -21,6 +22,26 @@ impl PartialEq for Holder {
     fn eq(&self, other: &Self) -> bool {
         self.account == other.account
     }
+}
+
+/// A session that has just begun.
+#[derive(Debug)]
+pub struct Session {
+    /// The value of its cookie.
+    pub cookie: String,
+    /// Whose it is.
+    pub account: Arc<Account>,
+}
+
+/// What loading a file has done.
+#[derive(Debug, Default)]
+pub struct Reload {
+    /// What is wrong with the lines that do not count.
+    pub mistakes: Vec<String>,
+    /// The accounts of the lines that are new or changed.
+    pub added: Vec<Arc<Account>>,
+    /// The accounts of the lines that are gone or changed.
+    pub revoked: Vec<Arc<Account>>,
 }
 
 #[derive(Debug)]
@@ -64,22 +85,28 @@ impl Tokens {
     }
 
     /// Replaces all tokens by the good lines of a file, so that a mistake in one line keeps no other token valid.
-    /// Returns what is wrong with the others.
-    pub fn load(&self, bytes: &[u8]) -> Vec<String> {
+    pub fn load(&self, bytes: &[u8]) -> Reload {
         let file = TokensFile::parse(bytes, self.audit_topic.as_deref());
         let digest = file.digest();
         let mut loaded = self.loaded.write();
         loaded.digest = digest;
-        loaded
+        let mut reload = Reload {
+            mistakes: file.mistakes,
+            ..Reload::default()
+        };
+        let gone = loaded
             .lines
-            .retain(|hash, line| file.accounts.get(hash) == Some(&line.account));
+            .extract_if(.., |hash, line| file.accounts.get(hash) != Some(&line.account));
+        reload.revoked = gone.map(|(_, line)| line.account).collect();
         for (hash, account) in file.accounts {
-            loaded.lines.entry(hash).or_insert_with(|| Line {
-                account: Arc::new(account),
-                revocation: StopSource::default(),
-            });
+            if let Entry::Vacant(entry) = loaded.lines.entry(hash) {
+                let account = Arc::new(account);
+                reload.added.push(Arc::clone(&account));
+                let revocation = StopSource::default();
+                entry.insert(Line { account, revocation });
+            }
         }
-        file.mistakes
+        reload
     }
 
     /// Equal on nodes that have the same accounts.
@@ -101,11 +128,13 @@ impl Tokens {
         self.of_hash(&CredentialHash::of_certificate(der))
     }
 
-    /// The value of the cookie for this token, if the file has it. `now` is in seconds since 1970.
-    pub fn begin_session(&self, token: &str, now: u64) -> Option<String> {
+    /// A session for this token, if the file has it. `now` is in seconds since 1970.
+    pub fn begin_session(&self, token: &str, now: u64) -> Option<Session> {
         let hash = CredentialHash::of_token(token.as_bytes())?;
-        self.of_hash(&hash)?;
-        Some(self.session_key.begin(&hash, now))
+        Some(Session {
+            account: self.of_hash(&hash)?.account,
+            cookie: self.session_key.begin(&hash, now),
+        })
     }
 
     /// A session ends with its time, or when its token leaves the file.
@@ -136,12 +165,13 @@ mod tests {
         tokens.load((line("old") + &line("new")).as_bytes());
         let mut old = tokens.of_token(b"old").unwrap();
         let mut new = tokens.of_token(b"new").unwrap();
-        let cookie = tokens.begin_session("old", 100).unwrap();
+        let cookie = tokens.begin_session("old", 100).unwrap().cookie;
         assert!(tokens.of_session(&cookie, 200).is_some());
 
-        tokens.load(line("new").as_bytes());
+        let reload = tokens.load(line("new").as_bytes());
+        assert_eq!([reload.added.len(), reload.revoked.len()], [0, 1]);
         assert!(is_revoked(&mut old).await && !is_revoked(&mut new).await);
         assert!(tokens.of_session(&cookie, 200).is_none());
-        assert_eq!(tokens.begin_session("old", 100), None);
+        assert!(tokens.begin_session("old", 100).is_none());
     }
 }

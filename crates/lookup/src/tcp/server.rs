@@ -4,10 +4,12 @@ use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use nsquorum_http::{Access, Place, Port, RemoteClient, Socket, StopSignal};
+use nsquorum_access::{Need, Refusal};
+use nsquorum_http::{Access, AuditEntry, Place, Port, RemoteClient, Socket, StopSignal};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
@@ -84,15 +86,28 @@ impl LookupServer {
         // Only TCP is listened on here.
         let remote_address = address.map(|address| address.to_string()).unwrap_or_default();
         async move {
+            let was_refused = Arc::new(AtomicBool::new(false));
+            let may_register = {
+                let access = access.clone();
+                let client = client.clone();
+                let was_refused = Arc::clone(&was_refused);
+                move || {
+                    let may = access.may_register(&client);
+                    was_refused.store(!may, Ordering::Relaxed);
+                    may
+                }
+            };
             let mut connection = Connection {
                 socket,
-                session: Some(Session::new(
-                    remote_address,
-                    Box::new(move || access.may_register(&client)),
-                )),
+                session: Some(Session::new(remote_address, Box::new(may_register))),
                 directory,
             };
             connection.serve(&greeting, &place).await;
+            drop(connection);
+            if was_refused.load(Ordering::Relaxed) {
+                let entry = AuditEntry::of_command(client, "IDENTIFY", Need::Register);
+                Box::pin(access.note_refusal(entry, &Refusal::Registration)).await;
+            }
         }
     }
 }

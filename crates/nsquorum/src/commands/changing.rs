@@ -113,7 +113,11 @@ impl Changing {
         if self.dry_run {
             return self.act(action).await;
         }
-        let outcome = self.send(&self.common.nodes()?, action.clone(), true).await?;
+        let outcome = match self.send(&self.common.nodes()?, action.clone(), true).await {
+            // The audit trail must show that the change itself was asked for, and not only its preview.
+            Err(error) if self.yes && is_unauthorized(&error) => return self.act(action).await,
+            previewed => previewed?,
+        };
         if !self.yes {
             ensure!(
                 has_terminal(),
@@ -160,6 +164,11 @@ impl Changing {
         let (_, answer) = nodes.ask(Method::POST, &path, body, repeat).await?;
         Ok(parse::<Answer<Outcome>>(answer.body)?.content)
     }
+}
+
+fn is_unauthorized(error: &anyhow::Error) -> bool {
+    let refusal = error.downcast_ref::<super::reaching::Refusal>();
+    refusal.is_some_and(|refusal| refusal.status == nsquorum_http::StatusCode::UNAUTHORIZED)
 }
 
 fn preview(outcome: &Outcome) -> String {

@@ -1,11 +1,7 @@
 //! What runs for operators beside the servers: the file of tokens, the monitor, and the audit trail.
 
-use std::io::Read as _;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
-use anyhow::{Context as _, anyhow};
 use metrics_exporter_prometheus::PrometheusHandle;
 use nsquorum_admin::AuditTrail;
 use nsquorum_environment::{Environment, run_long};
@@ -14,72 +10,37 @@ use nsquorum_frontend::tls::common_name;
 use nsquorum_http::{Operators, StopSignal, Tokens};
 use nsquorum_monitor::Vitals;
 use parking_lot::Mutex;
-use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio::task::JoinSet;
 
+use super::tokens_file;
 use crate::cli::ServeArgs;
 use crate::compose::Node;
 use crate::exit::Exit;
 use crate::node_warnings;
-use crate::privacy::read_secret;
+use crate::privacy::{random_key, read_secret};
 use crate::stopped::Stopped;
 use crate::vitals::VitalsReader;
 
-const RELOAD_EVERY: Duration = Duration::from_secs(2);
-/// A change counts once the file has stayed the same for so long. Half of it would close connections.
-const SETTLING: Duration = Duration::from_millis(100);
-const FILE_BYTES_MAX: u64 = 16 << 20;
-
-fn read(path: &Path) -> std::io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    std::fs::File::open(path)?
-        .take(FILE_BYTES_MAX)
-        .read_to_end(&mut bytes)?;
-    // A line that is cut off may grant more.
-    if bytes.len() as u64 == FILE_BYTES_MAX {
-        return Err(std::io::ErrorKind::FileTooLarge.into());
-    }
-    Ok(bytes)
-}
-
-pub(super) fn load(args: &ServeArgs, path: &Path) -> anyhow::Result<(Tokens, Vec<u8>)> {
-    let mut secret = vec![0; 32];
-    match &args.cluster_secret_file {
-        Some(file) => secret = read_secret(file)?,
-        // Then a session holds at this node only, until it stops.
-        None => SystemRandom::new()
-            .fill(&mut secret)
-            .map_err(|_| anyhow!("no random bytes"))?,
-    }
-    let (tokens, file) = (
-        Tokens::new(&secret, args.console.audit_topic.as_ref().map(ToString::to_string)),
-        read(path).with_context(|| format!("cannot read {}", path.display()))?,
-    );
-    let mistakes = tokens.load(&file);
-    anyhow::ensure!(
-        mistakes.is_empty(),
-        "{}: {}",
-        path.display(),
-        mistakes[..mistakes.len().min(10)].join("; ")
-    );
-    Ok((tokens, file))
-}
-
 /// Tells the node's access who has a role, and follows the file.
 pub(super) fn recognise(args: &ServeArgs, config: &FrontendConfig, environment: &Environment) -> Result<(), Stopped> {
+    let usage = |cause| Stopped {
+        exit: Exit::Usage,
+        cause,
+    };
     let mut tokens = None;
+    let mut following = None;
     if let Some(path) = &args.access.admin_tokens_file {
-        let (loaded, file) = load(args, path).map_err(|cause| Stopped {
-            exit: Exit::Usage,
-            cause,
-        })?;
-        let loaded = tokens.insert(Arc::new(loaded));
-        environment.spawn.spawn(Box::pin(follow(
+        let file = tokens_file::read_faultless(path).map_err(usage)?;
+        let audit_topic = args.console.audit_topic.as_ref().map(ToString::to_string);
+        let loaded = Tokens::new(&session_secret(args).map_err(usage)?, audit_topic);
+        loaded.load(&file);
+        tokens = Some(Arc::new(loaded));
+        following = Some(tokens_file::follow(
             path.clone(),
             file,
-            Arc::clone(loaded),
+            config.access.clone(),
             environment.clone(),
-        )));
+        ));
     }
     let own_names = match &args.access.admin_hosts[..] {
         [] => vec![config.broadcast_address.clone()],
@@ -92,36 +53,17 @@ pub(super) fn recognise(args: &ServeArgs, config: &FrontendConfig, environment: 
         requires_accounts: args.access.require_accounts,
         now: Box::new(move || clock.wall().as_secs()),
     });
+    if let Some(following) = following {
+        environment.spawn.spawn(Box::pin(following));
+    }
     Ok(())
 }
 
-async fn follow(path: PathBuf, file: Vec<u8>, tokens: Arc<Tokens>, environment: Environment) {
-    let mut known = Ok(file);
-    loop {
-        tokio::time::sleep(RELOAD_EVERY).await;
-        let look = async || {
-            let named = path.clone();
-            environment
-                .run_blocking(move || read(&named).map_err(|error| error.to_string()))
-                .await
-        };
-        let file = look().await;
-        if file == known {
-            continue;
-        }
-        tokio::time::sleep(SETTLING).await;
-        if look().await != file {
-            continue;
-        }
-        let mut mistakes = tokens.load(file.as_deref().unwrap_or_default());
-        mistakes.extend(file.as_ref().err().cloned());
-        match mistakes.first() {
-            None => tracing::info!(path = %path.display(), "read the tokens again"),
-            Some(first) => {
-                tracing::warn!(path = %path.display(), first, count = mistakes.len(), "only the good lines of the tokens count")
-            }
-        }
-        known = file;
+fn session_secret(args: &ServeArgs) -> anyhow::Result<Vec<u8>> {
+    match &args.cluster_secret_file {
+        Some(file) => read_secret(file),
+        // Then a session holds at this node only, until it stops.
+        None => Ok(random_key()?.to_vec()),
     }
 }
 
