@@ -12,10 +12,10 @@ pub const SESSION_SECONDS: u64 = 8 * 3600;
 pub struct SessionKey(hmac::Key);
 
 impl SessionKey {
-    /// Nodes with the same `secret` accept each other's sessions.
-    pub fn new(secret: &[u8]) -> Self {
-        let key = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), b"nsquorum console sessions");
-        Self(hmac::Key::new(hmac::HMAC_SHA256, key.as_ref()))
+    /// Nodes with the same `key` accept each other's sessions. It must not be a text that a person has chosen: every
+    /// cookie lets its holder test guesses.
+    pub fn new(key: &[u8]) -> Self {
+        Self(hmac::Key::new(hmac::HMAC_SHA256, key))
     }
 
     /// The value of a new cookie for this token.

@@ -60,7 +60,7 @@ pub use group::{TopicEvent, TopicGroup, TopicHost, TopicLog};
 pub use identity::NodeIdentity;
 pub use locations::LeaderLocation;
 pub use membership::{Membership, MembershipChange, MembershipError, Voters};
-pub use metadata::{FirstSetUp, MetadataState, NodeDescription, OfflineMetadata, TopicRecord};
+pub use metadata::{FirstSetUp, MetadataState, NodeDescription, OfflineMetadata, ReceiptKey, TopicRecord};
 pub use node::{ClusterNode, ClusterPeers, ConsensusOptions, PeerPlace};
 pub use raft::{CopyRate, Impossible, Machine};
 pub use replica_id::ReplicaId;

@@ -437,6 +437,26 @@ impl ClusterNode {
         self.commands.clone().until_applied(command).await
     }
 
+    /// Proposes this key of receipts, unless the cluster has its own already. Waits for a majority, as long as it
+    /// takes. The cluster must have [`FeatureLevel::MOVING_IN`].
+    ///
+    /// # Errors
+    /// When the node is stopping.
+    pub async fn offer_receipt_key(&self, key: crate::ReceiptKey) -> Result<(), ConsensusError> {
+        let has_one = self
+            .metadata
+            .borrow()
+            .receipt_key()
+            .is_some_and(|kept| kept.cluster == key.cluster);
+        if has_one {
+            return Ok(());
+        }
+        self.commands
+            .clone()
+            .until_applied(MetadataCommand::DrawReceiptKey { key })
+            .await
+    }
+
     /// Hands every leadership over, for at most two seconds. The groups go on running.
     pub async fn hand_over(&self) {
         crate::hand_over::hand_over_all(&self.status.registry, &self.status.quorum).await;

@@ -31,7 +31,6 @@ use crate::beginning::Beginning;
 use crate::cli::ServeArgs;
 use crate::descriptors::DescriptorShares;
 use crate::peer_port;
-use crate::privacy::read_cluster_secret;
 use crate::retiring::{retire_now, retire_when_outdated, retire_when_outgrown, retire_when_sought};
 use crate::stopped::Stopped;
 use crate::systemd;
@@ -62,6 +61,7 @@ impl PeerSetup {
         args: &ServeArgs,
         shares: DescriptorShares,
         listener: Option<TcpListener>,
+        secret: Option<ClusterSecret>,
         environment: Environment,
         explain: impl Fn(&str) + Send + Sync + 'static,
     ) -> Result<Option<Self>, Stopped> {
@@ -71,19 +71,11 @@ impl PeerSetup {
         let local = listener.local_addr().context("cannot read a socket's address")?;
         let address = peer_port::address(args, local);
         let beginning = Beginning::of(args, &address)?;
-        let secret = args.cluster_secret_file.as_deref().map(|path| {
-            let mut other = args.cluster_other_secret_file.iter();
-            other.try_fold(read_cluster_secret(path)?, |own, path| {
-                Ok(own.also_accepting(&read_cluster_secret(path)?))
-            })
-        });
         let listener = listener.into_std().context("cannot use the peer listener")?;
         Ok(Some(Self {
             address,
             beginning,
-            secret: secret
-                .transpose()
-                .map_err(|error: anyhow::Error| Stopped::usage(format!("{error:#}")))?,
+            secret,
             strangers_max: shares.unproven_peers,
             listener,
             environment,

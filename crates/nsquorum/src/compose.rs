@@ -20,6 +20,7 @@ use crate::cli::ServeArgs;
 use crate::cluster::{PeerSetup, Peering};
 use crate::exit::Exit;
 use crate::memory_limit;
+use crate::receipt_key;
 use crate::rejoining::{DamageNotes, delete_former_nodes, rejoin_as_new_node};
 use crate::retiring::retire_now;
 use crate::stopped::Stopped;
@@ -242,6 +243,7 @@ impl Node {
             peering.confirm(&cluster, environment.spawn.as_ref()).await;
         }
         cluster.announce_level(FEATURE_LEVEL).await?;
+        receipt_key::ensure(&cluster, store.identity().cluster, &broker).await?;
         cluster.scrub(settings.scrub_interval);
         delete_former_nodes(&store, &cluster, environment.spawn.as_ref()).await;
         let (announcing, topics_max) = (Arc::clone(&cluster), settings.topics_max);

@@ -26,6 +26,7 @@ mod node_address;
 mod node_warnings;
 mod peer_port;
 mod privacy;
+mod receipt_key;
 mod rejoining;
 mod retiring;
 mod serve;

@@ -12,6 +12,8 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 use rustix::fs::Mode;
 use rustix::process::{geteuid, umask};
 
+use crate::cli::ServeArgs;
+
 /// Where containers find their secrets. They are mounted for all users of the container, and there are no others.
 const CONTAINER_SECRETS: &str = "/run/secrets";
 /// Longest secret file that is read.
@@ -68,12 +70,24 @@ pub(crate) fn is_open_to_all(file: &File) -> std::io::Result<bool> {
 /// # Errors
 /// If it cannot be read, is too short, or everybody could read it.
 pub(crate) fn read_cluster_secret(path: &Path) -> anyhow::Result<ClusterSecret> {
-    ClusterSecret::new(&read_secret(path)?).with_context(|| path.display().to_string())
+    let text = read_private(path, "the cluster's secret")?;
+    ClusterSecret::new(text.trim_ascii()).with_context(|| path.display().to_string())
 }
 
-/// The bytes of the cluster's secret.
-pub(crate) fn read_secret(path: &Path) -> anyhow::Result<Vec<u8>> {
-    Ok(read_private(path, "the cluster's secret")?.trim_ascii().to_vec())
+/// The secrets that the flags name. `None` without any, and for a node that has no use for them.
+pub(crate) fn read_cluster_secrets(args: &ServeArgs) -> anyhow::Result<Option<ClusterSecret>> {
+    let has_no_peer_port = args.forwards() || args.peer_address.as_deref() == Some("");
+    let Some(path) = &args.cluster_secret_file else {
+        return Ok(None);
+    };
+    if has_no_peer_port && args.access.admin_tokens_file.is_none() {
+        return Ok(None);
+    }
+    let own = read_cluster_secret(path)?;
+    match &args.cluster_other_secret_file {
+        Some(other) if !has_no_peer_port => Ok(Some(own.also_accepting(&read_cluster_secret(other)?))),
+        _ => Ok(Some(own)),
+    }
 }
 
 /// The keys of `--encryption-key-file`; none without it.

@@ -40,7 +40,7 @@ use crate::exit::Exit;
 use crate::forwarding::{Destination, Forwarding};
 use crate::metric_help;
 use crate::peer_port;
-use crate::privacy::{read_encryption_keys, warn_of_open_key, write_for_owner_only};
+use crate::privacy::{read_cluster_secrets, read_encryption_keys, warn_of_open_key, write_for_owner_only};
 use crate::rejoining::DamageNotes;
 use crate::stopped::Stopped;
 use crate::{allocator, systemd, threads};
@@ -162,7 +162,8 @@ async fn serve(
     let environment = Environment::system();
     let config = Arc::new(config(args, &environment)?);
     certificates::follow(config.tls.clone(), &environment)?;
-    operators::recognise(args, &config, &environment)?;
+    let secret = read_cluster_secrets(args).map_err(|error| Stopped::usage(format!("{error:#}")))?;
+    operators::recognise(args, &config, secret.as_ref(), &environment)?;
     let destination = Destination::of(args, &environment)?;
     let listeners = Listeners::open(args, shares, config.tls.is_some())?;
     // Behind the listeners: sockets in the file system are for whom the operator's umask lets in.
@@ -183,7 +184,7 @@ async fn serve(
     let gates = open_http(&mut servers, listeners.web, &config, args.tls.requirement(), &stopped)?;
 
     let explain = gates.explainer(args.console.console);
-    let peers = PeerSetup::new(args, shares, peer, environment.clone(), explain)?;
+    let peers = PeerSetup::new(args, shares, peer, secret.clone(), environment.clone(), explain)?;
     let description = description(args, &config, &addresses);
     let (lookupd_addresses, announced_at) = watch::channel(args.lookup.lookupd_tcp_address.clone());
     let (recovered, held) = oneshot::channel();

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use nsquorum_access::{Need, Refusal, SESSION_SECONDS};
 use nsquorum_api::Error;
 use nsquorum_api::v1::{Route, SignIn};
-use nsquorum_http::{AuditEntry, Occasion, Request, Response, SESSION_COOKIE, Session, StatusCode, client_of};
+use nsquorum_http::{AuditEntry, Occasion, Request, Response, Session, StatusCode, client_of};
 
 use super::{BODY_BYTES_MAX, JSON, body, guarded, refused};
 use crate::admin::Admin;
@@ -33,15 +33,12 @@ impl Admin {
     }
 
     pub(super) fn sign_out(&self, request: &Request) -> Response {
-        let own = cookie(request, self.access.cookie_name(), "", 0);
-        let earlier = cookie(request, SESSION_COOKIE, "", 0);
-        let mut headers = vec![JSON, ("set-cookie", &own)];
-        // Signing out also ends a session that an earlier release has begun.
-        let mut lines = request.headers().get_all("cookie").iter();
-        if lines.any(|line| line.as_bytes().get(SESSION_COOKIE.len()) == Some(&b'=')) {
-            headers.push(("set-cookie", &earlier));
-        }
-        guarded(StatusCode::OK, &headers, Bytes::from_static(b"{}"))
+        let cookie = cookie(request, self.access.cookie_name(), "", 0);
+        guarded(
+            StatusCode::OK,
+            &[JSON, ("set-cookie", &cookie)],
+            Bytes::from_static(b"{}"),
+        )
     }
 }
 

@@ -97,6 +97,11 @@ fn no_leader() -> Error {
 }
 
 impl Broker {
+    /// The key with which receipts are signed, once the cluster has one.
+    pub fn receipt_key(&self) -> Option<nsquorum_consensus::ReceiptKey> {
+        self.inner.cluster.get()?.metadata().borrow().receipt_key().cloned()
+    }
+
     /// Messages of a channel with `http_receive=on`; none if `cancelled` resolves first. Creates nothing.
     pub async fn receive(
         &self,

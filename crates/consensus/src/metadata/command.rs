@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::first_set_up::FirstSetUp;
 use super::nodes::NodeDescription;
+use super::receipt_key::ReceiptKey;
 use crate::raft::Proposal;
 
 /// One change of the metadata.
@@ -47,6 +48,8 @@ pub(crate) enum MetadataCommand {
     ForgetSetUp { name: String, group: u64 },
     /// Deletes the topic if it still is this group. `last_seq` is the last number that its messages used.
     DeleteTopic { name: String, group: u64, last_seq: u64 },
+    /// The key of receipts. Nothing if there is one for the same cluster id.
+    DrawReceiptKey { key: ReceiptKey },
     /// A storage node says how clients reach it.
     AnnounceNode { node: u64, description: NodeDescription },
     /// A storage node says up to which feature level its release can apply entries.
@@ -175,9 +178,10 @@ impl MetadataCommand {
             Self::BeginAnew { .. } => FeatureLevel::FIRST,
             Self::AnnounceTopicLimit { .. } => FeatureLevel::TOPIC_LIMIT,
             Self::Once { command, .. } => command.feature_level().max(FeatureLevel::REQUESTS),
-            Self::CreateWithSetUp { .. } | Self::ForgetSetUp { .. } | Self::MoveReplicas { .. } => {
-                FeatureLevel::MOVING_IN
-            }
+            Self::CreateWithSetUp { .. }
+            | Self::ForgetSetUp { .. }
+            | Self::MoveReplicas { .. }
+            | Self::DrawReceiptKey { .. } => FeatureLevel::MOVING_IN,
             Self::AdmitNode { .. }
             | Self::DrainNode { .. }
             | Self::RemoveNode { .. }
@@ -221,6 +225,7 @@ impl MetadataCommand {
             | Self::ReplaceDamaged { .. }
             | Self::NoteDamage { .. }
             | Self::ForgetSetUp { .. }
+            | Self::DrawReceiptKey { .. }
             | Self::MoveReplicas { .. }
             | Self::ForgetDamage { .. } => Ok(()),
             Self::CreateWithSetUp { set_up, .. } if set_up.set_up().is_none() => Err("an invalid set-up".to_owned()),

@@ -16,6 +16,7 @@ use super::command::MetadataCommand;
 use super::first_set_up::FirstSetUp;
 use super::nodes::NodeDescription;
 use super::placements::Placements;
+use super::receipt_key::ReceiptKey;
 use crate::replica_id::ReplicaId;
 
 /// How many more topics one node may begin to lead than the node that began with the fewest. A few topics stay where
@@ -114,6 +115,8 @@ pub struct MetadataState {
     /// The ids of the latest administrators' requests that took effect, oldest first.
     #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
     requests: VecDeque<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    receipt_key: Option<ReceiptKey>,
 }
 
 const fn is_zero(number: &u64) -> bool {
@@ -148,6 +151,7 @@ impl Default for MetadataState {
             id_steps: BTreeMap::new(),
             ids_used: 0,
             requests: VecDeque::new(),
+            receipt_key: None,
         }
     }
 }
@@ -176,6 +180,11 @@ impl MetadataState {
     /// The group of the next topic: all those before have a lower one.
     pub(crate) const fn next_group(&self) -> GroupId {
         GroupId::new(self.next_group)
+    }
+
+    /// The key of receipts, once one is drawn.
+    pub const fn receipt_key(&self) -> Option<&ReceiptKey> {
+        self.receipt_key.as_ref()
     }
 
     /// One topic.
@@ -460,6 +469,9 @@ impl MetadataState {
                 set_up,
             } => {
                 self.create_topic(name, *at, avoid, Some(set_up))?;
+            }
+            MetadataCommand::DrawReceiptKey { key } => {
+                self.receipt_key = Some(ReceiptKey::after(self.receipt_key.take(), key, !self.topics.is_empty()));
             }
             MetadataCommand::ForgetSetUp { name, group } => self.forget_set_up(name, *group),
             MetadataCommand::DeleteTopic { name, group, last_seq } => self.delete_topic(name, *group, *last_seq),

@@ -14,7 +14,7 @@ use nsquorum_http::{BodyError, Reply, Request, abandoned};
 use nsquorum_topic::Failure;
 
 use super::HttpFrontend;
-use super::receipt::Receipts;
+use super::receipt::{Receipts, Signing};
 use crate::config::Corruption;
 
 /// A hundred items, each with a stack trace as its reason.
@@ -79,6 +79,16 @@ fn short_text(text: &str) -> Option<String> {
 }
 
 impl HttpFrontend {
+    fn signing(&self) -> Signing {
+        let lease_max = Duration::from_millis(self.config.limits.max_msg_timeout_ms);
+        Signing::new(
+            self.cluster,
+            self.broker.receipt_key().as_ref(),
+            self.broker.wall_time(),
+            lease_max,
+        )
+    }
+
     /// Without a byte order mark.
     async fn text_body(&self, request: &mut Request) -> Result<Bytes, Error> {
         match self.body(request, BODY_BYTES_MAX).await.map(|body| body.bytes) {
@@ -125,7 +135,7 @@ impl HttpFrontend {
 
     fn received(&self, of: &ChannelQuery, polled: Vec<Polled>) -> Result<Reply, Error> {
         let receipts = Receipts {
-            cluster: self.cluster,
+            signing: self.signing(),
             of,
         };
         let messages = polled.into_iter().map(|Polled { group, id, delivery }| {
@@ -157,7 +167,7 @@ impl HttpFrontend {
             return Err(invalid(format!("a request has at most {ITEMS_MAX} items")));
         }
         let receipts = Receipts {
-            cluster: self.cluster,
+            signing: self.signing(),
             of: &of,
         };
         let items = items.into_iter().enumerate().map(|(place, item)| {

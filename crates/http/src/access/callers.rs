@@ -9,9 +9,6 @@ use super::tokens::{Holder, Tokens};
 use crate::Request;
 use crate::remote::RemoteClient;
 
-/// The name of a session's cookie, or its beginning.
-pub const SESSION_COOKIE: &str = "nsquorum-session";
-
 /// Among the extensions of a request whose holder has shown a cookie.
 #[derive(Clone)]
 pub(super) struct SignedIn;
@@ -33,7 +30,7 @@ fn by_cookie(request: &Request, tokens: &Tokens, cookie_name: &str, now: u64) ->
     let cookies = lines.flat_map(|line| line.to_str().unwrap_or_default().split(';'));
     cookies
         .filter_map(|cookie| cookie.trim().split_once('='))
-        .filter(|(name, _)| *name == cookie_name || *name == SESSION_COOKIE)
+        .filter(|(name, _)| *name == cookie_name)
         .find_map(|(_, value)| tokens.of_session(value, now))
 }
 

@@ -17,7 +17,7 @@ use nsquorum_access::{Caller, Decision, Need, Network, Policy, Refusal, ServerGr
 use nsquorum_api::v1::{Me, Role};
 
 pub use audit::{AuditEntry, Auditor, Occasion, Permit, Recording, names_in};
-pub use callers::{SESSION_COOKIE, account_of, client_of, team_of};
+pub use callers::{account_of, client_of, team_of};
 pub use refusal::refusal_response;
 pub use tokens::{Holder, Reload, Session, Tokens};
 
@@ -25,6 +25,9 @@ use self::audit::BegunChange;
 use self::callers::bearer;
 use self::foreign_pages::{is_for_foreign_host, page_of};
 use crate::{RemoteClient, Request};
+
+/// The name of a session's cookie, or its beginning.
+const SESSION_COOKIE: &str = "nsquorum-session";
 
 /// Who has a role, and under which names the node is reached.
 pub struct Operators {

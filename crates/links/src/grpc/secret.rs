@@ -3,7 +3,7 @@
 use std::fmt;
 use std::num::NonZeroU32;
 
-use ring::pbkdf2;
+use ring::{hmac, pbkdf2};
 use thiserror::Error;
 
 const SECRET_BYTES_MIN: usize = 16;
@@ -42,6 +42,21 @@ impl ClusterSecret {
     /// The same, for a node that also links with those that use the other one.
     pub const fn also_accepting(self, other: &Self) -> Self {
         Self(self.0, Some(other.0))
+    }
+
+    /// A key for another purpose, which `label` names. Guessing the secret from it is as slow as from the links.
+    pub fn derived_key(&self, label: &str) -> Vec<u8> {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, &self.0);
+        hmac::sign(&key, label.as_bytes()).as_ref().to_vec()
+    }
+
+    /// Whether a node with this secret and a node with the other one accept each other.
+    pub fn links_with(&self, other: &Self) -> bool {
+        self.accepts(&other.0) && other.accepts(&self.0)
+    }
+
+    fn accepts(&self, seed: &KeySeed) -> bool {
+        self.0 == *seed || self.1.as_ref() == Some(seed)
     }
 
     pub(super) const fn other_seed(&self) -> Option<&KeySeed> {

@@ -8,6 +8,7 @@ use nsquorum_environment::{Environment, run_long};
 use nsquorum_frontend::FrontendConfig;
 use nsquorum_frontend::tls::common_name;
 use nsquorum_http::{Operators, StopSignal, Tokens};
+use nsquorum_links::ClusterSecret;
 use nsquorum_monitor::Vitals;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
@@ -17,12 +18,17 @@ use crate::cli::ServeArgs;
 use crate::compose::Node;
 use crate::exit::Exit;
 use crate::node_warnings;
-use crate::privacy::{random_key, read_secret};
+use crate::privacy::random_key;
 use crate::stopped::Stopped;
 use crate::vitals::VitalsReader;
 
 /// Tells the node's access who has a role, and follows the file.
-pub(super) fn recognise(args: &ServeArgs, config: &FrontendConfig, environment: &Environment) -> Result<(), Stopped> {
+pub(super) fn recognise(
+    args: &ServeArgs,
+    config: &FrontendConfig,
+    secret: Option<&ClusterSecret>,
+    environment: &Environment,
+) -> Result<(), Stopped> {
     let usage = |cause| Stopped {
         exit: Exit::Usage,
         cause,
@@ -32,7 +38,7 @@ pub(super) fn recognise(args: &ServeArgs, config: &FrontendConfig, environment: 
     if let Some(path) = &args.access.admin_tokens_file {
         let file = tokens_file::read_faultless(path).map_err(usage)?;
         let audit_topic = args.console.audit_topic.as_ref().map(ToString::to_string);
-        let loaded = Tokens::new(&session_secret(args).map_err(usage)?, audit_topic);
+        let loaded = Tokens::new(&session_secret(secret).map_err(usage)?, audit_topic);
         loaded.load(&file);
         tokens = Some(Arc::new(loaded));
         following = Some(tokens_file::follow(
@@ -59,9 +65,9 @@ pub(super) fn recognise(args: &ServeArgs, config: &FrontendConfig, environment: 
     Ok(())
 }
 
-fn session_secret(args: &ServeArgs) -> anyhow::Result<Vec<u8>> {
-    match &args.cluster_secret_file {
-        Some(file) => read_secret(file),
+fn session_secret(secret: Option<&ClusterSecret>) -> anyhow::Result<Vec<u8>> {
+    match secret {
+        Some(secret) => Ok(secret.derived_key("nsquorum console sessions")),
         // Then a session holds at this node only, until it stops.
         None => Ok(random_key()?.to_vec()),
     }

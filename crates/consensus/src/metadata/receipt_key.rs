@@ -1,0 +1,62 @@
+//! The key with which all nodes sign the receipts of HTTP workers.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// See the module documentation.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReceiptKey {
+    /// Random.
+    pub bytes: [u8; 32],
+    /// The cluster that it was drawn for. A restored or recovered cluster has another id, and draws another key.
+    pub cluster: String,
+    /// After an upgrade: the wall time, in nanoseconds since 1970, until which nodes still sign without it. `None` in a
+    /// cluster that has never given out a receipt without it.
+    pub used_from_ns: Option<u64>,
+}
+
+impl ReceiptKey {
+    /// What the metadata keep when `drawn` is proposed: the first key of each cluster id.
+    pub(super) fn after(kept: Option<Self>, drawn: &Self, has_topics: bool) -> Self {
+        match kept {
+            Some(kept) if kept.cluster == drawn.cluster => kept,
+            None if has_topics => drawn.clone(),
+            _ => Self {
+                used_from_ns: None,
+                ..drawn.clone()
+            },
+        }
+    }
+}
+
+impl fmt::Debug for ReceiptKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ReceiptKey")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(byte: u8, cluster: &str) -> ReceiptKey {
+        ReceiptKey {
+            bytes: [byte; 32],
+            cluster: cluster.to_owned(),
+            used_from_ns: Some(7),
+        }
+    }
+
+    #[test]
+    fn a_cluster_keeps_its_first_key_and_has_a_transition_only_after_an_upgrade() {
+        let after = |kept, has_topics| {
+            let key = ReceiptKey::after(kept, &key(2, "new"), has_topics);
+            (key.bytes[0], key.used_from_ns)
+        };
+        assert_eq!(after(None, false), (2, None));
+        assert_eq!(after(None, true), (2, Some(7)));
+        assert_eq!(after(Some(key(1, "new")), true), (1, Some(7)));
+        assert_eq!(after(Some(key(1, "restored from")), true), (2, None));
+    }
+}
