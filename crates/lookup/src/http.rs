@@ -39,6 +39,7 @@ pub struct LookupFrontend {
     version: String,
     access: Access,
     reports: Arc<Semaphore>,
+    is_public: bool,
 }
 
 impl LookupFrontend {
@@ -51,6 +52,7 @@ impl LookupFrontend {
             version: producer.version.clone(),
             own: Some(OwnNode::new(broker, producer)),
             reports: Arc::new(Semaphore::new(REPORTS_MAX)),
+            is_public: true,
         }
     }
 
@@ -62,7 +64,13 @@ impl LookupFrontend {
             own: None,
             version,
             reports: Arc::new(Semaphore::new(REPORTS_MAX)),
+            is_public: true,
         }
+    }
+
+    /// Whether it shows names to everybody, as nsqlookupd does. Otherwise a caller needs what `/stats` needs.
+    pub fn with_public_names(self, is_public: bool) -> Self {
+        Self { is_public, ..self }
     }
 
     /// The method and the path of every route.
@@ -247,7 +255,12 @@ impl Service for LookupFrontend {
             Resolution::Endpoint(endpoint) => {
                 self.access.identify(request);
                 let names = names_in(request.uri().query());
-                let need = endpoint.need(Target::from(&names));
+                let names = Target::from(&names);
+                let need = if self.is_public {
+                    endpoint.need(names)
+                } else {
+                    endpoint.private_need(names)
+                };
                 let describe = || AuditEntry::of(request, need);
                 let permit = match self.access.permit(request, need, Recording::Usual, describe).await {
                     Ok(permit) => permit,
@@ -288,7 +301,7 @@ impl io::Write for BoundedPage {
     }
 }
 
-/// There is no lookup service over TLS to which tools could be sent.
+/// Tools must not be sent to the HTTPS port: there `/topic/delete` deletes messages, and not only registrations.
 fn without_https_port(refusal: Refusal) -> Refusal {
     match refusal {
         Refusal::NoCertificate { .. } => Refusal::NoCertificate { https_port: 0 },

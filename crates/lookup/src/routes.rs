@@ -31,6 +31,15 @@ impl Endpoint {
             Self::CreateChannel | Self::DeleteChannel => Need::ChangeLookup(names),
         }
     }
+
+    /// What it takes where the lookup service is not public: the same as to see these names at the node.
+    pub(crate) const fn private_need(self, names: Target<'_>) -> Need<'_> {
+        match self {
+            Self::Lookup | Self::Channels => Need::Names(names.topic),
+            Self::Debug | Self::Topics | Self::Nodes => Need::AllNames,
+            _ => self.need(names),
+        }
+    }
 }
 
 pub(crate) const ROUTER: Router<Endpoint> = Router::new(&[

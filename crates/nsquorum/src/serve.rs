@@ -10,6 +10,7 @@ mod certificates;
 mod operators;
 mod plain_port;
 mod runtime;
+mod secure_port;
 mod settings;
 mod signals;
 mod tokens_file;
@@ -46,6 +47,7 @@ use crate::stopped::Stopped;
 use crate::{allocator, systemd, threads};
 use addresses::{Address, Addresses, write_ports_file};
 pub(crate) use addresses::{host_name, listen_for_peers, resolve};
+use secure_port::SecurePort;
 pub(crate) use signals::Signals;
 
 /// Upper bounds of the buckets of all times, in seconds.
@@ -181,7 +183,7 @@ async fn serve(
         let server = lookup_server(directory.clone(), &config, &addresses);
         servers.spawn(server.serve(port, stopped.clone()));
     }
-    let gates = open_http(&mut servers, listeners.web, &config, args.tls.requirement(), &stopped)?;
+    let gates = open_http(&mut servers, listeners.web, &config, args, &stopped)?;
 
     let explain = gates.explainer(args.console.console);
     let peers = PeerSetup::new(args, shares, peer, secret.clone(), environment.clone(), explain)?;
@@ -228,12 +230,11 @@ async fn serve(
     {
         servers.spawn(StatsdPusher::new(&broker, statsd).run(broker.clone(), stopped.clone()));
     }
-    gates.lookup_http.open(LookupFrontend::of_node(
-        directory,
-        broker.clone(),
-        description.into(),
-        config.access.clone(),
-    ));
+    let lookup = LookupFrontend::of_node(directory, broker.clone(), description.into(), config.access.clone());
+    // An operator who has closed the lookup port has not agreed to show all names at the HTTPS port.
+    gates
+        .lookup_http
+        .open(lookup.with_public_names(addresses.lookup_http.is_some()));
     drop(recovered.send(broker.hosted_topics()));
     servers.spawn(TcpServer::new(broker, Arc::clone(&config), registry).serve(tcp, stopped.clone()));
     if let Some(path) = &args.ports_file {
@@ -341,7 +342,7 @@ fn open_http(
     servers: &mut JoinSet<()>,
     ports: WebListeners,
     config: &FrontendConfig,
-    tls_required: TlsRequirement,
+    args: &ServeArgs,
     stopped: &StopSignal,
 ) -> anyhow::Result<Gates> {
     let gates = Gates {
@@ -354,7 +355,7 @@ fn open_http(
         .map(|port| Address::of(&port.listener))
         .transpose()?;
     let https_port = https_port.and_then(|address| address.port()).unwrap_or_default();
-    match (ports.http, tls_required) {
+    match (ports.http, args.tls.requirement()) {
         (None, _) => {}
         (Some(port), TlsRequirement::Everybody) => {
             let (service, refusal) = (Arc::clone(&gates.http), TlsRequired { https_port });
@@ -366,10 +367,15 @@ fn open_http(
         }
     }
     if let (Some(port), Some(tls)) = (ports.https, &config.tls) {
+        let service = SecurePort::new(
+            Arc::clone(&gates.http),
+            Arc::clone(&gates.lookup_http),
+            !args.forwards(),
+        );
         servers.spawn(nsquorum_http::serve_tls(
             port,
             tls.acceptor(),
-            Arc::clone(&gates.http),
+            Arc::new(service),
             stopped.clone(),
         ));
     }
