@@ -53,6 +53,15 @@ groups:
           summary: "Messages wait on the disk of {{ $labels.instance }}, and do not reach the cluster"
           manual: docs/operating/monitoring.md#nsquorumnotforwarding
 
+      # A certificate and its key are not always replaced in the same moment.
+      - alert: NsquorumNextStartFails
+        expr: max by (job) (nsquorum_problems{code="next_start_fails"}) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "A node of {{ $labels.job }} could not start again with its present files"
+          manual: docs/operating/monitoring.md#nsquorumnextstartfails
+
       - alert: NsquorumDiskFilling
         expr: |
           predict_linear(nsquorum_storage_free_bytes[1h], 6 * 3600) < nsquorum_storage_reserve_bytes

@@ -94,6 +94,10 @@ pub enum ProblemCode {
     KeyFaults,
     /// Messages wait at a forwarding node, and the cluster does not take them.
     NotForwarding,
+    /// A node runs, but could not start again with its files as they are now.
+    NextStartFails,
+    /// Nodes differ in their tokens, their keys, `--require-accounts` or `--audit-topic`.
+    NodesDiffer,
     /// A kind of a later release.
     #[serde(other)]
     Other,

@@ -9,8 +9,10 @@ use nsquorum_broker::GroupStatus;
 use nsquorum_display::{bytes, counted, duration};
 use nsquorum_ids::NodeId;
 
+use crate::comparison::{Comparison, SharedSetting};
 use crate::problems::listed;
 use crate::snapshot::{SOLE_SEED_ADVICE, Snapshot};
+use crate::wire::Vitals;
 
 const DAY_SECONDS: f64 = 86_400.0;
 const SYNC_SECONDS_MAX: f64 = 0.02;
@@ -81,15 +83,18 @@ impl Snapshot {
         findings
     }
 
+    /// What each member has last said of itself, however long ago.
+    fn member_vitals(&self) -> impl Iterator<Item = (NodeId, &Vitals)> {
+        let members = self.status().nodes.iter();
+        members.filter_map(|member| Some((member.node, self.vitals(member.node)?)))
+    }
+
     fn tokens_check(&self) -> Finding {
+        let is_same = SharedSetting::Tokens.compare(self.member_vitals()).is_same();
         let digests = self
-            .status()
-            .nodes
-            .iter()
-            .filter_map(|node| Some((node.node, self.vitals(node.node)?.tokens.as_ref()?)));
-        let is_same = digests.clone().map(|(_, digest)| digest).collect::<BTreeSet<_>>().len() <= 1;
-        let value =
-            Vec::from_iter(digests.map(|(node, digest)| format!("{} {digest}", self.name_of(node).name))).join(", ");
+            .member_vitals()
+            .filter_map(|(node, vitals)| Some(format!("{} {}", self.name_of(node).name, vitals.tokens.as_ref()?)));
+        let value = digests.collect::<Vec<_>>().join(", ");
         advice(
             "tokens",
             is_same,
@@ -185,23 +190,22 @@ impl Snapshot {
 
     fn cluster_checks(&self) -> Vec<Finding> {
         let (status, count) = (self.status(), self.nodes.len() as u64);
-        let same = |check: &str, values: BTreeSet<&str>, fix: &str| {
-            let values: Vec<&str> = values.into_iter().collect();
+        let same = |check: &str, comparison: Comparison<'_>, fix: &str| {
             finding(
                 check,
-                (Some(values.len() <= 1), Level::Warning),
-                values.join("; "),
+                (Some(comparison.is_same()), Level::Warning),
+                comparison.values().join("; "),
                 "the same on all nodes",
                 fix,
             )
         };
-        let versions = self.nodes.iter().filter_map(|node| node.version.as_deref());
-        let limits = self
-            .sources
-            .table
+        let versions = self
             .nodes
-            .values()
-            .map(|entry| entry.vitals.limits.as_str());
+            .iter()
+            .filter_map(|node| Some((NodeId::new(node.node.id.parse().ok()?), node.version.as_deref()?)));
+        let limits = self
+            .member_vitals()
+            .map(|(node, vitals)| (node, vitals.limits.as_str()));
         let topics = |is_bad: &dyn Fn(&GroupStatus) -> bool| -> Vec<&str> {
             status
                 .topics

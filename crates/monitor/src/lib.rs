@@ -5,6 +5,7 @@
 //! on request. Nothing here is stored or replicated.
 
 mod checks;
+mod comparison;
 mod history;
 mod lists;
 mod monitor;

@@ -9,6 +9,7 @@ use nsquorum_broker::{ChannelFigures, Oldest, RefusedPublishes, TopicFigures};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
 
+use crate::comparison::SharedSetting;
 use crate::wire::{Observed, Report, TopicRow, Vitals};
 
 /// Figures are old when their node has missed two reports.
@@ -118,6 +119,8 @@ pub(crate) struct Table {
     pub(crate) last_restore_point: Option<Timestamp>,
     /// The members that do not answer, with when they last did.
     pub(crate) down: BTreeMap<NodeId, Timestamp>,
+    /// The settings in which the reporting nodes differ, with when that began.
+    pub(crate) differing_since: BTreeMap<SharedSetting, Now>,
 }
 
 impl Table {
@@ -126,6 +129,13 @@ impl Table {
         self.nodes
             .get(&node)
             .filter(|entry| now.at.since(entry.received.at) < CURRENT_FOR)
+    }
+
+    /// What each node has said of itself, if that is recent.
+    pub(crate) fn current_vitals(&self, now: Now) -> impl Iterator<Item = (NodeId, &Vitals)> {
+        self.nodes
+            .keys()
+            .filter_map(move |node| Some((*node, &*self.current_node(*node, now)?.vitals)))
     }
 
     /// Whether the row's sender still leads the topic, and would have said if it had changed.
@@ -156,6 +166,13 @@ impl Table {
                 received: now,
             },
         );
+        for setting in SharedSetting::ALL {
+            if setting.compare(self.current_vitals(now)).is_same() {
+                self.differing_since.remove(&setting);
+            } else {
+                self.differing_since.entry(setting).or_insert(now);
+            }
+        }
     }
 
     /// Keeps a row, unless one of a later leader or of a later topic of the name is there.

@@ -42,6 +42,10 @@ pub struct Vitals {
     pub encryption_key: Option<String>,
     /// It has a key, and a directory that is not encrypted.
     pub awaits_encryption: bool,
+    /// The fingerprints of all keys in its key file. Earlier releases do not say.
+    pub known_keys: Option<Vec<String>>,
+    /// Why it could not start again with its files as they are now.
+    pub start_failure: Option<String>,
 }
 
 /// A client, with what its topic's leader knows it by.

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail};
 use nsquorum_links::ClusterSecret;
-use nsquorum_storage::{EncryptionKeys, IDENTITY_FILE};
+use nsquorum_storage::{EncryptionKeys, IDENTITY_FILE, refuse_wrong_key};
 use ring::rand::{SecureRandom as _, SystemRandom};
 use rustix::fs::Mode;
 use rustix::process::{geteuid, umask};
@@ -100,6 +100,14 @@ pub(crate) fn read_encryption_keys(path: Option<&Path>) -> anyhow::Result<Encryp
         .trim_start_matches('\u{feff}')
         .parse()
         .map_err(|why| anyhow::anyhow!("{}: {why}", path.display()))
+}
+
+/// The keys of a node's key file, if they open its data directory.
+pub(crate) fn fitting_keys(args: &ServeArgs) -> anyhow::Result<EncryptionKeys> {
+    let keys = read_encryption_keys(args.encryption_key_file.as_deref())?;
+    refuse_wrong_key(&args.data_path, &keys)?;
+    nsquorum_storage::directory::refuse_plain(&args.data_path, &keys, false)?;
+    Ok(keys)
 }
 
 /// The flag of the commands that read data directories.

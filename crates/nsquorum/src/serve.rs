@@ -7,6 +7,8 @@
 
 mod addresses;
 mod certificates;
+mod frontend_config;
+mod next_start;
 mod operators;
 mod plain_port;
 mod runtime;
@@ -22,11 +24,10 @@ use anyhow::Context as _;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use nsquorum_broker::NodeDescription;
 use nsquorum_environment::Environment;
-use nsquorum_frontend::tls::{ClientTls, ServerTls};
-use nsquorum_frontend::{ClientMemory, ConnectionRegistry, FrontendConfig, HttpFrontend, StatsdPusher, TcpServer};
+use nsquorum_frontend::{ConnectionRegistry, FrontendConfig, HttpFrontend, StatsdPusher, TcpServer};
 use nsquorum_http::{CommonRoom, Gate, Port, PortRoom, StopSignal, StopSource, TlsRequired};
 use nsquorum_lookup::{Announcer, Directory, LookupFrontend, LookupServer, QuestionTimeouts};
-use nsquorum_storage::{DirectoryLock, EncryptionKeys, is_removed, refuse_later_release, refuse_wrong_key};
+use nsquorum_storage::{DirectoryLock, EncryptionKeys, refuse_later_release};
 use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
@@ -41,12 +42,15 @@ use crate::exit::Exit;
 use crate::forwarding::{Destination, Forwarding};
 use crate::metric_help;
 use crate::peer_port;
-use crate::privacy::{read_cluster_secrets, read_encryption_keys, warn_of_open_key, write_for_owner_only};
+use crate::privacy::{fitting_keys, read_cluster_secrets, write_for_owner_only};
 use crate::rejoining::DamageNotes;
 use crate::stopped::Stopped;
 use crate::{allocator, systemd, threads};
 use addresses::{Address, Addresses, write_ports_file};
 pub(crate) use addresses::{host_name, listen_for_peers, resolve};
+use frontend_config::frontend_config;
+use next_start::NextStart;
+pub(crate) use next_start::{Reread, check};
 use secure_port::SecurePort;
 pub(crate) use signals::Signals;
 
@@ -62,7 +66,8 @@ const BUDGET_BYTES_PER_CLIENT: u64 = 16 << 10;
 const PANIC_REPORT_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Runs a node until a signal or a failure.
-pub(crate) fn run(configuration: &Configuration, log_filter: LogFilter) -> Result<(), Stopped> {
+pub(crate) fn run(configuration: Configuration, reread: Reread, log_filter: LogFilter) -> Result<(), Stopped> {
+    let configuration = Arc::new(configuration);
     let args = &configuration.args;
     for warning in &configuration.warnings {
         tracing::warn!("{warning}");
@@ -79,27 +84,8 @@ pub(crate) fn run(configuration: &Configuration, log_filter: LogFilter) -> Resul
     DirectoryLock::refuse_held(&args.data_path)?;
     let shares = DescriptorShares::claim();
     let runtime = runtime::build(args.worker_threads).context("cannot start")?;
-    let ending = runtime.block_on(serve(configuration, shares, keys, log_filter));
+    let ending = runtime.block_on(serve(&configuration, reread, shares, keys, log_filter));
     ending.inspect_err(|stopped| DamageNotes::of(args).note_cause(stopped))
-}
-
-fn fitting_keys(args: &ServeArgs) -> anyhow::Result<EncryptionKeys> {
-    let keys = read_encryption_keys(args.encryption_key_file.as_deref())?;
-    refuse_wrong_key(&args.data_path, &keys)?;
-    nsquorum_storage::directory::refuse_plain(&args.data_path, &keys, false)?;
-    Ok(keys)
-}
-
-/// `serve --check`: finds an unreadable certificate or a removed node, which a supervisor would restart for ever.
-pub(crate) fn check(args: &ServeArgs) -> anyhow::Result<()> {
-    config(args, &Environment::system())?;
-    Destination::of(args, &Environment::system())?;
-    fitting_keys(args)?;
-    if let Some(path) = &args.access.admin_tokens_file {
-        tokens_file::read_faultless(path)?;
-    }
-    anyhow::ensure!(!is_removed(&args.data_path), was_removed().cause);
-    Ok(())
 }
 
 /// A panic is an invariant that does not hold. It would end one task only, and others would wait for that task for
@@ -154,7 +140,8 @@ impl Gates {
 }
 
 async fn serve(
-    configuration: &Configuration,
+    configuration: &Arc<Configuration>,
+    reread: Reread,
     shares: DescriptorShares,
     keys: EncryptionKeys,
     log_filter: LogFilter,
@@ -162,7 +149,7 @@ async fn serve(
     let args = &configuration.args;
     let mut signals = Signals::new()?;
     let environment = Environment::system();
-    let config = Arc::new(config(args, &environment)?);
+    let config = Arc::new(frontend_config(args, &environment)?);
     certificates::follow(config.tls.clone(), &environment)?;
     let secret = read_cluster_secrets(args).map_err(|error| Stopped::usage(format!("{error:#}")))?;
     operators::recognise(args, &config, secret.as_ref(), &environment)?;
@@ -198,6 +185,7 @@ async fn serve(
         let held = async { held.await.ok().flatten() };
         servers.spawn(announcer.run(held, description.clone().into(), stopped.clone()));
     }
+    let next_start = NextStart::new(Arc::clone(configuration), reread, secret, keys.fingerprints());
     let settings = NodeSettings::of(args, shares.database_files, known_channels, keys);
     let recovering = Node::open(settings, peers, description.clone(), environment);
     let node = tokio::select! {
@@ -220,7 +208,13 @@ async fn serve(
         Some(prometheus.clone()),
         ports,
     );
-    operators::watch(&mut servers, (args, &config, &node), prometheus, stopped.clone());
+    operators::watch(
+        &mut servers,
+        (args, &config, &node),
+        next_start,
+        prometheus,
+        stopped.clone(),
+    );
     let http = http.with_backups(node.backups()).with_monitor(node.monitor());
     let http = http.with_console(args.console.console);
     gates.http.open(http.with_cluster(node.cluster_id()));
@@ -345,9 +339,10 @@ fn open_http(
     args: &ServeArgs,
     stopped: &StopSignal,
 ) -> anyhow::Result<Gates> {
+    let sign_on_header = args.access.sign_on().map(|sign_on| sign_on.header);
     let gates = Gates {
-        http: Arc::new(Gate::new()),
-        lookup_http: Arc::new(Gate::new()),
+        http: Arc::new(Gate::new().with_extra_header(sign_on_header.clone())),
+        lookup_http: Arc::new(Gate::new().with_extra_header(sign_on_header)),
     };
     let https_port = ports
         .https
@@ -387,48 +382,6 @@ fn open_http(
         ));
     }
     Ok(gates)
-}
-
-fn config(args: &ServeArgs, environment: &Environment) -> anyhow::Result<FrontendConfig> {
-    let hostname = host_name();
-    let building = "failed to build TLS config";
-    let tls = args.tls.settings();
-    let roots = args.tls.tls_root_ca_file.as_deref();
-    let client_tls = || ClientTls::load(roots, args.tls.min_version());
-    let auth = args.session.auth(client_tls).context(building)?;
-    if let Some(key) = &args.tls.tls_key {
-        warn_of_open_key(key);
-    }
-    let https_port = || resolve(&args.https_address).map_or(0, |address| address.port());
-    let certificate_at = args.tls.needs_client_certificates().then(https_port);
-    Ok(FrontendConfig {
-        limits: args.limits(),
-        features: args.session.features(),
-        tls: tls
-            .map(|settings| ServerTls::load(&settings))
-            .transpose()
-            .context(building)?,
-        tls_required: args.tls.requirement() != TlsRequirement::Nobody,
-        access: args.access.policy(certificate_at, auth.as_ref(), environment),
-        auth,
-        client_memory: client_memory(args),
-        max_channel_consumers: args.session.max_channel_consumers(),
-        topology: args.session.topology(),
-        release: env!("CARGO_PKG_VERSION").to_owned(),
-        publish_timeout: args.publish_timeout,
-        broadcast_address: args.broadcast_address.clone().unwrap_or_else(|| hostname.clone()),
-        hostname: args.node_name.clone().unwrap_or(hostname),
-        started_at: environment.clock.wall(),
-        // Damage on the disk does not heal; another replica, or a backup, has to take over.
-        on_corruption: Arc::new(|_| Exit::ImpossibleData.now()),
-    })
-}
-
-/// An eighth of the budget for what clients do not read. Compressors are beside the budget, as connections are: few
-/// nodes have any.
-fn client_memory(args: &ServeArgs) -> ClientMemory {
-    let budget = usize::try_from(args.memory_budget).unwrap_or(usize::MAX);
-    ClientMemory::new(budget / 8, budget)
 }
 
 /// How long nsqlookupds are asked for the channels of a new topic. Half of the time of the publishes that wait for it

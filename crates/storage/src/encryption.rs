@@ -102,6 +102,11 @@ impl EncryptionKeys {
         self.0.is_empty()
     }
 
+    /// Of all keys, in the order of the file.
+    pub fn fingerprints(&self) -> Vec<String> {
+        self.0.iter().map(Cipher::fingerprint).collect()
+    }
+
     /// A new data key, if there is a key to wrap it.
     pub(crate) fn new_data_key(&self) -> Option<WrappedKey> {
         self.0.first().and_then(|_| self.wrap(&random::<KEY_BYTES>()))
@@ -143,7 +148,7 @@ impl EncryptionKeys {
 /// Their fingerprints.
 impl fmt::Display for EncryptionKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&Vec::from_iter(self.0.iter().map(Cipher::fingerprint)).join(", "))
+        f.write_str(&self.fingerprints().join(", "))
     }
 }
 

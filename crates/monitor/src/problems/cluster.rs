@@ -12,7 +12,7 @@ use nsquorum_protocol::join_host_port;
 use super::{listed, problem};
 
 /// What a sentence calls a node.
-type Naming<'a> = &'a dyn Fn(NodeId) -> String;
+pub(super) type Naming<'a> = &'a dyn Fn(NodeId) -> String;
 
 /// `down` says when nodes last answered.
 pub(crate) fn of_cluster(
@@ -78,7 +78,7 @@ pub(crate) fn of_replacement(node: NodeId, since: Timestamp, name: Naming<'_>) -
     )
 }
 
-fn about(node: NodeId, problem: Problem) -> Problem {
+pub(super) fn about(node: NodeId, problem: Problem) -> Problem {
     let subject = Subject {
         node: Some(node.to_string()),
         ..Subject::default()

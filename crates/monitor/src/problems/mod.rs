@@ -2,9 +2,11 @@
 
 mod cluster;
 mod queues;
+mod set_up;
 
 pub(crate) use cluster::{of_cluster, of_replacement};
 pub(crate) use queues::{of_late_finishes, of_refusals, of_topic};
+pub(crate) use set_up::of_set_up;
 
 use nsquorum_api::{Problem, ProblemCode, Severity, Subject};
 

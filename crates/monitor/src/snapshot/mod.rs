@@ -17,7 +17,7 @@ use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::ChannelName;
 
 pub use self::nodes::why_forwarding_node_must_stay;
-use crate::problems::{line, of_cluster, of_late_finishes, of_refusals, of_replacement, of_topic, problem};
+use crate::problems::{line, of_cluster, of_late_finishes, of_refusals, of_replacement, of_set_up, of_topic, problem};
 use crate::rows::Known;
 use crate::settings::Settings;
 use crate::table::{Now, Table};
@@ -211,6 +211,7 @@ impl Snapshot {
             .filter_map(|(node, report)| Some((*node, report.replaced_at?)));
         let replaced = replaced.filter(|(_, at)| self.sources.now.age_of(*at) < REPLACEMENT_SHOWN_SECONDS);
         problems.extend(replaced.map(|(node, at)| of_replacement(node, at, name)));
+        problems.extend(of_set_up(table, self.sources.now, name));
         problems.extend(of_late_finishes(late));
         problems.extend(own_warnings.iter().map(|(text, advice)| {
             let text = format!("{} {text}", name(status.asked.node));

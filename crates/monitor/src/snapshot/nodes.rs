@@ -39,6 +39,10 @@ fn row(snapshot: &Snapshot, node: &NodeStatus) -> Node {
         unfit_to_lead: node.unfit.map(|why| why.name().to_owned()),
         must_stay: if sources.settings.forwards() {
             why_forwarding_node_must_stay(unforwarded_of(snapshot))
+        } else if let Some(cause) = vitals.and_then(|vitals| vitals.start_failure.as_ref())
+            && current
+        {
+            Some(format!("it could not start again: {cause}"))
         } else {
             must_stay(&sources.status, id)
         },

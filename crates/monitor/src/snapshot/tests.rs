@@ -422,3 +422,76 @@ fn messages_behind_a_deferred_one_become_late_and_their_idle_consumer_is_not_stu
     assert_eq!(codes(&late), [ProblemCode::Late]);
     assert!(late.problems[0].advice.contains("behind an earlier message of its key"));
 }
+
+/// Nodes 1 and 2 have said `usual` and node 3 has said `third`, in every second so far.
+fn with_vitals(usual: &Vitals, third: &Vitals, seconds: u64) -> Snapshot {
+    let mut table = Table::default();
+    for second in 0..=seconds {
+        for (node, vitals) in [(1, usual), (2, usual), (3, third)] {
+            let report = Report {
+                vitals: vitals.clone(),
+                ..Report::default()
+            };
+            table.take_report(NodeId::new(node), report, at(second));
+        }
+    }
+    snapshot(healthy(), table, Settings::default(), seconds)
+}
+
+fn set_up(tokens: &str, limits: &str) -> Vitals {
+    Vitals {
+        tokens: Some(tokens.to_owned()),
+        limits: limits.to_owned(),
+        ..Vitals::default()
+    }
+}
+
+#[test]
+fn a_node_whose_access_has_differed_for_five_seconds_is_named() {
+    let usual = set_up("ab", "--audit-topic=audit --require-accounts");
+    for (third, flag) in [
+        (set_up("cd", &usual.limits), "--admin-tokens-file"),
+        (set_up("ab", "--audit-topic=audit"), "--require-accounts"),
+        (set_up("ab", "--audit-topic= --require-accounts"), "--audit-topic"),
+    ] {
+        assert_eq!(codes(&with_vitals(&usual, &third, 4)), []);
+        let lines = with_vitals(&usual, &third, 5).status_problems().0;
+        let expected = format!("warning: node 3 differs in {flag} from node 1, node 2");
+        assert!(lines.len() == 1 && lines[0].starts_with(&expected), "{lines:?}");
+    }
+    assert_eq!(
+        codes(&with_vitals(&usual, &Vitals::default(), 5)),
+        [],
+        "an earlier release"
+    );
+}
+
+#[test]
+fn a_key_that_another_node_lacks_is_named_at_once() {
+    let keys = |known: &[&str]| Vitals {
+        encryption_key: Some(known[0].to_owned()),
+        known_keys: Some(known.iter().map(ToString::to_string).collect()),
+        ..Vitals::default()
+    };
+    assert_eq!(
+        codes(&with_vitals(&keys(&["old", "new"]), &keys(&["new", "old"]), 0)),
+        []
+    );
+    let lines = with_vitals(&keys(&["old"]), &keys(&["new", "old"]), 0)
+        .status_problems()
+        .0;
+    let expected = "warning: node 3 encrypts with the key new, which is missing at node 1, node 2";
+    assert!(lines.len() == 1 && lines[0].starts_with(expected), "{lines:?}");
+}
+
+#[test]
+fn a_node_that_could_not_start_again_must_stay() {
+    let broken = Vitals {
+        start_failure: Some("cannot read keys".to_owned()),
+        ..Vitals::default()
+    };
+    let snapshot = with_vitals(&Vitals::default(), &broken, 0);
+    assert_eq!(codes(&snapshot), [ProblemCode::NextStartFails]);
+    let staying = snapshot.nodes.iter().filter(|node| node.must_stay.is_some());
+    assert_eq!(staying.map(|node| node.node.id.as_str()).collect::<Vec<_>>(), ["3"]);
+}

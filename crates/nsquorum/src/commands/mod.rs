@@ -52,7 +52,7 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 
 use crate::cli::start_logging;
 use crate::complaint::{abridged, complain, explain};
-use crate::config::{Capacity, Configuration, ServeFlags};
+use crate::config::ServeFlags;
 use crate::exit::{self, Exit};
 use crate::privacy::write_for_owner_only;
 use crate::serve;
@@ -226,7 +226,7 @@ fn write_manual(dir: &Path) -> anyhow::Result<()> {
 }
 
 fn serve_node(flags: &ServeFlags) -> Exit {
-    let configuration = match Configuration::of(flags.with(std::env::vars_os()), Capacity::at) {
+    let configuration = match flags.configuration() {
         Ok(configuration) => configuration,
         Err(mistakes) => return config::refuse(&mistakes),
     };
@@ -236,7 +236,9 @@ fn serve_node(flags: &ServeFlags) -> Exit {
     }
     let log_filter = start_logging(configuration.args.log_level, &configuration.args.log_style);
     crate::forwarding::announce(&configuration.args);
-    match serve::run(&configuration, log_filter) {
+    let flags = flags.clone();
+    let reread = Box::new(move || flags.configuration().ok());
+    match serve::run(configuration, reread, log_filter) {
         Ok(()) => Exit::Ok,
         Err(stopped) => {
             complain(&explain(&stopped.cause));
@@ -271,6 +273,7 @@ mod tests {
     use nsquorum_api::v1::{Action, ActionKind};
 
     use super::*;
+    use crate::config::{Capacity, Configuration};
 
     #[test]
     fn the_command_line_is_consistent() {

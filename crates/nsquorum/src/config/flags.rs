@@ -6,12 +6,12 @@ use std::path::PathBuf;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
 
-use super::file;
 use super::setting::Setting;
-use super::sources::{Origin, Sources};
+use super::sources::{Mistakes, Origin, Sources};
+use super::{Capacity, Configuration, file};
 
 /// The flags as they were typed. They are checked together with the variables and the file.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct ServeFlags(ArgMatches);
 
 impl Args for ServeFlags {
@@ -22,9 +22,10 @@ impl Args for ServeFlags {
             .value_name("FILE")
             .value_parser(value_parser!(PathBuf))
             .help("A TOML file of settings. --msg-timeout beats NSQUORUM_MSG_TIMEOUT, which beats msg_timeout there");
-        let check = Arg::new("check").long("check").action(ArgAction::SetTrue).help(
-            "Start nothing. Exit with 2 if a value is malformed, a certificate is unreadable or the node was removed",
-        );
+        let check = Arg::new("check")
+            .long("check")
+            .action(ArgAction::SetTrue)
+            .help("Start nothing. Exit with 2 if a value or a file would stop the start, or if the node was removed");
         let unchecked = |setting: &Setting| match setting.0.get_value_parser().possible_values() {
             // `--help` lists these.
             Some(_) => setting.0.clone(),
@@ -53,6 +54,13 @@ impl ServeFlags {
     /// `--check`.
     pub(crate) fn only_checks(&self) -> bool {
         self.0.get_flag("check")
+    }
+
+    /// What the flags, the file that they name and the variables of this process say now.
+    pub(crate) fn configuration(&self) -> Result<Configuration, Mistakes> {
+        let mut configuration = Configuration::of(self.with(std::env::vars_os()), Capacity::at)?;
+        configuration.file = self.0.get_one::<PathBuf>("config").cloned();
+        Ok(configuration)
     }
 
     /// The flags, the file that they name, and the variables.

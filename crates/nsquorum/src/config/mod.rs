@@ -11,7 +11,7 @@ mod sources;
 #[cfg(test)]
 mod tests;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, FromArgMatches as _};
 
@@ -39,6 +39,8 @@ pub(crate) struct Configuration {
     pub(crate) args: ServeArgs,
     /// For the log, which has not started while the settings are read.
     pub(crate) warnings: Vec<String>,
+    /// The configuration file, if there is one.
+    pub(crate) file: Option<PathBuf>,
     matches: ArgMatches,
 }
 
@@ -92,6 +94,7 @@ impl Configuration {
         Self {
             args: ServeArgs::from_arg_matches(&matches).expect("no setting is required"),
             warnings: sources.warnings.clone(),
+            file: None,
             matches,
         }
     }

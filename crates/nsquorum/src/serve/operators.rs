@@ -7,14 +7,16 @@ use nsquorum_admin::AuditTrail;
 use nsquorum_environment::{Environment, run_long};
 use nsquorum_frontend::FrontendConfig;
 use nsquorum_frontend::tls::common_name;
-use nsquorum_http::{Operators, StopSignal, Tokens};
-use nsquorum_links::ClusterSecret;
+use nsquorum_http::{Access, Operators, StopSignal, Tokens};
+use nsquorum_links::{ClusterSecret, Links};
 use nsquorum_monitor::Vitals;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
+use super::next_start::NextStart;
 use super::tokens_file;
 use crate::cli::ServeArgs;
+use crate::cluster::Peering;
 use crate::compose::Node;
 use crate::exit::Exit;
 use crate::node_warnings;
@@ -73,10 +75,37 @@ fn session_secret(secret: Option<&ClusterSecret>) -> anyhow::Result<Vec<u8>> {
     }
 }
 
+/// All that a node reports of itself.
+struct VitalsSource {
+    reader: VitalsReader,
+    next_start: NextStart,
+    access: Access,
+    links: Option<Arc<dyn Links>>,
+    is_sole_seed: bool,
+    encryption_key: Option<String>,
+    awaits_encryption: bool,
+}
+
+impl VitalsSource {
+    /// May touch the disk.
+    fn read(&mut self) -> Vitals {
+        Vitals {
+            is_sole_seed: self.is_sole_seed,
+            tokens: Some(self.access.tokens().map_or("none".to_owned(), Tokens::digest)),
+            encryption_key: self.encryption_key.clone(),
+            awaits_encryption: self.awaits_encryption,
+            start_failure: self.next_start.failure(self.links.as_deref()),
+            known_keys: self.next_start.key_fingerprints(),
+            ..self.reader.read()
+        }
+    }
+}
+
 /// Starts the monitor and the audit trail.
 pub(super) fn watch(
     tasks: &mut JoinSet<()>,
     (args, config, node): (&ServeArgs, &FrontendConfig, &Node),
+    next_start: NextStart,
     prometheus: PrometheusHandle,
     mut stopped: StopSignal,
 ) {
@@ -100,24 +129,20 @@ pub(super) fn watch(
             environment.clone(),
         )
     });
-    let reader = Arc::new(Mutex::new(reader));
-    let is_sole_seed = node.peering().is_some_and(|peering| peering.is_sole_seed);
-    let (access, encryption_key) = (config.access.clone(), node.encryption_key());
-    let awaits_encryption = args.encryption_key_file.is_some() && encryption_key.is_none();
+    let encryption_key = node.encryption_key();
+    let source = Arc::new(Mutex::new(VitalsSource {
+        reader,
+        next_start,
+        access: config.access.clone(),
+        links: node.peering().map(Peering::links),
+        is_sole_seed: node.peering().is_some_and(|peering| peering.is_sole_seed),
+        awaits_encryption: args.encryption_key_file.is_some() && encryption_key.is_none(),
+        encryption_key,
+    }));
     let vitals = move || {
-        let (reader, environment) = (Arc::clone(&reader), environment.clone());
-        let (access, encryption_key) = (access.clone(), encryption_key.clone());
-        async move {
-            environment
-                .run_blocking(move || Vitals {
-                    is_sole_seed,
-                    tokens: Some(access.tokens().map_or("none".to_owned(), Tokens::digest)),
-                    encryption_key,
-                    awaits_encryption,
-                    ..reader.lock().read()
-                })
-                .await
-        }
+        let source = Arc::clone(&source);
+        let environment = environment.clone();
+        async move { environment.run_blocking(move || source.lock().read()).await }
     };
     let expiring = async move {
         if let Some(trail) = trail {

@@ -49,6 +49,13 @@ spec:
           annotations:
             summary: "Messages wait on the disk of {{ $labels.instance }}, and do not reach the cluster"
             manual: docs/operating/monitoring.md#nsquorumnotforwarding
+        - alert: NsquorumNextStartFails
+          expr: max by (job) (nsquorum_problems{code="next_start_fails"}) > 0
+          for: 2m
+          labels: {severity: page}
+          annotations:
+            summary: "A node of {{ $labels.job }} could not start again with its present files"
+            manual: docs/operating/monitoring.md#nsquorumnextstartfails
         - alert: NsquorumDiskFilling
           expr: |
             predict_linear(nsquorum_storage_free_bytes[1h], 6 * 3600) < nsquorum_storage_reserve_bytes

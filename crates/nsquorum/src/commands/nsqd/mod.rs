@@ -17,7 +17,8 @@ use options::{MEANS_SOMETHING_ELSE, NsqdOptions};
 
 /// Runs a node until a signal or a failure.
 pub(crate) fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
-    let served = read(arguments).and_then(|(configuration, given)| {
+    let arguments: Vec<OsString> = arguments.collect();
+    let served = read(arguments.iter().cloned()).and_then(|(configuration, given)| {
         let log_filter = logging::start(configuration.args.log_level, &configuration.args.log_style);
         crate::forwarding::announce(&configuration.args);
         tracing::info!("{}", go::version_line(NsqdOptions::PROGRAM));
@@ -30,7 +31,9 @@ pub(crate) fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
                 nsquorum_display::visible(&abridged(&given.ignored.join("; ")))
             );
         }
-        serve::run(&configuration, log_filter).map_err(|stopped| cannot(&explain(&stopped.cause)))
+        let arguments = arguments.clone();
+        let reread = Box::new(move || Some(read(arguments.iter().cloned()).ok()?.0));
+        serve::run(configuration, reread, log_filter).map_err(|stopped| cannot(&explain(&stopped.cause)))
     });
     served.map_or_else(|end| end.report(NsqdOptions::PROGRAM), Exit::from)
 }
@@ -42,9 +45,12 @@ fn read(arguments: impl Iterator<Item = OsString>) -> Result<(Configuration, Giv
     }
     let mut given = flags.clone();
     go::read_file(&mut options, &mut given)?;
-    let configuration = options
+    let mut configuration = options
         .configuration(&flags, &given)
         .map_err(|complaint| cannot(&complaint))?;
+    if !options.common.config.is_empty() {
+        configuration.file = Some(options.common.config.clone().into());
+    }
     Ok((configuration, given))
 }
 

@@ -1,0 +1,83 @@
+//! Problems with the files and flags of nodes.
+
+use std::time::Duration;
+
+use nsquorum_api::Severity::Warning;
+use nsquorum_api::{Problem, ProblemCode as Code};
+use nsquorum_ids::NodeId;
+
+use super::cluster::{Naming, about};
+use super::{listed, problem};
+use crate::table::{Now, Table};
+
+/// A new tokens file reaches the nodes one after the other, so a shorter difference is no problem.
+const DIFFERENCE_TOLERATED_FOR: Duration = Duration::from_secs(5);
+
+/// Of the nodes that have reported lately.
+pub(crate) fn of_set_up(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {
+    let mut problems = failing_starts(table, now, name);
+    problems.extend(missing_keys(table, now, name));
+    problems.extend(differences(table, now, name));
+    problems
+}
+
+fn names(nodes: &[NodeId], name: Naming<'_>) -> String {
+    listed(&nodes.iter().map(|node| name(*node)).collect::<Vec<_>>())
+}
+
+fn failing_starts(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for (node, vitals) in table.current_vitals(now) {
+        if let Some(cause) = &vitals.start_failure {
+            let text = format!("{} could not start again: {cause}", name(node));
+            let advice = "Fix that before the node stops. If a key is gone for good, copy the messages out first.";
+            problems.push(about(node, problem(Code::NextStartFails, Warning, text, advice)));
+        }
+    }
+    problems
+}
+
+/// A backup has files of several nodes, and is restored with one key file.
+fn missing_keys(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for (node, vitals) in table.current_vitals(now) {
+        let Some(key) = &vitals.encryption_key else {
+            continue;
+        };
+        let lacking = table.current_vitals(now).filter(|(other, vitals)| {
+            *other != node && vitals.known_keys.as_ref().is_some_and(|keys| !keys.contains(key))
+        });
+        let lacking: Vec<NodeId> = lacking.map(|(other, _)| other).collect();
+        if !lacking.is_empty() {
+            let text = format!(
+                "{} encrypts with the key {key}, which is missing at {}",
+                name(node),
+                names(&lacking, name)
+            );
+            let advice = "Backups need that key. Add its line to --encryption-key-file on all nodes, and keep a copy.";
+            problems.push(about(node, problem(Code::NodesDiffer, Warning, text, advice)));
+        }
+    }
+    problems
+}
+
+fn differences(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for (setting, since) in &table.differing_since {
+        if now.at.since(since.at) < DIFFERENCE_TOLERATED_FOR {
+            continue;
+        }
+        let comparison = setting.compare(table.current_vitals(now));
+        let others = names(comparison.usual_nodes(), name);
+        for node in comparison.odd_nodes() {
+            let text = format!("{} differs in {} from {others}", name(node), setting.flag());
+            let advice = "Give all nodes the same: a client can choose the node that asks least of it.";
+            let problem = Problem {
+                since: Some(since.wall),
+                ..problem(Code::NodesDiffer, Warning, text, advice)
+            };
+            problems.push(about(node, problem));
+        }
+    }
+    problems
+}

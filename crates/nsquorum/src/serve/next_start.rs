@@ -1,0 +1,207 @@
+//! Whether the node could start with its files as they are now. `serve --check` asks once, and a running node whenever
+//! one of the files has changed.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use nsquorum_environment::Environment;
+use nsquorum_links::{ClusterSecret, Links};
+use nsquorum_storage::{IDENTITY_FILE, Identity, is_removed};
+
+use super::frontend_config::frontend_config;
+use super::tokens_file;
+use crate::cli::ServeArgs;
+use crate::compose::was_removed;
+use crate::config::Configuration;
+use crate::forwarding::Destination;
+use crate::privacy::{fitting_keys, read_cluster_secrets};
+
+/// Of a cause in a node's report to its peers.
+const CAUSE_CHARS_MAX: usize = 500;
+
+/// Reads flags, variables and the configuration file again. `None` if they have a mistake.
+pub(crate) type Reread = Box<dyn Fn() -> Option<Configuration> + Send>;
+
+/// What a start finds in the files.
+#[derive(Default)]
+struct Found {
+    key_fingerprints: Option<Vec<String>>,
+    secret: Option<ClusterSecret>,
+}
+
+/// `serve --check`: finds a bad file or a removed node, which a supervisor would restart for ever.
+pub(crate) fn check(args: &ServeArgs) -> anyhow::Result<()> {
+    try_files(args, &mut Found::default(), |_| true)?;
+    anyhow::ensure!(!is_removed(&args.data_path), was_removed().cause);
+    Ok(())
+}
+
+fn tls_files(args: &ServeArgs) -> [&Option<PathBuf>; 3] {
+    [&args.tls.tls_cert, &args.tls.tls_key, &args.tls.tls_root_ca_file]
+}
+
+fn secret_files(args: &ServeArgs) -> [&Option<PathBuf>; 2] {
+    [&args.cluster_secret_file, &args.cluster_other_secret_file]
+}
+
+/// Reads the files as a start does. It leaves out each part that has a file which `may_read` refuses.
+fn try_files(args: &ServeArgs, found: &mut Found, may_read: fn(&Path) -> bool) -> anyhow::Result<()> {
+    let may_read_all = |files: &[&Option<PathBuf>]| files.iter().copied().flatten().all(|path| may_read(path));
+    if may_read_all(&[&args.encryption_key_file]) {
+        found.key_fingerprints = Some(fitting_keys(args)?.fingerprints());
+    }
+    if may_read_all(&tls_files(args)) {
+        frontend_config(args, &Environment::system())?;
+        if may_read_all(&[&args.forward_token_file]) {
+            Destination::of(args, &Environment::system())?;
+        }
+    }
+    if let Some(path) = &args.access.admin_tokens_file
+        && may_read(path)
+    {
+        tokens_file::read_faultless(path)?;
+    }
+    if may_read_all(&secret_files(args)) {
+        found.secret = read_cluster_secrets(args)?;
+    }
+    Ok(())
+}
+
+/// A pipe gives its content once, and opening it again may wait for ever. Its next start will have another.
+fn is_no_pipe(path: &Path) -> bool {
+    !std::fs::metadata(path).is_ok_and(|file| !file.is_file() && !file.is_dir())
+}
+
+/// Changes whenever a file is written, replaced, deleted or given other permissions.
+#[derive(Debug, PartialEq, Eq)]
+struct Stamp {
+    inode: u64,
+    bytes: u64,
+    changed_seconds: i64,
+    changed_nanos: i64,
+}
+
+fn stamps(files: &[PathBuf]) -> Vec<Option<Stamp>> {
+    let stamp = |path| {
+        let file = std::fs::metadata(path).ok()?;
+        Some(Stamp {
+            inode: file.ino(),
+            bytes: file.len(),
+            changed_seconds: file.ctime(),
+            changed_nanos: file.ctime_nsec(),
+        })
+    };
+    files.iter().map(stamp).collect()
+}
+
+fn files_of(configuration: &Configuration) -> Vec<PathBuf> {
+    let args = &configuration.args;
+    let mut named = vec![
+        &configuration.file,
+        &args.encryption_key_file,
+        &args.access.admin_tokens_file,
+        &args.forward_token_file,
+    ];
+    named.extend(tls_files(args));
+    named.extend(secret_files(args));
+    let mut files: Vec<PathBuf> = named.into_iter().flatten().cloned().collect();
+    files.push(args.data_path.join(IDENTITY_FILE));
+    files
+}
+
+/// Watches the files of a running node. All of it may touch the disk.
+pub(super) struct NextStart {
+    running: Arc<Configuration>,
+    reread: Reread,
+    running_secret: Option<ClusterSecret>,
+    files: Vec<PathBuf>,
+    /// Of `files`, from before they were last tried. Empty at first: they may have changed while the node recovered.
+    stamps: Vec<Option<Stamp>>,
+    failure: Option<String>,
+    found: Found,
+}
+
+impl NextStart {
+    /// `secret` and `key_fingerprints` are what the node has started with.
+    pub(super) fn new(
+        running: Arc<Configuration>,
+        reread: Reread,
+        secret: Option<ClusterSecret>,
+        key_fingerprints: Vec<String>,
+    ) -> Self {
+        Self {
+            files: files_of(&running),
+            running,
+            reread,
+            running_secret: secret.clone(),
+            stamps: Vec::new(),
+            failure: None,
+            found: Found {
+                key_fingerprints: Some(key_fingerprints),
+                secret,
+            },
+        }
+    }
+
+    /// Why a start would fail now. `links` are those to the node's peers.
+    pub(super) fn failure(&mut self, links: Option<&dyn Links>) -> Option<String> {
+        let now = stamps(&self.files);
+        if now != self.stamps {
+            self.stamps = now;
+            let failure = self.try_start().err();
+            let failure = failure.map(|error| format!("{:.CAUSE_CHARS_MAX$}", format!("{error:#}")));
+            match &failure {
+                _ if failure == self.failure => {}
+                Some(cause) => tracing::warn!(cause, "this node could not start again"),
+                None => tracing::info!("this node could start again"),
+            }
+            self.failure = failure;
+        }
+        let has_peers = links.is_some_and(|links| !links.peers().borrow().is_empty());
+        if self.failure.is_none() && has_peers && !self.keeps_secret() {
+            let why = "its cluster secret has changed without the rounds of --cluster-other-secret-file";
+            return Some(why.to_owned());
+        }
+        self.failure.clone()
+    }
+
+    /// The keys of the last key file that opened the data.
+    pub(super) fn key_fingerprints(&self) -> Option<Vec<String>> {
+        self.found.key_fingerprints.clone()
+    }
+
+    /// Whether the node would link with peers that have the secrets which it runs with.
+    fn keeps_secret(&self) -> bool {
+        match (&self.running_secret, &self.found.secret) {
+            (Some(running), Some(next)) => running.links_with(next),
+            (running, next) => running.is_none() && next.is_none(),
+        }
+    }
+
+    fn try_start(&mut self) -> anyhow::Result<()> {
+        let mut next = Arc::clone(&self.running);
+        if let Some(path) = &self.running.file
+            && is_no_pipe(path)
+        {
+            // A mistake may quote a password of the file, and every viewer reads this.
+            let mistaken = || {
+                format!(
+                    "{} is missing or has a mistake; `serve --check` names it",
+                    path.display()
+                )
+            };
+            next = Arc::new((self.reread)().with_context(mistaken)?);
+            let files = files_of(&next);
+            if files != self.files {
+                self.stamps = stamps(&files);
+                self.files = files;
+            }
+        }
+        if next.args.data_path == self.running.args.data_path {
+            Identity::read(&next.args.data_path)?;
+        }
+        try_files(&next.args, &mut self.found, is_no_pipe)
+    }
+}
