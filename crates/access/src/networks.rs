@@ -75,6 +75,31 @@ impl Trust {
     }
 }
 
+/// The addresses of proxies at which people sign on: one address, or a network such as `10.0.0.0/24`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProxyAddresses(IpNet);
+
+impl ProxyAddresses {
+    /// Whether a proxy has this address.
+    pub fn contains(&self, ip: IpAddr) -> bool {
+        self.0.contains(&ip)
+    }
+}
+
+impl FromStr for ProxyAddresses {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text.trim().parse() {
+            Ok(network @ Network::Addresses(_)) if network.is_everywhere() => {
+                Err("that would let anybody choose any account")
+            }
+            Ok(Network::Addresses(addresses)) => Ok(Self(addresses)),
+            _ => Err("it is an address, or a network such as 10.0.0.0/24"),
+        }
+    }
+}
+
 /// A text that names no network.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not local, cluster, all, none, an address, or a network such as 10.0.0.0/8")]

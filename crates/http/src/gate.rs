@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hyper::header::HeaderName;
 use nsquorum_api::ErrorCode;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SetOnce};
@@ -23,6 +24,7 @@ pub struct Gate<S> {
     service: SetOnce<S>,
     places: Semaphore,
     why: Mutex<Option<(String, bool)>>,
+    extra_header: Option<HeaderName>,
 }
 
 impl<S> Gate<S> {
@@ -32,7 +34,13 @@ impl<S> Gate<S> {
             service: SetOnce::const_new(),
             places: Semaphore::const_new(WAITING_MAX),
             why: Mutex::new(None),
+            extra_header: None,
         }
+    }
+
+    /// Lets this header through to the service, also on connections that were made before it was opened.
+    pub fn with_extra_header(self, extra_header: Option<HeaderName>) -> Self {
+        Self { extra_header, ..self }
     }
 
     /// From now on `service` answers. A gate opens once; later calls change nothing.
@@ -62,6 +70,10 @@ impl<S> Default for Gate<S> {
 }
 
 impl<S: Service> Service for Gate<S> {
+    fn extra_header(&self) -> Option<HeaderName> {
+        self.extra_header.clone()
+    }
+
     async fn handle(&self, request: &mut Request) -> Response {
         let why = || self.why.lock().clone();
         if !self.service.initialized()

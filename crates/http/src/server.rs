@@ -40,6 +40,11 @@ pub trait Service: Send + Sync + 'static {
     /// finds it alive, and one that was refused in the middle of a big body gets to see the refusal.
     fn handle(&self, request: &mut Request) -> impl Future<Output = Response> + Send;
 
+    /// A header that it looks at beside the usual ones. All others are dropped before a request is parsed.
+    fn extra_header(&self) -> Option<hyper::header::HeaderName> {
+        None
+    }
+
     /// Its own answer while a [`Gate`](crate::Gate) stands in for it and knows why.
     fn while_starting(_request: &Request, _why: &str) -> Option<Response> {
         None
@@ -124,7 +129,7 @@ async fn serve_connection<S: Service>(
     mut stop: StopSignal,
 ) {
     let client = Arc::new(stream.client());
-    let requests = Requests::new(stream, Arc::clone(&place));
+    let requests = Requests::new(stream, Arc::clone(&place), service.extra_header());
     let hangup = &Arc::clone(&requests.hangup);
     let service = service_fn(move |request| {
         let (service, client, place) = (Arc::clone(&service), Arc::clone(&client), Arc::clone(&place));

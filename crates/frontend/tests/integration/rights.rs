@@ -175,6 +175,7 @@ async fn a_token_reaches_only_what_its_role_may() {
         node.config.access.recognise_operators(Operators {
             tokens: Some(Arc::new(tokens)),
             own_names: Vec::new(),
+            sign_on: None,
             requires_accounts: false,
             now: Box::new(|| 0),
         });
@@ -206,6 +207,7 @@ async fn node_with_account(rights: &str) -> TestNode {
     node.config.access.recognise_operators(Operators {
         tokens: Some(Arc::new(tokens)),
         own_names: Vec::new(),
+        sign_on: None,
         requires_accounts: true,
         now: Box::new(|| 0),
     });

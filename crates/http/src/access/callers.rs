@@ -14,13 +14,20 @@ use crate::remote::RemoteClient;
 pub(super) struct SignedIn;
 
 /// Gives a request its [`Holder`], once: a token that is revoked meanwhile must not lift the filters of its answer.
-pub(super) fn identify(request: &mut Request, tokens: &Tokens, cookie_name: &str, now: u64) {
+/// `by_connection` is asked only if the request has neither a token nor a cookie.
+pub(super) fn identify(
+    request: &mut Request,
+    tokens: &Tokens,
+    cookie_name: &str,
+    now: u64,
+    by_connection: impl FnOnce(&Request) -> Option<Holder>,
+) {
     if let Some(holder) = bearer(request).and_then(|token| tokens.of_token(token)) {
         request.extensions_mut().insert(holder);
     } else if let Some(holder) = by_cookie(request, tokens, cookie_name, now) {
         request.extensions_mut().insert(holder);
         request.extensions_mut().insert(SignedIn);
-    } else if let Some(holder) = by_certificate(request, tokens) {
+    } else if let Some(holder) = by_connection(request) {
         request.extensions_mut().insert(holder);
     }
 }
@@ -32,10 +39,6 @@ fn by_cookie(request: &Request, tokens: &Tokens, cookie_name: &str, now: u64) ->
         .filter_map(|cookie| cookie.trim().split_once('='))
         .filter(|(name, _)| *name == cookie_name)
         .find_map(|(_, value)| tokens.of_session(value, now))
-}
-
-fn by_certificate(request: &Request, tokens: &Tokens) -> Option<Holder> {
-    tokens.of_certificate(client_of(request).certificate.as_deref()?)
 }
 
 /// The other end of the request's connection. A request without that information is treated as a stranger's.

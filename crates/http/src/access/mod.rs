@@ -4,6 +4,7 @@ mod audit;
 mod callers;
 mod foreign_pages;
 mod refusal;
+mod sign_on;
 mod tokens;
 
 use std::fmt;
@@ -19,6 +20,7 @@ use nsquorum_api::v1::{Me, Role};
 pub use audit::{AuditEntry, Auditor, Occasion, Permit, Recording, names_in};
 pub use callers::{account_of, client_of, team_of};
 pub use refusal::refusal_response;
+pub use sign_on::SignOn;
 pub use tokens::{Holder, Reload, Session, Tokens};
 
 use self::audit::BegunChange;
@@ -27,7 +29,7 @@ use self::foreign_pages::{is_for_foreign_host, page_of};
 use crate::{RemoteClient, Request};
 
 /// The name of a session's cookie, or its beginning.
-const SESSION_COOKIE: &str = "nsquorum-session";
+pub(crate) const SESSION_COOKIE: &str = "nsquorum-session";
 
 /// Who has a role, and under which names the node is reached.
 pub struct Operators {
@@ -37,6 +39,8 @@ pub struct Operators {
     pub requires_accounts: bool,
     /// `--admin-hosts`.
     pub own_names: Vec<String>,
+    /// The proxies at which people sign on, if there are any.
+    pub sign_on: Option<SignOn>,
     /// Seconds since 1970.
     pub now: Box<dyn Fn() -> u64 + Send + Sync>,
 }
@@ -146,9 +150,24 @@ impl Access {
 
     /// Finds out whose request it is. To be called before it is checked.
     pub fn identify(&self, request: &mut Request) {
-        if let Some((tokens, operators)) = self.tokens().zip(self.0.operators.get()) {
-            callers::identify(request, tokens, self.cookie_name(), (operators.now)());
-        }
+        let Some((tokens, operators)) = self.tokens().zip(self.0.operators.get()) else {
+            return;
+        };
+        let by_connection = |request: &Request| {
+            let client = client_of(request);
+            match self.sign_on_at(&client) {
+                // A proxy's certificate is its own, and not that of its visitors.
+                Some(sign_on) => tokens.of_name(sign_on.name_in(request.headers(), &operators.own_names)?),
+                None => tokens.of_certificate(client.certificate.as_deref()?),
+            }
+        };
+        callers::identify(request, tokens, self.cookie_name(), (operators.now)(), by_connection);
+    }
+
+    /// `None` unless the client is one of `--sign-on-proxies`.
+    fn sign_on_at(&self, client: &RemoteClient) -> Option<&SignOn> {
+        let sign_on = self.0.operators.get()?.sign_on.as_ref()?;
+        sign_on.is_proxy(client).then_some(sign_on)
     }
 
     /// Resolves when the account that the request needs is revoked.
@@ -331,6 +350,10 @@ impl Access {
     }
 
     fn trust_in(&self, client: &RemoteClient) -> Trust {
+        // Every visitor of a proxy has the proxy's address.
+        if self.sign_on_at(client).is_some() {
+            return Trust::Stranger;
+        }
         let is_member = |ip| self.0.is_member.get().is_some_and(|is_member| is_member(ip));
         Trust::of(&self.0.settings.admin_networks, client.ip, client.is_here, is_member)
     }

@@ -128,6 +128,14 @@ impl Tokens {
         self.of_hash(&CredentialHash::of_certificate(der))
     }
 
+    /// Who has this name. `None` also if its lines differ in their role or rights.
+    pub(super) fn of_name(&self, name: &str) -> Option<Holder> {
+        let loaded = self.loaded.read();
+        let mut lines = loaded.lines.values().filter(|line| line.account.name == name);
+        let first = lines.next()?;
+        lines.all(|line| line.account == first.account).then(|| first.holder())
+    }
+
     /// A session for this token, if the file has it. `now` is in seconds since 1970.
     pub fn begin_session(&self, token: &str, now: u64) -> Option<Session> {
         let hash = CredentialHash::of_token(token.as_bytes())?;
@@ -157,6 +165,15 @@ mod tests {
         tokio::time::timeout(Duration::ZERO, holder.revoked.stopped())
             .await
             .is_ok()
+    }
+
+    #[test]
+    fn a_name_is_an_account_only_if_all_its_lines_agree() {
+        let tokens = Tokens::new(b"secret", None);
+        tokens.load((line("old") + &line("new")).as_bytes());
+        assert!(tokens.of_name("shop").is_some() && tokens.of_name("Shop").is_none());
+        tokens.load((line("old") + &line("new").replace("team", "operator")).as_bytes());
+        assert!(tokens.of_name("shop").is_none());
     }
 
     #[tokio::test]

@@ -20,10 +20,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::BytesMut;
+use hyper::header::HeaderName;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use crate::Place;
+use crate::access::SESSION_COOKIE;
 use crate::stop::StopSource;
-use crate::{Place, SESSION_COOKIE};
 use arrival::{Arrival, Departure};
 
 /// Further requests that are read while a long poll waits.
@@ -64,10 +66,13 @@ pub(crate) struct Requests<S> {
 }
 
 impl<S> Requests<S> {
-    pub(crate) fn new(stream: S, place: Arc<Place>) -> Self {
+    pub(crate) fn new(stream: S, place: Arc<Place>, extra_header: Option<HeaderName>) -> Self {
         Self {
             stream,
-            filter: Filter::default(),
+            filter: Filter {
+                extra_header,
+                ..Filter::default()
+            },
             ready: BytesMut::new(),
             arrival: Arrival::default(),
             departure: Departure::default(),
@@ -206,9 +211,18 @@ struct Filter {
     head_bytes: usize,
     /// The last header was left out, and so are the lines that continue it.
     is_left_out: bool,
+    /// Kept beside [`KEPT`].
+    extra_header: Option<HeaderName>,
 }
 
 impl Filter {
+    fn is_kept(&self, name: &[u8]) -> bool {
+        let mut kept = KEPT
+            .into_iter()
+            .chain(self.extra_header.as_ref().map(HeaderName::as_str));
+        kept.any(|kept| name.eq_ignore_ascii_case(kept.as_bytes()))
+    }
+
     /// Whether nothing of the next request has come.
     fn is_between_requests(&self) -> bool {
         self.part == Part::RequestLine && self.line.is_empty()
@@ -290,7 +304,7 @@ impl Filter {
         if self.line.len() <= BUFFER_BYTES_MAX {
             return;
         }
-        let left_out = name(&self.line).filter(|name| matches!(self.part, Part::Headers(_)) && !is_kept(name));
+        let left_out = name(&self.line).filter(|name| matches!(self.part, Part::Headers(_)) && !self.is_kept(name));
         match left_out.map(<[u8]>::len) {
             Some(length) => self.line.truncate(length + 1),
             None => {
@@ -342,7 +356,7 @@ impl Filter {
             self.is_left_out = false;
             return body;
         };
-        self.is_left_out = !is_kept(name);
+        self.is_left_out = !self.is_kept(name);
         if name.eq_ignore_ascii_case(b"transfer-encoding") {
             return Body::Chunked;
         }
@@ -374,10 +388,6 @@ fn name(line: &[u8]) -> Option<&[u8]> {
     let name = &line[..line.iter().position(|byte| *byte == b':')?];
     let is_token = |byte: &u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(byte);
     (!name.is_empty() && name.iter().all(is_token)).then_some(name)
-}
-
-fn is_kept(name: &[u8]) -> bool {
-    KEPT.iter().any(|kept| name.eq_ignore_ascii_case(kept.as_bytes()))
 }
 
 /// Of two headers that may be very long, passes on what an endpoint looks at: whether a page is asked for, and the

@@ -4,10 +4,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use nsquorum_access::Network;
+use nsquorum_access::{Network, ProxyAddresses};
 use nsquorum_environment::Environment;
 use nsquorum_frontend::{AuthSettings, HttpAuthority};
-use nsquorum_http::{Access, AccessSettings, AuthServer};
+use nsquorum_http::{Access, AccessSettings, AuthServer, SignOn};
+use reqwest::header::HeaderName;
 
 use super::heading;
 
@@ -34,12 +35,31 @@ pub(crate) struct AccessArgs {
     /// localhost [default: the broadcast address].
     #[arg(long, value_name = "HOST,...", value_delimiter = ',', help_heading = heading::ACCESS)]
     pub(crate) admin_hosts: Vec<String>,
+    /// The addresses of proxies at which people sign on. In a request from there, --sign-on-header names an account of
+    /// --admin-tokens-file. The address itself then grants nothing.
+    #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',', help_heading = heading::ACCESS)]
+    pub(crate) sign_on_proxies: Vec<ProxyAddresses>,
+    /// The header in which those proxies name the user, as with nsqadmin's --acl-http-header. It counts only under the
+    /// names of --admin-hosts.
+    #[arg(long, value_name = "NAME", default_value = "X-Forwarded-User", help_heading = heading::ACCESS)]
+    sign_on_header: HeaderName,
     /// Everybody may do everything over HTTP, as in nsqd.
     #[arg(skip)]
     pub(crate) is_as_in_nsqd: bool,
 }
 
 impl AccessArgs {
+    /// `None` without `--sign-on-proxies`.
+    pub(crate) fn sign_on(&self) -> Option<SignOn> {
+        if self.sign_on_proxies.is_empty() {
+            return None;
+        }
+        Some(SignOn {
+            proxies: self.sign_on_proxies.clone(),
+            header: self.sign_on_header.clone(),
+        })
+    }
+
     /// The policy. `certificate_at` is the port of HTTPS if clients must show a certificate, `auth` says who is asked
     /// if they must AUTH.
     pub(crate) fn policy(

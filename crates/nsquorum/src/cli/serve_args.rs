@@ -347,6 +347,11 @@ impl ServeArgs {
                 "needs --admin-tokens-file",
             ),
             (
+                &["sign-on-proxies", "admin-tokens-file"],
+                !self.access.sign_on_proxies.is_empty() && self.access.admin_tokens_file.is_none(),
+                "needs --admin-tokens-file",
+            ),
+            (
                 &["require-accounts", "auth-http-address"],
                 self.access.require_accounts && !self.session.auth_addresses().is_empty(),
                 "excludes --auth-http-address",

@@ -58,6 +58,7 @@ pub(super) fn recognise(
     config.access.recognise_operators(Operators {
         tokens,
         own_names,
+        sign_on: args.access.sign_on(),
         requires_accounts: args.access.require_accounts,
         now: Box::new(move || clock.wall().as_secs()),
     });
