@@ -1,5 +1,5 @@
 # Three nodes on one machine, for development and for trying out. At the root of the repository:
-#   openssl rand -hex 32 > deploy/secret
+#   [ -e deploy/secret ] || openssl rand -hex 32 > deploy/secret
 #   docker compose -f deploy/compose.yaml up --detach
 x-seeds: &seeds node-1:4170,node-2:4170,node-3:4170
 x-node: &node
