@@ -142,7 +142,9 @@ impl AuditTrail {
         };
         Some(format!(
             "{occasion:?} {:?} {:?} {} {query}",
-            entry.client.ip, entry.identity, entry.path
+            entry.client.ip,
+            self.name_of(entry),
+            entry.path
         ))
     }
 

@@ -47,6 +47,18 @@ fn none_of(check: &str, bad: Level, names: &[impl AsRef<str>], limit: &str, fix:
     finding(check, (Some(names.is_empty()), bad), value, limit, fix)
 }
 
+/// Only a failure is shown: a node of an earlier release does not say that it could start.
+fn failing_start(cause: String) -> Finding {
+    let limit = "files with which the node can start";
+    finding(
+        "next_start",
+        (Some(false), Level::Failure),
+        cause,
+        limit,
+        "Fix the file before the node stops.",
+    )
+}
+
 fn shown(figure: Option<f64>, otherwise: &str) -> String {
     figure.map_or_else(|| otherwise.to_owned(), duration)
 }
@@ -184,6 +196,7 @@ impl Snapshot {
                 "Run NTP.",
             ),
         ];
+        findings.extend(entry.vitals.start_failure.clone().map(failing_start));
         findings.extend(entry.vitals.findings.iter().cloned());
         findings
     }
