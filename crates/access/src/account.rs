@@ -43,14 +43,14 @@ impl Account {
             _ => return Err(Refusal::Role(need.role())),
         };
         if need.shows_names() {
-            return self.check_sight(topic);
+            return self.check_visibility(topic);
         }
         let Some(missing) = self.missing_for(need, topic) else {
             return Err(Refusal::Role(need.role()));
         };
         if missing.is_empty() {
             Ok(())
-        } else if self.grants.is_empty() && !need.is_of_client() {
+        } else if self.grants.is_empty() && !need.is_client_operation() {
             Err(Refusal::RoleOrRight(need.role(), missing))
         } else {
             Err(Refusal::Right(missing))
@@ -89,7 +89,7 @@ impl Account {
         reading.map(|grant| grant.topic.as_str())
     }
 
-    fn check_sight(&self, topic: &str) -> Result<(), Refusal> {
+    fn check_visibility(&self, topic: &str) -> Result<(), Refusal> {
         if self.sees(topic) {
             Ok(())
         } else if self.grants.is_empty() {

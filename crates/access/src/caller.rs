@@ -2,7 +2,7 @@
 
 use crate::{Account, ServerGrants, Trust};
 
-/// For which page a browser sends a request.
+/// The web page that has caused a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Page {
     /// No page, or one that this node has served under one of its own names.
@@ -35,7 +35,7 @@ pub struct Caller<'a> {
 }
 
 impl Caller<'_> {
-    /// Whether its allowed requests may go on without an audit record, if they ask for that. A team's never do.
+    /// Whether it may use `unaudited=true`. An account below `operator` may not.
     pub fn may_skip_audit(&self) -> bool {
         self.account.is_none_or(|account| !account.is_limited())
     }

@@ -38,7 +38,7 @@ pub enum Decision {
 /// Whether the caller may do what it needs to. Every publish comes through here, so allowing allocates nothing.
 pub fn decide(policy: &Policy, caller: &Caller<'_>, need: Need<'_>) -> Decision {
     // Without --require-accounts a token neither limits a client nor stands in for the auth server.
-    let account = if need.is_of_client() && !policy.requires_accounts {
+    let account = if need.is_client_operation() && !policy.requires_accounts {
         None
     } else {
         caller.account
@@ -52,7 +52,7 @@ pub fn decide(policy: &Policy, caller: &Caller<'_>, need: Need<'_>) -> Decision 
     }
 }
 
-/// A foreign page may cause a request for names, because it cannot read the answer.
+/// Whether to refuse a cross-origin request. Requests for names pass, because the page cannot read the answer.
 fn is_for_foreign_page(page: Page, has_account: bool, need: Need<'_>) -> bool {
     if need == Need::Public || need.shows_names() {
         return false;
@@ -68,7 +68,7 @@ fn is_for_foreign_page(page: Page, has_account: bool, need: Need<'_>) -> bool {
 fn decide_for_account(policy: &Policy, caller: &Caller<'_>, account: &Account, need: Need<'_>) -> Decision {
     // An account with rights belongs to a client, and shows the certificate that all clients must.
     let administers = need.shows_bodies() || need.is_change();
-    let acts_as_client = need.is_of_client() || (administers && !account.grants.is_empty());
+    let acts_as_client = need.is_client_operation() || (administers && !account.grants.is_empty());
     if acts_as_client && let Some(refusal) = missing_certificate(policy, caller) {
         return Decision::Refuse(refusal);
     }
@@ -83,7 +83,7 @@ fn decide_for_anonymous(policy: &Policy, caller: &Caller<'_>, need: Need<'_>) ->
         return Decision::Allow;
     }
     // A named address stands in for an administrator's account, but never for a client's.
-    if policy.requires_accounts && (caller.trust != Trust::Named || need.is_of_client()) {
+    if policy.requires_accounts && (caller.trust != Trust::Named || need.is_client_operation()) {
         let refusal = if caller.has_secret {
             Refusal::UnknownToken
         } else {
@@ -94,7 +94,7 @@ fn decide_for_anonymous(policy: &Policy, caller: &Caller<'_>, need: Need<'_>) ->
     if need.shows_names() || matches!(need, Need::Create(_)) {
         return Decision::Allow;
     }
-    if need.is_of_client() {
+    if need.is_client_operation() {
         return decide_for_client(policy, caller, need);
     }
     match caller.trust {

@@ -117,7 +117,7 @@ impl<'a> Need<'a> {
     }
 
     /// Whether it is what NSQ's clients do.
-    pub const fn is_of_client(self) -> bool {
+    pub const fn is_client_operation(self) -> bool {
         matches!(self, Self::Publish(_) | Self::Consume(_) | Self::Create(_))
     }
 

@@ -39,7 +39,7 @@ impl Network {
         }
     }
 
-    /// Its figures, if they cover more than one address.
+    /// Its CIDR range, if that has more than one address.
     pub fn range(&self) -> Option<IpNet> {
         match self {
             Self::Addresses(addresses) if addresses.prefix_len() < addresses.max_prefix_len() => Some(*addresses),
@@ -56,13 +56,14 @@ pub enum Trust {
     Stranger,
     /// It is covered by `local`, `cluster` or `all`, and may administer if it proves what all clients must.
     Nearby,
-    /// It is covered by an address or a network in figures, and administers without proof. So `0.0.0.0/0` grants more
-    /// than `all`.
+    /// It is covered by an IP address or a CIDR range, and administers without proof. So `0.0.0.0/0` grants more than
+    /// `all`.
     Named,
 }
 
 impl Trust {
-    /// Of the address `ip`, which a caller through the file system lacks. `is_member` knows the cluster's machines.
+    /// The highest trust that `networks` give a caller. `ip` is `None` on a Unix socket. `is_member` knows the
+    /// cluster's machines.
     pub fn of(networks: &[Network], ip: Option<IpAddr>, is_here: bool, is_member: impl Fn(IpAddr) -> bool) -> Self {
         let covering = networks.iter().filter(|network| match network {
             Network::Addresses(addresses) => ip.is_some_and(|ip| addresses.contains(&ip)),
@@ -83,6 +84,11 @@ impl ProxyAddresses {
     /// Whether a proxy has this address.
     pub fn contains(&self, ip: IpAddr) -> bool {
         self.0.contains(&ip)
+    }
+
+    /// Their CIDR range, if that has more than one address.
+    pub fn range(&self) -> Option<IpNet> {
+        Network::Addresses(self.0).range()
     }
 }
 

@@ -20,6 +20,8 @@ const KEEP: &str = "9600h";
 const RECORDED_WITHIN: Duration = Duration::from_secs(5);
 const RELEASE_EVERY: Duration = Duration::from_secs(3600);
 const TEXT_CHARS_MAX: usize = 2000;
+/// Strangers can cause these records, which stay as long as all others.
+const REFUSAL_CHARS_MAX: usize = 200;
 const LOGGED_CHARS_MAX: usize = 200;
 /// The command of a permitted change may name a thousand messages.
 const COMMAND_CHARS_MAX: usize = 32_000;
@@ -80,13 +82,21 @@ impl AuditTrail {
         self.broker.administer(&self.topic, change).await
     }
 
-    async fn store(&self, request: &mut AuditEntry, status: Option<u16>, what_chars_max: usize) -> Result<(), String> {
+    async fn store(&self, request: &mut AuditEntry, occasion: Occasion) -> Result<(), String> {
         if request.request.is_empty() {
             request.request = format!("{:016x}", self.broker.environment().random.next());
             self.prepare().await.map_err(|error| error.to_string())?;
         }
         let now = self.broker.wall_time().as_nanos();
-        let text = |text: &str| shortened(text, TEXT_CHARS_MAX).into_owned();
+        let chars_max = match occasion {
+            Occasion::Refused(_) => REFUSAL_CHARS_MAX,
+            _ => TEXT_CHARS_MAX,
+        };
+        let what_chars_max = match occasion {
+            Occasion::Change | Occasion::Changed(_) if request.what.is_some() => COMMAND_CHARS_MAX,
+            _ => chars_max,
+        };
+        let text = |text: &str| shortened(text, chars_max).into_owned();
         let asked = format!("{} {}?{}", request.method, request.path, request.query);
         let record = AuditRecord {
             request: request.request.clone(),
@@ -107,7 +117,7 @@ impl AuditTrail {
                 channel: request.about.channel.as_deref().map(text),
             },
             reason: request.reason.as_deref().map(text),
-            status,
+            status: status_of(occasion),
             effect: request.effect.take(),
         };
         let body = Bytes::from(serde_json::to_vec(&record).expect("a record is plain data"));
@@ -128,7 +138,7 @@ impl AuditTrail {
         }
         let in_certificate = || (self.common_name)(entry.client.certificate.as_deref()?);
         let claimed = non_empty(&entry.claimed_name).or_else(in_certificate)?;
-        Some(format!("{} (claimed)", shortened(&claimed, TEXT_CHARS_MAX)))
+        Some(format!("{} (claimed)", shortened(&claimed, REFUSAL_CHARS_MAX)))
     }
 
     /// What a request is recognised by, if its repeats are not recorded.
@@ -155,23 +165,16 @@ impl AuditTrail {
         if repeat_key.as_ref().is_some_and(|key| self.repeats.lock().has(key, now)) {
             return true;
         }
-        let status = match occasion {
-            Occasion::Refused(_) if !self.refusals.lock().admit(entry, now) => return true,
-            Occasion::Change | Occasion::Read => None,
-            Occasion::SignedIn => Some(StatusCode::OK.as_u16()),
-            Occasion::Changed(status) | Occasion::Refused(status) => Some(status.as_u16()),
-        };
-        // Whoever overrides the trail must not wait for it so long that the own request runs out of time.
+        if matches!(occasion, Occasion::Refused(_)) && !self.refusals.lock().admit(entry, now) {
+            return true;
+        }
+        // With `unaudited`, wait only briefly, so that the request itself does not time out.
         let time_max = if entry.unaudited {
             RECORDED_WITHIN / 5
         } else {
             RECORDED_WITHIN
         };
-        let chars_max = match occasion {
-            Occasion::Change | Occasion::Changed(_) if entry.what.is_some() => COMMAND_CHARS_MAX,
-            _ => TEXT_CHARS_MAX,
-        };
-        let stored = tokio::time::timeout(time_max, self.store(entry, status, chars_max)).await;
+        let stored = tokio::time::timeout(time_max, self.store(entry, occasion)).await;
         let Err(cause) = stored.unwrap_or_else(|_| Err("it took too long".to_owned())) else {
             if let Some(key) = repeat_key {
                 self.repeats.lock().remember(key, now);
@@ -179,10 +182,19 @@ impl AuditTrail {
             return true;
         };
         log_lost_record(entry, occasion, &cause);
-        if entry.unaudited && status.is_none() {
+        if entry.unaudited && status_of(occasion).is_none() {
             metrics::counter!("nsquorum_unaudited_requests_total").increment(1);
         }
         entry.unaudited
+    }
+}
+
+/// `None` while the request has no answer yet.
+const fn status_of(occasion: Occasion) -> Option<u16> {
+    match occasion {
+        Occasion::Change | Occasion::Read => None,
+        Occasion::SignedIn => Some(StatusCode::OK.as_u16()),
+        Occasion::Changed(status) | Occasion::Refused(status) => Some(status.as_u16()),
     }
 }
 

@@ -1,6 +1,6 @@
 //! What `doctor` says of access. It asks [`decide`] what a caller without a token may do, so it cannot be wrong.
 
-use nsquorum_access::{Caller, Decision, Need, Network, Policy, Trust, decide};
+use nsquorum_access::{Caller, Decision, Need, Network, Policy, ProxyAddresses, Trust, decide};
 use nsquorum_api::v1::{Finding, Level};
 use nsquorum_frontend::tls::ClientAuth;
 use nsquorum_http::Access;
@@ -25,10 +25,15 @@ impl Anybody {
         decide(&self.policy, &caller, need) == Decision::Allow
     }
 
-    fn open_access(&self, networks: &[Network]) -> Finding {
+    fn open_access(&self, networks: &[Network], proxies: &[ProxyAddresses]) -> Finding {
         if self.may(Trust::Stranger, Need::Publish(Some("any"))) {
             let value = "anybody may publish and consume".to_owned();
             let fix = "Set --require-accounts, or keep the ports private.";
+            return advice("open_access", false, value, "no", fix);
+        }
+        if let Some(range) = proxies.iter().find_map(ProxyAddresses::range) {
+            let value = format!("anybody in {range} may choose any account");
+            let fix = "Name only the single addresses of your proxies in --sign-on-proxies.";
             return advice("open_access", false, value, "no", fix);
         }
         let reading = networks
@@ -66,7 +71,7 @@ pub(crate) fn findings(args: &ServeArgs, access: &Access) -> [Finding; 3] {
     };
     let is_plain = access.tokens().is_some() && args.tls.tls_cert.is_none();
     [
-        anybody.open_access(access.admin_networks()),
+        anybody.open_access(access.admin_networks(), &args.access.sign_on_proxies),
         anybody.admin_networks(access.admin_networks()),
         finding(
             "tokens_without_tls",
@@ -98,8 +103,11 @@ mod tests {
             ("0.0.0.0/0", [Level::Warning, Level::Warning]),
         ] {
             let networks = [network.parse().unwrap()];
-            let findings = [anybody.open_access(&networks), anybody.admin_networks(&networks)];
+            let findings = [anybody.open_access(&networks, &[]), anybody.admin_networks(&networks)];
             assert_eq!(findings.map(|finding| finding.level), expected, "{network}");
         }
+        let with_proxies = |proxies: &str| anybody.open_access(&[], &[proxies.parse().unwrap()]).level;
+        assert_eq!(with_proxies("10.1.2.3"), Level::Ok);
+        assert_eq!(with_proxies("10.0.0.0/8"), Level::Warning);
     }
 }

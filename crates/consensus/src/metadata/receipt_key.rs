@@ -17,14 +17,14 @@ pub struct ReceiptKey {
 }
 
 impl ReceiptKey {
-    /// What the metadata keep when `drawn` is proposed: the first key of each cluster id.
-    pub(super) fn after(kept: Option<Self>, drawn: &Self, has_topics: bool) -> Self {
+    /// What the metadata keep when a key is proposed: the first key of each cluster id.
+    pub(super) fn choose(kept: Option<Self>, proposed: &Self, has_topics: bool) -> Self {
         match kept {
-            Some(kept) if kept.cluster == drawn.cluster => kept,
-            None if has_topics => drawn.clone(),
+            Some(kept) if kept.cluster == proposed.cluster => kept,
+            None if has_topics => proposed.clone(),
             _ => Self {
                 used_from_ns: None,
-                ..drawn.clone()
+                ..proposed.clone()
             },
         }
     }
@@ -50,13 +50,13 @@ mod tests {
 
     #[test]
     fn a_cluster_keeps_its_first_key_and_has_a_transition_only_after_an_upgrade() {
-        let after = |kept, has_topics| {
-            let key = ReceiptKey::after(kept, &key(2, "new"), has_topics);
+        let chosen = |kept, has_topics| {
+            let key = ReceiptKey::choose(kept, &key(2, "new"), has_topics);
             (key.bytes[0], key.used_from_ns)
         };
-        assert_eq!(after(None, false), (2, None));
-        assert_eq!(after(None, true), (2, Some(7)));
-        assert_eq!(after(Some(key(1, "new")), true), (1, Some(7)));
-        assert_eq!(after(Some(key(1, "restored from")), true), (2, None));
+        assert_eq!(chosen(None, false), (2, None));
+        assert_eq!(chosen(None, true), (2, Some(7)));
+        assert_eq!(chosen(Some(key(1, "new")), true), (1, Some(7)));
+        assert_eq!(chosen(Some(key(1, "restored from")), true), (2, None));
     }
 }

@@ -17,13 +17,13 @@ use crate::{Query, RemoteClient, Request};
 pub enum Occasion {
     /// It is about to change something.
     Change,
-    /// It has been answered so.
+    /// A change has ended with this status.
     Changed(StatusCode),
     /// It is about to show bodies.
     Read,
     /// It has signed in to the console.
     SignedIn,
-    /// It was refused so.
+    /// It was refused with this status.
     Refused(StatusCode),
 }
 
@@ -115,6 +115,13 @@ impl AuditEntry {
             is_polling: need == Need::Register,
             ..Self::default()
         }
+    }
+
+    /// Takes all but `topic` and `channel` out of an HTTP request's query.
+    pub(super) fn keep_only_names(&mut self) {
+        let is_name = |pair: &&str| pair.starts_with("topic=") || pair.starts_with("channel=");
+        let names: Vec<&str> = self.query.split('&').filter(is_name).collect();
+        self.query = names.join("&");
     }
 
     /// Names the caller as the auth server does.

@@ -224,6 +224,10 @@ impl Access {
             entry.name_by(&grants);
         }
         if let Err(refusal) = verdict.result {
+            // The caller may be anonymous because it has put its token into the query.
+            if entry.identity.is_none() {
+                entry.keep_only_names();
+            }
             self.note_refusal(entry, &refusal).await;
             return Err(refusal);
         }
@@ -257,7 +261,7 @@ impl Access {
         }
     }
 
-    /// Logs, counts and records a refusal. Every refusal of every port comes through here.
+    /// Logs, counts and records a refusal of access, at whichever port.
     pub async fn note_refusal(&self, entry: AuditEntry, refusal: &Refusal) {
         log_refusal(&entry, refusal);
         self.note(entry, Occasion::Refused(refusal::status_of(refusal))).await;

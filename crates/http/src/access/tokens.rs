@@ -128,7 +128,7 @@ impl Tokens {
         self.of_hash(&CredentialHash::of_certificate(der))
     }
 
-    /// Who has this name. `None` also if its lines differ in their role or rights.
+    /// The account with this name. `None` if there is none, or if its lines differ in role or rights.
     pub(super) fn of_name(&self, name: &str) -> Option<Holder> {
         let loaded = self.loaded.read();
         let mut lines = loaded.lines.values().filter(|line| line.account.name == name);

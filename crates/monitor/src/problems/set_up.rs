@@ -71,7 +71,7 @@ fn differences(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {
         let others = names(comparison.usual_nodes(), name);
         for node in comparison.odd_nodes() {
             let text = format!("{} differs in {} from {others}", name(node), setting.flag());
-            let advice = "Give all nodes the same: a client can choose the node that asks least of it.";
+            let advice = "Give all nodes the same: a client can choose the least strict node.";
             let problem = Problem {
                 since: Some(since.wall),
                 ..problem(Code::NodesDiffer, Warning, text, advice)

@@ -4,9 +4,10 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context as _;
-use nsquorum_environment::Environment;
+use nsquorum_environment::{Environment, Monotonic};
 use nsquorum_links::{ClusterSecret, Links};
 use nsquorum_storage::{IDENTITY_FILE, Identity, is_removed};
 
@@ -18,8 +19,10 @@ use crate::config::Configuration;
 use crate::forwarding::Destination;
 use crate::privacy::{fitting_keys, read_cluster_secrets};
 
-/// Of a cause in a node's report to its peers.
+/// The longest failure text that a node reports to its peers.
 const CAUSE_CHARS_MAX: usize = 500;
+/// A failure may pass without a change of the files, as when the node had no file descriptor left.
+const RETRY_EVERY: Duration = Duration::from_secs(4);
 
 /// Reads flags, variables and the configuration file again. `None` if they have a mistake.
 pub(crate) type Reread = Box<dyn Fn() -> Option<Configuration> + Send>;
@@ -61,7 +64,7 @@ fn try_files(args: &ServeArgs, found: &mut Found, may_read: fn(&Path) -> bool) -
     if let Some(path) = &args.access.admin_tokens_file
         && may_read(path)
     {
-        tokens_file::read_faultless(path)?;
+        tokens_file::read_valid(path)?;
     }
     if may_read_all(&secret_files(args)) {
         found.secret = read_cluster_secrets(args)?;
@@ -69,7 +72,7 @@ fn try_files(args: &ServeArgs, found: &mut Found, may_read: fn(&Path) -> bool) -
     Ok(())
 }
 
-/// A pipe gives its content once, and opening it again may wait for ever. Its next start will have another.
+/// A pipe gives its content once, and opening it again may wait for ever. The next start gets a new pipe.
 fn is_no_pipe(path: &Path) -> bool {
     !std::fs::metadata(path).is_ok_and(|file| !file.is_file() && !file.is_dir())
 }
@@ -119,6 +122,7 @@ pub(super) struct NextStart {
     files: Vec<PathBuf>,
     /// Of `files`, from before they were last tried. Empty at first: they may have changed while the node recovered.
     stamps: Vec<Option<Stamp>>,
+    tried_at: Monotonic,
     failure: Option<String>,
     found: Found,
 }
@@ -137,6 +141,7 @@ impl NextStart {
             reread,
             running_secret: secret.clone(),
             stamps: Vec::new(),
+            tried_at: Monotonic::START,
             failure: None,
             found: Found {
                 key_fingerprints: Some(key_fingerprints),
@@ -146,10 +151,12 @@ impl NextStart {
     }
 
     /// Why a start would fail now. `links` are those to the node's peers.
-    pub(super) fn failure(&mut self, links: Option<&dyn Links>) -> Option<String> {
-        let now = stamps(&self.files);
-        if now != self.stamps {
-            self.stamps = now;
+    pub(super) fn failure(&mut self, links: Option<&dyn Links>, now: Monotonic) -> Option<String> {
+        let stamps = stamps(&self.files);
+        let is_retry_due = self.failure.is_some() && now.since(self.tried_at) >= RETRY_EVERY;
+        if stamps != self.stamps || is_retry_due {
+            self.stamps = stamps;
+            self.tried_at = now;
             let failure = self.try_start().err();
             let failure = failure.map(|error| format!("{:.CAUSE_CHARS_MAX$}", format!("{error:#}")));
             match &failure {
@@ -161,7 +168,7 @@ impl NextStart {
         }
         let has_peers = links.is_some_and(|links| !links.peers().borrow().is_empty());
         if self.failure.is_none() && has_peers && !self.keeps_secret() {
-            let why = "its cluster secret has changed without the rounds of --cluster-other-secret-file";
+            let why = "its cluster secret has changed, and its peers would refuse the new one";
             return Some(why.to_owned());
         }
         self.failure.clone()

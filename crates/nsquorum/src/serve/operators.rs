@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use metrics_exporter_prometheus::PrometheusHandle;
 use nsquorum_admin::AuditTrail;
-use nsquorum_environment::{Environment, run_long};
+use nsquorum_environment::{Environment, Monotonic, run_long};
 use nsquorum_frontend::FrontendConfig;
 use nsquorum_frontend::tls::common_name;
 use nsquorum_http::{Access, Operators, StopSignal, Tokens};
@@ -38,7 +38,7 @@ pub(super) fn recognise(
     let mut tokens = None;
     let mut following = None;
     if let Some(path) = &args.access.admin_tokens_file {
-        let file = tokens_file::read_faultless(path).map_err(usage)?;
+        let file = tokens_file::read_valid(path).map_err(usage)?;
         let audit_topic = args.console.audit_topic.as_ref().map(ToString::to_string);
         let loaded = Tokens::new(&session_secret(secret).map_err(usage)?, audit_topic);
         loaded.load(&file);
@@ -89,13 +89,13 @@ struct VitalsSource {
 
 impl VitalsSource {
     /// May touch the disk.
-    fn read(&mut self) -> Vitals {
+    fn read(&mut self, now: Monotonic) -> Vitals {
         Vitals {
             is_sole_seed: self.is_sole_seed,
             tokens: Some(self.access.tokens().map_or("none".to_owned(), Tokens::digest)),
             encryption_key: self.encryption_key.clone(),
             awaits_encryption: self.awaits_encryption,
-            start_failure: self.next_start.failure(self.links.as_deref()),
+            start_failure: self.next_start.failure(self.links.as_deref(), now),
             known_keys: self.next_start.key_fingerprints(),
             ..self.reader.read()
         }
@@ -143,7 +143,8 @@ pub(super) fn watch(
     let vitals = move || {
         let source = Arc::clone(&source);
         let environment = environment.clone();
-        async move { environment.run_blocking(move || source.lock().read()).await }
+        let now = environment.clock.now();
+        async move { environment.run_blocking(move || source.lock().read(now)).await }
     };
     let expiring = async move {
         if let Some(trail) = trail {

@@ -33,7 +33,7 @@ fn read(path: &Path) -> std::io::Result<Vec<u8>> {
 }
 
 /// The file's bytes, unless it has a mistake: a node does not start with one.
-pub(super) fn read_faultless(path: &Path) -> anyhow::Result<Vec<u8>> {
+pub(super) fn read_valid(path: &Path) -> anyhow::Result<Vec<u8>> {
     let bytes = read(path).with_context(|| format!("cannot read {}", path.display()))?;
     let mut mistakes = TokensFile::parse(&bytes, None).mistakes;
     mistakes.truncate(MISTAKES_SHOWN_MAX);
