@@ -1,11 +1,15 @@
 """Nodes that each have their own flags and can be restarted with others, which `nsquorum up` does not offer."""
 
+import contextlib
+import dataclasses
+import http.client
 import json
 import os
 import pathlib
 import secrets
 import shlex
 import signal
+import ssl
 import subprocess
 import tempfile
 import unittest
@@ -19,6 +23,8 @@ BINARY = os.environ["NSQUORUM_BIN"]
 # Nodes and commands take settings from these variables.
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("NSQUORUM_")}
 ACCOUNTS = "--admin-tokens-file tokens --require-accounts --audit-topic audit"
+CERTIFICATE = "--tls-cert cert.pem --tls-key key.pem"
+CERTIFICATE_FOLDER = pathlib.Path(__file__).parent.parent / "interop" / "certificate"
 NODES = range(3)
 DEFAULT_FLAGS = {
     "--lookup-tcp-address": "",
@@ -40,6 +46,16 @@ def next_frame(client):
     """Unlike `client.frame`, this also returns heartbeats, so it cannot wait for ever."""
     frame = client.exactly(int.from_bytes(client.exactly(4), "big"))
     return frame[3], frame[4:]
+
+
+@dataclasses.dataclass
+class Answer:
+    status: int
+    text: str
+
+    def json(self):
+        assert self.status == 200, self
+        return json.loads(self.text)
 
 
 class NodesTest(unittest.TestCase):
@@ -76,6 +92,11 @@ class NodesTest(unittest.TestCase):
 
     def write_tokens(self, name="tokens", **form):
         self.write(name, "".join(f"{line}\n" for line in self.lines.values()), **form)
+
+    def write_certificate(self):
+        """The files of CERTIFICATE. The certificate is for 127.0.0.1, and signs itself."""
+        for name in ("cert.pem", "key.pem"):
+            self.write(name, (CERTIFICATE_FOLDER / name).read_text())
 
     def port(self, node):
         return self.nodes[node].ports.port("tcp")
@@ -136,6 +157,33 @@ class NodesTest(unittest.TestCase):
 
     def rows(self, arguments, **options):
         return [json.loads(line) for line in self.ask(f"{arguments} --json", **options).stdout.splitlines()]
+
+    def request(self, line, who=None, body="", node=0, kind="http", headers=(), source="127.0.0.1"):
+        """`line` is a method and a path. `headers` are pairs, so that a name can be repeated."""
+        options = {"timeout": PATIENCE_S, "source_address": (source, 0)}
+        if kind == "https":
+            context = ssl.create_default_context(cafile=self.folder / "cert.pem")
+            connection = http.client.HTTPSConnection(self.address(node, kind), context=context, **options)
+        else:
+            connection = http.client.HTTPConnection(self.address(node, kind), **options)
+        headers = list(headers)
+        if who:
+            headers.append(("Authorization", f"Bearer {self.tokens[who]}"))
+        if isinstance(body, dict):
+            headers.append(("Content-Type", "application/json"))
+            body = json.dumps(body)
+        headers.append(("Content-Length", len(body.encode())))
+        with contextlib.closing(connection):
+            connection.putrequest(*line.split(), skip_host="Host" in dict(headers))
+            for name, value in headers:
+                connection.putheader(name, value)
+            connection.endheaders(body.encode())
+            response = connection.getresponse()
+            return Answer(response.status, response.read().decode())
+
+    def audit(self, filters, **options):
+        """What was asked in each record of the audit trail that fits, the newest first."""
+        return [row["what"] for row in self.rows(f"audit {filters}", **options)]
 
     def apply(self, text, flags="", code=0):
         self.write("topics.toml", text)

@@ -8,13 +8,12 @@ import ssl
 
 from harness import nsq_tcp
 from harness.processes import PATIENCE_S, Server
-from libraries import FIRST, HERE, LIBRARIES
+from libraries import FIRST, LIBRARIES
 
-from fixture import ACCOUNTS, NodesTest
+from fixture import ACCOUNTS, CERTIFICATE, NodesTest
 
 TEAMS = {"billing": "invoices", "shop": "orders"}
 TOPICS = "".join(f"[topics.{topic}.channels.work]\nmax_attempts = 1\n" for topic in TEAMS.values())
-CERTIFICATE = "--tls-cert cert.pem --tls-key key.pem"
 COUNT = 50
 
 
@@ -34,9 +33,6 @@ class Accounts(NodesTest):
         self.assertEqual(process.wait(PATIENCE_S), 0, self.read("clients.log"))
         return [json.loads(line) for line in self.read(f"{mode}.out").splitlines()]
 
-    def audit(self, filters, **options):
-        return [row["what"] for row in self.rows(f"audit {filters}", **options)]
-
     def kill_a_message(self, team):
         self.ask(f"pub {TEAMS[team]} poison", team)
         with self.connect(team) as client:
@@ -46,8 +42,7 @@ class Accounts(NodesTest):
             self.until_equal(lambda: len(self.rows(f"dead list {TEAMS[team]} work", who=team)), 1)
 
     def test_stock_clients_do_their_own_teams_work_over_tls(self):
-        for name in ("cert.pem", "key.pem"):
-            self.write(name, (HERE / "certificate" / name).read_text())
+        self.write_certificate()
         fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(self.read("cert.pem"))).hexdigest()
         self.lines["certificate"] = f"depot team {fingerprint} publish=orders consume=orders/work"
         self.write_tokens()
@@ -91,13 +86,15 @@ class Accounts(NodesTest):
             self.until_equal(lambda team=team: [row["topic"] for row in self.rows("topic list", who=team)], [topic])
             for listing in ("status", "topic list", "channel list", "client list", "topic export", "top"):
                 self.assertNotIn(topic, self.ask(listing, stranger).stdout)
+            refusal = self.ask(f"topic show {topic}", stranger, 1, code=1).stderr
+            self.assertIn(f"no right on the topic {topic}", refusal)
+            self.ask(f"topic show {topic}", team, 1)
             for command, right in (
                 ("pub {} hello", "publish"),
                 ("peek {}", "read"),
                 ("dead list {} work", "read"),
                 ("dead redrive {} work --yes", "operate"),
                 ("tail {} --channel work -n 2", r"\w+"),
-                ("topic show {}", r"\w+"),
                 ("apply own.toml", r"\w+"),
                 ("topic set {} keep=1h", "operate"),
                 ("channel empty {} work --yes", "operate"),
