@@ -60,6 +60,7 @@ missing_for_all_tests() {
     command -v jq >/dev/null || echo jq
     command -v shellcheck >/dev/null || command -v micromamba >/dev/null || echo shellcheck
     command -v chromium >/dev/null || echo chromium
+    PATH="$PATH:/usr/sbin" command -v nginx >/dev/null || echo nginx-light
     { command -v prometheus && command -v promtool; } >/dev/null || echo prometheus
     # shellcheck source=examples/ledger/postgres.sh
     (. examples/ledger/postgres.sh && postgres_programs >/dev/null) || echo postgresql
@@ -88,6 +89,9 @@ install_missing() {
     packages="$("missing_$1")"
     # shellcheck disable=SC2086 # a list of words
     install_packages $packages || complete=
+    if [ -n "$complete" ] && [[ "$packages" == *nginx-light* ]]; then
+        disable_service nginx
+    fi
     check_rust || complete=
     [ -n "$complete" ] || exit 1
     [ -z "$packages" ] || packages="$("missing_$1")"

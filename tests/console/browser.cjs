@@ -9,8 +9,8 @@ const { PATIENCE_MS, until } = require("./cluster.cjs");
 const WIDE = { width: 1360, height: 900 };
 const PHONE = { width: 390, height: 844 };
 
-function launch(executablePath) {
-  return chromium.launch({ executablePath });
+function launch(executablePath, args = []) {
+  return chromium.launch({ executablePath, args });
 }
 
 class Tab {
@@ -18,10 +18,11 @@ class Tab {
   static async open(browser, node, options = {}) {
     const context = await browser.newContext({ viewport: WIDE, baseURL: `${node.url}/console/`, ...options });
     context.setDefaultTimeout(PATIENCE_MS);
-    return new Tab(await context.newPage());
+    return new Tab(await context.newPage(), new URL(node.url).hostname);
   }
 
-  constructor(page) {
+  /** A request to any host but `ownHost` is an error. */
+  constructor(page, ownHost) {
     this.page = page;
     this.errors = [];
     /** Text of browser errors that a step brings about. */
@@ -31,7 +32,7 @@ class Tab {
     page.on("console", (line) => isFault(line) && this.errors.push(`${line.text()} (${page.url()})`));
     page.on("pageerror", (error) => this.errors.push(String(error)));
     page.on("dialog", (dialog) => this.errors.push(`a script opened a dialog: ${dialog.message()}`));
-    page.on("request", (request) => origin(request.url()) === "127.0.0.1" || this.errors.push(request.url()));
+    page.on("request", (request) => origin(request.url()) === ownHost || this.errors.push(request.url()));
   }
 
   go(view, query = {}) {

@@ -181,4 +181,4 @@ class Cluster {
   }
 }
 
-module.exports = { Cluster, PATIENCE_MS, until, whileNodesRun };
+module.exports = { Cluster, PATIENCE_MS, claimPorts, until, whileNodesRun };
