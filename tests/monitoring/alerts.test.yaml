@@ -116,6 +116,40 @@ tests:
         exp_samples:
           - {labels: '{job="nsquorum",severity="page"}', value: 1}
 
+  - name: a node that could not start again pages once for all nodes after two minutes, until its files are repaired
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="next_start_fails",severity="warning"}'
+        values: '1x4 stale'
+      - series: 'nsquorum_problems{job="nsquorum",instance="b",code="next_start_fails",severity="warning"}'
+        values: '1x4 stale'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumNextStartFails",alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumNextStartFails",alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="page"}', value: 1}
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumNextStartFails",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+
+  - name: a certificate that is replaced a minute before its key pages nobody
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="next_start_fails",severity="warning"}'
+        values: '1 1 stale'
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="node_setup",severity="warning"}'
+        values: '1x5'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumNextStartFails",alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumNextStartFails",alertstate="firing"})
+        eval_time: 3m
+        exp_samples: []
+
   - name: a channel that goes from stuck to without consumer pages once for all nodes
     interval: 1m
     input_series:

@@ -107,8 +107,10 @@ class Scraped(unittest.TestCase):
         named = "|".join(re.findall(r'code=~?"(.*?)"', (DEPLOY / "alerts.yaml").read_text())).split("|")
         by_severity_or_metric = {"no_leader", "no_metadata_leader", "disk_full", "clock_wrong", "dead_letters"}
         chosen_by_operators = {"moving", "ignored_conflicts", "key_faults", "two_nodes", "node_setup", "sole_seed"}
+        usual_while_a_change_is_rolled_out = {"nodes_differ"}
         self.assertEqual(
-            set(schemas["ProblemCode"]["enum"]) - {*named, "other"}, by_severity_or_metric | chosen_by_operators
+            set(schemas["ProblemCode"]["enum"]) - {*named, "other"},
+            by_severity_or_metric | chosen_by_operators | usual_while_a_change_is_rolled_out,
         )
 
     def test_each_alert_evaluates_and_a_dead_letter_raises_its_own(self):
