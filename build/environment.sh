@@ -89,9 +89,6 @@ install_missing() {
     packages="$("missing_$1")"
     # shellcheck disable=SC2086 # a list of words
     install_packages $packages || complete=
-    if [ -n "$complete" ] && [[ "$packages" == *nginx-light* ]]; then
-        disable_service nginx
-    fi
     check_rust || complete=
     [ -n "$complete" ] || exit 1
     [ -z "$packages" ] || packages="$("missing_$1")"

@@ -19,6 +19,7 @@ install_packages() {
         echo "installing $* (some minutes)" >&2
         apt-get update -qq >&2 && DEBIAN_FRONTEND=noninteractive $line >/dev/null && {
             [[ " $* " != *" prometheus "* ]] || disable_service prometheus
+            [[ " $* " != *" nginx-light "* ]] || disable_service nginx
             return
         }
         echo "This failed: $line" >&2

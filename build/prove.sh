@@ -128,7 +128,8 @@ line_rolling_restarts() { NSQUORUM_ROLLING_RESTARTS=20 cluster_test rolling; }
 line_upgrade() { # two releases in one cluster
     # Two commands, so that a failed build fails the line.
     other=$(previous_release) && NSQUORUM_OTHER_BINARY=$other cluster_test upgrade &&
-        NSQUORUM_OTHER_BINARY=$other tests/forwarding/run -k upgraded
+        NSQUORUM_OTHER_BINARY=$other tests/forwarding/run -k upgraded &&
+        NSQUORUM_OTHER_BINARY=$other tests/teams/run -k is_upgraded
 }
 line_disasters() { NSQUORUM_DISASTERS=500 cluster_test disasters; }
 line_membership() { NSQUORUM_RESIZES=100 NSQUORUM_LOST_DISKS=100 cluster_test membership; }   # a cluster grows, shrinks and loses disks

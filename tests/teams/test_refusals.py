@@ -82,6 +82,16 @@ class Trail(NodesTest):
         for secret in (*self.tokens.values(), self.lines["shop"].split()[2]):
             self.assertNotIn(secret, trail)
 
+    def test_the_record_of_a_strangers_refusal_is_short_and_has_no_misplaced_token(self):
+        self.start_alone(ACCOUNTS)
+        token = self.tokens["ops"]
+        self.assertEqual(self.request(f"POST /pub?topic=invoices&token={token}", body="INV-1").status, 401)
+        self.until_recorded("invoices", query="topic=invoices", status=401)
+        long = "x" * 2000
+        self.assertEqual(self.request(f"POST /channel/delete?topic={long}&channel={long}&reason={long}").status, 401)
+        self.assertLess(len(str(self.until_recorded("", path="/channel/delete"))), 2000)
+        self.assertNotIn(token, self.ask("audit --json").stdout)
+
     def test_the_name_in_a_strangers_certificate_is_marked_as_claimed(self):
         self.write_certificate()
         making = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ops"

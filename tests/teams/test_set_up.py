@@ -3,6 +3,7 @@
 import collections
 import json
 import os
+import resource
 import shlex
 import subprocess
 
@@ -103,6 +104,17 @@ class NextStart(SetUp):
         for node in NODES:
             self.write(f"cert.pem{node}", self.read("cert.pem"))
         self.until_repaired()
+
+    def test_a_failure_that_passes_without_a_change_of_the_files_ends(self):
+        self.start_alone(ACCOUNTS)
+        self.until_healthy()
+        node = self.nodes[0].process
+        limits = resource.prlimit(node.pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(node.pid, resource.RLIMIT_NOFILE, (0, limits[1]))
+        os.utime(self.folder / "tokens")
+        until(lambda: "this node could not start again" in node.text(), "the node has no file descriptor")
+        resource.prlimit(node.pid, resource.RLIMIT_NOFILE, limits)
+        until(lambda: "this node could start again" in node.text(), "the node tries again")
 
 
 class Differences(SetUp):
