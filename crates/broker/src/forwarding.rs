@@ -90,3 +90,11 @@ pub(crate) struct Comparison {
     pub(crate) newest: MessageMark,
     pub(crate) answer: oneshot::Sender<()>,
 }
+
+/// The mark as a topic's log has it.
+pub(crate) const fn as_stored(newest: MessageMark) -> NewestAccepted {
+    NewestAccepted {
+        number: Seq::new(newest.number),
+        fingerprint: newest.fingerprint,
+    }
+}

@@ -1,4 +1,5 @@
 //! At the cluster: which messages of forwarding nodes it has accepted, so that a repeated request stores none twice.
+//! A forwarding node keeps the newest accepted message of its own runs here.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -9,13 +9,13 @@ use nsquorum_api::forward::{ForwardRequest, MessageMark, RefusedMessage};
 use nsquorum_api::{Error, ErrorCode, TopicChange};
 use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::{GivenKeys, TopicName};
-use nsquorum_topic::{LogTime, NewMessage, NewestAccepted, RunId, Seq};
+use nsquorum_topic::{LogTime, NewMessage, RunId, Seq};
 use tokio::sync::oneshot;
 
 use super::Broker;
 use crate::admission::Admitted;
 use crate::forwarding::{
-    Backlog, Comparison, FORWARD_CHANNEL, Forwarded, ForwardedSource, Forwarding, OutboxRequest, OutboxWait,
+    Backlog, Comparison, FORWARD_CHANNEL, Forwarded, ForwardedSource, Forwarding, OutboxRequest, OutboxWait, as_stored,
 };
 use crate::publish::{PublishError, PublishTicket};
 use crate::topic_input::{ClientRequest, Publish, TopicInput};
@@ -130,10 +130,7 @@ impl Broker {
         let forwarded = Forwarded {
             run: RunId::new(request.run),
             account,
-            newest: NewestAccepted {
-                number: Seq::new(request.newest.number),
-                fingerprint: request.newest.fingerprint,
-            },
+            newest: as_stored(request.newest),
             sources,
         };
         let (answer, receiver) = oneshot::channel();
@@ -191,7 +188,7 @@ impl Outbox {
         let (answer, answered) = oneshot::channel();
         let run = RunId::new(run);
         self.send(OutboxRequest::Compare(Comparison { run, newest, answer }));
-        // Without an answer, the next request is answered with the same message again.
+        // If the leader has ended meanwhile, the cluster will name the same message again.
         _ = answered.await;
     }
 

@@ -17,7 +17,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 
 use super::leader::{LeaderOutput, LeadershipEnd, TopicLeader};
 use super::log_part::LogPart;
-use super::outbox_state::{Confirmed, Reading};
+use super::outbox_state::Reading;
 use super::reader::{FetchRequest, Found, Reader, ReaderJob};
 use super::shared_runs::fingerprint;
 use crate::forwarding::{Backlog, OutboxRequest, forward_channel};
@@ -261,20 +261,19 @@ impl TopicLeader {
         let Some(channel) = state.channel_by_name(&forward_channel()) else {
             return;
         };
-        if last >= state.readable_end() {
+        let run = RunId::new(request.run);
+        // The topic may have been deleted and created again while the request was under way.
+        if last >= state.readable_end() || state.run_of(last) != Some(run) {
             return;
         }
         let refused_numbers: BTreeSet<u64> = refused.iter().map(|message| message.number).collect();
-        self.outbox.confirmed = Some(Confirmed {
-            run: RunId::new(request.run),
-            newest: request.newest_after(&refused_numbers),
-        });
         for message in &request.messages {
             let seq = Seq::new(message.number);
             if !refused_numbers.contains(&message.number) && !channel.is_finished(seq) {
                 self.pipeline.finish(channel.incarnation(), seq, now);
             }
         }
+        self.remember_newest(run, request.newest_after(&refused_numbers));
         for message in refused {
             self.bury(Seq::new(message.number), &message.reason);
         }

@@ -84,7 +84,7 @@ pub(super) struct Pipeline {
     is_hurried: bool,
     /// A cut is being made: FINs stay out of the batches.
     is_held: bool,
-    /// Confirmations that go with the FINs.
+    /// Confirmations and events that go with the FINs.
     with_finishes: Vec<Request>,
     pub(super) is_node_busy: bool,
     /// To the nearest majority, if that is distant.
@@ -181,6 +181,15 @@ impl Pipeline {
         self.with_finishes.push(Request::Confirmation(sender));
         self.hurry();
         confirmed
+    }
+
+    /// An event that needs no entry of its own. It goes into the batch of the FINs that wait now.
+    pub(super) fn note_with_finishes(&mut self, event: Event) {
+        self.with_finishes.push(Request::Command {
+            event,
+            mark: None,
+            answer: None,
+        });
     }
 
     pub(super) fn hold(&mut self, is_held: bool) {

@@ -2,14 +2,15 @@
 //!
 //! A clone of a running machine gives the same run and numbers to other messages. So the cluster takes a request only
 //! if that names the run's newest accepted message, and otherwise answers with that message's number and fingerprint.
-//! A node that has this very message also has all before it. Any other node gives the run a new id.
+//! If that message is this node's own, so are all before it. Otherwise the node gives the run a new id.
 
-use nsquorum_topic::{Event, MessageView, RunId, Seq};
+use nsquorum_api::forward::MessageMark;
+use nsquorum_topic::{Event, MessageView, RunId, Seq, SeqRange};
 use tokio::sync::oneshot;
 
 use super::leader::TopicLeader;
 use super::outbox_state::{Confirmed, Reading};
-use crate::forwarding::Comparison;
+use crate::forwarding::{Comparison, as_stored};
 
 /// Two clones may get equal bodies, but not in the same nanosecond.
 pub(super) fn fingerprint(message: &MessageView) -> u64 {
@@ -17,6 +18,20 @@ pub(super) fn fingerprint(message: &MessageView) -> u64 {
 }
 
 impl TopicLeader {
+    /// Keeps the mark of the newest accepted message, also in the log: once that is finished, its body is gone.
+    pub(super) fn remember_newest(&mut self, run: RunId, newest: MessageMark) {
+        self.outbox.confirmed = Some(Confirmed { run, newest });
+        let newest = as_stored(newest);
+        if let Some(range) = SeqRange::until(Seq::new(1), newest.number.next()) {
+            self.pipeline.note_with_finishes(Event::Forwarded {
+                run,
+                account: 0,
+                newest,
+                ranges: vec![range],
+            });
+        }
+    }
+
     pub(super) fn compare_newest(&mut self, comparison: Comparison) {
         let Some(channel) = self.outbox_channel() else {
             return;
@@ -26,8 +41,10 @@ impl TopicLeader {
         if seq >= state.readable_end() || state.run_of(seq) != Some(comparison.run) {
             self.end_comparison(comparison, false);
         } else if channel.is_finished(seq) {
-            // The cluster has answered this node for that number.
-            self.end_comparison(comparison, true);
+            let is_own = state.newest_of(comparison.run) == Some(as_stored(comparison.newest));
+            // As after a restore of the cluster. If nothing before it can be sent again, its owner does not matter.
+            let is_harmless = channel.next_unfinished(Seq::default()) > seq;
+            self.end_comparison(comparison, is_own || is_harmless);
         } else if let Some(own) = self.topic.window.message(seq) {
             self.compare_with(comparison, Some(&own));
         } else {
@@ -41,9 +58,9 @@ impl TopicLeader {
         self.end_comparison(comparison, is_own);
     }
 
-    fn end_comparison(&mut self, comparison: Comparison, is_own: bool) {
+    fn end_comparison(&mut self, comparison: Comparison, may_keep_run: bool) {
         let Comparison { run, newest, answer } = comparison;
-        if is_own {
+        if may_keep_run {
             self.outbox.confirmed = Some(Confirmed { run, newest });
         } else {
             tracing::warn!(

@@ -471,7 +471,11 @@ impl MetadataState {
                 self.create_topic(name, *at, avoid, Some(set_up))?;
             }
             MetadataCommand::DrawReceiptKey { key } => {
-                self.receipt_key = Some(ReceiptKey::choose(self.receipt_key.take(), key, !self.topics.is_empty()));
+                self.receipt_key = Some(ReceiptKey::choose(
+                    self.receipt_key.take(),
+                    key,
+                    !self.topics.is_empty(),
+                ));
             }
             MetadataCommand::ForgetSetUp { name, group } => self.forget_set_up(name, *group),
             MetadataCommand::DeleteTopic { name, group, last_seq } => self.delete_topic(name, *group, *last_seq),

@@ -114,6 +114,36 @@ fn a_run_under_which_a_clone_has_forwarded_gets_a_new_id_for_good() {
 }
 
 #[test]
+fn a_dead_letter_keeps_its_run_only_if_the_newest_message_behind_it_is_the_own() {
+    for (is_own, expected_run) in [(true, 7), (false, 8)] {
+        let mut rig = host(4 << 20);
+        rig.publish("a b");
+        let sent = read(&mut rig, 7);
+        settle(&mut rig, &sent, &[1]);
+        rig.restart();
+        rig.lead_again();
+        let mut newest = mark(&sent, 1);
+        newest.fingerprint += u64::from(!is_own);
+        compare(&mut rig, newest);
+        assert_eq!(rig.count("/channel/redrive?channel=forward&id=0000000000000001"), 1);
+        let again = read(&mut rig, 8);
+        assert_eq!((again.run, numbers(&again)), (expected_run, vec![1]));
+    }
+}
+
+#[test]
+fn an_answer_for_another_run_finishes_nothing() {
+    let mut rig = host(4 << 20);
+    rig.publish("a");
+    let mut request = read(&mut rig, 7);
+    request.run = 6;
+    let refused = Vec::new();
+    rig.request(ClientRequest::Outbox(OutboxRequest::Settle { request, refused }));
+    rig.rest();
+    assert_eq!(rig.unfinished("forward"), [1]);
+}
+
+#[test]
 fn messages_stay_until_the_cluster_has_answered_for_them() {
     // From memory, and from the log.
     for window_bytes_max in [4 << 20, 0] {
