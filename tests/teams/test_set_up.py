@@ -11,7 +11,7 @@ from harness.nodes import seed_flags
 from harness.processes import PATIENCE_S
 from harness.waiting import until
 
-from fixture import ACCOUNTS, NODES, NodesTest
+from fixture import ACCOUNTS, CERTIFICATE, NODES, NodesTest
 
 MAY_NOT_STOP = 3
 
@@ -93,10 +93,14 @@ class NextStart(SetUp):
         self.write("secret2", self.read("secret"))
         self.until_repaired()
 
-        # Each node is prepared for another round of the secret's change. A broken certificate shows when the node has
-        # read its files again: if the round were a problem, that problem would stay after the certificate's repair.
-        self.configure(0, "secret", "new-secret")
+        # Node 0 has missed the first round of the secret's change. The check must not trust an older look at the files.
         self.configure(1, "new-secret", "secret")
+        self.assertIn("a peer would refuse", self.ask("node check queue1", code=MAY_NOT_STOP).stdout)
+        self.configure(1, "secret", "new-secret")
+
+        # Two nodes are prepared for a neighbouring round. A broken certificate shows when a node has read its files
+        # again: if the round were a problem, that problem would stay after the certificate's repair.
+        self.configure(0, "secret", "new-secret")
         self.configure(2, "secret")
         for node in NODES:
             self.write(f"cert.pem{node}", self.read("cert.pem")[:200])
@@ -104,6 +108,16 @@ class NextStart(SetUp):
         for node in NODES:
             self.write(f"cert.pem{node}", self.read("cert.pem"))
         self.until_repaired()
+
+    def test_a_spoiled_private_key_is_not_quoted_and_blanks_do_not_spoil_it(self):
+        self.write_certificate()
+        key = self.read("key.pem")
+        self.write("key.pem", key.replace("\n", " \r\n  "))
+        self.start_alone(f"{ACCOUNTS} {CERTIFICATE}")
+        self.write("key.pem", " ".join(key.split()))
+        until(lambda: len(self.start_failures(0)) == 1, "the key is reported")
+        self.assertRegex(self.start_failures(0)[0], r"key\.pem: (a PEM section has no END line|it is not valid PEM)$")
+        self.assertNotRegex(self.nodes[0].process.text(), r"(\d+, ){9}")
 
     def test_a_failure_that_passes_without_a_change_of_the_files_ends(self):
         self.start_alone(ACCOUNTS)

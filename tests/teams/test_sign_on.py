@@ -42,6 +42,7 @@ class SignOn(NodesTest):
             with self.subTest(why):
                 self.assertIsNone(self.name(*headers))
                 self.assertEqual(self.create(*headers).status, 401)
+        self.assertIn("nobody (claimed)", [row["identity"] for row in self.rows("audit invoices")])
         self.assertIn("FOREIGN_PAGE", self.create(HOST, user("ops"), ("Origin", "https://other.example")).text)
         self.assertIn("ROLE_TOO_LOW", self.create(HOST, user("support")).text)
         self.assertNotIn("invoices", self.ask("topic list").stdout)

@@ -44,6 +44,8 @@ pub struct Vitals {
     pub awaits_encryption: bool,
     /// The fingerprints of all keys in its key file. Earlier releases do not say.
     pub known_keys: Option<Vec<String>>,
+    /// The fingerprints of the cluster secrets that it runs with; it uses the first. Earlier releases do not say.
+    pub secrets: Option<Vec<u64>>,
     /// Why it could not start again with its files as they are now.
     pub start_failure: Option<String>,
 }

@@ -185,7 +185,7 @@ async fn serve(
         let held = async { held.await.ok().flatten() };
         servers.spawn(announcer.run(held, description.clone().into(), stopped.clone()));
     }
-    let next_start = NextStart::new(Arc::clone(configuration), reread, secret, keys.fingerprints());
+    let next_start = NextStart::new(Arc::clone(configuration), reread, secret.as_ref(), keys.fingerprints());
     let settings = NodeSettings::of(args, shares.database_files, known_channels, keys);
     let recovering = Node::open(settings, peers, description.clone(), environment);
     let node = tokio::select! {

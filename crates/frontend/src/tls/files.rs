@@ -16,17 +16,30 @@ use super::trust::{Roots, public_key};
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 fn read<T>(path: &Path, parse: impl FnOnce(&[u8]) -> Result<T, pem::Error>) -> Result<T, TlsError> {
-    let mut bytes = Vec::new();
-    let parsed = match std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
-    {
-        Ok(count) if count as u64 > FILE_BYTES_MAX => Err(pem::Error::Io(io::ErrorKind::FileTooLarge.into())),
-        Ok(_) => parse(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes)),
-        Err(error) => Err(pem::Error::Io(error)),
-    };
-    parsed.map_err(|cause| TlsError::File {
+    let bytes = read_bytes(path).map_err(|cause| TlsError::File {
         path: path.to_owned(),
         cause,
+    })?;
+    // Editors add a byte order mark, and pasting adds blanks around lines.
+    let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+    let lines: Vec<&[u8]> = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).collect();
+    parse(&lines.join(&b'\n')).map_err(|error| TlsError::Pem {
+        path: path.to_owned(),
+        why: match error {
+            pem::Error::NoItemsFound => "no items found",
+            pem::Error::MissingSectionEnd { .. } => "a PEM section has no END line",
+            _ => "it is not valid PEM",
+        },
     })
+}
+
+fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let file = std::fs::File::open(path)?;
+    if file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
+        return Err(io::ErrorKind::FileTooLarge.into());
+    }
+    Ok(bytes)
 }
 
 /// A pipe gives its content once, and a second read may wait for ever.

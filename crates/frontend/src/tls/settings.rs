@@ -44,13 +44,21 @@ pub struct TlsSettings {
 /// Why TLS cannot be set up.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// A file cannot be read or has nothing of what it should have.
+    /// A file cannot be read.
     #[error("cannot read {}: {cause}", path.display())]
     File {
         /// Which.
         path: PathBuf,
         /// Why.
-        cause: rustls::pki_types::pem::Error,
+        cause: std::io::Error,
+    },
+    /// A file is not PEM, or lacks what it should have. The parser's own error may quote a private key.
+    #[error("cannot read {}: {why}", path.display())]
+    Pem {
+        /// Which.
+        path: PathBuf,
+        /// What is wrong with it.
+        why: &'static str,
     },
     /// A file has no certificates.
     #[error("there is no certificate in {}", .0.display())]

@@ -155,13 +155,21 @@ impl Access {
         };
         let by_connection = |request: &Request| {
             let client = client_of(request);
-            match self.sign_on_at(&client) {
-                // A proxy's certificate is its own, and not that of its visitors.
-                Some(sign_on) => tokens.of_name(sign_on.name_in(request.headers(), &operators.own_names)?),
-                None => tokens.of_certificate(client.certificate.as_deref()?),
+            // A proxy's certificate is its own, and not that of its visitors.
+            if self.sign_on_at(&client).is_some() {
+                tokens.of_name(self.name_at_proxy(request)?)
+            } else {
+                tokens.of_certificate(client.certificate.as_deref()?)
             }
         };
         callers::identify(request, tokens, self.cookie_name(), (operators.now)(), by_connection);
+    }
+
+    /// The name under which the caller has signed on at a proxy, be it an account's or not.
+    fn name_at_proxy<'a>(&self, request: &'a Request) -> Option<&'a str> {
+        let own_names = &self.0.operators.get()?.own_names;
+        let sign_on = self.sign_on_at(&client_of(request))?;
+        sign_on.name_in(request.headers(), own_names)
     }
 
     /// `None` unless the client is one of `--sign-on-proxies`.
@@ -227,6 +235,9 @@ impl Access {
             // The caller may be anonymous because it has put its token into the query.
             if entry.identity.is_none() {
                 entry.keep_only_names();
+                entry.claimed_name = entry
+                    .claimed_name
+                    .or_else(|| self.name_at_proxy(request).map(str::to_owned));
             }
             self.note_refusal(entry, &refusal).await;
             return Err(refusal);

@@ -50,13 +50,13 @@ impl ClusterSecret {
         hmac::sign(&key, label.as_bytes()).as_ref().to_vec()
     }
 
-    /// Whether a node with this secret and a node with the other one accept each other.
-    pub fn links_with(&self, other: &Self) -> bool {
-        self.accepts(&other.0) && other.accepts(&self.0)
-    }
-
-    fn accepts(&self, seed: &KeySeed) -> bool {
-        self.0 == *seed || self.1.as_ref() == Some(seed)
+    /// Of the secret in use, and then of the other one. Nodes tell each other these.
+    pub fn fingerprints(&self) -> Vec<u64> {
+        let fingerprint = |seed: KeySeed| {
+            let key = Self(seed, None).derived_key("fingerprint");
+            key.iter().take(8).fold(0, |sum, byte| sum << 8 | u64::from(*byte))
+        };
+        std::iter::once(self.0).chain(self.1).map(fingerprint).collect()
     }
 
     pub(super) const fn other_seed(&self) -> Option<&KeySeed> {

@@ -129,6 +129,16 @@ impl Monitor {
         drop(self.0.own_warnings.set(Box::new(of)));
     }
 
+    /// The fingerprints of the cluster secrets of each node that has reported them lately, this one included.
+    pub fn secrets_of_nodes(&self) -> Vec<Vec<u64>> {
+        let now = self.now();
+        let table = self.0.table.lock();
+        table
+            .current_vitals(now)
+            .filter_map(|(_, vitals)| vitals.secrets.clone())
+            .collect()
+    }
+
     /// Says how this node is reached: one that is alone does not announce it. A second call changes nothing.
     pub fn know_description(&self, description: NodeDescription) {
         drop(self.0.description.set(description));

@@ -30,7 +30,7 @@ fn failing_starts(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {
     for (node, vitals) in table.current_vitals(now) {
         if let Some(cause) = &vitals.start_failure {
             let text = format!("{} could not start again: {cause}", name(node));
-            let advice = "Fix that before the node stops. If a key is gone for good, copy the messages out first.";
+            let advice = "Fix that before the node stops. If its encryption key is lost, copy the messages out first.";
             problems.push(about(node, problem(Code::NextStartFails, Warning, text, advice)));
         }
     }

@@ -188,11 +188,33 @@ fn page(node: &v1::Node) -> String {
     )
 }
 
+/// A node looks at its files for each report. Only a report that it begins now can know of a file that was just changed.
+async fn after_next_report(nodes: &Nodes, asking: &GetNode) -> anyhow::Result<v1::Node> {
+    /// From looking at the files until the report has arrived.
+    const REPORT_TAKES: Duration = Duration::from_millis(500);
+    const WAIT_MAX: Duration = Duration::from_secs(5);
+    const ASK_EVERY: Duration = Duration::from_millis(100);
+    let began = Instant::now();
+    tokio::time::sleep(REPORT_TAKES).await;
+    let mut node = nodes.answer(asking).await?.content;
+    let measured_at = node.measured_at;
+    while node.current && node.measured_at == measured_at && began.elapsed() < WAIT_MAX {
+        tokio::time::sleep(ASK_EVERY).await;
+        node = nodes.answer(asking).await?.content;
+    }
+    Ok(node)
+}
+
 async fn check(common: &Common, wanted: &str) -> anyhow::Result<Exit> {
     let nodes = common.nodes()?;
     let report = nodes.report().await?;
     let node = find(&report, wanted)?.id.to_string();
-    let v1::Node { node, must_stay, .. } = nodes.answer(&GetNode { node }).await?.content;
+    let asking = GetNode { node };
+    let mut found = nodes.answer(&asking).await?.content;
+    if found.must_stay.is_none() && report.forward_to.is_empty() {
+        found = after_next_report(&nodes, &asking).await?;
+    }
+    let v1::Node { node, must_stay, .. } = found;
     // A forwarding node may restart at any time.
     let stopped = if report.forward_to.is_empty() {
         "stopped"

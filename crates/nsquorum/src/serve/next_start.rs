@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use nsquorum_environment::{Environment, Monotonic};
-use nsquorum_links::{ClusterSecret, Links};
+use nsquorum_links::ClusterSecret;
 use nsquorum_storage::{IDENTITY_FILE, Identity, is_removed};
 
 use super::frontend_config::frontend_config;
@@ -31,7 +31,7 @@ pub(crate) type Reread = Box<dyn Fn() -> Option<Configuration> + Send>;
 #[derive(Default)]
 struct Found {
     key_fingerprints: Option<Vec<String>>,
-    secret: Option<ClusterSecret>,
+    secret_fingerprints: Vec<u64>,
 }
 
 /// `serve --check`: finds a bad file or a removed node, which a supervisor would restart for ever.
@@ -67,9 +67,21 @@ fn try_files(args: &ServeArgs, found: &mut Found, may_read: fn(&Path) -> bool) -
         tokens_file::read_valid(path)?;
     }
     if may_read_all(&secret_files(args)) {
-        found.secret = read_cluster_secrets(args)?;
+        found.secret_fingerprints = fingerprints_of(read_cluster_secrets(args)?.as_ref());
     }
     Ok(())
+}
+
+fn fingerprints_of(secret: Option<&ClusterSecret>) -> Vec<u64> {
+    secret.map(ClusterSecret::fingerprints).unwrap_or_default()
+}
+
+/// Two nodes link if each accepts the secret that the other uses, or if neither has one.
+fn would_link(one: &[u64], other: &[u64]) -> bool {
+    match (one.first(), other.first()) {
+        (Some(used_by_one), Some(used_by_other)) => other.contains(used_by_one) && one.contains(used_by_other),
+        _ => one == other,
+    }
 }
 
 /// A pipe gives its content once, and opening it again may wait for ever. The next start gets a new pipe.
@@ -118,7 +130,7 @@ fn files_of(configuration: &Configuration) -> Vec<PathBuf> {
 pub(super) struct NextStart {
     running: Arc<Configuration>,
     reread: Reread,
-    running_secret: Option<ClusterSecret>,
+    running_secrets: Vec<u64>,
     files: Vec<PathBuf>,
     /// Of `files`, from before they were last tried. Empty at first: they may have changed while the node recovered.
     stamps: Vec<Option<Stamp>>,
@@ -132,26 +144,26 @@ impl NextStart {
     pub(super) fn new(
         running: Arc<Configuration>,
         reread: Reread,
-        secret: Option<ClusterSecret>,
+        secret: Option<&ClusterSecret>,
         key_fingerprints: Vec<String>,
     ) -> Self {
         Self {
             files: files_of(&running),
             running,
             reread,
-            running_secret: secret.clone(),
+            running_secrets: fingerprints_of(secret),
             stamps: Vec::new(),
             tried_at: Monotonic::START,
             failure: None,
             found: Found {
                 key_fingerprints: Some(key_fingerprints),
-                secret,
+                secret_fingerprints: fingerprints_of(secret),
             },
         }
     }
 
-    /// Why a start would fail now. `links` are those to the node's peers.
-    pub(super) fn failure(&mut self, links: Option<&dyn Links>, now: Monotonic) -> Option<String> {
+    /// Why a start would fail now. `secrets_in_cluster` has the fingerprints of each node that it must link with.
+    pub(super) fn failure(&mut self, secrets_in_cluster: &[Vec<u64>], now: Monotonic) -> Option<String> {
         let stamps = stamps(&self.files);
         let is_retry_due = self.failure.is_some() && now.since(self.tried_at) >= RETRY_EVERY;
         if stamps != self.stamps || is_retry_due {
@@ -166,9 +178,9 @@ impl NextStart {
             }
             self.failure = failure;
         }
-        let has_peers = links.is_some_and(|links| !links.peers().borrow().is_empty());
-        if self.failure.is_none() && has_peers && !self.keeps_secret() {
-            let why = "its cluster secret has changed, and its peers would refuse the new one";
+        let is_refused_by = |secrets: &Vec<u64>| !would_link(&self.found.secret_fingerprints, secrets);
+        if self.failure.is_none() && secrets_in_cluster.iter().any(is_refused_by) {
+            let why = "its cluster secret has changed, and a peer would refuse the new one";
             return Some(why.to_owned());
         }
         self.failure.clone()
@@ -179,12 +191,9 @@ impl NextStart {
         self.found.key_fingerprints.clone()
     }
 
-    /// Whether the node would link with peers that have the secrets which it runs with.
-    fn keeps_secret(&self) -> bool {
-        match (&self.running_secret, &self.found.secret) {
-            (Some(running), Some(next)) => running.links_with(next),
-            (running, next) => running.is_none() && next.is_none(),
-        }
+    /// The fingerprints of the cluster secrets that the node has started with.
+    pub(super) fn running_secrets(&self) -> Vec<u64> {
+        self.running_secrets.clone()
     }
 
     fn try_start(&mut self) -> anyhow::Result<()> {
@@ -210,5 +219,21 @@ impl NextStart {
             Identity::read(&next.args.data_path)?;
         }
         try_files(&next.args, &mut self.found, is_no_pipe)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::would_link;
+
+    #[test]
+    fn nodes_link_only_within_one_round_of_a_change_of_the_secret() {
+        let rounds: [&[u64]; 4] = [&[1], &[1, 2], &[2, 1], &[2]];
+        for (one, first) in rounds.iter().enumerate() {
+            for (other, second) in rounds.iter().enumerate() {
+                assert_eq!(would_link(first, second), one.abs_diff(other) <= 1, "{one} {other}");
+            }
+        }
+        assert!(would_link(&[], &[]) && !would_link(&[], &[1]));
     }
 }

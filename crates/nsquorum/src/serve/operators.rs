@@ -9,7 +9,7 @@ use nsquorum_frontend::FrontendConfig;
 use nsquorum_frontend::tls::common_name;
 use nsquorum_http::{Access, Operators, StopSignal, Tokens};
 use nsquorum_links::{ClusterSecret, Links};
-use nsquorum_monitor::Vitals;
+use nsquorum_monitor::{Monitor, Vitals};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
@@ -82,6 +82,7 @@ struct VitalsSource {
     next_start: NextStart,
     access: Access,
     links: Option<Arc<dyn Links>>,
+    monitor: Monitor,
     is_sole_seed: bool,
     encryption_key: Option<String>,
     awaits_encryption: bool,
@@ -90,12 +91,23 @@ struct VitalsSource {
 impl VitalsSource {
     /// May touch the disk.
     fn read(&mut self, now: Monotonic) -> Vitals {
+        let has_peers = self
+            .links
+            .as_ref()
+            .is_some_and(|links| !links.peers().borrow().is_empty());
+        // This node's own secrets are among them, and stand for those of peers that do not report theirs.
+        let secrets_in_cluster = if has_peers {
+            self.monitor.secrets_of_nodes()
+        } else {
+            Vec::new()
+        };
         Vitals {
+            secrets: Some(self.next_start.running_secrets()),
             is_sole_seed: self.is_sole_seed,
             tokens: Some(self.access.tokens().map_or("none".to_owned(), Tokens::digest)),
             encryption_key: self.encryption_key.clone(),
             awaits_encryption: self.awaits_encryption,
-            start_failure: self.next_start.failure(self.links.as_deref(), now),
+            start_failure: self.next_start.failure(&secrets_in_cluster, now),
             known_keys: self.next_start.key_fingerprints(),
             ..self.reader.read()
         }
@@ -134,6 +146,7 @@ pub(super) fn watch(
     let source = Arc::new(Mutex::new(VitalsSource {
         reader,
         next_start,
+        monitor: monitor.clone(),
         access: config.access.clone(),
         links: node.peering().map(Peering::links),
         is_sole_seed: node.peering().is_some_and(|peering| peering.is_sole_seed),
