@@ -2,13 +2,11 @@
 
 use std::path::Path;
 
+use nsquorum_backup::manifest::MANIFEST_FILE;
 use nsquorum_storage::IDENTITY_FILE;
 
 use crate::exit::Exit;
 use crate::stopped::Stopped;
-
-/// Its name.
-pub(crate) const MANIFEST_FILE: &str = "backup.json";
 
 /// Refuses a node's folder in a backup as a data directory. Opening it changes its files, which spoils the backup.
 pub(crate) fn refuse_as_data_path(path: &Path) -> Result<(), Stopped> {

@@ -26,7 +26,6 @@ mod nsqd;
 mod nsqlookupd;
 mod output;
 mod peek;
-mod place;
 mod publish;
 mod reaching;
 mod reading;

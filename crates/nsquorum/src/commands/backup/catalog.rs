@@ -8,10 +8,10 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use nsquorum_api::Timestamp;
 use nsquorum_display::counted;
 
-use super::manifest::{MANIFEST_FILE, Manifest, NamedManifest};
-use crate::commands::place::Place;
 use crate::commands::typed::now;
 use crate::complaint::complain;
+use nsquorum_backup::manifest::{MANIFEST_FILE, Manifest, NamedManifest};
+use nsquorum_backup::place::Place;
 
 const CLOCK_ERROR_NANOS_MAX: u64 = 60_000_000_000;
 const MANIFESTS_AT_ONCE: usize = 8;

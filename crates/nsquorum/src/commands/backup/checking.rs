@@ -9,10 +9,10 @@ use nsquorum_storage::IDENTITY_FILE;
 use nsquorum_verify::{Outcome, Report, VerifyOptions, verify};
 
 use super::catalog::Choice;
-use super::manifest::{MANIFEST_FILE, NamedManifest};
-use super::stored::{assemble, changed_files, in_place};
-use crate::commands::place::Place;
 use crate::complaint::complain;
+use nsquorum_backup::manifest::{MANIFEST_FILE, NamedManifest};
+use nsquorum_backup::place::Place;
+use nsquorum_backup::stored::{assemble, changed_files, in_place};
 
 /// What a backup holds.
 #[derive(Debug)]

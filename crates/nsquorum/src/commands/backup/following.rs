@@ -12,14 +12,14 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::catalog::{Catalog, Point, name_at};
 use super::making::{Damaged, Maker};
-use super::manifest::{MANIFEST_FILE, Manifest, NamedManifest, NodeEntry, cluster_of};
 use super::sources::Sources;
-use super::stored::reusable;
 use crate::commands::output::time;
-use crate::commands::place::Place;
 use crate::commands::typed::now;
 use crate::complaint::complain;
 use crate::serve::Signals;
+use nsquorum_backup::manifest::{MANIFEST_FILE, Manifest, NamedManifest, NodeEntry, cluster_of};
+use nsquorum_backup::place::Place;
+use nsquorum_backup::stored::reusable;
 
 /// A source is waited for as long as copying another one would take, but at most so long.
 const SOURCE_AWAITED_MAX: Duration = Duration::from_secs(300);

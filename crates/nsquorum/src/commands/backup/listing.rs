@@ -9,10 +9,10 @@ use nsquorum_storage::{IDENTITY_FILE, Identity};
 use serde::Serialize;
 
 use super::catalog::{Catalog, Point};
-use super::manifest::Manifest;
 use crate::commands::output::{or_dash, print, table};
-use crate::commands::place::Place;
 use crate::complaint::complain;
+use nsquorum_backup::manifest::Manifest;
+use nsquorum_backup::place::Place;
 
 /// Flags of `backups`.
 #[derive(Debug, Args)]

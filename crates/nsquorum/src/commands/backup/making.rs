@@ -11,17 +11,17 @@ use nsquorum_verify::VerifyOptions;
 
 use super::catalog::{Catalog, name_at};
 use super::checking::check_files;
-use super::manifest::{MANIFEST_FILE, Manifest, NamedManifest};
 use super::progress::{Progress, say};
 use super::sending::Sending;
 use super::sources::{LostSource, Sources};
-use super::stored::{changed_files, reusable};
 use crate::commands::output::time;
-use crate::commands::place::Place;
 use crate::commands::reaching::Nodes;
 use crate::commands::typed::now;
 use crate::complaint::complain;
 use crate::privacy::KeyFile;
+use nsquorum_backup::manifest::{MANIFEST_FILE, Manifest, NamedManifest};
+use nsquorum_backup::place::Place;
+use nsquorum_backup::stored::{changed_files, reusable};
 
 /// A backup that was made, by its path. It counts as incomplete, so that `restore` and `--keep` prefer an older one.
 #[derive(Debug, thiserror::Error)]

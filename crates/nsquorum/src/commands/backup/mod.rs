@@ -8,17 +8,14 @@
 
 mod catalog;
 mod checking;
-mod coverage;
 mod following;
 mod listing;
 mod making;
-mod manifest;
 mod node_files;
 mod progress;
 mod restoring;
 mod sending;
 mod sources;
-mod stored;
 
 use std::num::NonZeroUsize;
 use std::time::Duration;
@@ -26,7 +23,6 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::cli::{parse_bytes, parse_duration};
-use crate::commands::place::Place;
 use crate::commands::reaching::AskedArgs;
 use crate::complaint::complain;
 use crate::exit::Exit;
@@ -34,6 +30,7 @@ use crate::privacy::{KeyFile, write_for_owner_only};
 pub(crate) use checking::{CheckedBackup, check, is_backup};
 pub(crate) use listing::{ListArgs, list};
 use making::{Damaged, Maker};
+use nsquorum_backup::place::Place;
 pub(crate) use restoring::{RestoreArgs, restore};
 
 /// Each restore point holds back FINs for a moment.

@@ -16,14 +16,14 @@ use nsquorum_storage::{
 };
 
 use super::catalog::Choice;
-use super::manifest::FileEntry;
-use super::stored::{assemble, changed_files, in_place};
 use crate::commands::new_directory::{DOWNLOAD_FOLDER, make_room};
 use crate::commands::recover::NewClusterOutput;
 use crate::commands::typed::moment;
 use crate::complaint::{complain, explain};
 use crate::exit::Exit;
 use crate::privacy::{KeyFile, is_root, write_for_owner_only};
+use nsquorum_backup::manifest::FileEntry;
+use nsquorum_backup::stored::{assemble, changed_files, in_place};
 
 /// Flags of `restore`.
 #[derive(Debug, Args)]

@@ -5,12 +5,12 @@ use nsquorum_api::Timestamp;
 use nsquorum_api::cluster::ListedFile;
 use nsquorum_storage::{IDENTITY_FILE, Identity};
 
-use super::manifest::{FileEntry, Manifest, NamedManifest, NodeEntry, Part, path_of};
 use super::node_files::NodeFiles;
 use super::progress::Progress;
 use super::sources::{LostSource, Sources};
-use crate::commands::place::Place;
 use crate::complaint::complain;
+use nsquorum_backup::manifest::{FileEntry, Manifest, NamedManifest, NodeEntry, Part, path_of};
+use nsquorum_backup::place::Place;
 
 /// A shorter last part of a growing file is sent again with what follows. This bounds the number of parts.
 const PART_BYTES_MIN: u64 = 256 << 10;

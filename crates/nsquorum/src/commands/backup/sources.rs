@@ -7,12 +7,12 @@ use futures_util::future::join_all;
 use nsquorum_api::cluster::{Cut, Node, Report};
 use nsquorum_ids::FeatureLevel;
 
-use super::coverage::Coverage;
-use super::manifest::Manifest;
 use super::node_files::NodeFiles;
 use crate::commands::reaching::{Nodes, Trouble};
 use crate::commands::typed::now;
 use crate::complaint::complain;
+use nsquorum_backup::coverage::Coverage;
+use nsquorum_backup::manifest::Manifest;
 
 const CUTS_MAX: u32 = 3;
 /// Longer than an election.

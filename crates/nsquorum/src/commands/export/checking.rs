@@ -5,11 +5,11 @@ use std::time::Duration;
 use anyhow::ensure;
 use nsquorum_display::{counted, visible};
 
-use super::chain::{Contents, ExportFile, file_name};
 use crate::commands::output::print;
-use crate::commands::place::Place;
 use crate::complaint::complain;
 use crate::exit::Exit;
+use nsquorum_backup::export::chain::{Contents, ExportFile, file_name};
+use nsquorum_backup::place::Place;
 
 /// After this time the place is checked as a backup, which reports the bucket's error.
 const LIST_TIME_MAX: Duration = Duration::from_secs(20);

@@ -1,8 +1,6 @@
 //! `nsquorum export`: a topic's messages in a [`chain`] of files. Whoever holds the last digest detects any change.
 
-mod chain;
 mod checking;
-mod writing;
 
 use std::time::Duration;
 
@@ -14,13 +12,13 @@ use nsquorum_display::{counted, visible};
 use nsquorum_protocol::TopicName;
 
 use super::output::Common;
-use super::place::Place;
 use super::reaching::{Nodes, Refusal, Unreached, lacks_route, parse};
 use crate::complaint::complain;
 use crate::privacy::write_for_owner_only;
-use chain::{ExportFile, Origin};
 pub(super) use checking::{is_export, parse_digest, verify};
-use writing::Writer;
+use nsquorum_backup::export::chain::{ExportFile, Origin};
+use nsquorum_backup::export::writing::Writer;
+use nsquorum_backup::place::Place;
 
 /// For a page, while the topic has no leader.
 const ATTEMPTS_MAX: usize = 4;

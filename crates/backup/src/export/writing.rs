@@ -6,23 +6,23 @@ use nsquorum_api::export::ExportedMessage;
 use serde::Serialize;
 
 use super::chain::{Contents, ExportFile, FORMAT, Header, Origin, checksum_file, digest_of, file_name};
-use crate::commands::place::Place;
+use crate::place::Place;
 
 /// A file ends with the message that reaches it. It is in memory until then.
 const FILE_BYTES: usize = 64 << 20;
 
-pub(super) struct Writer {
+pub struct Writer {
     place: Place,
-    pub(super) files: u64,
+    pub files: u64,
     /// The last file. While it is `open`, it has no digest.
-    pub(super) file: Option<ExportFile>,
+    pub file: Option<ExportFile>,
     open: Vec<u8>,
-    pub(super) added: u64,
+    pub added: u64,
 }
 
 impl Writer {
     /// Goes on behind what the place has.
-    pub(super) async fn resume(place: Place) -> anyhow::Result<Self> {
+    pub async fn resume(place: Place) -> anyhow::Result<Self> {
         let Contents { count, missing, .. } = Contents::of(&place).await?;
         if let Some(number) = missing {
             bail!("the export is damaged: {} is missing", file_name(number));
@@ -56,7 +56,7 @@ impl Writer {
         Ok(())
     }
 
-    pub(super) async fn begin_file(&mut self, origin: Origin, first: u64, gap: Option<String>) -> anyhow::Result<()> {
+    pub async fn begin_file(&mut self, origin: Origin, first: u64, gap: Option<String>) -> anyhow::Result<()> {
         self.end_file().await?;
         let header = Header {
             format: FORMAT,
@@ -74,7 +74,7 @@ impl Writer {
         Ok(())
     }
 
-    pub(super) async fn add(&mut self, message: ExportedMessage) -> anyhow::Result<()> {
+    pub async fn add(&mut self, message: ExportedMessage) -> anyhow::Result<()> {
         let file = self.file.as_ref().context("no file was begun")?;
         ensure!(
             message.number == file.end(),
@@ -95,7 +95,7 @@ impl Writer {
         Ok(())
     }
 
-    pub(super) async fn end_file(&mut self) -> anyhow::Result<()> {
+    pub async fn end_file(&mut self) -> anyhow::Result<()> {
         let Some(file) = self.file.take_if(|_| !self.open.is_empty()) else {
             return Ok(());
         };

@@ -9,36 +9,37 @@ use nsquorum_api::cluster::ListedFile;
 use nsquorum_storage::{Identity, refuse_later_version};
 use serde::{Deserialize, Serialize};
 
-pub(super) use crate::backup_guard::MANIFEST_FILE;
+/// The name of a backup's manifest.
+pub const MANIFEST_FILE: &str = "backup.json";
 const FORMAT: u32 = 1;
 
 /// A file of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct FileEntry {
+pub struct FileEntry {
     /// Its path in the node's directory.
-    pub(super) name: String,
-    pub(super) bytes: u64,
+    pub name: String,
+    pub bytes: u64,
     /// As the node gave it: tells the file from others of its name and length.
     mark: u32,
     /// Of all of it.
-    pub(super) crc32c: u32,
+    pub crc32c: u32,
     /// Where a restore point has it. Without any it is whole, and in its node's folder.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) parts: Vec<Part>,
+    pub parts: Vec<Part>,
 }
 
 /// The bytes of a file from the end of the part before.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Part {
+pub struct Part {
     /// The folder, within the backup, that has the node's folder.
-    pub(super) folder: String,
-    pub(super) end: u64,
+    pub folder: String,
+    pub end: u64,
     /// Of the file from its start to `end`.
-    pub(super) crc32c: u32,
+    pub crc32c: u32,
 }
 
 impl FileEntry {
-    pub(super) fn new(file: &ListedFile, mut parts: Vec<Part>) -> Self {
+    pub fn new(file: &ListedFile, mut parts: Vec<Part>) -> Self {
         let (ListedFile { name, bytes, mark }, crc32c) = (file.clone(), parts.last().map_or(0, |last| last.crc32c));
         parts.pop_if(|last| last.folder.is_empty());
         Self {
@@ -51,7 +52,7 @@ impl FileEntry {
     }
 
     /// The file's parts. A file that is stored whole has one.
-    pub(super) fn parts(&self) -> Vec<Part> {
+    pub fn parts(&self) -> Vec<Part> {
         match self.parts.is_empty() {
             true => vec![Part {
                 folder: String::new(),
@@ -63,7 +64,7 @@ impl FileEntry {
     }
 
     /// The paths of the file's parts in this backup.
-    pub(super) fn paths(&self, backup: &str, node: u64) -> Vec<String> {
+    pub fn paths(&self, backup: &str, node: u64) -> Vec<String> {
         self.parts()
             .iter()
             .map(|part| path_of(backup, &part.folder, node, &self.name))
@@ -71,21 +72,21 @@ impl FileEntry {
     }
 }
 
-pub(super) fn path_of(backup: &str, folder: &str, node: u64, file: &str) -> String {
+pub fn path_of(backup: &str, folder: &str, node: u64, file: &str) -> String {
     format!("{backup}/{folder}/{node}/{file}").replace("//", "/")
 }
 
 /// The files of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct NodeEntry {
-    pub(super) node: u64,
-    pub(super) cluster: String,
+pub struct NodeEntry {
+    pub node: u64,
+    pub cluster: String,
     /// By name.
-    pub(super) files: Vec<FileEntry>,
+    pub files: Vec<FileEntry>,
 }
 
 impl NodeEntry {
-    pub(super) fn new(identity: &Identity) -> Self {
+    pub fn new(identity: &Identity) -> Self {
         Self {
             node: identity.node.get(),
             cluster: cluster_of(identity),
@@ -94,46 +95,46 @@ impl NodeEntry {
     }
 
     /// The entry of a file that has the same content.
-    pub(super) fn same(&self, file: &ListedFile) -> Option<&FileEntry> {
+    pub fn same(&self, file: &ListedFile) -> Option<&FileEntry> {
         self.named(&file.name)
             .filter(|entry| (entry.bytes, entry.mark) == (file.bytes, file.mark))
     }
 
-    pub(super) fn named(&self, name: &str) -> Option<&FileEntry> {
+    pub fn named(&self, name: &str) -> Option<&FileEntry> {
         self.files
             .get(self.files.binary_search_by(|file| file.name.as_str().cmp(name)).ok()?)
     }
 }
 
-pub(super) fn cluster_of(identity: &Identity) -> String {
+pub fn cluster_of(identity: &Identity) -> String {
     identity.cluster.map_or_else(String::new, |cluster| cluster.to_string())
 }
 
 /// The name of a backup, and what it or one of its restore points has.
-pub(super) type NamedManifest = (String, Manifest);
+pub type NamedManifest = (String, Manifest);
 
 /// A whole backup, or a restore point.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Manifest {
+pub struct Manifest {
     format: u32,
     /// When it was begun.
-    pub(super) taken_at: String,
+    pub taken_at: String,
     /// Nothing that happened later is in it. Earlier releases do not say.
-    pub(super) frozen_at: Option<Timestamp>,
+    pub frozen_at: Option<Timestamp>,
     /// Whether it is one cut across all topics.
     #[serde(default)]
-    pub(super) cut: bool,
+    pub cut: bool,
     /// Damage was found in its files, which its restore points need too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) damaged: bool,
-    pub(super) nodes: Vec<NodeEntry>,
+    pub damaged: bool,
+    pub nodes: Vec<NodeEntry>,
     /// Topics of which it may lack messages.
     #[serde(default)]
-    pub(super) incomplete_topics: Vec<String>,
+    pub incomplete_topics: Vec<String>,
 }
 
 impl Manifest {
-    pub(super) fn new(taken_at: String) -> Self {
+    pub fn new(taken_at: String) -> Self {
         Self {
             format: FORMAT,
             taken_at,
@@ -145,7 +146,7 @@ impl Manifest {
         }
     }
 
-    pub(super) fn add(&mut self, node: NodeEntry) -> anyhow::Result<()> {
+    pub fn add(&mut self, node: NodeEntry) -> anyhow::Result<()> {
         let is_of_one = self.nodes.iter().all(|known| known.cluster == node.cluster);
         ensure!(is_of_one, "the nodes belong to different clusters");
         let is_new = self.nodes.iter().all(|known| known.node != node.node);
@@ -155,51 +156,51 @@ impl Manifest {
     }
 
     /// What the backup has of a node.
-    pub(super) fn node(&self, identity: &Identity) -> Option<&NodeEntry> {
+    pub fn node(&self, identity: &Identity) -> Option<&NodeEntry> {
         let is_it = |entry: &&NodeEntry| entry.node == identity.node.get() && entry.cluster == cluster_of(identity);
         self.nodes.iter().find(is_it)
     }
 
-    pub(super) fn time(&self) -> Timestamp {
+    pub fn time(&self) -> Timestamp {
         self.frozen_at.or(self.taken_at.parse().ok()).unwrap_or(Timestamp(0))
     }
 
-    pub(super) fn node_ids(&self) -> Vec<u64> {
+    pub fn node_ids(&self) -> Vec<u64> {
         self.nodes.iter().map(|entry| entry.node).collect()
     }
 
     /// Every file, with the id of its node.
-    pub(super) fn files(&self) -> impl Iterator<Item = (u64, &FileEntry)> {
+    pub fn files(&self) -> impl Iterator<Item = (u64, &FileEntry)> {
         self.nodes
             .iter()
             .flat_map(|node| node.files.iter().map(|file| (node.node, file)))
     }
 
     /// For the operator. It changes no exit code.
-    pub(super) fn advice(&self) -> Option<&'static str> {
+    pub fn advice(&self) -> Option<&'static str> {
         (!self.cut).then_some(
             "this is no cut across the topics: the last seconds may be missing, and so may messages that consumers \
              were passing from one topic to another",
         )
     }
 
-    pub(super) fn cluster(&self) -> Option<&str> {
+    pub fn cluster(&self) -> Option<&str> {
         self.nodes.first().map(|node| node.cluster.as_str())
     }
 
-    pub(super) fn is_complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         self.incomplete_topics.is_empty() && !self.damaged
     }
 
     /// Notes that it may lack messages of these topics, too.
-    pub(super) fn lacks(&mut self, topics: impl IntoIterator<Item = String>) {
+    pub fn lacks(&mut self, topics: impl IntoIterator<Item = String>) {
         self.incomplete_topics.extend(topics);
         self.incomplete_topics.sort();
         self.incomplete_topics.dedup();
     }
 
     /// For the operator, if topics are incomplete.
-    pub(super) fn warning(&self) -> Option<String> {
+    pub fn warning(&self) -> Option<String> {
         let topics = self.incomplete_topics.join(", ");
         (!topics.is_empty()).then(|| {
             format!(
@@ -209,13 +210,13 @@ impl Manifest {
         })
     }
 
-    pub(super) fn encode(&self) -> anyhow::Result<Bytes> {
+    pub fn encode(&self) -> anyhow::Result<Bytes> {
         serde_json::to_vec_pretty(self)
             .map(Bytes::from)
             .context("names and numbers are JSON")
     }
 
-    pub(super) fn decode(text: &[u8]) -> anyhow::Result<Self> {
+    pub fn decode(text: &[u8]) -> anyhow::Result<Self> {
         refuse_later_version(text, FORMAT, MANIFEST_FILE)?;
         let manifest: Self = serde_json::from_slice(text).context("the list of a backup cannot be read")?;
         ensure!(

@@ -6,7 +6,7 @@ use nsquorum_api::cluster::Report;
 
 /// What the backup does not have yet.
 #[derive(Debug)]
-pub(super) struct Coverage {
+pub struct Coverage {
     missing: BTreeSet<String>,
     /// Nodes that were taken, or asked for in vain.
     taken: BTreeSet<u64>,
@@ -25,7 +25,7 @@ fn in_sync_on(report: &Report, node: u64) -> BTreeSet<&str> {
 }
 
 impl Coverage {
-    pub(super) fn new(report: &Report) -> Self {
+    pub fn new(report: &Report) -> Self {
         Self {
             missing: topics_of(report).collect(),
             taken: BTreeSet::new(),
@@ -33,7 +33,7 @@ impl Coverage {
     }
 
     /// The node's files are in the backup. They were frozen between the two reports, while topics may have moved.
-    pub(super) fn take(&mut self, node: u64, before: &Report, after: &Report) {
+    pub fn take(&mut self, node: u64, before: &Report, after: &Report) {
         if self.taken.is_empty() {
             // The first node's metadata says which topics a restored cluster has.
             let existing: BTreeSet<String> = topics_of(after).collect();
@@ -46,7 +46,7 @@ impl Coverage {
     }
 
     /// The node that has the most of what is missing; a preferred one if that has any.
-    pub(super) fn next(&mut self, report: &Report, preferred: &[u64]) -> Option<u64> {
+    pub fn next(&mut self, report: &Report, preferred: &[u64]) -> Option<u64> {
         let others = report.nodes.iter().filter(|node| !self.taken.contains(&node.id));
         let useful = others.filter_map(|node| {
             let topics = in_sync_on(report, node.id).into_iter();
@@ -59,12 +59,12 @@ impl Coverage {
     }
 
     /// This node is not to be taken.
-    pub(super) fn avoid(&mut self, node: u64) {
+    pub fn avoid(&mut self, node: u64) {
         self.taken.insert(node);
     }
 
     /// Topics of which no replica that was in sync is in the backup.
-    pub(super) fn missing(&self) -> Vec<String> {
+    pub fn missing(&self) -> Vec<String> {
         self.missing.iter().cloned().collect()
     }
 }

@@ -52,7 +52,7 @@ fn below(root: Path, name: &str) -> Path {
 
 /// See [`Place`](super::Place).
 #[derive(Clone, Debug)]
-pub(in crate::commands) struct Bucket {
+pub struct Bucket {
     /// Without and with checksums in uploads. Object Lock needs them, and some servers refuse them.
     stores: [Arc<dyn ObjectStore>; 2],
     adds_checksums: Arc<AtomicBool>,
@@ -124,7 +124,7 @@ impl Bucket {
     }
 
     /// Earlier releases wrote below the percent-encoded prefix.
-    pub(in crate::commands) async fn fall_back_to_encoded_prefix(&mut self) -> anyhow::Result<()> {
+    pub async fn fall_back_to_encoded_prefix(&mut self) -> anyhow::Result<()> {
         let encoded = Path::from(self.root.as_ref());
         if encoded != self.root && self.list("").await?.is_empty() {
             self.root = encoded;
@@ -198,7 +198,7 @@ impl Bucket {
 
 /// An upload in parts. The file exists only after `finish`.
 #[derive(Debug)]
-pub(in crate::commands) struct Writing(BufWriter);
+pub struct Writing(BufWriter);
 
 impl Writing {
     pub(super) async fn write(&mut self, part: Bytes) -> anyhow::Result<()> {

@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::manifest::{FileEntry, NamedManifest};
-use crate::commands::place::{Folder, Place, Writing};
+use crate::place::{Folder, Place, Writing};
 
 const LENGTHS_AT_ONCE: usize = 16;
 
@@ -36,7 +36,7 @@ async fn read(
 }
 
 /// The files that are missing or not what was written.
-pub(super) async fn changed_files(place: &Place, (name, manifest): &NamedManifest) -> anyhow::Result<Vec<String>> {
+pub async fn changed_files(place: &Place, (name, manifest): &NamedManifest) -> anyhow::Result<Vec<String>> {
     let mut changed = Vec::new();
     for (node, file) in manifest.files() {
         changed.extend(match (read(place, name, (node, file), None).await, place) {
@@ -48,7 +48,7 @@ pub(super) async fn changed_files(place: &Place, (name, manifest): &NamedManifes
 }
 
 /// The same backup without the files that are missing by now and, if it `reads` them, those that are damaged.
-pub(super) async fn reusable(place: &Place, (name, mut manifest): NamedManifest, reads: bool) -> NamedManifest {
+pub async fn reusable(place: &Place, (name, mut manifest): NamedManifest, reads: bool) -> NamedManifest {
     for node in &mut manifest.nodes {
         let check = async |file: FileEntry| {
             let mut bytes = 0;
@@ -69,7 +69,7 @@ pub(super) async fn reusable(place: &Place, (name, mut manifest): NamedManifest,
 }
 
 /// The folder that has the nodes' directories, if they are whole in one.
-pub(super) fn in_place(place: &Place, (name, manifest): &NamedManifest) -> Option<PathBuf> {
+pub fn in_place(place: &Place, (name, manifest): &NamedManifest) -> Option<PathBuf> {
     let Place::Folder(folder) = place else { return None };
     // A restore point without parts has exactly its backup's files.
     manifest
@@ -79,11 +79,7 @@ pub(super) fn in_place(place: &Place, (name, manifest): &NamedManifest) -> Optio
 }
 
 /// Makes the nodes' directories in an empty folder. Returns the [`changed_files`].
-pub(super) async fn assemble(
-    place: &Place,
-    (name, manifest): &NamedManifest,
-    to: &Path,
-) -> anyhow::Result<Vec<String>> {
+pub async fn assemble(place: &Place, (name, manifest): &NamedManifest, to: &Path) -> anyhow::Result<Vec<String>> {
     let (target, mut changed) = (Folder(to.to_owned()), Vec::new());
     for (node, file) in manifest.files() {
         let (path, is_large) = (

@@ -5,65 +5,65 @@ use nsquorum_api::export::ExportedMessage;
 use nsquorum_storage::refuse_later_version;
 use serde::{Deserialize, Serialize};
 
-use crate::commands::place::Place;
+use crate::place::Place;
 
-pub(super) const FORMAT: u32 = 1;
+pub const FORMAT: u32 = 1;
 
 /// The exported topic. Message numbers are comparable only within one origin.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Origin {
-    pub(super) cluster: String,
-    pub(super) topic: String,
-    pub(super) group: u64,
+pub struct Origin {
+    pub cluster: String,
+    pub topic: String,
+    pub group: u64,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Header {
-    pub(super) format: u32,
+pub struct Header {
+    pub format: u32,
     #[serde(flatten)]
-    pub(super) origin: Origin,
-    pub(super) previous: Option<String>,
+    pub origin: Origin,
+    pub previous: Option<String>,
     /// The number of its first message, or of the next one if it has none.
-    pub(super) first: u64,
+    pub first: u64,
     /// Why it does not continue the file before.
-    pub(super) gap: Option<String>,
+    pub gap: Option<String>,
 }
 
 /// A file whose lines were checked.
 #[derive(Debug)]
-pub(super) struct ExportFile {
-    pub(super) header: Header,
-    pub(super) digest: String,
-    pub(super) last: Option<ExportedMessage>,
+pub struct ExportFile {
+    pub header: Header,
+    pub digest: String,
+    pub last: Option<ExportedMessage>,
 }
 
 /// Files are numbered from 1.
-pub(super) fn file_name(number: u64) -> String {
+pub fn file_name(number: u64) -> String {
     format!("{number:08}.jsonl")
 }
 
 /// The name and the content of the file for `sha256sum -c`.
-pub(super) fn checksum_file(number: u64, digest: &str) -> (String, String) {
+pub fn checksum_file(number: u64, digest: &str) -> (String, String) {
     let name = file_name(number);
     (format!("{name}.sha256"), format!("{digest}  {name}\n"))
 }
 
-pub(super) fn digest_of(content: &[u8]) -> String {
+pub fn digest_of(content: &[u8]) -> String {
     hex::encode(ring::digest::digest(&ring::digest::SHA256, content))
 }
 
 /// What a place has.
 #[derive(Default)]
-pub(super) struct Contents {
+pub struct Contents {
     /// The highest number of a file.
-    pub(super) count: u64,
+    pub count: u64,
     /// The first number whose file is missing.
-    pub(super) missing: Option<u64>,
-    pub(super) others: Vec<String>,
+    pub missing: Option<u64>,
+    pub others: Vec<String>,
 }
 
 impl Contents {
-    pub(super) async fn of(place: &Place) -> anyhow::Result<Self> {
+    pub async fn of(place: &Place) -> anyhow::Result<Self> {
         let (names, mut found) = (place.list("").await?, Self::default());
         for name in names.keys() {
             let number = name.split('.').next().and_then(|digits| digits.parse().ok());
@@ -81,14 +81,14 @@ impl Contents {
 
 impl ExportFile {
     /// The number of the message that follows it.
-    pub(super) fn end(&self) -> u64 {
+    pub fn end(&self) -> u64 {
         self.last
             .as_ref()
             .map_or(self.header.first, |last| last.number.saturating_add(1))
     }
 
     /// With whether its checksum file is there. The inner error is damage.
-    pub(super) async fn read(place: &Place, number: u64) -> anyhow::Result<anyhow::Result<(Self, bool)>> {
+    pub async fn read(place: &Place, number: u64) -> anyhow::Result<anyhow::Result<(Self, bool)>> {
         let name = file_name(number);
         let Some(content) = place.get(&name).await? else {
             return Ok(Err(anyhow::anyhow!("{name} is missing")));

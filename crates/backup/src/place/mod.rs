@@ -11,7 +11,7 @@ use futures_util::TryStreamExt as _;
 use futures_util::stream::BoxStream;
 
 use bucket::Bucket;
-pub(super) use folder::Folder;
+pub use folder::Folder;
 
 /// What the address of a bucket begins with.
 const BUCKET_SCHEME: &str = "s3://";
@@ -20,14 +20,14 @@ type Reading = BoxStream<'static, anyhow::Result<Bytes>>;
 
 /// Names are paths in it, with slashes.
 #[derive(Clone, Debug)]
-pub(super) enum Place {
+pub enum Place {
     Folder(Folder),
     Bucket(Bucket),
 }
 
 /// A file that is being written.
 #[derive(Debug)]
-pub(super) enum Writing {
+pub enum Writing {
     Folder(folder::Writing),
     Bucket(Box<bucket::Writing>),
 }
@@ -43,7 +43,7 @@ macro_rules! either {
 }
 
 impl Place {
-    pub(super) fn open(address: &str) -> anyhow::Result<Self> {
+    pub fn open(address: &str) -> anyhow::Result<Self> {
         if let Some(path) = address.strip_prefix(BUCKET_SCHEME) {
             return Bucket::open(path).map(Self::Bucket);
         }
@@ -59,7 +59,7 @@ impl Place {
     }
 
     /// Writes a second time if the bucket has Object Lock, which only the refusal of an upload tells.
-    pub(super) async fn writing<T>(&self, mut write: impl AsyncFnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    pub async fn writing<T>(&self, mut write: impl AsyncFnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
         match (write().await, self) {
             (Err(error), Self::Bucket(bucket)) if bucket.adds_checksums_after(&error) => write().await,
             (written, _) => written,
@@ -67,7 +67,7 @@ impl Place {
     }
 
     /// The whole path or address, for messages.
-    pub(super) fn path_of(&self, name: &str) -> String {
+    pub fn path_of(&self, name: &str) -> String {
         either!(self.path_of(name)).trim_end_matches('/').to_owned()
     }
 
@@ -76,23 +76,23 @@ impl Place {
     }
 
     /// What is in a folder: files with their lengths, and folders. Nothing if it is missing.
-    pub(super) async fn list(&self, name: &str) -> anyhow::Result<BTreeMap<String, Option<u64>>> {
+    pub async fn list(&self, name: &str) -> anyhow::Result<BTreeMap<String, Option<u64>>> {
         either!(self.list(name).await).with_context(|| self.cannot("list", name))
     }
 
     /// `None` if the file is missing, here and below.
-    pub(super) async fn length(&self, name: &str) -> anyhow::Result<Option<u64>> {
+    pub async fn length(&self, name: &str) -> anyhow::Result<Option<u64>> {
         either!(self.length(name).await).with_context(|| self.cannot("read", name))
     }
 
-    pub(super) async fn read(&self, name: &str) -> anyhow::Result<Option<Reading>> {
+    pub async fn read(&self, name: &str) -> anyhow::Result<Option<Reading>> {
         let cannot = self.cannot("read", name);
         let reading = either!(self.read(name).await).context(cannot.clone())?;
         Ok(reading.map(|parts| Box::pin(parts.map_err(move |error| error.context(cannot.clone()))) as Reading))
     }
 
     /// A file that fits into memory.
-    pub(super) async fn get(&self, name: &str) -> anyhow::Result<Option<Vec<u8>>> {
+    pub async fn get(&self, name: &str) -> anyhow::Result<Option<Vec<u8>>> {
         let Some(parts) = self.read(name).await? else {
             return Ok(None);
         };
@@ -100,12 +100,12 @@ impl Place {
     }
 
     /// Writes a file durably, whole or not at all. If it `must_be_new`, one of that name stays, which is an error.
-    pub(super) async fn put(&self, name: &str, content: Bytes, must_be_new: bool) -> anyhow::Result<()> {
+    pub async fn put(&self, name: &str, content: Bytes, must_be_new: bool) -> anyhow::Result<()> {
         either!(self.put(name, content, must_be_new).await).with_context(|| self.cannot("write", name))
     }
 
     /// Reserves the name of a new folder: this one, or with a number behind it.
-    pub(super) async fn begin(&self, name: &str) -> anyhow::Result<String> {
+    pub async fn begin(&self, name: &str) -> anyhow::Result<String> {
         match self {
             Self::Folder(folder) => folder.begin(name).await.with_context(|| self.cannot("make", name)),
             Self::Bucket(_) => Ok(Bucket::begin(name)),
@@ -113,17 +113,17 @@ impl Place {
     }
 
     /// Removes a folder, and its file `first` before all others.
-    pub(super) async fn remove(&self, name: &str, first: &str) -> anyhow::Result<()> {
+    pub async fn remove(&self, name: &str, first: &str) -> anyhow::Result<()> {
         either!(self.remove(name, first).await).with_context(|| self.cannot("remove", name))
     }
 
     /// Gives a file another name, too, without sending it again.
-    pub(super) async fn copy(&self, from: &str, to: &str) -> anyhow::Result<()> {
+    pub async fn copy(&self, from: &str, to: &str) -> anyhow::Result<()> {
         either!(self.copy(from, to).await).with_context(|| self.cannot("copy", from))
     }
 
     /// A new file.
-    pub(super) async fn create(&self, name: &str) -> anyhow::Result<Writing> {
+    pub async fn create(&self, name: &str) -> anyhow::Result<Writing> {
         match self {
             Self::Folder(folder) => folder
                 .create(name)
@@ -135,26 +135,26 @@ impl Place {
     }
 
     /// Makes the names in a folder, and its own, durable.
-    pub(super) async fn sync(&self, name: &str) -> anyhow::Result<()> {
+    pub async fn sync(&self, name: &str) -> anyhow::Result<()> {
         let Self::Folder(folder) = self else { return Ok(()) };
         folder.sync(name).await.with_context(|| self.cannot("sync", name))
     }
 }
 
 impl Writing {
-    pub(super) async fn write(&mut self, part: Bytes) -> anyhow::Result<()> {
+    pub async fn write(&mut self, part: Bytes) -> anyhow::Result<()> {
         either!(self.write(part).await)
     }
 
     /// A bucket would keep the parts of an open upload, unseen and billed.
-    pub(super) async fn abandon(self) {
+    pub async fn abandon(self) {
         if let Self::Bucket(file) = self {
             file.abandon().await;
         }
     }
 
     /// It is on stable storage; in a folder all but its name.
-    pub(super) async fn finish(self) -> anyhow::Result<()> {
+    pub async fn finish(self) -> anyhow::Result<()> {
         either!(self.finish().await)
     }
 }

@@ -16,7 +16,7 @@ const TEMPORARY: &str = ".nsquorum-";
 const READ_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Debug)]
-pub(in crate::commands) struct Folder(pub(in crate::commands) PathBuf);
+pub struct Folder(pub PathBuf);
 
 /// Runs what touches the disk where it stops nobody.
 async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> anyhow::Result<T> {
@@ -57,7 +57,7 @@ fn parent_of(path: &Path) -> io::Result<&Path> {
 }
 
 impl Folder {
-    pub(in crate::commands) fn path(&self, name: &str) -> PathBuf {
+    pub fn path(&self, name: &str) -> PathBuf {
         self.0.join(name.trim_start_matches('/'))
     }
 
@@ -131,7 +131,7 @@ impl Folder {
     }
 
     /// Removes what interrupted calls of `put` have left at the top.
-    pub(in crate::commands) async fn remove_temporary(&self) -> anyhow::Result<()> {
+    pub async fn remove_temporary(&self) -> anyhow::Result<()> {
         for name in self.list("").await?.keys().filter(|name| name.starts_with(TEMPORARY)) {
             self.at(name, |path| if_there(fs::remove_file(path))).await?;
         }
@@ -172,7 +172,7 @@ impl Folder {
     }
 
     /// Points to a file elsewhere.
-    pub(in crate::commands) async fn refer(&self, name: &str, to: PathBuf) -> anyhow::Result<()> {
+    pub async fn refer(&self, name: &str, to: PathBuf) -> anyhow::Result<()> {
         self.at(name, |path| {
             parent_of(&path).and_then(|_| std::os::unix::fs::symlink(std::path::absolute(to)?, &path))
         })
@@ -195,7 +195,7 @@ impl Folder {
 }
 
 #[derive(Debug)]
-pub(in crate::commands) struct Writing(Arc<File>);
+pub struct Writing(Arc<File>);
 
 impl Writing {
     pub(super) async fn write(&self, part: Bytes) -> anyhow::Result<()> {

@@ -1,0 +1,4 @@
+//! Exports.
+
+pub mod chain;
+pub mod writing;
