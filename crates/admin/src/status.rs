@@ -57,6 +57,7 @@ fn report(snapshot: &Snapshot, health: String) -> Report {
         metadata: group(&status.metadata),
         topics: topics.collect(),
         last_restore_point: snapshot.last_restore_point(),
+        time: Some(snapshot.time()),
         forward_to: snapshot.settings().forward_to.clone(),
     }
 }

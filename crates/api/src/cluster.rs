@@ -52,6 +52,9 @@ pub struct Report {
     /// The newest restore point, as far as the nodes remember.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_restore_point: Option<Timestamp>,
+    /// What the cluster's clock shows. Earlier releases do not say.
+    #[serde(default)]
+    pub time: Option<Timestamp>,
     /// Of a forwarding node: the URLs of its cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forward_to: Vec<String>,

@@ -18,6 +18,7 @@ const FORMAT: u32 = 1;
 pub struct FileEntry {
     /// Its path in the node's directory.
     pub name: String,
+    /// Its length.
     pub bytes: u64,
     /// As the node gave it: tells the file from others of its name and length.
     mark: u32,
@@ -25,23 +26,24 @@ pub struct FileEntry {
     pub crc32c: u32,
     /// Where a restore point has it. Without any it is whole, and in its node's folder.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub parts: Vec<Part>,
+    pub(crate) parts: Vec<Part>,
 }
 
 /// The bytes of a file from the end of the part before.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Part {
+pub(crate) struct Part {
     /// The folder, within the backup, that has the node's folder.
-    pub folder: String,
-    pub end: u64,
+    pub(crate) folder: String,
+    pub(crate) end: u64,
     /// Of the file from its start to `end`.
-    pub crc32c: u32,
+    pub(crate) crc32c: u32,
 }
 
 impl FileEntry {
-    pub fn new(file: &ListedFile, mut parts: Vec<Part>) -> Self {
-        let (ListedFile { name, bytes, mark }, crc32c) = (file.clone(), parts.last().map_or(0, |last| last.crc32c));
+    pub(crate) fn new(file: &ListedFile, mut parts: Vec<Part>) -> Self {
+        let crc32c = parts.last().map_or(0, |last| last.crc32c);
         parts.pop_if(|last| last.folder.is_empty());
+        let ListedFile { name, bytes, mark } = file.clone();
         Self {
             name,
             bytes,
@@ -52,19 +54,33 @@ impl FileEntry {
     }
 
     /// The file's parts. A file that is stored whole has one.
-    pub fn parts(&self) -> Vec<Part> {
-        match self.parts.is_empty() {
-            true => vec![Part {
-                folder: String::new(),
-                end: self.bytes,
-                crc32c: self.crc32c,
-            }],
-            false => self.parts.clone(),
+    pub(crate) fn parts(&self) -> Vec<Part> {
+        if !self.parts.is_empty() {
+            return self.parts.clone();
         }
+        vec![Part {
+            folder: String::new(),
+            end: self.bytes,
+            crc32c: self.crc32c,
+        }]
+    }
+
+    /// The path and the length of each of the file's parts in this backup.
+    pub(crate) fn lengths(&self, backup: &str, node: u64) -> Vec<(String, u64)> {
+        let mut start = 0;
+        let mut lengths = Vec::new();
+        for part in self.parts() {
+            lengths.push((
+                path_of(backup, &part.folder, node, &self.name),
+                part.end.saturating_sub(start),
+            ));
+            start = part.end;
+        }
+        lengths
     }
 
     /// The paths of the file's parts in this backup.
-    pub fn paths(&self, backup: &str, node: u64) -> Vec<String> {
+    pub(crate) fn paths(&self, backup: &str, node: u64) -> Vec<String> {
         self.parts()
             .iter()
             .map(|part| path_of(backup, &part.folder, node, &self.name))
@@ -72,81 +88,91 @@ impl FileEntry {
     }
 }
 
-pub fn path_of(backup: &str, folder: &str, node: u64, file: &str) -> String {
+pub(crate) fn path_of(backup: &str, folder: &str, node: u64, file: &str) -> String {
     format!("{backup}/{folder}/{node}/{file}").replace("//", "/")
 }
 
 /// The files of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeEntry {
-    pub node: u64,
-    pub cluster: String,
+pub(crate) struct NodeEntry {
+    pub(crate) node: u64,
+    pub(crate) cluster: String,
     /// By name.
-    pub files: Vec<FileEntry>,
+    pub(crate) files: Vec<FileEntry>,
 }
 
 impl NodeEntry {
-    pub fn new(identity: &Identity) -> Self {
+    pub(crate) const fn new(node: u64, cluster: String) -> Self {
         Self {
-            node: identity.node.get(),
-            cluster: cluster_of(identity),
+            node,
+            cluster,
             files: Vec::new(),
         }
     }
 
     /// The entry of a file that has the same content.
-    pub fn same(&self, file: &ListedFile) -> Option<&FileEntry> {
+    pub(crate) fn same(&self, file: &ListedFile) -> Option<&FileEntry> {
         self.named(&file.name)
             .filter(|entry| (entry.bytes, entry.mark) == (file.bytes, file.mark))
     }
 
-    pub fn named(&self, name: &str) -> Option<&FileEntry> {
+    pub(crate) fn named(&self, name: &str) -> Option<&FileEntry> {
         self.files
             .get(self.files.binary_search_by(|file| file.name.as_str().cmp(name)).ok()?)
     }
 }
 
-pub fn cluster_of(identity: &Identity) -> String {
+pub(crate) fn cluster_of(identity: &Identity) -> String {
     identity.cluster.map_or_else(String::new, |cluster| cluster.to_string())
 }
 
-/// The name of a backup, and what it or one of its restore points has.
-pub type NamedManifest = (String, Manifest);
+/// A backup in a target, or one of its restore points.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredBackup {
+    /// The backup's folder; empty if the target is that folder.
+    pub name: String,
+    /// What the backup or the restore point has.
+    pub manifest: Manifest,
+}
 
 /// A whole backup, or a restore point.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     format: u32,
-    /// When it was begun.
+    /// When its whole backup was begun.
     pub taken_at: String,
-    /// Nothing that happened later is in it. Earlier releases do not say.
-    pub frozen_at: Option<Timestamp>,
+    /// Its place in the order of the target. That is `as_of`, unless something older is dated later.
+    pub(crate) frozen_at: Option<Timestamp>,
+    /// Nothing that happened later is in it, by the cluster's clock. Earlier releases do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) as_of: Option<Timestamp>,
     /// Whether it is one cut across all topics.
     #[serde(default)]
     pub cut: bool,
     /// Damage was found in its files, which its restore points need too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub damaged: bool,
-    pub nodes: Vec<NodeEntry>,
+    pub(crate) damaged: bool,
+    pub(crate) nodes: Vec<NodeEntry>,
     /// Topics of which it may lack messages.
     #[serde(default)]
     pub incomplete_topics: Vec<String>,
 }
 
 impl Manifest {
-    pub fn new(taken_at: String) -> Self {
+    pub(crate) fn new(taken_at: String) -> Self {
         Self {
             format: FORMAT,
             taken_at,
             nodes: Vec::new(),
             frozen_at: None,
+            as_of: None,
             cut: false,
             damaged: false,
             incomplete_topics: Vec::new(),
         }
     }
 
-    pub fn add(&mut self, node: NodeEntry) -> anyhow::Result<()> {
+    pub(crate) fn add(&mut self, node: NodeEntry) -> anyhow::Result<()> {
         let is_of_one = self.nodes.iter().all(|known| known.cluster == node.cluster);
         ensure!(is_of_one, "the nodes belong to different clusters");
         let is_new = self.nodes.iter().all(|known| known.node != node.node);
@@ -156,21 +182,42 @@ impl Manifest {
     }
 
     /// What the backup has of a node.
-    pub fn node(&self, identity: &Identity) -> Option<&NodeEntry> {
-        let is_it = |entry: &&NodeEntry| entry.node == identity.node.get() && entry.cluster == cluster_of(identity);
-        self.nodes.iter().find(is_it)
+    pub(crate) fn node(&self, node: u64, cluster: &str) -> Option<&NodeEntry> {
+        self.nodes
+            .iter()
+            .find(|entry| entry.node == node && entry.cluster == cluster)
     }
 
-    pub fn time(&self) -> Timestamp {
+    /// By what backups and restore points are sorted. Newer data always have a later one.
+    pub fn order(&self) -> Timestamp {
         self.frozen_at.or(self.taken_at.parse().ok()).unwrap_or(Timestamp(0))
     }
 
+    /// Nothing that happened later is in it.
+    pub fn as_of(&self) -> Timestamp {
+        self.as_of.unwrap_or_else(|| self.order())
+    }
+
+    /// Dates it at the cluster's `time`, and sorts it behind all `earlier` ones even if a clock was set back.
+    pub(crate) fn date<'a>(&mut self, time: Timestamp, earlier: impl Iterator<Item = &'a Self>) {
+        let behind = earlier.map(|manifest| Timestamp(manifest.order().0.saturating_add(1)));
+        self.frozen_at = behind.chain([time]).max();
+        self.as_of = Some(time);
+    }
+
+    /// The files of one of its nodes.
+    pub fn files_of(&self, node: u64) -> &[FileEntry] {
+        let entry = self.nodes.iter().find(|entry| entry.node == node);
+        entry.map_or(&[], |entry| &entry.files)
+    }
+
+    /// The nodes whose files it has. A restore begins with the first.
     pub fn node_ids(&self) -> Vec<u64> {
         self.nodes.iter().map(|entry| entry.node).collect()
     }
 
     /// Every file, with the id of its node.
-    pub fn files(&self) -> impl Iterator<Item = (u64, &FileEntry)> {
+    pub(crate) fn files(&self) -> impl Iterator<Item = (u64, &FileEntry)> {
         self.nodes
             .iter()
             .flat_map(|node| node.files.iter().map(|file| (node.node, file)))
@@ -184,16 +231,18 @@ impl Manifest {
         )
     }
 
+    /// The id of the cluster that it is of.
     pub fn cluster(&self) -> Option<&str> {
         self.nodes.first().map(|node| node.cluster.as_str())
     }
 
+    /// Whether it has all topics, and no damage is known.
     pub fn is_complete(&self) -> bool {
         self.incomplete_topics.is_empty() && !self.damaged
     }
 
     /// Notes that it may lack messages of these topics, too.
-    pub fn lacks(&mut self, topics: impl IntoIterator<Item = String>) {
+    pub(crate) fn lacks(&mut self, topics: impl IntoIterator<Item = String>) {
         self.incomplete_topics.extend(topics);
         self.incomplete_topics.sort();
         self.incomplete_topics.dedup();
@@ -210,13 +259,13 @@ impl Manifest {
         })
     }
 
-    pub fn encode(&self) -> anyhow::Result<Bytes> {
+    pub(crate) fn encode(&self) -> anyhow::Result<Bytes> {
         serde_json::to_vec_pretty(self)
             .map(Bytes::from)
             .context("names and numbers are JSON")
     }
 
-    pub fn decode(text: &[u8]) -> anyhow::Result<Self> {
+    pub(crate) fn decode(text: &[u8]) -> anyhow::Result<Self> {
         refuse_later_version(text, FORMAT, MANIFEST_FILE)?;
         let manifest: Self = serde_json::from_slice(text).context("the list of a backup cannot be read")?;
         ensure!(

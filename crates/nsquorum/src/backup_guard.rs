@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use nsquorum_backup::manifest::MANIFEST_FILE;
+use nsquorum_backup::MANIFEST_FILE;
 use nsquorum_storage::IDENTITY_FILE;
 
 use crate::exit::Exit;

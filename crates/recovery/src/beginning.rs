@@ -61,7 +61,7 @@ pub fn begin_anew(
 ) -> Result<NewCluster, RecoveryError> {
     let (identity, is_in_place) = (survey.survivors[0].identity.clone(), survey.into.is_none());
     let intact = if is_in_place {
-        survey.survivors[0].intact_groups()
+        survey.survivors[0].logs().intact_groups()
     } else {
         Default::default()
     };
@@ -141,7 +141,9 @@ fn open_unfinished(
     }
     let first = survey.survivors.remove(0);
     let own = survey.logs.iter().filter(|(_, log)| log.survivor == 0);
-    let own: Vec<_> = own.map(|(group, _)| (*group, first.last_entry(*group))).collect();
+    let own: Vec<_> = own
+        .map(|(group, _)| (*group, first.logs().last_entry(*group)))
+        .collect();
     drop(first);
     let store = RocksStore::open(options)?;
     for (group, last) in own {

@@ -17,12 +17,15 @@ mod alone;
 mod beginning;
 mod error;
 mod key_index;
+mod logs;
 mod missing_messages;
 mod replaying;
 mod survey;
 mod survey_text;
+mod verdict;
 
 pub use alone::{GroupsLeft, go_on_alone};
 pub use beginning::{NewCluster, Occasion, RESTORE, begin_anew};
 pub use error::RecoveryError;
 pub use survey::{Remains, Survey, TopicRemains};
+pub use verdict::{Verdict, judge};

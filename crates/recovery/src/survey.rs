@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use nsquorum_ids::{ClusterId, GroupId};
-use nsquorum_storage::inspect::{Finding, Place, StoppedNode};
-use nsquorum_storage::{EncryptionKeys, Identity, LogId, refuse_wrong_key};
+use nsquorum_storage::inspect::{Finding, StoppedNode};
+use nsquorum_storage::{EncryptionKeys, Identity, refuse_wrong_key};
 use nsquorum_topic::MedianTime;
-use nsquorum_verify::{GroupReport, Report, VerifyOptions, verify};
+use nsquorum_verify::{Report, VerifyOptions, verify};
 
 use crate::error::RecoveryError;
+use crate::logs::{FurthestLog, NodeLogs, findings_of_files, furthest_logs};
 use crate::missing_messages::count_to_give_up;
 
 /// A directory that is left.
@@ -20,16 +21,6 @@ pub(crate) struct Survivor {
     report: Report,
     /// No node starts in it meanwhile.
     pub(crate) held: StoppedNode,
-}
-
-/// The log of a group that goes furthest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FurthestLog {
-    /// Which directory has it.
-    pub(crate) survivor: usize,
-    pub(crate) last: LogId,
-    /// Otherwise it was only partly copied, and lacks entries that its state needs.
-    is_intact: bool,
 }
 
 /// What is left of a topic.
@@ -95,8 +86,7 @@ impl Survivor {
                 ..VerifyOptions::default()
             },
         )?;
-        let of_files = |finding: &&Finding| matches!(finding.place, Place::File { .. } | Place::Database);
-        let findings: Vec<Finding> = report.findings.iter().filter(of_files).cloned().collect();
+        let findings: Vec<Finding> = findings_of_files(&report).cloned().collect();
         if !findings.is_empty() {
             return Err(damaged(findings));
         }
@@ -108,96 +98,26 @@ impl Survivor {
         })
     }
 
-    fn findings_of(&self, group: GroupId) -> impl Iterator<Item = &Finding> {
-        self.report.findings.iter().filter(move |finding| match finding.place {
-            Place::Group(of)
-            | Place::PurgedEntries(of)
-            | Place::Entry { group: of, .. }
-            | Place::Checkpoint { group: of, .. } => of == group,
-            Place::File { .. } | Place::Database => false,
-        })
-    }
-
-    fn group(&self, group: GroupId) -> Option<&GroupReport> {
-        self.report.groups.iter().find(|found| found.group == group)
-    }
-
-    /// The last entry of a group's log, whoever wrote it.
-    pub(crate) fn last_entry(&self, group: GroupId) -> Option<LogId> {
-        self.group(group)?.last
-    }
-
-    /// How far a group's log goes, damaged or not. The terms of a recovery that was cut off hold no message, and would
-    /// outrank every log of the old cluster.
-    fn end_of(&self, group: GroupId) -> Option<LogId> {
-        let report = self.group(group)?;
-        match self.identity.unfinished {
-            Some(_) => report.last_before_recovery,
-            None => report.last,
+    pub(crate) const fn logs(&self) -> NodeLogs<'_> {
+        NodeLogs {
+            report: &self.report,
+            is_unfinished: self.identity.unfinished.is_some(),
         }
     }
-
-    /// The end of a group's log, if all of it can be read.
-    fn intact_end(&self, report: &GroupReport) -> Option<LogId> {
-        let has_state = report.group == GroupId::METADATA || report.topic.is_some();
-        let is_intact = has_state && self.findings_of(report.group).next().is_none();
-        self.end_of(report.group).filter(|_| is_intact)
-    }
-
-    /// The end of a topic's log whose only fault is that it was still being copied.
-    fn end_if_partly_copied(&self, report: &GroupReport) -> Option<LogId> {
-        report.topic.as_ref()?.missing_count?;
-        let mut findings = self.findings_of(report.group);
-        let is_only_fault = findings.all(|finding| matches!(finding.place, Place::PurgedEntries(_)));
-        self.end_of(report.group).filter(|_| is_only_fault)
-    }
-
-    /// The groups whose logs can be read completely, and to which no recovery has added.
-    pub(crate) fn intact_groups(&self) -> BTreeSet<GroupId> {
-        let intact = self
-            .report
-            .groups
-            .iter()
-            .filter(|report| self.intact_end(report).is_some_and(|end| report.last == Some(end)));
-        intact.map(|report| report.group).collect()
-    }
-}
-
-/// Picks each group's intact log that goes furthest; of equal ones the first. A partly copied log is the last resort:
-/// even a shorter intact one may have the messages that it lacks.
-fn furthest_logs(survivors: &[Survivor]) -> BTreeMap<GroupId, FurthestLog> {
-    let mut logs: BTreeMap<GroupId, FurthestLog> = BTreeMap::new();
-    for (at, survivor) in survivors.iter().enumerate() {
-        for report in &survivor.report.groups {
-            let intact = survivor.intact_end(report);
-            let Some(last) = intact.or_else(|| survivor.end_if_partly_copied(report)) else {
-                continue;
-            };
-            let is_intact = intact.is_some();
-            let is_worse = |known: &FurthestLog| (known.is_intact, known.last) < (is_intact, last);
-            if logs.get(&report.group).is_none_or(is_worse) {
-                let log = FurthestLog {
-                    survivor: at,
-                    last,
-                    is_intact,
-                };
-                logs.insert(report.group, log);
-            }
-        }
-    }
-    logs
 }
 
 /// Raft puts every committed entry into the log that goes furthest, unless a majority of the nodes was set back.
 fn refuse_different_pasts(survivors: &[Survivor], logs: &BTreeMap<GroupId, FurthestLog>) -> Result<(), RecoveryError> {
     for (group, log) in logs {
         let later = &survivors[log.survivor];
-        let Some(chosen) = later.group(*group) else { continue };
+        let Some(chosen) = later.logs().group(*group) else {
+            continue;
+        };
         // A longer log that is not used has a warning of its own. A recovery that was cut off commits its own entries.
         let earlier = survivors
             .iter()
-            .filter(|other| other.identity.unfinished.is_none() && other.end_of(*group) <= Some(log.last));
-        let mut marks = earlier.filter_map(|other| Some((other, other.group(*group)?.committed?)));
+            .filter(|other| other.identity.unfinished.is_none() && other.logs().end_of(*group) <= Some(log.last));
+        let mut marks = earlier.filter_map(|other| Some((other, other.logs().group(*group)?.committed?)));
         if let Some((earlier, _)) = marks.find(|(other, mark)| other.path != later.path && chosen.lacks(*mark)) {
             return Err(RecoveryError::DifferentPasts {
                 what: chosen.name.clone().unwrap_or_else(|| "the metadata".to_owned()),
@@ -216,11 +136,11 @@ fn topic_names(
     metadata: Option<&FurthestLog>,
 ) -> Result<BTreeMap<GroupId, String>, RecoveryError> {
     let end = metadata.map(|log| log.last);
-    let goes_further = |survivor: &&Survivor| survivor.end_of(GroupId::METADATA) > end;
+    let goes_further = |survivor: &&Survivor| survivor.logs().end_of(GroupId::METADATA) > end;
     if let Some(damaged) = survivors.iter().find(goes_further) {
         return Err(RecoveryError::Damaged {
             path: damaged.path.clone(),
-            findings: damaged.findings_of(GroupId::METADATA).cloned().collect(),
+            findings: damaged.logs().findings_of(GroupId::METADATA).cloned().collect(),
         });
     }
     match metadata {
@@ -272,7 +192,7 @@ impl Survey {
         let survivors = directories.iter().map(|path| Survivor::look(path, &keys));
         let survivors = survivors.collect::<Result<Vec<_>, _>>()?;
         let cluster = common_cluster(&survivors)?;
-        let mut logs = furthest_logs(&survivors);
+        let mut logs = furthest_logs(survivors.iter().map(Survivor::logs));
         let groups = survivors.iter().flat_map(|survivor| &survivor.report.groups);
         let last_group = groups.map(|report| report.group).max().unwrap_or(GroupId::METADATA);
         let names = topic_names(&survivors, logs.get(&GroupId::METADATA))?;
@@ -309,7 +229,11 @@ impl Survey {
                 self.log_of(group, *log)
             } else {
                 // A group that was just being made has no entry yet.
-                if self.survivors.iter().any(|survivor| survivor.end_of(group).is_some()) {
+                if self
+                    .survivors
+                    .iter()
+                    .any(|survivor| survivor.logs().end_of(group).is_some())
+                {
                     damaged.push(name.clone());
                 }
                 Remains::Nothing
@@ -326,8 +250,11 @@ impl Survey {
 
     fn log_of(&self, group: GroupId, log: FurthestLog) -> Remains {
         let survivor = &self.survivors[log.survivor];
-        let damaged = self.survivors.iter().find(|other| other.end_of(group) > Some(log.last));
-        let report = survivor.group(group).and_then(|report| report.topic.as_ref());
+        let damaged = self
+            .survivors
+            .iter()
+            .find(|other| other.logs().end_of(group) > Some(log.last));
+        let report = survivor.logs().group(group).and_then(|report| report.topic.as_ref());
         let report = report.expect("only logs whose state is known are chosen");
         Remains::Log {
             directory: survivor.path.clone(),

@@ -5,66 +5,73 @@ use nsquorum_api::export::ExportedMessage;
 use nsquorum_storage::refuse_later_version;
 use serde::{Deserialize, Serialize};
 
-use crate::place::Place;
+use crate::target::Target;
 
-pub const FORMAT: u32 = 1;
+pub(super) const FORMAT: u32 = 1;
 
 /// The exported topic. Message numbers are comparable only within one origin.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Origin {
-    pub cluster: String,
-    pub topic: String,
-    pub group: u64,
+pub(super) struct Origin {
+    pub(super) cluster: String,
+    pub(super) topic: String,
+    pub(super) group: u64,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Header {
-    pub format: u32,
+pub(super) struct Header {
+    pub(super) format: u32,
     #[serde(flatten)]
-    pub origin: Origin,
-    pub previous: Option<String>,
+    pub(super) origin: Origin,
+    pub(super) previous: Option<String>,
     /// The number of its first message, or of the next one if it has none.
-    pub first: u64,
+    pub(super) first: u64,
     /// Why it does not continue the file before.
-    pub gap: Option<String>,
+    pub(super) gap: Option<String>,
 }
 
 /// A file whose lines were checked.
 #[derive(Debug)]
-pub struct ExportFile {
-    pub header: Header,
-    pub digest: String,
-    pub last: Option<ExportedMessage>,
+pub(super) struct ExportFile {
+    pub(super) header: Header,
+    pub(super) digest: String,
+    pub(super) last: Option<ExportedMessage>,
+}
+
+/// What a file turns out to be.
+pub(super) enum ReadFile {
+    Whole { file: Box<ExportFile>, has_checksum: bool },
+    Damaged(String),
 }
 
 /// Files are numbered from 1.
-pub fn file_name(number: u64) -> String {
+pub(super) fn file_name(number: u64) -> String {
     format!("{number:08}.jsonl")
 }
 
 /// The name and the content of the file for `sha256sum -c`.
-pub fn checksum_file(number: u64, digest: &str) -> (String, String) {
+pub(super) fn checksum_file(number: u64, digest: &str) -> (String, String) {
     let name = file_name(number);
     (format!("{name}.sha256"), format!("{digest}  {name}\n"))
 }
 
-pub fn digest_of(content: &[u8]) -> String {
+pub(super) fn digest_of(content: &[u8]) -> String {
     hex::encode(ring::digest::digest(&ring::digest::SHA256, content))
 }
 
-/// What a place has.
+/// What a target has.
 #[derive(Default)]
-pub struct Contents {
+pub(super) struct Contents {
     /// The highest number of a file.
-    pub count: u64,
+    pub(super) count: u64,
     /// The first number whose file is missing.
-    pub missing: Option<u64>,
-    pub others: Vec<String>,
+    pub(super) missing: Option<u64>,
+    pub(super) others: Vec<String>,
 }
 
 impl Contents {
-    pub async fn of(place: &Place) -> anyhow::Result<Self> {
-        let (names, mut found) = (place.list("").await?, Self::default());
+    pub(super) async fn of(target: &Target) -> anyhow::Result<Self> {
+        let names = target.list("").await?;
+        let mut found = Self::default();
         for name in names.keys() {
             let number = name.split('.').next().and_then(|digits| digits.parse().ok());
             match number
@@ -81,35 +88,41 @@ impl Contents {
 
 impl ExportFile {
     /// The number of the message that follows it.
-    pub fn end(&self) -> u64 {
+    pub(super) fn end(&self) -> u64 {
         self.last
             .as_ref()
             .map_or(self.header.first, |last| last.number.saturating_add(1))
     }
 
-    /// With whether its checksum file is there. The inner error is damage.
-    pub async fn read(place: &Place, number: u64) -> anyhow::Result<anyhow::Result<(Self, bool)>> {
+    /// Reads and checks one file. An error says that the target cannot be read, or that the file is of a later release.
+    pub(super) async fn read(target: &Target, number: u64) -> anyhow::Result<ReadFile> {
         let name = file_name(number);
-        let Some(content) = place.get(&name).await? else {
-            return Ok(Err(anyhow::anyhow!("{name} is missing")));
+        let Some(content) = target.get(&name).await? else {
+            return Ok(ReadFile::Damaged(format!("{name} is missing")));
         };
         let digest = digest_of(&content);
         let (beside, expected) = checksum_file(number, &digest);
-        let checksum = place.get(&beside).await?;
+        let checksum = target.get(&beside).await?;
         if checksum
             .as_ref()
             .is_some_and(|found| found.trim_ascii_end() != expected.trim_end().as_bytes())
         {
-            return Ok(Err(anyhow::anyhow!("{name} does not have the checksum in {beside}")));
+            return Ok(ReadFile::Damaged(format!(
+                "{name} does not have the checksum in {beside}"
+            )));
         }
         refuse_later_version(
             content.split(|byte| *byte == b'\n').next().unwrap_or_default(),
             FORMAT,
             &name,
         )?;
-        Ok(Self::parse(&content, digest)
-            .map(|file| (file, checksum.is_some()))
-            .context(name))
+        Ok(match Self::parse(&content, digest) {
+            Ok(file) => ReadFile::Whole {
+                file: Box::new(file),
+                has_checksum: checksum.is_some(),
+            },
+            Err(error) => ReadFile::Damaged(format!("{name}: {error:#}")),
+        })
     }
 
     fn parse(content: &[u8], digest: String) -> anyhow::Result<Self> {

@@ -5,42 +5,43 @@ use bytes::Bytes;
 use nsquorum_api::export::ExportedMessage;
 use serde::Serialize;
 
-use super::chain::{Contents, ExportFile, FORMAT, Header, Origin, checksum_file, digest_of, file_name};
-use crate::place::Place;
+use super::chain::{Contents, ExportFile, FORMAT, Header, Origin, ReadFile, checksum_file, digest_of, file_name};
+use crate::target::Target;
 
 /// A file ends with the message that reaches it. It is in memory until then.
 const FILE_BYTES: usize = 64 << 20;
 
-pub struct Writer {
-    place: Place,
-    pub files: u64,
+pub(super) struct Writer {
+    target: Target,
+    pub(super) files: u64,
     /// The last file. While it is `open`, it has no digest.
-    pub file: Option<ExportFile>,
+    pub(super) file: Option<ExportFile>,
     open: Vec<u8>,
-    pub added: u64,
+    pub(super) added: u64,
 }
 
 impl Writer {
-    /// Goes on behind what the place has.
-    pub async fn resume(place: Place) -> anyhow::Result<Self> {
-        let Contents { count, missing, .. } = Contents::of(&place).await?;
+    /// Goes on behind what the target has.
+    pub(super) async fn resume(target: Target) -> anyhow::Result<Self> {
+        let Contents { count, missing, .. } = Contents::of(&target).await?;
         if let Some(number) = missing {
             bail!("the export is damaged: {} is missing", file_name(number));
         }
-        if let Place::Folder(folder) = &place {
+        if let Target::Folder(folder) = &target {
             folder.remove_temporary().await?;
         }
         let mut writer = Self {
-            place,
+            target,
             files: count,
             file: None,
             open: Vec::new(),
             added: 0,
         };
         if count > 0 {
-            let (file, has_checksum) = ExportFile::read(&writer.place, count)
-                .await?
-                .context("the export is damaged")?;
+            let (file, has_checksum) = match ExportFile::read(&writer.target, count).await? {
+                ReadFile::Whole { file, has_checksum } => (*file, has_checksum),
+                ReadFile::Damaged(why) => bail!("the export is damaged: {why}"),
+            };
             // The last run was interrupted after the file and before its checksum.
             if !has_checksum {
                 writer.put_checksum(&file.digest).await?;
@@ -56,7 +57,7 @@ impl Writer {
         Ok(())
     }
 
-    pub async fn begin_file(&mut self, origin: Origin, first: u64, gap: Option<String>) -> anyhow::Result<()> {
+    pub(super) async fn begin_file(&mut self, origin: Origin, first: u64, gap: Option<String>) -> anyhow::Result<()> {
         self.end_file().await?;
         let header = Header {
             format: FORMAT,
@@ -74,7 +75,7 @@ impl Writer {
         Ok(())
     }
 
-    pub async fn add(&mut self, message: ExportedMessage) -> anyhow::Result<()> {
+    pub(super) async fn add(&mut self, message: ExportedMessage) -> anyhow::Result<()> {
         let file = self.file.as_ref().context("no file was begun")?;
         ensure!(
             message.number == file.end(),
@@ -95,14 +96,15 @@ impl Writer {
         Ok(())
     }
 
-    pub async fn end_file(&mut self) -> anyhow::Result<()> {
+    pub(super) async fn end_file(&mut self) -> anyhow::Result<()> {
         let Some(file) = self.file.take_if(|_| !self.open.is_empty()) else {
             return Ok(());
         };
-        let (digest, content) = (digest_of(&self.open), Bytes::from(std::mem::take(&mut self.open)));
+        let digest = digest_of(&self.open);
+        let content = Bytes::from(std::mem::take(&mut self.open));
         self.files += 1;
-        self.place
-            .writing(async || self.place.put(&file_name(self.files), content.clone(), true).await)
+        self.target
+            .writing(async || self.target.put(&file_name(self.files), content.clone(), true).await)
             .await?;
         self.put_checksum(&digest).await?;
         self.file = Some(ExportFile { digest, ..file });
@@ -111,8 +113,8 @@ impl Writer {
 
     async fn put_checksum(&self, digest: &str) -> anyhow::Result<()> {
         let (name, content) = checksum_file(self.files, digest);
-        self.place
-            .writing(async || self.place.put(&name, content.clone().into(), false).await)
+        self.target
+            .writing(async || self.target.put(&name, content.clone().into(), false).await)
             .await
     }
 }

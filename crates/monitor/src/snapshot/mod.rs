@@ -268,6 +268,11 @@ impl Snapshot {
         State::of(&self.problems)
     }
 
+    /// When it was made, by the cluster's clock.
+    pub const fn time(&self) -> nsquorum_api::Timestamp {
+        self.sources.now.wall
+    }
+
     /// The status that it was made from.
     pub fn status(&self) -> &ClusterStatus {
         &self.sources.status

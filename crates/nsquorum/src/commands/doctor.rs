@@ -14,7 +14,6 @@ use super::output::{Common, paragraphs, table};
 use super::reaching::{Link, Nodes, PAGE_ROWS, Trouble};
 use crate::complaint::complain;
 use crate::exit::Exit;
-use crate::privacy::write_for_owner_only;
 
 /// What `--help` says about them.
 pub(crate) const EXIT_CODES: &str = "\
@@ -145,7 +144,6 @@ async fn save(file: &Path, findings: &[Finding], nodes: Option<&Nodes>) -> anyho
         bundle["topics"] = serde_json::to_value(nodes.list(topics).await?)?;
         bundle["channels"] = serde_json::to_value(nodes.list(channels).await?)?;
     }
-    write_for_owner_only();
     std::fs::write(file, format!("{bundle:#}\n")).with_context(|| format!("cannot write {}", file.display()))?;
     complain(&format!("saved {}", file.display()));
     Ok(())

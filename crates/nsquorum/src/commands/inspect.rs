@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use nsquorum_api::Timestamp;
+use nsquorum_backup::export::is_export;
+use nsquorum_backup::is_backup;
 use nsquorum_storage::inspect::{Repair, RepairError};
 use nsquorum_storage::{ErrorClass, IDENTITY_FILE, StorageError};
 use nsquorum_verify::{Outcome, Report, VerifyOptions};
@@ -50,19 +52,20 @@ pub(crate) struct RepairArgs {
 }
 
 /// Reads everything in the directory and writes nothing; `Exit::ImpossibleData` if anything is damaged.
-pub(crate) async fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {
-    let (encryption, address) = (args.keys.read()?, args.directory.to_string_lossy());
+pub(crate) fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {
+    let address = args.directory.to_string_lossy();
     let options = VerifyOptions {
-        encryption,
+        encryption: args.keys.read()?,
         with_keys: true,
         with_messages: args.messages,
     };
-    let is_node = args.directory.join(IDENTITY_FILE).exists();
-    if args.digest.is_some() || args.until.is_none() && !is_node && export::is_export(&address).await {
-        return export::verify(&address, args.digest.as_deref(), args.json).await;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let may_be_export = args.until.is_none() && !args.directory.join(IDENTITY_FILE).exists();
+    if args.digest.is_some() || (may_be_export && runtime.block_on(is_export(&address))) {
+        return runtime.block_on(export::verify(&address, args.digest.as_deref(), args.json));
     }
-    if args.until.is_some() || backup::is_backup(&args.directory) {
-        return Ok(show_backup(&backup::check(&address, args.until, options).await?, args));
+    if args.until.is_some() || is_backup(&args.directory) {
+        return Ok(show_backup(&backup::verify(&address, args.until, options)?, args));
     }
     Ok(match nsquorum_verify::verify(&args.directory, options) {
         Ok(report) => show(&report, args),
@@ -70,18 +73,26 @@ pub(crate) async fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {
     })
 }
 
-fn show_backup(checked: &backup::CheckedBackup, args: &VerifyArgs) -> Exit {
-    let mut exits: Vec<Exit> = checked.nodes.iter().map(|report| show(report, args)).collect();
+fn show_backup(verified: &backup::Verified, args: &VerifyArgs) -> Exit {
+    let backup::Verified { checked, warnings } = verified;
+    let shown: Vec<Exit> = checked.nodes.iter().map(|report| show(report, args)).collect();
     for file in &checked.changed_files {
         complain(&format!("damaged: {file} is missing, or has changed since the backup"));
     }
-    for warning in &checked.warnings {
-        complain(warning);
-        exits.push(Exit::Degraded);
-    }
-    match checked.is_clean() {
-        true => exits.into_iter().find(|exit| *exit != Exit::Ok).unwrap_or(Exit::Ok),
-        false => Exit::ImpossibleData,
+    checked
+        .verdict
+        .notes
+        .iter()
+        .chain(warnings)
+        .for_each(|text| complain(text));
+    if !checked.is_good() {
+        Exit::ImpossibleData
+    } else if shown.contains(&Exit::Failed) {
+        Exit::Failed
+    } else if !warnings.is_empty() || checked.nodes.iter().any(|report| report.is_locked) {
+        Exit::Degraded
+    } else {
+        Exit::Ok
     }
 }
 

@@ -172,15 +172,16 @@ fn run_nsquorum() -> Exit {
         // Help and version are "errors" too.
         Err(page) => return page.print().map_or(Exit::Failed, Exit::from),
     };
+    // Manual pages are for everybody. A node opens its sockets first, which are for whom the operator's umask lets in.
+    if !matches!(cli.command, Command::Manual { .. } | Command::Serve(_)) {
+        write_for_owner_only();
+    }
     match cli.command {
         Command::Serve(flags) => serve_node(&flags),
         Command::Config(command) => config::run(command).unwrap_or_else(|error| failed(&error)),
         Command::Ready(args) => client(ready::run(args)),
         Command::Manual { dir } => write_manual(&dir).map_or_else(|error| failed(&error), Exit::from),
-        Command::Up(args) => {
-            write_for_owner_only();
-            client(Box::pin(up::run(*args)))
-        }
+        Command::Up(args) => client(Box::pin(up::run(*args))),
         Command::Status(args) => client(status::run(args)),
         Command::Node(args) => client(nodes::run(args)),
         Command::Topic(args) => client(topics::run(args)),
@@ -193,7 +194,7 @@ fn run_nsquorum() -> Exit {
         Command::Tail(args) => client(tail::run(args)),
         Command::Import(args) => client(import::run(args)),
         Command::Bench(args) => client(Box::pin(bench::run(*args))),
-        Command::Verify(args) => client(inspect::verify(&args)),
+        Command::Verify(args) => inspect::verify(&args).unwrap_or_else(|error| failed(&error)),
         Command::Repair(args) => inspect::repair(&args),
         Command::Recover(args) => recover::run(&args),
         Command::Backup(args) => client(backup::run(args)),

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::backup_guard::refuse_as_data_path;
 use crate::complaint::complain;
 use crate::exit::Exit;
-use crate::privacy::{KeyFile, refuse_other_owner, write_for_owner_only};
+use crate::privacy::{KeyFile, refuse_other_owner};
 
 /// Flags of `recover`.
 #[derive(Debug, Args)]
@@ -80,7 +80,6 @@ impl RecoverArgs {
 
 /// Says what is left and what will happen, asks, and does it.
 pub(crate) fn run(args: &RecoverArgs) -> Exit {
-    write_for_owner_only();
     if let Err(error) = refuse_other_owner(args.target()) {
         complain(&format!("{error:#}"));
         return Exit::Usage;

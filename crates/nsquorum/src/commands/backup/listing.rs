@@ -1,18 +1,14 @@
 //! `nsquorum backups`: what a place has.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use clap::Args;
 use nsquorum_api::Timestamp;
-use nsquorum_storage::{IDENTITY_FILE, Identity};
+use nsquorum_backup::{Catalog, Point, StoredBackup, Target, keys_of};
 use serde::Serialize;
 
-use super::catalog::{Catalog, Point};
 use crate::commands::output::{or_dash, print, table};
 use crate::complaint::complain;
-use nsquorum_backup::manifest::Manifest;
-use nsquorum_backup::place::Place;
 
 /// Flags of `backups`.
 #[derive(Debug, Args)]
@@ -35,58 +31,62 @@ struct Row<'a> {
     points: Option<usize>,
     cluster: &'a str,
     path: String,
-    /// The fingerprints of the keys that a restore needs; `null` if its files do not say.
+    /// The fingerprints of the keys that a restore needs; `null` if its files were not read.
     keys: Option<BTreeSet<String>>,
 }
 
-/// Each node's identity file names the key that its data are encrypted with.
-async fn keys_of(place: &Place, backup: &str, manifest: &Manifest) -> Option<BTreeSet<String>> {
-    let mut keys = BTreeSet::new();
-    for node in &manifest.nodes {
-        let mut text = Vec::new();
-        for path in node.named(IDENTITY_FILE)?.paths(backup, node.node) {
-            text.extend(place.get(&path).await.ok()??);
+const fn state_of(is_cut: bool) -> &'static str {
+    if is_cut { "cut" } else { "no cut" }
+}
+
+/// The row of a backup, and those of its restore points.
+async fn rows_of<'a>(target: &Target, backup: &'a StoredBackup, all: bool) -> anyhow::Result<Vec<Row<'a>>> {
+    let StoredBackup { name, manifest } = backup;
+    let points = Point::all(target, name).await?;
+    let cluster = manifest.cluster().unwrap_or_default();
+    let mut rows = vec![Row {
+        time: manifest.as_of(),
+        state: if manifest.is_complete() {
+            state_of(manifest.cut)
+        } else {
+            "incomplete"
+        },
+        points: Some(points.len()),
+        cluster,
+        path: target.path_of(name),
+        keys: keys_of(target, backup).await,
+    }];
+    let newest = [points.last(), points.iter().rfind(|point| point.is_cut)];
+    for point in points.iter().filter(|point| all || newest.contains(&Some(point))) {
+        let mut row = Row {
+            time: point.order,
+            state: state_of(point.is_cut),
+            points: None,
+            cluster,
+            path: target.path_of(&point.path(name)),
+            keys: None,
+        };
+        // A day has thousands of points, so only the newest ones are read.
+        if newest.contains(&Some(point))
+            && let Ok(read) = point.read(target, name).await
+        {
+            row.time = read.manifest.as_of();
+            row.keys = keys_of(target, &read).await;
         }
-        let identity = Identity::parse(&text, Path::new(IDENTITY_FILE)).ok()?;
-        keys.extend(identity.data_key.map(|key| key.fingerprint));
+        rows.push(row);
     }
-    Some(keys)
+    Ok(rows)
 }
 
 /// Reads the backups' manifests, and checks no file.
 pub(crate) async fn list(args: ListArgs) -> anyhow::Result<()> {
-    let (place, catalog) = Catalog::at(&args.place).await?;
+    let (target, catalog) = Catalog::at(&args.place).await?;
     for (name, error) in &catalog.unreadable {
-        complain(&format!("{}: {error:#}", place.path_of(name)));
+        complain(&format!("{}: {error:#}", target.path_of(name)));
     }
-    let (mut rows, word) = (Vec::new(), |is_cut| if is_cut { "cut" } else { "no cut" });
-    for (name, manifest) in catalog.readable.iter().rev() {
-        let (points, cluster) = (Point::all(&place, name).await?, manifest.cluster().unwrap_or_default());
-        let row = |time, state, points, name: &str, keys| Row {
-            time,
-            state,
-            points,
-            cluster,
-            path: place.path_of(name),
-            keys,
-        };
-        let state = if manifest.is_complete() {
-            word(manifest.cut)
-        } else {
-            "incomplete"
-        };
-        let keys = keys_of(&place, name, manifest).await;
-        rows.push(row(manifest.time(), state, Some(points.len()), name, keys));
-        let newest = [points.last(), points.iter().rfind(|point| point.is_cut)];
-        let shown = points.iter().filter(|point| args.all || newest.contains(&Some(point)));
-        for point in shown {
-            // A node may have restarted with a new key since the backup.
-            let keys = match point.read(&place, name).await {
-                Ok((_, manifest)) => keys_of(&place, name, &manifest).await,
-                Err(_) => None,
-            };
-            rows.push(row(point.time, word(point.is_cut), None, &point.path(name), keys));
-        }
+    let mut rows = Vec::new();
+    for backup in catalog.readable.iter().rev() {
+        rows.extend(rows_of(&target, backup, args.all).await?);
     }
     anyhow::ensure!(!rows.is_empty(), "there is no backup in {}", args.place);
     if args.json {

@@ -1,37 +1,28 @@
-//! `nsquorum backup`: a running node's data, as they are at one moment, go somewhere else. `nsquorum restore` makes a
-//! new cluster of them (docs/internals/decisions/0036).
-//!
-//! A backup is a folder with the time in its name. In it is a data directory for each node that was asked. Last of all
-//! comes `backup.json`, which lists everything: without it the backup is not complete. Each backup is whole by itself.
-//! What the one before it has already is not sent again. Its restore points are further such lists in `points`, and
-//! what they add is in `parts`.
+//! `nsquorum backup`, `backups` and `restore`: the flags and the output of the crate `backup`.
 
-mod catalog;
-mod checking;
-mod following;
+mod cluster;
 mod listing;
-mod making;
-mod node_files;
-mod progress;
 mod restoring;
-mod sending;
-mod sources;
+mod terminal;
+mod verifying;
 
 use std::num::NonZeroUsize;
+use std::rc::Rc;
 use std::time::Duration;
 
 use clap::Args;
+use nsquorum_backup::{BackupJob, Damaged, Intervals, Target, follow};
 
 use crate::cli::{parse_bytes, parse_duration};
 use crate::commands::reaching::AskedArgs;
 use crate::complaint::complain;
 use crate::exit::Exit;
-use crate::privacy::{KeyFile, write_for_owner_only};
-pub(crate) use checking::{CheckedBackup, check, is_backup};
+use crate::privacy::KeyFile;
+use crate::serve::Signals;
 pub(crate) use listing::{ListArgs, list};
-use making::{Damaged, Maker};
-use nsquorum_backup::place::Place;
 pub(crate) use restoring::{RestoreArgs, restore};
+use terminal::Terminal;
+pub(crate) use verifying::{Verified, verify};
 
 /// Each restore point holds back FINs for a moment.
 const INTERVAL_MIN: Duration = Duration::from_secs(10);
@@ -76,28 +67,30 @@ fn interval(text: &str) -> Result<Duration, String> {
 
 /// Returns when the backup is on stable storage.
 pub(crate) async fn run(args: BackupArgs) -> anyhow::Result<Exit> {
-    write_for_owner_only();
-    let maker = Maker {
-        nodes: args.asked.nodes()?,
-        has_keys: !args.keys.read()?.is_empty(),
-        keys: args.keys,
-        unfinished: Default::default(),
-        place: Place::open(&args.to)?,
+    let keys = args.keys;
+    let job = BackupJob {
+        cluster: Rc::new(args.asked.nodes()?),
+        has_keys: !keys.read()?.is_empty(),
+        read_keys: Rc::new(move || keys.read()),
+        target: Target::open(&args.to)?,
+        observer: Rc::new(Terminal::new(args.json)),
         rate: args.rate,
         keep: args.keep,
-        json: args.json,
     };
-    let make = async {
-        if args.follow {
-            return following::follow(maker, args.every, args.full_every)
-                .await
-                .map(Exit::from);
-        }
-        let new = maker.back_up(None).await?;
-        maker.delete(maker.outdated(&new, Duration::ZERO).await).await?;
-        Ok(if new.1.is_complete() { Exit::Ok } else { Exit::Degraded })
+    let ended = if args.follow {
+        let intervals = Intervals {
+            point: args.every,
+            backup: args.full_every,
+        };
+        let mut signals = Signals::new()?;
+        Box::pin(follow(job, intervals, signals.received()))
+            .await
+            .map(Exit::from)
+    } else {
+        let made = Box::pin(job.run()).await;
+        made.map(|is_complete| if is_complete { Exit::Ok } else { Exit::Degraded })
     };
-    Box::pin(make).await.or_else(|error| {
+    ended.or_else(|error| {
         complain(&error.downcast::<Damaged>()?.to_string());
         Ok(Exit::ImpossibleData)
     })

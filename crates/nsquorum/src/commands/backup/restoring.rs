@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use nsquorum_api::Timestamp;
+use nsquorum_backup::{Choice, FileEntry, assemble, changed_files, in_place};
 use nsquorum_display::counted;
 use nsquorum_environment::Environment;
 use nsquorum_recovery::{Occasion, RESTORE, Survey, TopicRemains, begin_anew};
@@ -15,15 +16,12 @@ use nsquorum_storage::{
     DirectoryLock, EncryptionKeys, IDENTITY_FILE, Identity, create_folder, mark_unfinished, refuse_wrong_key,
 };
 
-use super::catalog::Choice;
 use crate::commands::new_directory::{DOWNLOAD_FOLDER, make_room};
 use crate::commands::recover::NewClusterOutput;
-use crate::commands::typed::moment;
+use crate::commands::typed::{moment, now};
 use crate::complaint::{complain, explain};
 use crate::exit::Exit;
-use crate::privacy::{KeyFile, is_root, write_for_owner_only};
-use nsquorum_backup::manifest::FileEntry;
-use nsquorum_backup::stored::{assemble, changed_files, in_place};
+use crate::privacy::{KeyFile, is_root};
 
 /// Flags of `restore`.
 #[derive(Debug, Args)]
@@ -54,7 +52,6 @@ const COPY_BYTES: usize = 1 << 20;
 
 /// Returns when a node can be started in the directory.
 pub(crate) fn restore(args: &RestoreArgs) -> Exit {
-    write_for_owner_only();
     match restored(args) {
         Ok(()) => Exit::Ok,
         Err(error) => {
@@ -67,20 +64,21 @@ pub(crate) fn restore(args: &RestoreArgs) -> Exit {
 fn restored(args: &RestoreArgs) -> anyhow::Result<()> {
     let keys = args.keys.read()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let choice = runtime.block_on(Choice::find(&args.from, args.until))?;
-    let Choice { place, backup, .. } = &choice;
-    let cluster = backup.1.cluster().context("the backup has no node")?;
+    let choice = runtime.block_on(Choice::find(&args.from, args.until, now()))?;
+    choice.notes.iter().for_each(|note| complain(note));
+    let Choice { target, backup, .. } = &choice;
+    let cluster = backup.manifest.cluster().context("the backup has no node")?;
     args.output.say(&format!(
         "{} of cluster {cluster}, as of {}",
-        place.path_of(&backup.0),
-        backup.1.time()
+        target.path_of(&backup.name),
+        backup.manifest.as_of()
     ));
     let restore = |folder: &Path, changed: Vec<String>| match changed.first() {
         Some(file) => bail!("{file} is damaged or missing; name another backup with --from, or a time with --until"),
         None => restored_from(folder, &choice, args, keys),
     };
-    if let Some(folder) = in_place(place, backup) {
-        return restore(&folder, runtime.block_on(changed_files(place, backup))?);
+    if let Some(folder) = in_place(target, backup) {
+        return restore(&folder, runtime.block_on(changed_files(target, backup))?);
     }
     make_room(&args.data_path, 0, RESTORE)?;
     // Download into the data directory: in a container it may be the only place with enough space.
@@ -90,28 +88,30 @@ fn restored(args: &RestoreArgs) -> anyhow::Result<()> {
     }
     create_folder(&folder)?;
     let restored = runtime
-        .block_on(assemble(place, backup, &folder))
+        .block_on(assemble(target, backup, &folder))
         .and_then(|changed| restore(&folder, changed));
     let removed = fs::remove_dir_all(&folder).with_context(|| format!("cannot remove {}", folder.display()));
     restored.and(removed)
 }
 
 fn restored_from(backup: &Path, choice: &Choice, args: &RestoreArgs, keys: EncryptionKeys) -> anyhow::Result<()> {
-    let manifest = &choice.backup.1;
-    let first = manifest.nodes.first().context("the backup has no node")?;
+    let manifest = &choice.backup.manifest;
+    let nodes = manifest.node_ids();
+    let first = *nodes.first().context("the backup has no node")?;
+    let first_files = manifest.files_of(first);
     let folder = |node: u64| backup.join(node.to_string());
 
-    let mut directories = Vec::from_iter(manifest.nodes.iter().map(|node| folder(node.node)));
+    let mut directories = Vec::from_iter(nodes.iter().copied().map(folder));
     directories
         .iter()
         .try_for_each(|directory| refuse_wrong_key(directory, &keys))?;
     make_room(
         &args.data_path,
-        first.files.iter().map(|file| file.bytes).sum(),
+        first_files.iter().map(|file| file.bytes).sum(),
         RESTORE,
     )?;
     let survey = if keys.is_empty() {
-        copy_node(&first.files, &folder(first.node), &args.data_path)?;
+        copy_node(first_files, &folder(first), &args.data_path)?;
         args.output.say("Everything is copied. Checking it.");
         directories[0].clone_from(&args.data_path);
         Survey::of(&directories, &args.without, keys)?
@@ -151,7 +151,7 @@ fn restored_from(backup: &Path, choice: &Choice, args: &RestoreArgs, keys: Encry
         new.cluster
     ));
     let fields = serde_json::json!({
-        "taken_at": manifest.taken_at, "time": manifest.time(), "cut": manifest.cut, "warnings": warnings,
+        "taken_at": manifest.taken_at, "time": manifest.as_of(), "cut": manifest.cut, "warnings": warnings,
     });
     args.output.report(&new, &topics, fields);
     Ok(())

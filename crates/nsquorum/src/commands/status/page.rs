@@ -232,6 +232,7 @@ mod tests {
             ..Node::default()
         };
         Report {
+            time: None,
             forward_to: Vec::new(),
             last_restore_point: None,
             state: State::Degraded,

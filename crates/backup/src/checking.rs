@@ -1,38 +1,53 @@
-//! `nsquorum verify` of a whole backup: whether it can be restored.
+//! Whether a backup can be restored.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use nsquorum_api::Timestamp;
+use nsquorum_recovery::{Verdict, judge};
 use nsquorum_storage::IDENTITY_FILE;
-use nsquorum_verify::{Outcome, Report, VerifyOptions, verify};
+use nsquorum_verify::{Report, VerifyOptions, verify};
+use tempfile::TempDir;
 
-use super::catalog::Choice;
-use crate::complaint::complain;
-use nsquorum_backup::manifest::{MANIFEST_FILE, NamedManifest};
-use nsquorum_backup::place::Place;
-use nsquorum_backup::stored::{assemble, changed_files, in_place};
+use crate::manifest::{MANIFEST_FILE, StoredBackup};
+use crate::stored::{assemble, changed_files, in_place};
+use crate::target::Target;
 
 /// What a backup holds.
 #[derive(Debug)]
-pub(crate) struct CheckedBackup {
+pub struct CheckedBackup {
     /// Files that are missing, or are not what was written.
-    pub(crate) changed_files: Vec<String>,
+    pub changed_files: Vec<String>,
     /// Of each node, if all files are there.
-    pub(crate) nodes: Vec<Report>,
-    /// Name the topics that were not backed up in full, and newer backups that were passed over.
-    pub(crate) warnings: Vec<String>,
+    pub nodes: Vec<Report>,
+    /// What these reports mean together.
+    pub verdict: Verdict,
 }
 
 impl CheckedBackup {
-    pub(crate) fn is_clean(&self) -> bool {
-        self.changed_files.is_empty() && self.nodes.iter().all(|node| node.outcome() != Outcome::Damaged)
+    /// Whether its files are intact, and so is each topic's longest log.
+    pub fn is_good(&self) -> bool {
+        self.changed_files.is_empty() && self.verdict.damaged.is_empty()
+    }
+}
+
+/// A temporary folder that is made when it is first needed. Dropping it deletes it.
+#[derive(Debug, Default)]
+pub struct Scratch(OnceCell<TempDir>);
+
+impl Scratch {
+    fn path(&self) -> anyhow::Result<&Path> {
+        if let Some(folder) = self.0.get() {
+            return Ok(folder.path());
+        }
+        let folder = tempfile::tempdir().context("cannot make a temporary directory; TMPDIR says where")?;
+        Ok(self.0.get_or_init(|| folder).path())
     }
 }
 
 /// Whether the path names a backup, or a folder or bucket with backups.
-pub(crate) fn is_backup(path: &Path) -> bool {
+pub fn is_backup(path: &Path) -> bool {
     let has_manifest = |folder: PathBuf| folder.join(MANIFEST_FILE).exists();
     // A data directory may have a backup in it.
     let has_backups = || {
@@ -48,55 +63,42 @@ pub(crate) fn is_backup(path: &Path) -> bool {
     path.starts_with("s3:") || is_manifest || has_manifest(path.to_owned()) || has_backups()
 }
 
-/// Checks what `nsquorum restore` would take.
-pub(crate) async fn check(
-    address: &str,
-    until: Option<Timestamp>,
+/// Reads all files, and notes in the manifest which topics have no whole log in them. A backup that is not whole in a
+/// folder is put together in `scratch`.
+pub async fn check_files(
+    target: &Target,
+    backup: &mut StoredBackup,
     options: VerifyOptions,
+    scratch: &Scratch,
 ) -> anyhow::Result<CheckedBackup> {
-    let Choice {
-        place,
-        mut backup,
-        passed_over,
-    } = Choice::find(address, until).await?;
-    complain(&format!(
-        "checking {} as of {}",
-        place.path_of(&backup.0),
-        backup.1.time()
-    ));
-    backup.1.advice().into_iter().for_each(complain);
-    let mut checked = check_files(&place, &mut backup, options).await?;
-    checked.warnings.extend(passed_over);
-    Ok(checked)
-}
-
-/// Reads all files, and notes in the manifest which topics have no log in them.
-pub(super) async fn check_files(
-    place: &Place,
-    backup: &mut NamedManifest,
-    options: VerifyOptions,
-) -> anyhow::Result<CheckedBackup> {
-    let copy;
-    let (folder, changed_files) = match in_place(place, backup) {
-        Some(folder) => (folder, changed_files(place, backup).await?),
-        None => {
-            copy = tempfile::tempdir().context("cannot make a temporary directory; TMPDIR says where")?;
-            (copy.path().to_owned(), assemble(place, backup, copy.path()).await?)
+    let folder;
+    let changed;
+    if let Some(whole) = in_place(target, backup) {
+        folder = whole;
+        changed = changed_files(target, backup).await?;
+    } else {
+        folder = scratch.path()?.to_owned();
+        changed = assemble(target, backup, &folder).await?;
+    }
+    let manifest = &mut backup.manifest;
+    let mut nodes = Vec::new();
+    if changed.is_empty() {
+        for node in manifest.node_ids() {
+            let directory = folder.join(node.to_string());
+            let options = options.clone();
+            nodes.push(tokio::task::spawn_blocking(move || verify(&directory, options)).await??);
         }
-    };
-    let (manifest, mut nodes) = (&mut backup.1, Vec::new());
-    for node in manifest.nodes.iter().filter(|_| changed_files.is_empty()) {
-        let (directory, options) = (folder.join(node.node.to_string()), options.clone());
-        nodes.push(tokio::task::spawn_blocking(move || verify(&directory, options)).await??);
     }
     // A cut has all logs but those of ephemeral topics, and of topics that were just being created.
     if !manifest.cut {
         manifest.lacks(topics_without_log(&nodes));
     }
+    let verdict = judge(&nodes);
+    manifest.lacks(verdict.partly_copied.clone());
     Ok(CheckedBackup {
-        changed_files,
+        changed_files: changed,
         nodes,
-        warnings: manifest.warning().into_iter().collect(),
+        verdict,
     })
 }
 

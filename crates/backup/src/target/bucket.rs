@@ -1,4 +1,4 @@
-//! A place in a bucket of S3, or of a server that speaks its protocol.
+//! A target in a bucket of S3, or of a server that speaks its protocol.
 //!
 //! Address, region and credentials come from the variables of Amazon's own tools: `AWS_ACCESS_KEY_ID`,
 //! `AWS_SECRET_ACCESS_KEY`, `AWS_REGION`, `AWS_ENDPOINT_URL`; or from the role of the machine or container.
@@ -35,6 +35,21 @@ const RETRIES: RetryConfig = RetryConfig {
     retry_timeout: Duration::from_secs(180),
 };
 
+/// Empty for Amazon's own. As in Amazon's tools, the variable for S3 beats the one for all services.
+fn endpoint() -> anyhow::Result<String> {
+    for variable in ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"] {
+        let endpoint = std::env::var(variable).unwrap_or_default();
+        if !endpoint.is_empty() {
+            ensure!(
+                endpoint.contains("://"),
+                "{variable} is {endpoint}, and has to begin with http:// or https://"
+            );
+            return Ok(endpoint);
+        }
+    }
+    Ok(String::new())
+}
+
 fn if_there<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
     match result {
         Err(Error::NotFound { .. }) => Ok(None),
@@ -50,7 +65,7 @@ fn below(root: Path, name: &str) -> Path {
     })
 }
 
-/// See [`Place`](super::Place).
+/// See [`Target`](super::Target).
 #[derive(Clone, Debug)]
 pub struct Bucket {
     /// Without and with checksums in uploads. Object Lock needs them, and some servers refuse them.
@@ -72,12 +87,11 @@ impl Bucket {
             !bucket.is_empty(),
             "{BUCKET_SCHEME}{path} names no bucket: write s3://BUCKET/PREFIX"
         );
-        let endpoint = std::env::var("AWS_ENDPOINT_URL").unwrap_or_default();
-        ensure!(
-            endpoint.is_empty() || endpoint.contains("://"),
-            "AWS_ENDPOINT_URL is {endpoint}, and has to begin with http:// or https://"
-        );
+        let endpoint = endpoint()?;
         let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(RETRIES);
+        if !endpoint.is_empty() {
+            builder = builder.with_endpoint(&endpoint);
+        }
         if std::env::var_os("AWS_TIMEOUT").is_none() {
             builder = builder.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), REQUEST_TIME_MAX);
         }
@@ -124,7 +138,7 @@ impl Bucket {
     }
 
     /// Earlier releases wrote below the percent-encoded prefix.
-    pub async fn fall_back_to_encoded_prefix(&mut self) -> anyhow::Result<()> {
+    pub(crate) async fn fall_back_to_encoded_prefix(&mut self) -> anyhow::Result<()> {
         let encoded = Path::from(self.root.as_ref());
         if encoded != self.root && self.list("").await?.is_empty() {
             self.root = encoded;
@@ -145,6 +159,19 @@ impl Bucket {
         Ok(all
             .filter_map(|(path, bytes)| Some((path.filename()?.to_owned(), bytes)))
             .collect())
+    }
+
+    /// All files below a folder, by their whole names, with their lengths. One request lists a thousand.
+    pub(super) async fn list_all(&self, name: &str) -> anyhow::Result<BTreeMap<String, u64>> {
+        let folder = self.path(name);
+        let mut listing = self.store().list(Some(&folder));
+        let mut lengths = BTreeMap::new();
+        while let Some(file) = listing.try_next().await? {
+            if let Some(below) = file.location.as_ref().strip_prefix(folder.as_ref()) {
+                lengths.insert(format!("{name}{below}"), file.size);
+            }
+        }
+        Ok(lengths)
     }
 
     pub(super) async fn length(&self, name: &str) -> anyhow::Result<Option<u64>> {
@@ -198,7 +225,7 @@ impl Bucket {
 
 /// An upload in parts. The file exists only after `finish`.
 #[derive(Debug)]
-pub struct Writing(BufWriter);
+pub(crate) struct Writing(BufWriter);
 
 impl Writing {
     pub(super) async fn write(&mut self, part: Bytes) -> anyhow::Result<()> {

@@ -6,7 +6,7 @@ use nsquorum_api::cluster::Report;
 
 /// What the backup does not have yet.
 #[derive(Debug)]
-pub struct Coverage {
+pub(crate) struct Coverage {
     missing: BTreeSet<String>,
     /// Nodes that were taken, or asked for in vain.
     taken: BTreeSet<u64>,
@@ -25,7 +25,7 @@ fn in_sync_on(report: &Report, node: u64) -> BTreeSet<&str> {
 }
 
 impl Coverage {
-    pub fn new(report: &Report) -> Self {
+    pub(crate) fn new(report: &Report) -> Self {
         Self {
             missing: topics_of(report).collect(),
             taken: BTreeSet::new(),
@@ -33,7 +33,7 @@ impl Coverage {
     }
 
     /// The node's files are in the backup. They were frozen between the two reports, while topics may have moved.
-    pub fn take(&mut self, node: u64, before: &Report, after: &Report) {
+    pub(crate) fn take(&mut self, node: u64, before: &Report, after: &Report) {
         if self.taken.is_empty() {
             // The first node's metadata says which topics a restored cluster has.
             let existing: BTreeSet<String> = topics_of(after).collect();
@@ -46,7 +46,7 @@ impl Coverage {
     }
 
     /// The node that has the most of what is missing; a preferred one if that has any.
-    pub fn next(&mut self, report: &Report, preferred: &[u64]) -> Option<u64> {
+    pub(crate) fn next(&mut self, report: &Report, preferred: &[u64]) -> Option<u64> {
         let others = report.nodes.iter().filter(|node| !self.taken.contains(&node.id));
         let useful = others.filter_map(|node| {
             let topics = in_sync_on(report, node.id).into_iter();
@@ -59,23 +59,23 @@ impl Coverage {
     }
 
     /// This node is not to be taken.
-    pub fn avoid(&mut self, node: u64) {
+    pub(crate) fn avoid(&mut self, node: u64) {
         self.taken.insert(node);
     }
 
     /// Topics of which no replica that was in sync is in the backup.
-    pub fn missing(&self) -> Vec<String> {
+    pub(crate) fn missing(&self) -> Vec<String> {
         self.missing.iter().cloned().collect()
     }
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use serde_json::json;
 
     use super::*;
 
-    fn report(topics: &[(&str, &[(u64, bool)])]) -> Report {
+    pub(in crate::plan) fn report(topics: &[(&str, &[(u64, bool)])]) -> Report {
         let nodes = (1..=5).map(|node| {
             let state = if node == 5 { "down" } else { "up" };
             let address = format!("queue{node}");

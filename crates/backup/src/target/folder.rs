@@ -1,4 +1,4 @@
-//! A [`Place`](super::Place) in a file system.
+//! A [`Target`](super::Target) in a file system.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -15,8 +15,9 @@ use super::Reading;
 const TEMPORARY: &str = ".nsquorum-";
 const READ_BYTES: usize = 1 << 20;
 
+/// See [`Target`](super::Target).
 #[derive(Clone, Debug)]
-pub struct Folder(pub PathBuf);
+pub struct Folder(pub(crate) PathBuf);
 
 /// Runs what touches the disk where it stops nobody.
 async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> anyhow::Result<T> {
@@ -57,7 +58,7 @@ fn parent_of(path: &Path) -> io::Result<&Path> {
 }
 
 impl Folder {
-    pub fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.0.join(name.trim_start_matches('/'))
     }
 
@@ -131,7 +132,7 @@ impl Folder {
     }
 
     /// Removes what interrupted calls of `put` have left at the top.
-    pub async fn remove_temporary(&self) -> anyhow::Result<()> {
+    pub(crate) async fn remove_temporary(&self) -> anyhow::Result<()> {
         for name in self.list("").await?.keys().filter(|name| name.starts_with(TEMPORARY)) {
             self.at(name, |path| if_there(fs::remove_file(path))).await?;
         }
@@ -172,7 +173,7 @@ impl Folder {
     }
 
     /// Points to a file elsewhere.
-    pub async fn refer(&self, name: &str, to: PathBuf) -> anyhow::Result<()> {
+    pub(crate) async fn refer(&self, name: &str, to: PathBuf) -> anyhow::Result<()> {
         self.at(name, |path| {
             parent_of(&path).and_then(|_| std::os::unix::fs::symlink(std::path::absolute(to)?, &path))
         })
@@ -195,7 +196,7 @@ impl Folder {
 }
 
 #[derive(Debug)]
-pub struct Writing(Arc<File>);
+pub(crate) struct Writing(Arc<File>);
 
 impl Writing {
     pub(super) async fn write(&self, part: Bytes) -> anyhow::Result<()> {
