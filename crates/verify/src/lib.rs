@@ -9,7 +9,6 @@
 //! before and after an accident, can be compared.
 
 mod check;
-mod json;
 mod key_index;
 mod replay;
 #[cfg(test)]
