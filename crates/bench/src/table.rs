@@ -2,6 +2,9 @@
 
 use std::fmt::Write as _;
 
+use comfy_table::presets::NOTHING;
+use comfy_table::{CellAlignment, Table};
+
 use super::report::{CaseReport, Report, Spread, Summary};
 
 /// A column: its heading, its figure, and the factor from the figure's unit to the column's.
@@ -188,29 +191,18 @@ fn number(value: f64) -> String {
 
 /// The first column to the left, the others to the right.
 fn aligned(rows: &[Vec<String>]) -> String {
-    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..columns)
-        .map(|column| {
-            rows.iter()
-                .filter_map(|row| row.get(column))
-                .map(String::len)
-                .max()
-                .unwrap_or(0)
-        })
-        .collect();
-    let mut text = String::new();
-    for row in rows {
-        for (column, (cell, &width)) in row.iter().zip(&widths).enumerate() {
-            let written = if column == 0 {
-                write!(text, "{cell:<width$}")
-            } else {
-                write!(text, "  {cell:>width$}")
-            };
-            written.expect("writing to a string cannot fail");
+    let mut table = Table::new();
+    table.load_style(NOTHING);
+    table.add_rows(rows);
+    for column in table.column_iter_mut() {
+        if column.index == 0 {
+            column.set_padding((0, 0));
+        } else {
+            column.set_padding((2, 0));
+            column.set_cell_alignment(CellAlignment::Right);
         }
-        text.push('\n');
     }
-    text
+    table.trim_fmt() + "\n"
 }
 
 #[cfg(test)]
