@@ -32,9 +32,7 @@ pub use access::{
     Session, SignOn, Tokens, account_of, client_of, names_in, refusal_response, team_of,
 };
 pub use body::{BodyError, read_body, read_body_with};
-pub use client::{
-    ExchangeError, NodeError, NodeErrorCause, SMALL_ANSWER_BYTES_MAX, ServerAnswer, ask_node, ask_node_within, exchange,
-};
+pub use client::{ExchangeError, SMALL_ANSWER_BYTES_MAX, ServerAnswer, exchange};
 pub use gate::Gate;
 pub use handshake::{RenewableAcceptor, log_failed_handshake};
 pub use nsquorum_api::Effect;

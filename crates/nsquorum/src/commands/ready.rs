@@ -1,10 +1,12 @@
 //! `nsquorum ready`: a health check for images that have no HTTP client.
 
+use anyhow::Context as _;
 use bytes::Bytes;
 use clap::Args;
-use nsquorum_http::{Method, ask_node};
+use nsquorum_http::Method;
 
 use super::output::print;
+use super::reaching::Link;
 
 /// Flags of `ready`.
 #[derive(Debug, Args)]
@@ -16,7 +18,10 @@ pub(crate) struct ReadyArgs {
 
 /// Asks this one node, and never another in its place.
 pub(crate) async fn run(args: ReadyArgs) -> anyhow::Result<()> {
-    let answer = ask_node(&args.http_address, Method::GET, "/ready?wait=false", Bytes::new()).await?;
-    anyhow::ensure!(answer == "OK", "{} does not answer as a node does", args.http_address);
-    print(&answer)
+    let address = &args.http_address;
+    let link = Link::default();
+    let answer = link.send(address, Method::GET, "/ready?wait=false", Bytes::new()).await;
+    let answer = answer.with_context(|| format!("{address} is not ready"))?;
+    anyhow::ensure!(answer.body == "OK", "{address} does not answer as a node does");
+    print("OK")
 }

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use nsquorum_http::{Method, ask_node};
+use nsquorum_http::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 use tokio::sync::{mpsc, watch};
 
 use super::plan::NodePlan;
+use crate::commands::reaching::Link;
 use crate::exit::Exit;
 
 /// Between a node's death and its next start.
@@ -113,7 +114,8 @@ async fn serving(supervision: &Supervision) {
 }
 
 async fn ping(address: &str) -> bool {
-    let answer = ask_node(address, Method::GET, "/ping", Bytes::new());
+    let link = Link::default();
+    let answer = link.send(address, Method::GET, "/ping", Bytes::new());
     matches!(tokio::time::timeout(Duration::from_secs(1), answer).await, Ok(Ok(_)))
 }
 
