@@ -4,18 +4,18 @@ import base64
 import hashlib
 import itertools
 import json
-import pathlib
 import re
 import shutil
+import subprocess
 import sys
 
 from fixture import ACCOUNTS, NODES
 from harness.http_client import call
 from werkzeug.wrappers import Request, Response
 
-from vault import DAMAGED, WARNED, VaultTest
+from vault import DAMAGED, MANUAL, WARNED, VaultTest
 
-MANUAL = pathlib.Path(__file__).resolve().parents[2] / "docs/operating/export.md"
+PAGE = (MANUAL / "export.md").read_text()
 
 
 def edits(items, changed, start=0):
@@ -46,7 +46,7 @@ class Export(VaultTest):
         return [base64.b64decode(json.loads(line)[field]) for file in self.files(folder) for line in file[1:]]
 
     def script(self, folder, digest, code=None):
-        [script] = re.findall(r"(?s)```python\n(.*?)```", MANUAL.read_text())
+        [script] = re.findall(r"(?s)```python\n(.*?)```", PAGE)
         self.write("check_export.py", script)
         return self.nsquorum(f"-I -S check_export.py {folder} {digest}", code, binary=sys.executable)
 
@@ -180,7 +180,34 @@ class Export(VaultTest):
 
     def assert_detected(self, digest, code=DAMAGED):
         self.nsquorum(f"verify forged --digest {digest}", code)
-        self.assertNotEqual(self.script("forged", digest).returncode, 0)
+        if code == WARNED:
+            self.assertIn("NOT COVERED", self.script("forged", digest, code=0).stdout)
+        else:
+            self.script("forged", digest, code=1)
+
+    def test_the_script_detects_a_rewrite_between_two_runs_by_the_earlier_digest(self):
+        self.begin()
+        self.publish(2)
+        first = self.export()["digest"]
+        [[header, message, last]] = self.files()
+        self.forge([[header, with_fields(message, body="AAAA"), last]], "checksums")
+        self.publish(1)
+        honest, forged = (self.export(to=folder)["digest"] for folder in ("export", "forged"))
+        self.assertNotIn("NOT COVERED", self.script("export", f"{honest} {first}", code=0).stdout)
+        self.assertIn("NOT COVERED by a digest: 00000002.jsonl", self.script("export", first, code=0).stdout)
+        self.assertIn(first, self.script("forged", f"{forged} {first}", code=1).stderr)
+        self.script("export", "", code=1)
+
+    def test_the_manuals_commands_check_the_files_and_print_exact_bodies(self):
+        self.begin()
+        bodies = ["Hämäläinen 12 €".encode(encoding) for encoding in ("UTF-8", "ISO-8859-15", "UTF-16")]
+        for body in bodies:
+            self.post("/pub?topic=orders", body)
+            self.export()
+        check, extract = re.findall(r"(?m)^\$ ((?:sha256sum|jq) .*)", PAGE)
+        options = {"shell": True, "cwd": self.folder / "export"}
+        subprocess.check_output(check, **options)
+        self.assertEqual(subprocess.check_output(extract, **options), b"".join(body + b"\n" for body in bodies))
 
     def test_each_changed_removed_added_or_swapped_message_or_file_is_detected(self):
         self.begin()

@@ -2,6 +2,7 @@
 
 import json
 import logging
+import pathlib
 import secrets
 import threading
 from datetime import datetime, timedelta, timezone
@@ -15,6 +16,7 @@ from moto.server import create_backend_app
 from werkzeug.serving import make_server
 from werkzeug.wrappers import Request
 
+MANUAL = pathlib.Path(__file__).resolve().parents[2] / "docs/operating"
 WARNED, DAMAGED = 3, 72
 MS = timedelta(milliseconds=1)
 logging.getLogger("werkzeug").setLevel(logging.ERROR)
@@ -29,12 +31,13 @@ def backup_of(point):
 
 
 class Follower:
-    def __init__(self, test, place, flags="--every 10s"):
+    def __init__(self, test, place, flags="--every 10s", **variables):
         self.test = test
         self.out, self.errors = (test.folder / f"follow-{secrets.token_hex(4)}.log" for _ in range(2))
         command = [BINARY, *f"backup --follow --to {place} --server {test.address(0)} {flags}".split()]
+        options = test.options | {"env": ENVIRONMENT | variables}
         with self.out.open("wb") as out:
-            self.process = Server("`backup --follow`", [*command, "--json"], self.errors, stdout=out, **test.options)
+            self.process = Server("`backup --follow`", [*command, "--json"], self.errors, stdout=out, **options)
         test.kill_at_end(self.process)
 
     def points(self):
