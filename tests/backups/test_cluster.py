@@ -4,14 +4,30 @@ import concurrent.futures
 import json
 import re
 import shutil
+import subprocess
 import threading
+from datetime import datetime, timezone
 
-from fixture import NODES
+from fixture import BINARY, NODES
 from harness import nsq_tcp
-from harness.http_client import call
+from harness.http_client import call, get_json
+from harness.processes import Server
+from harness.waiting import until
 from load import KEY_RULES, PLANTED, body
 
-from vault import WARNED, Follower, VaultTest, backup_of, time_of
+from vault import MANUAL, WARNED, Follower, VaultTest, backup_of, time_of
+
+# A library for LD_PRELOAD that puts a process's wall clock ten minutes ahead.
+FAST_CLOCK = """
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+int clock_gettime(clockid_t clock, struct timespec *time) {
+    int failed = syscall(SYS_clock_gettime, clock, time);
+    if (!failed && clock == CLOCK_REALTIME) time->tv_sec += 600;
+    return failed;
+}
+"""
 
 
 class Cluster(VaultTest):
@@ -113,6 +129,67 @@ class Cluster(VaultTest):
         self.assertIn(newest["path"], str(self.restore("backups")["warnings"]))
         self.assertEqual(self.bodies(), self.published[:-1])
         self.assertFalse(self.assert_restores_all(uncut["path"])["cut"])
+
+    def test_a_wrong_clock_on_the_backup_machine_dates_nothing(self):
+        library = str(self.folder / "clock.so")
+        subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", library], input=FAST_CLOCK, text=True, check=True)
+        self.start_cluster("")
+        self.create_on("lonely", 2)
+        self.one_point("backups")
+        # A cut has its coordinator's time, so the command's clock could only date a point without one.
+        self.kill(2)
+        self.until_equal(lambda: self.topic("lonely").get("leader"), None)
+        follower = Follower(self, "backups", LD_PRELOAD=library)
+        uncut = follower.point(lambda point: not point["cut"])
+        follower.stop()
+        self.assertLess(time_of(uncut), datetime.now(timezone.utc))
+        self.start_member(2, "")
+        self.until_healthy()
+        begun = datetime.now(timezone.utc)
+        self.one_point("backups")
+        self.assertTrue(begun < time_of(self.restore("backups")) < datetime.now(timezone.utc))
+
+    def test_a_replica_that_is_being_copied_to_a_source_is_no_damage(self):
+        def purged():
+            text = call(self.address(1), "GET", "/metrics")[1].decode()
+            return int(re.search(r"(?m)^nsquorum_storage_purged_entries_total\S* (\d+)", text)[1])
+
+        self.start_cluster("--copy-rate 1MiB --memory-budget 32MiB")
+        self.create_on("orders", 1)
+        before = purged()
+        for _ in range(8):
+            self.publish(40, 100_000, node=1)
+        # A log without its beginning is copied as a checkpoint, whose messages arrive later.
+        with nsq_tcp.Client(self.port(1)) as client:
+            client.ok(b"SUB orders work")
+            client.command(b"RDY 20")
+            for _ in range(200):
+                client.command(b"FIN " + client.message()[0])
+        until(lambda: purged() > before, "the finished messages are deleted")
+        move = f"topic move orders --from {self.id_of(1)} --to {self.id_of(0)} --yes --server {self.address(1)}"
+        # The target may still be deleting the replica that it had at first.
+        self.until_equal(lambda: self.nsquorum(f"{move} --dry-run", code=None).returncode, 0)
+        self.kill_at_end(Server("`topic move`", [BINARY, *move.split()], self.folder / "move.log", **self.options))
+        until(lambda: "still being copied" in self.ask("backup --to backups").stderr, "a backup falls into the copy")
+        self.nsquorum("verify backups")
+        self.restore("backups")
+        [topic] = get_json(self.address(0), "/stats?format=json&topic=orders")["topics"]
+        self.assertEqual(topic["channels"][0]["depth"], 120)
+
+    def test_the_drills_restore_starts_with_the_flags_of_an_encrypted_cluster(self):
+        key = "--encryption-key-file key"
+        self.start_cluster(key)
+        self.publish()
+        self.one_point(self.s3)
+        self.kill(*NODES)
+        for node in self.nodes:
+            shutil.rmtree(node.data)
+        drill = (MANUAL / "backups.md").read_text().partition("## A drill")[2]
+        [command] = re.findall(r"\$ nsquorum (restore .*)", drill)
+        values = {"s3://vault/queue": self.s3, "DIR": "node0", "SEED": self.nodes[0].peer, "KEYS": "key"}
+        self.assertIn("as of", self.nsquorum(" ".join(values.get(word, word) for word in command.split())).stdout)
+        self.start_cluster(key)
+        self.assertEqual(self.bodies(), self.published)
 
     def test_points_of_an_encrypted_cluster_have_no_clear_text(self):
         key = "--encryption-key-file key"

@@ -2,9 +2,12 @@
 
 import itertools
 import json
+import threading
 from datetime import datetime, timezone
 
-from harness.processes import PATIENCE_S
+from fixture import BINARY, ENVIRONMENT
+from harness.processes import PATIENCE_S, Server
+from harness.waiting import until
 from werkzeug.wrappers import Response
 
 from vault import DAMAGED, WARNED, Follower, VaultTest, backup_of
@@ -125,6 +128,46 @@ class Points(VaultTest):
         self.nsquorum("verify backups", code=DAMAGED)
         self.one_point("backups")
         self.assert_restores_all("backups")
+
+    def test_the_next_point_sends_a_vanished_file_again(self):
+        followers = {place: Follower(self, place) for place in ("backups", self.s3)}
+        first = {place: follower.point() for place, follower in followers.items()}
+        next((self.folder / backup_of(first["backups"])).glob("*/db/*.sst")).unlink()
+        next(file for file in self.bucket.objects.all() if file.key.endswith(".sst")).delete()
+        now = datetime.now(timezone.utc)
+        for follower in followers.values():
+            follower.next_point(now)
+            follower.stop()
+        for place, follower in followers.items():
+            self.assert_restores_all(place)
+            self.assertIn("is missing", follower.errors.read_text())
+
+    def test_the_copy_that_verify_makes_is_private_and_goes_with_a_signal(self):
+        self.ask(f"backup --to {self.s3}")
+        (scratch := self.folder / "scratch").mkdir()
+        goes_on = threading.Event()
+        self.addCleanup(goes_on.set)
+
+        def copies():
+            return [path for path in scratch.rglob("*") if path.is_file()]
+
+        def stall_after_a_file(_):
+            if copies():
+                goes_on.wait()
+
+        self.intercept = stall_after_a_file
+        options = {"env": ENVIRONMENT | {"TMPDIR": str(scratch)}, "umask": 0o022}
+        verify = self.kill_at_end(Server("`verify`", [BINARY, "verify", self.s3], self.folder / "log", **options))
+        until(lambda: bool(copies()), "a file is copied")
+        self.assertEqual([path for path in scratch.rglob("*") if path.stat().st_mode & 0o077], [])
+        self.assertEqual(verify.stop(), 1, verify.text())
+        self.assertEqual(list(scratch.iterdir()), [])
+
+    def test_the_endpoint_for_s3_may_be_plain_http_and_beats_the_general_one(self):
+        url = ENVIRONMENT["AWS_ENDPOINT_URL"]
+        ENVIRONMENT.update(AWS_ENDPOINT_URL_S3=url, AWS_ENDPOINT_URL=url.replace("http:", "https:"))
+        self.ask(f"backup --to {self.s3}")
+        self.assert_restores_all(self.s3)
 
     def test_a_stop_removes_the_unfinished_backup(self):
         self.publish(4, 1_000_000)
