@@ -118,6 +118,14 @@ impl Output {
         self.tail = BytesMut::from(&self.tail[..]);
     }
 
+    /// Drops what waits, because it can never be written. It does not count as written.
+    pub(crate) fn discard(&mut self) {
+        *self = Self {
+            written_bytes: self.written_bytes,
+            ..Self::default()
+        };
+    }
+
     /// Gives the memory back if nothing waits.
     pub(crate) fn release(&mut self) {
         if self.waiting_bytes == 0 {

@@ -360,6 +360,8 @@ impl Shell {
     fn poll_last_commands(&mut self, transport: &mut Transport, cx: &mut Context<'_>) -> Poll<()> {
         loop {
             let now = self.now();
+            // A full output would hold the commands back for ever.
+            self.machine.output().discard();
             self.poll_commands(cx, now);
             if self.input_ended || !self.machine.wants_input() {
                 return Poll::Ready(());
