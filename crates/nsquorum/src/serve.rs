@@ -231,19 +231,29 @@ async fn serve(
         .open(lookup.with_public_names(addresses.lookup_http.is_some()));
     drop(recovered.send(broker.hosted_topics()));
     servers.spawn(TcpServer::new(broker, Arc::clone(&config), registry).serve(tcp, stopped.clone()));
+    report_serving(args, &addresses)?;
+
+    let ending = wait_for_end(&mut signals, &node, args).await;
+    stop_serving(&node, stop, servers).await;
+    stop_node(node, forwarding).await?;
+    ending
+}
+
+/// Tells whoever has started the node that it serves.
+fn report_serving(args: &ServeArgs, addresses: &Addresses) -> anyhow::Result<()> {
     if let Some(path) = &args.ports_file {
-        write_ports_file(path, &addresses)?;
+        write_ports_file(path, addresses)?;
     }
     tracing::info!(data_path = %args.data_path.display(), "serving");
     systemd::started("serving");
+    Ok(())
+}
 
-    let ending = wait_for_end(&mut signals, &node, args).await;
+async fn stop_serving(node: &Node, stop: StopSource, mut servers: JoinSet<()>) {
     // First, because a supervisor may kill the process while it waits for its clients.
     node.hand_over().await;
     stop.stop();
     while servers.join_next().await.is_some() {}
-    stop_node(node, forwarding).await?;
-    ending
 }
 
 async fn start_forwarding(

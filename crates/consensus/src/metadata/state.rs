@@ -470,13 +470,7 @@ impl MetadataState {
             } => {
                 self.create_topic(name, *at, avoid, Some(set_up))?;
             }
-            MetadataCommand::DrawReceiptKey { key } => {
-                self.receipt_key = Some(ReceiptKey::choose(
-                    self.receipt_key.take(),
-                    key,
-                    !self.topics.is_empty(),
-                ));
-            }
+            MetadataCommand::DrawReceiptKey { key } => self.choose_receipt_key(key),
             MetadataCommand::ForgetSetUp { name, group } => self.forget_set_up(name, *group),
             MetadataCommand::DeleteTopic { name, group, last_seq } => self.delete_topic(name, *group, *last_seq),
             MetadataCommand::AnnounceNode { node, description } => {
@@ -558,6 +552,11 @@ impl MetadataState {
             }
         }
         Ok(())
+    }
+
+    fn choose_receipt_key(&mut self, proposed: &ReceiptKey) {
+        let kept = self.receipt_key.take();
+        self.receipt_key = Some(ReceiptKey::choose(kept, proposed, !self.topics.is_empty()));
     }
 
     fn forget_set_up(&mut self, name: &str, group: u64) {

@@ -9,15 +9,7 @@ use nsquorum_protocol::{ChannelName, Command, ProtocolError, TopicName};
 
 use super::authority::{Asking, Authority, RefusedCommand};
 use super::machine::Machine;
-use super::request::Request;
-
-/// Whether a command may run.
-pub(super) enum Clearance {
-    Allowed,
-    /// The shell has to act first, for example to ask again for what has expired.
-    After(Request),
-    Refused(ProtocolError),
-}
+use super::request::{Clearance, Request};
 
 /// A command that not every client may send.
 struct Guarded<'a> {

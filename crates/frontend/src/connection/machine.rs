@@ -17,13 +17,12 @@ use nsquorum_protocol::{
 use nsquorum_topic::{LogTime, Seq};
 
 use super::authority::{Asking, Authority, RefusedCommand};
-use super::authorizing::Clearance;
 use super::consumer::Consumer;
 use super::deadlines::Deadlines;
 use super::layers::Layers;
 use super::output::Output;
 use super::replies::{Failures, LeaseCommand, PendingPublish, PublishKind, Replies, Reply};
-use super::request::{End, PublishBodies, PublishRequest, Request};
+use super::request::{Clearance, End, PublishBodies, PublishRequest, Request};
 use crate::client_memory::MemoryShare;
 use crate::config::FrontendConfig;
 use crate::metrics::FrontendMetrics;

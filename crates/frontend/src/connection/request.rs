@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use nsquorum_broker::MANY_MESSAGES;
 use nsquorum_environment::run_long;
-use nsquorum_protocol::{ChannelName, GivenKeys, MpubBodies, TopicName};
+use nsquorum_protocol::{ChannelName, GivenKeys, MpubBodies, ProtocolError, TopicName};
 use nsquorum_topic::{LogTime, NewMessage, Seq};
 
 /// The bodies of a publish.
@@ -101,4 +101,12 @@ pub(crate) enum End {
     /// The client may still be sending and has to see what was written last: close the writing half, read on for a
     /// moment, then close.
     Linger,
+}
+
+/// Whether a command may run.
+pub(super) enum Clearance {
+    Allowed,
+    /// The shell has to act first, for example to ask again for what has expired.
+    After(Request),
+    Refused(ProtocolError),
 }

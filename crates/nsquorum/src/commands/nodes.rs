@@ -188,7 +188,7 @@ fn page(node: &v1::Node) -> String {
     )
 }
 
-/// A node looks at its files for each report. Only a report that it begins now can know of a file that was just changed.
+/// A node looks at its files for each report. Only its next report can know of a file that was just changed.
 async fn after_next_report(nodes: &Nodes, asking: &GetNode) -> anyhow::Result<v1::Node> {
     /// From looking at the files until the report has arrived.
     const REPORT_TAKES: Duration = Duration::from_millis(500);

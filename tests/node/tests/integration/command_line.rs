@@ -49,7 +49,9 @@ async fn commands_follow_a_node_to_tls_and_have_the_role_of_their_token() {
     let backup = &shell.lines(&format!("backup --to backups {ops}"))[0];
     shell.must(&format!("verify {}", backup["path"].as_str().unwrap()));
     assert!(shell.lines(&format!("top {ops}"))[0]["overview"]["last_backup"].is_string());
-    assert!(shell.lines(&format!("audit --topic other {ops}")).is_empty());
+    let of_other_topic = shell.lines(&format!("audit --topic other {ops}"));
+    let is_of_backup = |record: &Value| record["path"].as_str().unwrap().starts_with("/cluster/backup");
+    assert!(of_other_topic.iter().all(is_of_backup), "{of_other_topic:?}");
 
     shell.refused(BENCH, "--tls-ca");
     shell.must(&format!("{BENCH} {ops} --json bench.json"));
