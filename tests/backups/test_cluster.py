@@ -15,7 +15,7 @@ from harness.processes import Server
 from harness.waiting import until
 from load import KEY_RULES, PLANTED, body
 
-from vault import MANUAL, WARNED, Follower, VaultTest, backup_of, time_of
+from vault import ROOT, WARNED, Follower, VaultTest, backup_of, time_of
 
 # A library for LD_PRELOAD that puts a process's wall clock ten minutes ahead.
 FAST_CLOCK = """
@@ -184,7 +184,7 @@ class Cluster(VaultTest):
         self.kill(*NODES)
         for node in self.nodes:
             shutil.rmtree(node.data)
-        drill = (MANUAL / "backups.md").read_text().partition("## A drill")[2]
+        drill = (ROOT / "docs/operating/backups.md").read_text().partition("## A drill")[2]
         [command] = re.findall(r"\$ nsquorum (restore .*)", drill)
         values = {"s3://vault/queue": self.s3, "DIR": "node0", "SEED": self.nodes[0].peer, "KEYS": "key"}
         self.assertIn("as of", self.nsquorum(" ".join(values.get(word, word) for word in command.split())).stdout)

@@ -13,9 +13,9 @@ from fixture import ACCOUNTS, NODES
 from harness.http_client import call
 from werkzeug.wrappers import Request, Response
 
-from vault import DAMAGED, MANUAL, WARNED, VaultTest
+from vault import DAMAGED, ROOT, WARNED, VaultTest
 
-PAGE = (MANUAL / "export.md").read_text()
+PAGE = (ROOT / "docs/operating/export.md").read_text()
 
 
 def edits(items, changed, start=0):

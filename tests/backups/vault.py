@@ -16,7 +16,7 @@ from moto.server import create_backend_app
 from werkzeug.serving import make_server
 from werkzeug.wrappers import Request
 
-MANUAL = pathlib.Path(__file__).resolve().parents[2] / "docs/operating"
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 WARNED, DAMAGED = 3, 72
 MS = timedelta(milliseconds=1)
 logging.getLogger("werkzeug").setLevel(logging.ERROR)
