@@ -9,8 +9,6 @@ from harness.waiting import attempts
 from session import given_names, http_request
 from wording import with_placeholders
 
-# A node records these refusals of a TCP command only after it has closed the connection.
-RECORDED_LATER = ("E_AUTH_FIRST", "E_UNAUTHORIZED", "lacks the right")
 RECORD_AWAITED_S = 15
 
 
@@ -26,7 +24,8 @@ class Trail:
     def __init__(self, admin, setup, caller):
         self.admin = admin
         self.caller = caller
-        self.records_tcp_refusals = "--require-accounts" in setup.flags
+        # These answers are about the node's set-up, and refuse nobody's right.
+        self.unrecorded = ("E_INVALID",) if "--admin-tokens-file" in setup.flags else ("E_INVALID", "E_AUTH_DISABLED")
         self.seen = 0
         self.new_records()
 
@@ -60,10 +59,11 @@ class Trail:
         return with_placeholders(question, " ".join(words))
 
     def with_records(self, question, answer):
-        is_late = question.route.startswith("tcp") and any(text in answer for text in RECORDED_LATER)
+        # A node records the refusal of a TCP command only after it has closed the connection.
+        is_late = answer.startswith("E_") and not answer.startswith(self.unrecorded)
         for _ in attempts(RECORD_AWAITED_S, pause_s=0.01):
             records = self.new_records()
-            if records or not (is_late and self.records_tcp_refusals):
+            if records or not is_late:
                 break
         # A set-up writes the records of its channels at the same time, so their order varies.
         described = [self.described(question, record) for record in records]
