@@ -51,7 +51,7 @@ pub struct RequestFailure {
 pub trait Cluster {
     /// In the order in which they are tried.
     fn addresses(&self) -> &[String];
-    /// The same cluster at other addresses.
+    /// Reaches this cluster through other addresses.
     fn at(&self, addresses: Vec<String>) -> Rc<dyn Cluster>;
     /// Asks the first node that answers for the status.
     fn report(&self) -> LocalBoxFuture<'_, anyhow::Result<AskedReport>>;

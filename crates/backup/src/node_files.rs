@@ -22,7 +22,7 @@ const READS_MAX: usize = 5;
 const READ_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// Behind a load balancer each request may reach another node, which does not know the backup.
 const OTHER_NODES_MAX: usize = 500;
-/// The same for a new backup, by the size of the cluster.
+/// A new backup gets this many attempts for each node of the cluster.
 const ATTEMPTS_PER_NODE: usize = 4;
 /// A node that hears nothing for a minute lets its files go.
 const KEEP_ALIVE_EVERY: Duration = Duration::from_secs(15);

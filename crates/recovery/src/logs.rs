@@ -66,7 +66,7 @@ impl<'a> NodeLogs<'a> {
     pub(crate) fn intact_end(self, report: &GroupReport) -> Option<LogId> {
         let has_state = report.group == GroupId::METADATA || report.topic.is_some();
         let is_intact = has_state && self.findings_of(report.group).next().is_none();
-        self.end_of(report.group).filter(|_| is_intact)
+        if is_intact { self.end_of(report.group) } else { None }
     }
 
     /// The end of a topic's log whose only fault is that it was still being copied.
@@ -74,7 +74,7 @@ impl<'a> NodeLogs<'a> {
         report.topic.as_ref()?.missing_count?;
         let mut findings = self.findings_of(report.group);
         let is_only_fault = findings.all(|finding| matches!(finding.place, Place::PurgedEntries(_)));
-        self.end_of(report.group).filter(|_| is_only_fault)
+        if is_only_fault { self.end_of(report.group) } else { None }
     }
 
     /// The groups whose logs can be read completely, and to which no recovery has added.

@@ -13,7 +13,7 @@ const PART_BYTES_MIN: u64 = 256 << 10;
 /// How one file gets into a backup or restore point.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FileStep {
-    /// The same backup has it already, with this entry.
+    /// This backup already has the file, under this entry.
     Keep(FileEntry),
     /// Another backup has it whole at this path.
     Copy { from: String, crc32c: u32 },
