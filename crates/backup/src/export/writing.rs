@@ -1,6 +1,6 @@
 //! Adds files to an export.
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use bytes::Bytes;
 use nsquorum_api::export::ExportedMessage;
 use serde::Serialize;
@@ -10,6 +10,8 @@ use crate::target::Target;
 
 /// A file ends with the message that reaches it. It is in memory until then.
 const FILE_BYTES: usize = 64 << 20;
+const BUCKET_NEEDS: &str = "An export needs a bucket with conditional writes (If-None-Match), a link of at least \
+                            1 Mbit/s, and no archiving or expiry under its prefix";
 
 pub(super) struct Writer {
     target: Target,
@@ -38,7 +40,8 @@ impl Writer {
             added: 0,
         };
         if count > 0 {
-            let (file, has_checksum) = match ExportFile::read(&writer.target, count).await? {
+            let read = ExportFile::read(&writer.target, count).await;
+            let (file, has_checksum) = match read.map_err(|error| writer.with_needs(error))? {
                 ReadFile::Whole { file, has_checksum } => (*file, has_checksum),
                 ReadFile::Damaged(why) => bail!("the export is damaged: {why}"),
             };
@@ -105,10 +108,18 @@ impl Writer {
         self.files += 1;
         self.target
             .writing(async || self.target.put(&file_name(self.files), content.clone(), true).await)
-            .await?;
+            .await
+            .map_err(|error| self.with_needs(error))?;
         self.put_checksum(&digest).await?;
         self.file = Some(ExportFile { digest, ..file });
         Ok(())
+    }
+
+    fn with_needs(&self, error: anyhow::Error) -> anyhow::Error {
+        if matches!(self.target, Target::Folder(_)) {
+            return error;
+        }
+        anyhow!("{error:#}. {BUCKET_NEEDS}")
     }
 
     async fn put_checksum(&self, digest: &str) -> anyhow::Result<()> {
