@@ -75,7 +75,15 @@ pub(crate) fn verify(args: &VerifyArgs) -> anyhow::Result<Exit> {
 
 fn show_backup(verified: &backup::Verified, args: &VerifyArgs) -> Exit {
     let backup::Verified { checked, warnings } = verified;
-    let shown: Vec<Exit> = checked.nodes.iter().map(|report| show(report, args)).collect();
+    let mut shown = Vec::new();
+    for report in &checked.nodes {
+        let mut report = report.clone();
+        if checked.is_good() && !args.json {
+            // They are about replicas that a restore does not use.
+            report.notes.append(&mut report.findings);
+        }
+        shown.push(show(&report, args));
+    }
     for file in &checked.changed_files {
         complain(&format!("damaged: {file} is missing, or has changed since the backup"));
     }
