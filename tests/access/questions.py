@@ -112,6 +112,9 @@ CLIENTS = [
 CLUSTER_CHANGES = [
     *ask(f"POST /cluster/backup?node={NODE}, POST /cluster/backup/complete"),
     *ask("GET /cluster/backup/1?file=x, PUT /cluster/backup/1, DELETE /cluster/backup/1"),
+    *ask("POST /api/v1/restore", body=b'{"topic":"ours","dry_run":true}'),
+    *ask("POST /api/v1/restore/part?upload=999999&offset=0", body=b"hello"),
+    *ask("POST /api/v1/restore/finish", body=b'{"topic":"ours","upload":999999}'),
     *ask("PUT /config/log_level", body=b"info"),
     *ask("PUT /debug/setblockrate?rate=1, POST /debug/freememory"),
     *ask(f"POST /cluster/node/drain?node={NODE}, POST /cluster/node/undrain?node={NODE}"),

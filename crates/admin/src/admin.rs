@@ -3,6 +3,7 @@
 use nsquorum_api::Timestamp;
 use nsquorum_broker::Broker;
 use nsquorum_http::Access;
+use nsquorum_ids::ClusterId;
 use nsquorum_monitor::Monitor;
 use tokio::sync::Semaphore;
 
@@ -17,6 +18,8 @@ pub struct Admin {
     pub(crate) access: Access,
     /// Has the figures of the cluster.
     pub monitor: Monitor,
+    /// The cluster that this node belongs to.
+    pub cluster: ClusterId,
     pub(crate) searches: Searches,
     pub(crate) large_actions: Semaphore,
 }
@@ -28,6 +31,7 @@ impl Admin {
             broker,
             access,
             monitor,
+            cluster: ClusterId::new([0; 16]),
             searches: Searches::default(),
             large_actions: Semaphore::new(LARGE_ACTIONS_MAX),
         }

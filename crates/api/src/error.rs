@@ -147,6 +147,14 @@ pub enum ErrorCode {
     TooManySearches,
     /// The node has `--forward-to`, so it has no consumers, channels or settings, and takes no forwarded messages.
     ForwardingNode,
+    /// A topic is to be restored under a name that a topic has.
+    TopicExists,
+    /// A topic is to be restored under a name that may have given the same ids to other messages.
+    IdsInUse,
+    /// The node has no such upload.
+    UploadNotFound,
+    /// The upload is damaged, or shorter or longer than announced. It is discarded.
+    InvalidUpload,
     /// Any other code: of a later release, or one of nsqd.
     #[serde(other)]
     Other,
@@ -165,6 +173,7 @@ impl ErrorCode {
             | Self::Ephemeral
             | Self::InvalidKey
             | Self::InvalidReceipt
+            | Self::InvalidUpload
             | Self::KeyMissing
             | Self::KeyTooLong
             | Self::KeyAmbiguous
@@ -173,7 +182,7 @@ impl ErrorCode {
             | Self::BodyNotUtf8
             | Self::BodyHasDtd
             | Self::BodyTooDeep => 400,
-            Self::TopicNotFound | Self::ChannelNotFound | Self::MessageNotFound => 404,
+            Self::TopicNotFound | Self::ChannelNotFound | Self::MessageNotFound | Self::UploadNotFound => 404,
             Self::UpgradeNotFinished
             | Self::Protected
             | Self::KeysInUse
@@ -186,6 +195,8 @@ impl ErrorCode {
             | Self::InFlight
             | Self::StillDeliverable
             | Self::ForwardingNode
+            | Self::TopicExists
+            | Self::IdsInUse
             | Self::TopicHasSettings => 409,
             Self::KeyReused => 422,
             Self::BodyTooBig => 413,
@@ -228,6 +239,15 @@ impl ErrorCode {
             Self::BackupRunning => "If another backup was cut off, wait for a minute.",
             Self::BackupNotFound => {
                 "The node has restarted, needed the space, or heard nothing of this backup for a minute; run it again."
+            }
+            Self::TopicExists => {
+                "Restore under another name with --as, and consume the copy too. To get the keys back as well: stop \
+                 the producers, let the consumers finish the topic, delete it, and restore."
+            }
+            Self::IdsInUse => "Choose a name that was never used, with --as.",
+            Self::UploadNotFound => {
+                "The node has restarted, heard nothing of the upload for a minute, or got another one for the name; \
+                 or the topic was deleted again. Run the restore again."
             }
             Self::BackupFailed => "The node's log says why.",
             Self::DiskFull => "Free some space first. While a backup is made, deleted files keep their space.",

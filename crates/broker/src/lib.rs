@@ -69,7 +69,7 @@ pub use leases::{
 pub use nsquorum_api::{Error, ErrorCode, TopicChange};
 pub use nsquorum_consensus::{
     ClockError, ClusterStatus, GroupStatus, LeaderLocation, Liveness, NodeDescription, NodeIdentity, NodeStatus,
-    ReceiptKey, ReplicaFault, ReplicaProgress, ReplicaStatus, Unfit,
+    ReceiptKey, ReplicaFault, ReplicaProgress, ReplicaStatus, Unfit, UploadSource,
 };
 
 #[cfg(any(test, fuzzing))]

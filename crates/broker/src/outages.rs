@@ -85,6 +85,7 @@ impl Outages {
             PublishError::DiskFull
             | PublishError::TooManyDeferred
             | PublishError::TopicFull
+            | PublishError::Restoring
             | PublishError::TimedOut
             | PublishError::Quarantined => {}
         }

@@ -91,6 +91,9 @@ pub enum PublishError {
     /// An earlier request of the same forwarding node is still under way; this one has stored nothing.
     #[error("an earlier request of this forwarding node is still under way")]
     RunBusy,
+    /// The topic was just restored from a backup, and is on one disk only; nothing was stored.
+    #[error("the topic is being restored, and does not have its replicas yet")]
+    Restoring,
     /// One of several messages is refused for a cause of its own; nothing was stored.
     #[error("{0}")]
     InBatch(Box<BadMessage>),

@@ -137,6 +137,8 @@ pub(crate) struct TopicContext {
     pub(crate) space: SpaceState,
     /// The feature level at which a leader writes, as last looked at.
     pub(crate) feature_level: FeatureLevel,
+    /// Whether the topic was restored from a backup and still lacks replicas, as last looked at.
+    pub(crate) is_restoring: bool,
     /// What the nodes' wall clocks show, as last looked at.
     pub(crate) median: MedianTime,
     /// When they were read for the LeaderStart of a leadership that is about to begin; `None`: just now.
@@ -182,6 +184,7 @@ impl TopicContext {
             is_audit: false,
             space: SpaceState::Ok,
             feature_level: FeatureLevel::FIRST,
+            is_restoring: false,
             median: MedianTime::default(),
             clocks_read_at: None,
             window_bytes_max: 4 << 20,

@@ -19,6 +19,7 @@ use crate::identity::NodeIdentity;
 use crate::locations::LeaderLocation;
 use crate::metadata::{FirstSetUp, MetadataState, TopicRecord};
 use crate::status::ClusterStatus;
+use crate::uploads::Uploads;
 
 /// A change of what a node is to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,6 +104,9 @@ pub trait Cluster: Send + Sync {
 
     /// This node's part in the cuts of backups.
     fn cuts(&self) -> &Cuts;
+
+    /// The topics that are being restored through this node.
+    fn uploads(&self) -> &Uploads;
 
     /// This node.
     fn identity(&self) -> NodeIdentity;

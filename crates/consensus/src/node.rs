@@ -43,6 +43,7 @@ use crate::reports::{Led, NodeReport};
 use crate::scrub::{Comparing, Scrub};
 use crate::status::{ClusterStatus, StatusSources};
 use crate::topic_groups::TopicGroups;
+use crate::uploads::Uploads;
 use crate::wall_clocks::WallClocks;
 
 /// Metadata commands that wait in the inbox; beyond it their callers wait.
@@ -106,6 +107,7 @@ pub struct ClusterNode {
     calls: Option<Arc<Calls>>,
     readiness: Arc<Readiness>,
     cuts: Cuts,
+    uploads: Uploads,
     is_leaderless: Arc<AtomicBool>,
     stop: watch::Sender<bool>,
     stopped: watch::Receiver<bool>,
@@ -228,6 +230,7 @@ impl ClusterNode {
         };
         move_replicas(&context, &commands, &metadata, &stop_signal, options.replace_after);
         let is_leaderless = watch_leaderless(&context, stop_signal.clone());
+        let uploads = Uploads::start(context.clone(), commands.clone(), stop_signal.clone());
         let groups = TopicGroups::new(
             context,
             host,
@@ -250,6 +253,7 @@ impl ClusterNode {
             calls,
             readiness: Arc::default(),
             cuts,
+            uploads,
             is_leaderless,
             stop,
             stopped,
@@ -615,6 +619,10 @@ impl Cluster for ClusterNode {
 
     fn cuts(&self) -> &Cuts {
         &self.cuts
+    }
+
+    fn uploads(&self) -> &Uploads {
+        &self.uploads
     }
 
     fn identity(&self) -> NodeIdentity {

@@ -159,7 +159,7 @@ impl TopicGroups {
                 self.begin(&state, name, record);
             }
         }
-        self.followed = state.next_group();
+        self.followed = state.lowest_future_group();
         if since != self.placed {
             self.follow_placements(&state, since.unwrap_or(0)).await;
         }
@@ -314,7 +314,8 @@ impl TopicGroups {
             let (context, name) = (self.context.clone(), topic.name.clone());
             let me = context.identity.node;
             let replica = context.placement.replica_on(group, me);
-            let begins = replica.get() == me.get() && record.replicas.contains(&me);
+            // A restored topic begins with its upload, and never with an empty log.
+            let begins = replica.get() == me.get() && record.replicas.contains(&me) && record.restored_in.is_none();
             self.opening
                 .spawn(async move { (group, open_topic(&context, name, record, begins).await) });
         }

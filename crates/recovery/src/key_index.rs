@@ -1,9 +1,9 @@
 //! The index of dedup keys of a recovered topic. Its log may come from another directory, whose rows do not come along,
 //! and rows of entries that were replaced would call a new message a duplicate.
 
-use nsquorum_consensus::{Impossible, Machine as _, key_rows};
+use nsquorum_consensus::apply_for_key_rows;
 use nsquorum_storage::{CheckpointSlot, GroupLog};
-use nsquorum_topic::{BatchView, Seq, TopicState};
+use nsquorum_topic::{Seq, TopicState};
 
 use crate::adopting::durably;
 use crate::error::RecoveryError;
@@ -20,12 +20,7 @@ pub(crate) fn rebuild(log: &dyn GroupLog, seq_base: Seq) -> Result<(), RecoveryE
         log,
         &mut TopicState::new(seq_base),
         |state, entry| {
-            let before = state.next_seq();
-            state.apply(entry)?;
-            if state.next_seq() > before {
-                let batch = BatchView::parse(entry.payload()).map_err(|error| Impossible(error.to_string()))?;
-                log.put_keys(key_rows(state, entry.header().index, &batch));
-            }
+            log.put_keys(apply_for_key_rows(state, entry)?);
             if log.unwritten_key_bytes() > WRITE_BYTES_MAX {
                 write()?;
             }

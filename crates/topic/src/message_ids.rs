@@ -24,6 +24,25 @@ impl MessageIds {
         }
     }
 
+    /// The first message behind each step, and its id.
+    pub fn steps(&self) -> &[(Seq, u64)] {
+        &self.steps
+    }
+
+    /// Whether the steps are as [`with_steps`](Self::with_steps) demands, so that no two messages have one id.
+    pub fn is_consistent(&self) -> bool {
+        let mut last_seq = 0;
+        let mut last_id = 0;
+        for (first, id) in self.steps.iter() {
+            if first.get() <= last_seq || *id < last_id || *id - last_id < first.get() - last_seq {
+                return false;
+            }
+            last_seq = first.get();
+            last_id = *id;
+        }
+        true
+    }
+
     /// The id of the message with this number.
     pub fn of(&self, seq: Seq) -> u64 {
         let step = self.steps.iter().rev().find(|(first, _)| *first <= seq);
@@ -57,6 +76,17 @@ mod tests {
     fn an_id_is_the_number_until_there_is_a_step() {
         let ids = MessageIds::default();
         assert_eq!((ids.of(Seq::new(7)), ids.seq_of(7)), (7, Some(Seq::new(7))));
+    }
+
+    #[test]
+    fn steps_that_would_give_an_id_twice_are_not_consistent() {
+        let is_consistent = |steps: &[(u64, u64)]| {
+            MessageIds::with_steps(steps.iter().map(|(first, id)| (Seq::new(*first), *id))).is_consistent()
+        };
+        assert!(is_consistent(&[(5, 5), (8, 1_000)]));
+        assert!(!is_consistent(&[(5, 4)]));
+        assert!(!is_consistent(&[(5, 1_000), (8, 1_002)]));
+        assert!(!is_consistent(&[(5, 1_000), (5, 2_000)]));
     }
 
     #[test]

@@ -77,6 +77,15 @@ fn check_groups(database: &Database, options: &VerifyOptions, report: &mut Repor
     // Unknown until the metadata group has been replayed. It has the lowest number, so it comes first.
     let mut topics: Option<NamedTopics> = None;
     for group in database.groups(&mut report.findings) {
+        if let Some(metadata) = &report.metadata
+            && metadata.is_reserved(group)
+        {
+            report.note(
+                Place::Group(group),
+                "the unfinished upload of a topic, which is not checked",
+            );
+            continue;
+        }
         let mut findings = GroupFindings::new(group);
         let stored = database.group(group, &mut findings);
         if group == GroupId::METADATA {
@@ -91,6 +100,7 @@ fn check_groups(database: &Database, options: &VerifyOptions, report: &mut Repor
                         .map(|(name, topic)| (topic.group, (name, topic)))
                         .collect(),
                 );
+                report.metadata = Some(state);
             }
             let named = topics.iter().flatten();
             report.topics = named.map(|(group, (name, _))| (*group, name.to_string())).collect();

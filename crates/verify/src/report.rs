@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
+use nsquorum_consensus::MetadataState;
 use nsquorum_ids::{GroupId, NodeId, NodeIncarnation};
 use nsquorum_storage::inspect::{FileCounts, Finding, Place, StoredGroup};
 use nsquorum_storage::{CheckpointSlot, EntryKind, EntryRow, Identity, LogId, Vote};
@@ -40,6 +42,8 @@ pub struct Report {
     pub groups: Vec<GroupReport>,
     /// The topics that the metadata names, by group. Empty if the metadata could not be read.
     pub topics: BTreeMap<GroupId, String>,
+    /// The metadata at the end of their log, if they could be read.
+    pub metadata: Option<Arc<MetadataState>>,
 }
 
 /// Who the directory belongs to.

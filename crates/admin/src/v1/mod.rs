@@ -8,6 +8,7 @@ mod find;
 mod messages;
 mod needs;
 mod previews;
+mod restore;
 mod sessions;
 
 use std::time::Duration;
@@ -101,9 +102,8 @@ impl Admin {
 
     async fn try_api(&self, request: &mut Request) -> Result<Response, Error> {
         let (route, ok) = (route(request.method(), request.uri().path())?, StatusCode::OK);
-        if route == Route::Actions {
-            let action = self.read_action(request).await?;
-            return Ok(guarded(ok, &[JSON], self.act(action, request).await?));
+        if let Some(answer) = self.change_by_api(route, request).await? {
+            return Ok(guarded(ok, &[JSON], answer));
         }
         let query = request.uri().query().unwrap_or_default().to_owned();
         self.permit_api(route, &query, request).await?;
@@ -119,6 +119,21 @@ impl Admin {
             }
             _ => guarded(ok, &[JSON], self.show(route, &query, request).await?),
         })
+    }
+
+    /// The answer of a route that changes something, and so checks and records its own right. `None` for other routes.
+    async fn change_by_api(&self, route: Route, request: &mut Request) -> Result<Option<Bytes>, Error> {
+        let answer = match route {
+            Route::Actions => {
+                let action = self.read_action(request).await?;
+                self.act(action, request).await?
+            }
+            Route::BeginRestore => Box::pin(self.begin_restore(request)).await?,
+            Route::RestorePart => Box::pin(self.take_restore_part(request)).await?,
+            Route::FinishRestore => Box::pin(self.finish_restore(request)).await?,
+            _ => return Ok(None),
+        };
+        Ok(Some(answer))
     }
 
     async fn read_action(&self, request: &mut Request) -> Result<v1::Action, Error> {

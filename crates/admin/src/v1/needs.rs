@@ -32,8 +32,8 @@ const fn need_of<'a>(route: Route, names: Target<'a>, audit_topic: Option<&'a st
             topic: audit_topic,
             channel: None,
         }),
-        // An action says what it needs, and never comes here.
-        Route::Actions => Need::Cluster,
+        // A change says what it needs, and never comes here.
+        Route::Actions | Route::BeginRestore | Route::RestorePart | Route::FinishRestore => Need::Cluster,
     }
 }
 

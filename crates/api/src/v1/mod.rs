@@ -6,6 +6,7 @@ mod messages;
 mod nodes;
 mod openapi;
 mod queries;
+mod restore;
 mod routes;
 mod topics;
 
@@ -17,6 +18,9 @@ pub use openapi::openapi;
 pub use queries::{
     GetAudit, GetBody, GetChannel, GetChannels, GetChecks, GetClients, GetFound, GetHistory, GetJobs, GetMe,
     GetMessage, GetMessages, GetNode, GetNodes, GetOverview, GetProblems, GetTopic, GetTopics, Sort,
+};
+pub use restore::{
+    BeginRestore, FinishRestore, IdStep, RESTORE_PART_BYTES_MAX, RestoreBegun, RestorePart, RestoreSource, Restored,
 };
 pub use routes::{Answer, Failure, Get, List, Origin, Route, parse, path};
 pub use topics::{Channel, ChannelDetail, ChannelState, Client, Replica, ReplicaRole, Topic, TopicDetail, TopicState};

@@ -12,6 +12,7 @@ use super::actions::{Action, ActionQuery, Outcome};
 use super::messages::{Audit, Found, MessageDetail, Messages};
 use super::nodes::{Finding, History, Job, Node, Overview, Range};
 use super::queries::{self, Sort};
+use super::restore::{BeginRestore, FinishRestore, RestoreBegun, RestorePart, Restored};
 use super::routes::{Failure, List, Origin, Route, with_queries};
 use super::topics::{Channel, ChannelDetail, Client, Topic, TopicDetail};
 use crate::error::Error;
@@ -44,6 +45,18 @@ impl Description {
     fn post<Body: ToSchema>(&mut self, route: Route, content: &Value) {
         let body = json!({"required": true, "content": {"application/json": {"schema": self.named::<Body>()}}});
         self.add(route, json!({"requestBody": body}), content);
+    }
+
+    fn of_restores(&mut self) {
+        let begun = self.answer::<RestoreBegun>();
+        self.post::<BeginRestore>(Route::BeginRestore, &begun);
+        let part = json!({
+            "parameters": RestorePart::into_params(|| Some(ParameterIn::Query)),
+            "requestBody": {"required": true, "content": binary()},
+        });
+        self.add(Route::RestorePart, part, &json!({}));
+        let restored = self.answer::<Restored>();
+        self.post::<FinishRestore>(Route::FinishRestore, &restored);
     }
 
     /// These need the right to subscribe and no role, and refuse in nsqd's form.
@@ -90,6 +103,10 @@ impl Description {
     }
 }
 
+fn binary() -> Value {
+    json!({"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}})
+}
+
 fn responses(done: &Value, refused: &Value) -> Value {
     json!({
         "200": {"description": "Done.", "content": done},
@@ -122,6 +139,7 @@ pub fn openapi() -> String {
     api.paths.entry(Route::Actions.path()).or_default()["post"]["parameters"] = json!(parameters);
     api.post::<SignIn>(Route::SignIn, &json!({}));
     api.add(Route::SignOut, json!({}), &json!({}));
+    api.of_restores();
     api.of_consumers();
     let whole = json!({
         "openapi": "3.1.0",

@@ -82,12 +82,27 @@ macro_rules! routes {
             SignIn,
             /// Removes the cookie.
             SignOut,
+            /// Takes a [`BeginRestore`](super::BeginRestore).
+            BeginRestore,
+            /// See [`RestorePart`](super::RestorePart).
+            RestorePart,
+            /// Takes a [`FinishRestore`](super::FinishRestore).
+            FinishRestore,
         }
 
         impl Route {
             /// All of them.
-            pub const ALL: &[Self] =
-                &[$(Self::$route,)* Self::Body, Self::OpenApi, Self::Actions, Self::SignIn, Self::SignOut];
+            pub const ALL: &[Self] = &[
+                $(Self::$route,)*
+                Self::Body,
+                Self::OpenApi,
+                Self::Actions,
+                Self::SignIn,
+                Self::SignOut,
+                Self::BeginRestore,
+                Self::RestorePart,
+                Self::FinishRestore,
+            ];
 
             /// Its path.
             pub const fn path(self) -> &'static str {
@@ -98,6 +113,9 @@ macro_rules! routes {
                     Self::Actions => "/api/v1/actions",
                     Self::SignIn => "/api/v1/sign-in",
                     Self::SignOut => "/api/v1/sign-out",
+                    Self::BeginRestore => "/api/v1/restore",
+                    Self::RestorePart => "/api/v1/restore/part",
+                    Self::FinishRestore => "/api/v1/restore/finish",
                 }
             }
 
@@ -107,13 +125,13 @@ macro_rules! routes {
                     $(Self::$route => Role::$role,)*
                     Self::OpenApi | Self::SignIn | Self::SignOut => Role::Viewer,
                     Self::Body => Role::Reader,
-                    Self::Actions => Role::Operator,
+                    Self::Actions | Self::BeginRestore | Self::RestorePart | Self::FinishRestore => Role::Operator,
                 }
             }
 
             /// Whether its method is POST. The others have GET.
             pub const fn is_post(self) -> bool {
-                matches!(self, Self::Actions | Self::SignIn | Self::SignOut)
+                matches!(self, Self::SignIn | Self::SignOut) || matches!(self.role(), Role::Operator)
             }
         }
 

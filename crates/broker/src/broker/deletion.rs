@@ -89,13 +89,7 @@ impl Broker {
             // The messages belong to all nodes, and consumers get them from the others meanwhile.
             return Some("tombstoned");
         }
-        let known_as = self
-            .inner
-            .routes
-            .read()
-            .by_name
-            .get(topic)
-            .and_then(|route| route.group);
+        let known_as = self.routed_group(topic);
         let now = self.inner.config.environment.clock.now();
         self.inner
             .deletions

@@ -2,7 +2,7 @@
 //!
 //! [`routes`] finds the topic's task, or creates the topic; [`hosting`] starts and ends the tasks; [`change`] is
 //! what people change, and [`overview`] what they see. [`receiving`] serves consumers without a connection,
-//! and [`forwarding`] both ends of `--forward-to`.
+//! [`forwarding`] both ends of `--forward-to`, and [`restoring`] adds a topic from a backup.
 
 mod backups;
 mod change;
@@ -13,6 +13,7 @@ mod hosting;
 mod overview;
 mod placement;
 mod receiving;
+mod restoring;
 mod routes;
 
 use std::net::IpAddr;

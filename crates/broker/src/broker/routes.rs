@@ -104,6 +104,11 @@ impl Broker {
             .map(|route| route.task.clone())
     }
 
+    /// The group to which this node sends requests about the topic. It may belong to a topic that was just deleted.
+    pub(super) fn routed_group(&self, topic: &TopicName) -> Option<GroupId> {
+        self.inner.routes.read().by_name.get(topic)?.group
+    }
+
     /// The way to the task of an existing topic. If its group has not started yet, its task will find what waits there.
     pub(super) fn existing(&self, topic: &TopicName) -> Option<mpsc::UnboundedSender<TopicInput>> {
         if let Some(task) = self.task(topic) {
@@ -121,15 +126,11 @@ impl Broker {
 
     /// The same, but never the task of an earlier topic of the name, which is about to stop.
     pub(super) fn task_of_latest(&self, topic: &TopicName) -> Option<mpsc::UnboundedSender<TopicInput>> {
-        let routed = self
-            .inner
-            .routes
-            .read()
-            .by_name
-            .get(topic)
-            .and_then(|route| route.group);
-        if let Some(earlier) = routed.filter(|_| routed < self.group_of(topic)) {
-            self.forget(topic, earlier);
+        // In this order the metadata are never older than the route.
+        if let Some(routed) = self.routed_group(topic)
+            && self.group_of(topic).is_some_and(|latest| latest != routed)
+        {
+            self.forget(topic, routed);
         }
         self.existing(topic)
     }

@@ -43,6 +43,7 @@ impl TopicLeader {
                 why @ (PublishError::DiskFull
                 | PublishError::TooManyDeferred
                 | PublishError::BehindRefusal
+                | PublishError::Restoring
                 | PublishError::RunBusy),
             ) => self.answer_publish(publish, Err(why)),
             Some(why) => self.pipeline.refuse(publish, why),
@@ -114,6 +115,9 @@ impl TopicLeader {
             .is_some_and(|forwarded| self.pipeline.has_run(forwarded.run))
         {
             return Some(PublishError::RunBusy);
+        }
+        if self.context.is_restoring {
+            return Some(PublishError::Restoring);
         }
         if self.context.space != SpaceState::Ok {
             return Some(PublishError::DiskFull);

@@ -256,6 +256,13 @@ impl TopicRoles {
         }
     }
 
+    /// Whether the topic was restored from a backup and still lacks replicas.
+    pub(crate) fn set_restoring(&mut self, is_restoring: bool) {
+        if let Some(context) = self.context_mut() {
+            context.is_restoring = is_restoring;
+        }
+    }
+
     /// Free disk space, as last looked at.
     pub(crate) fn set_space(&mut self, space: SpaceState) {
         if let Some(context) = self.context_mut() {

@@ -239,15 +239,12 @@ impl TopicTask {
     ) {
         roles.set_space(self.space());
         roles.set_audit(self.audit_topic.get() == Some(&self.name));
-        let (feature_level, is_alone) = {
+        {
             let metadata = metadata.borrow();
-            (
-                metadata.feature_level(),
-                metadata.is_alone(self.cluster.identity().node),
-            )
-        };
-        roles.set_feature_level(feature_level);
-        roles.set_replicas(self.replicas(is_alone));
+            roles.set_feature_level(metadata.feature_level());
+            roles.set_restoring(metadata.is_restoring(self.group));
+            roles.set_replicas(self.replicas(metadata.is_alone(self.cluster.identity().node)));
+        }
         roles.set_node_channels(channels.count());
         roles.set_node_set_aside(channels.set_aside());
         if roles.compares_clocks_at().is_some_and(|at| at <= now) {

@@ -156,7 +156,8 @@ pub(super) fn client_from_wire(client: Option<messages::Client>) -> Result<Arc<C
 }
 
 /// Errors that carry nothing, and how they travel.
-const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 23] = [
+const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 24] = [
+    (PublishError::Restoring, messages::PublishResult::Restoring),
     (PublishError::RunBusy, messages::PublishResult::RunBusy),
     (PublishError::BehindRefusal, messages::PublishResult::BehindRefusal),
     (

@@ -352,6 +352,7 @@ fn every_from_leader() -> Vec<FromLeader> {
         }])),
         Ok(crate::Receipt::OtherNewest(NEWEST)),
         Err(PublishError::RunBusy),
+        Err(PublishError::Restoring),
         Err(PublishError::InBatch(Box::new(crate::BadMessage {
             place: 317,
             why: PublishError::KeyReused(Id(7)),

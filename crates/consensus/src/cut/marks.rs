@@ -26,6 +26,9 @@ pub(super) struct Position {
     /// If it leads the metadata: the topics that are not ephemeral.
     pub(super) topics: BTreeMap<u64, String>,
     pub(super) next_group: u64,
+    /// Groups below `next_group` that may still become topics.
+    #[serde(default)]
+    pub(super) reserved: BTreeSet<u64>,
 }
 
 pub(super) type Positions = BTreeMap<NodeId, Position>;
@@ -52,10 +55,8 @@ fn mark_of(group: u64, positions: &Positions) -> Option<(Mark, &Position)> {
 /// The name and the mark of each group.
 pub(super) fn marks(positions: &Positions) -> Result<BTreeMap<u64, (&str, Mark)>, String> {
     let (mark, known) = mark_of(GroupId::METADATA.get(), positions).ok_or("the metadata have no leader")?;
-    if positions
-        .values()
-        .any(|position| position.replicas.range(known.next_group..).next().is_some())
-    {
+    let is_new = |group: &u64| *group >= known.next_group || known.reserved.contains(group);
+    if positions.values().any(|position| position.replicas.keys().any(is_new)) {
         return Err("a topic is being created".to_owned());
     }
     let mut marks = BTreeMap::from([(GroupId::METADATA.get(), ("the metadata", mark))]);

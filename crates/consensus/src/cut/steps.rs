@@ -115,6 +115,7 @@ impl Participant {
                 .map(|(name, record)| (record.group.get(), name.to_string()))
                 .collect(),
             next_group: metadata.next_group().get(),
+            reserved: metadata.reserved_groups().map(GroupId::get).collect(),
         }
     }
 

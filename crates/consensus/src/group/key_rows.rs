@@ -2,8 +2,24 @@
 
 use bytes::Bytes;
 use nsquorum_ids::LogIndex;
-use nsquorum_storage::KeyRow;
+use nsquorum_storage::{Entry, KeyRow};
 use nsquorum_topic::{BatchView, MessageView, TopicState};
+
+use crate::raft::{Impossible, Machine as _};
+
+/// Applies an entry outside a running group, and returns its rows.
+///
+/// # Errors
+/// If no correct leader can have written the entry.
+pub fn apply_for_key_rows(state: &mut TopicState, entry: &Entry) -> Result<Vec<(Bytes, KeyRow)>, Impossible> {
+    let next_seq = state.next_seq();
+    state.apply(entry)?;
+    if state.next_seq() == next_seq {
+        return Ok(Vec::new());
+    }
+    let batch = BatchView::parse(entry.payload()).map_err(|error| Impossible(error.to_string()))?;
+    Ok(key_rows(state, entry.header().index, &batch))
+}
 
 /// The rows for the batch of this entry, which `state` has just accepted.
 pub fn key_rows(state: &TopicState, index: LogIndex, batch: &BatchView) -> Vec<(Bytes, KeyRow)> {

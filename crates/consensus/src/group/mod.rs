@@ -20,6 +20,6 @@ mod without_log;
 pub(crate) use context::{GroupContext, PeerContext};
 pub use events::{TopicEvent, TopicGroup, TopicHost, TopicLog};
 pub(crate) use kept_leases::KeptLeases;
-pub use key_rows::key_rows;
+pub use key_rows::{apply_for_key_rows, key_rows};
 pub(crate) use running::{RunningGroup, open_metadata, open_topic};
 pub(crate) use without_log::{lost_topic, topic_elsewhere};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nsquorum_environment::run_long;
-use nsquorum_ids::{GroupId, LogIndex, NodeId, NodeIncarnation};
+use nsquorum_ids::{GroupId, LogIndex, NodeId, NodeIncarnation, Term};
 use nsquorum_storage::{Entry, EntryKind, GroupLog};
 use nsquorum_topic::{Applied, BatchView, EntryPosition, LeaderStart, TopicState};
 
@@ -28,6 +28,7 @@ pub(crate) struct TopicMachine {
     locations: LeaderLocations,
     state: TopicState,
     me: (NodeId, NodeIncarnation),
+    restored_in: Option<Term>,
     leading: Arc<TopicLeading>,
     channels: ShownChannels,
     /// Has the index of dedup keys.
@@ -47,6 +48,7 @@ impl TopicMachine {
             locations,
             state: TopicState::new(record.seq_base),
             me,
+            restored_in: record.restored_in,
             leading,
             channels: ShownChannels::new(record.group, channels),
             log: None,
@@ -54,6 +56,10 @@ impl TopicMachine {
     }
 
     fn start_leader(&mut self, start: &LeaderStart) {
+        // That node has led the group which was backed up. It may still run, and even be this one.
+        if self.restored_in.is_some_and(|first| start.term < first) {
+            return;
+        }
         self.locations.learn(
             self.group,
             LeaderLocation {

@@ -121,6 +121,12 @@ pub(crate) enum MetadataCommand {
     },
     /// A replica has deleted the data of a deleted group. When all have, the tombstone goes.
     ForgetGroup { group: u64, node: u64 },
+    /// Reserves a group number, under which the node stores an uploaded log. Nothing if the token has one.
+    ReserveGroup { node: u64, token: u64 },
+    /// The upload is given up, and its node deletes the data. Nothing if the group is not reserved.
+    DiscardUpload { group: u64 },
+    /// The uploaded log becomes a topic. Nothing if the group is not reserved, or the name cannot be used.
+    AddUploadedTopic(UploadedTopic),
     /// The node goes on alone as a new cluster, with what is left of an old one.
     BeginAnew {
         node: u64,
@@ -133,6 +139,24 @@ pub(crate) enum MetadataCommand {
         /// New groups get higher numbers: of those up to here there may be data, whatever the state knows.
         groups_used: u64,
     },
+}
+
+/// A log from a backup that is complete on its node's disk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct UploadedTopic {
+    pub(crate) name: String,
+    pub(crate) group: u64,
+    pub(crate) seq_base: u64,
+    /// The number of the first message that is published after the restore.
+    pub(crate) next_seq: u64,
+    /// The steps in the ids of its messages: the number and the id of the first message behind each.
+    pub(crate) id_steps: Vec<(u64, u64)>,
+    /// Every id up to here may belong to a message that came after the backup.
+    pub(crate) ids_used: u64,
+    /// Terms below it are those of the group that was backed up.
+    pub(crate) first_term: u64,
+    /// Whether it had this name in this cluster.
+    pub(crate) is_same_topic: bool,
 }
 
 /// Longest text that a node may announce of itself. Names of machines have at most 255 bytes.
@@ -181,6 +205,9 @@ impl MetadataCommand {
             Self::CreateWithSetUp { .. }
             | Self::ForgetSetUp { .. }
             | Self::MoveReplicas { .. }
+            | Self::ReserveGroup { .. }
+            | Self::DiscardUpload { .. }
+            | Self::AddUploadedTopic(_)
             | Self::DrawReceiptKey { .. } => FeatureLevel::MOVING_IN,
             Self::AdmitNode { .. }
             | Self::DrainNode { .. }
@@ -227,14 +254,16 @@ impl MetadataCommand {
             | Self::ForgetSetUp { .. }
             | Self::DrawReceiptKey { .. }
             | Self::MoveReplicas { .. }
+            | Self::ReserveGroup { .. }
+            | Self::DiscardUpload { .. }
             | Self::ForgetDamage { .. } => Ok(()),
             Self::CreateWithSetUp { set_up, .. } if set_up.set_up().is_none() => Err("an invalid set-up".to_owned()),
-            Self::CreateTopic { name, .. } | Self::CreateWithSetUp { name, .. } => {
-                match TopicName::try_from(name.as_str()) {
-                    Ok(_) => Ok(()),
-                    Err(error) => Err(format!("topic name {name:?}: {error}")),
-                }
-            }
+            Self::CreateTopic { name, .. }
+            | Self::CreateWithSetUp { name, .. }
+            | Self::AddUploadedTopic(UploadedTopic { name, .. }) => match TopicName::try_from(name.as_str()) {
+                Ok(_) => Ok(()),
+                Err(error) => Err(format!("topic name {name:?}: {error}")),
+            },
             Self::AnnounceNode { description, .. } => {
                 let NodeDescription {
                     hostname,

@@ -17,7 +17,7 @@ mod repairing;
 mod replay;
 mod state;
 
-pub(crate) use command::{MetadataBatch, MetadataCommand};
+pub(crate) use command::{MetadataBatch, MetadataCommand, UploadedTopic};
 pub use first_set_up::FirstSetUp;
 pub(crate) use machine::MetadataMachine;
 pub(crate) use moving::Moving;

@@ -2,11 +2,12 @@
 
 mod beginning_anew;
 mod requests;
+mod restoring;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use nsquorum_environment::WallTime;
-use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
+use nsquorum_ids::{FeatureLevel, GroupId, NodeId, Term};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::refuse_later_version;
 use nsquorum_topic::{MessageIds, Seq};
@@ -37,6 +38,8 @@ pub struct TopicRecord {
     pub replicas: Vec<NodeId>,
     /// The replica that campaigns first. Only a beginning: leadership moves on without the metadata.
     pub first_leader: NodeId,
+    /// If it was restored from a backup: its first term as this group. Entries of earlier terms were uploaded.
+    pub restored_in: Option<Term>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +51,16 @@ struct StoredTopic {
     /// Until its leader has applied it. A copy that is left behind does no harm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     set_up: Option<Box<FirstSetUp>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restored_in: Option<u64>,
+}
+
+/// A group number under which a node stores an upload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Reservation {
+    node: u64,
+    /// Random. By it the node knows which of its uploads this is.
+    token: u64,
 }
 
 /// For how long a replica is hidden, in wall time, ns since 1970.
@@ -117,6 +130,12 @@ pub struct MetadataState {
     requests: VecDeque<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     receipt_key: Option<ReceiptKey>,
+    /// Groups that are no topics yet, because their logs are being uploaded.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    reserved: BTreeMap<u64, Reservation>,
+    /// The names of restored topics that have not had all their replicas yet, by group.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    restoring: BTreeMap<u64, String>,
 }
 
 const fn is_zero(number: &u64) -> bool {
@@ -152,6 +171,8 @@ impl Default for MetadataState {
             ids_used: 0,
             requests: VecDeque::new(),
             receipt_key: None,
+            reserved: BTreeMap::new(),
+            restoring: BTreeMap::new(),
         }
     }
 }
@@ -168,7 +189,7 @@ impl MetadataState {
         self.topics_since(GroupId::new(0))
     }
 
-    /// The topics that were created when group `first` was free, or later.
+    /// The topics with the group `first` or a higher one.
     pub(crate) fn topics_since(&self, first: GroupId) -> impl Iterator<Item = (TopicName, TopicRecord)> + '_ {
         let later = self.topics.iter().filter(move |(_, topic)| topic.group >= first.get());
         later.map(|(name, topic)| {
@@ -177,8 +198,8 @@ impl MetadataState {
         })
     }
 
-    /// The group of the next topic: all those before have a lower one.
-    pub(crate) const fn next_group(&self) -> GroupId {
+    /// The lowest group number that was never given out.
+    pub const fn next_group(&self) -> GroupId {
         GroupId::new(self.next_group)
     }
 
@@ -486,19 +507,7 @@ impl MetadataState {
                 level,
                 replication_factor,
                 replaces,
-            } => {
-                if *level >= self.feature_level && !self.removed.contains(node) {
-                    self.addresses.insert(*node, address.clone());
-                    self.levels.insert(*node, *level);
-                    if let Some(before) = replaces.filter(|before| before != node) {
-                        self.remove_node(before);
-                    }
-                    if let Some(factor) = replication_factor {
-                        self.replication_factors.insert(*node, *factor);
-                    }
-                    self.raise_feature_level();
-                }
-            }
+            } => self.admit_node(*node, address, *level, *replication_factor, *replaces),
             MetadataCommand::DrainNode { node, drains: true } => _ = self.draining.insert(*node),
             MetadataCommand::DrainNode { node, drains: false } => {
                 self.draining.remove(node);
@@ -539,6 +548,9 @@ impl MetadataState {
                 until_ns,
             } => self.hide(topic, *node, *since_ns, *until_ns),
             MetadataCommand::ForgetGroup { group, node } => self.forget_group(*group, *node),
+            MetadataCommand::ReserveGroup { node, token } => self.reserve_group(*node, *token)?,
+            MetadataCommand::DiscardUpload { group } => self.discard_upload(*group),
+            MetadataCommand::AddUploadedTopic(topic) => self.add_uploaded_topic(topic),
             MetadataCommand::BeginAnew {
                 node,
                 ids_used,
@@ -551,7 +563,23 @@ impl MetadataState {
                 self.begin_anew(*node, *ids_used, next_seqs);
             }
         }
+        self.end_restores();
         Ok(())
+    }
+
+    fn admit_node(&mut self, node: u64, address: &str, level: u16, factor: Option<u8>, replaces: Option<u64>) {
+        if level < self.feature_level || self.removed.contains(&node) {
+            return;
+        }
+        self.addresses.insert(node, address.to_owned());
+        self.levels.insert(node, level);
+        if let Some(before) = replaces.filter(|before| *before != node) {
+            self.remove_node(before);
+        }
+        if let Some(factor) = factor {
+            self.replication_factors.insert(node, factor);
+        }
+        self.raise_feature_level();
     }
 
     fn choose_receipt_key(&mut self, proposed: &ReceiptKey) {
@@ -596,6 +624,7 @@ impl MetadataState {
             replicas,
             first_leader,
             set_up: set_up.cloned().map(Box::new),
+            restored_in: None,
         };
         self.topics.insert(name.to_owned(), topic);
         Ok(())
@@ -613,7 +642,7 @@ impl MetadataState {
             // The next topic of the name counts on from the last id, so its ids are its numbers.
             let last_id = self.ids_of(name).of(Seq::new(last_seq));
             self.id_steps.remove(name);
-            self.retired.insert(name.to_owned(), last_id);
+            self.retire_ids(name, last_id);
             if self.retired.len() > Self::RETIRED_MAX && self.feature_level() >= FeatureLevel::RETIRED_BOUNDED {
                 // All new topics begin above the ids of the forgotten ones.
                 self.ids_used = std::mem::take(&mut self.retired)
@@ -621,6 +650,12 @@ impl MetadataState {
                     .fold(self.ids_used, u64::max);
             }
         }
+    }
+
+    /// The name has used the ids up to `last_id`. A restored topic may end below what the name had used before.
+    fn retire_ids(&mut self, name: &str, last_id: u64) {
+        let retired = self.retired.entry(name.to_owned()).or_default();
+        *retired = last_id.max(*retired);
     }
 
     /// Hides the replica on a node from those who look the topic up.
@@ -661,6 +696,7 @@ impl MetadataState {
             nodes.remove(&node);
             !nodes.is_empty()
         });
+        self.reserved.retain(|_, reservation| reservation.node != node);
         self.forget_replicas_on(node);
         self.raise_feature_level();
     }
@@ -774,6 +810,7 @@ impl StoredTopic {
             seq_base: Seq::new(self.seq_base),
             replicas: self.replicas.iter().copied().map(NodeId::new).collect(),
             first_leader: NodeId::new(self.first_leader),
+            restored_in: self.restored_in.map(Term::new),
         }
     }
 }

@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use nsquorum_ids::LogIndex;
+use nsquorum_ids::{LogIndex, NodeId};
+use nsquorum_storage::LogId;
 use openraft::vote::leader_id_std::CommittedLeaderId;
 
 use crate::membership::{Membership, Voters};
@@ -79,6 +80,13 @@ pub(crate) fn encode_stored(stored: &StoredMembership) -> Bytes {
     }
     encode_membership(stored.membership(), &mut out);
     out.freeze()
+}
+
+/// The membership of a checkpoint, if the entry `since` has made the node the only replica.
+pub(crate) fn encode_only_replica(node: NodeId, since: LogId) -> Bytes {
+    let membership = RaftMembership::new_with_defaults(vec![BTreeSet::from([node.get()])], []);
+    let since = openraft::LogId::new(CommittedLeaderId::new(since.term.get()), since.index.get());
+    encode_stored(&StoredMembership::new(Some(since), membership))
 }
 
 pub(crate) fn decode_stored(mut bytes: &[u8]) -> Result<StoredMembership, MalformedMembership> {

@@ -42,7 +42,7 @@ pub(crate) use log_holds::LogHolds;
 pub(crate) use log_store::RaftLog;
 pub(crate) use lost_commits::LostCommits;
 pub use machine::{Impossible, Machine};
-pub(crate) use membership::{RaftMembership, decode_membership, encode_membership};
+pub(crate) use membership::{RaftMembership, decode_membership, encode_membership, encode_only_replica};
 pub(crate) use network::{PeerNetworkFactory, Peers};
 pub(crate) use replica::{IncomingRequest, Leadership, RaftAnswerSender, Replica};
 pub(crate) use responder::Callback;

@@ -66,7 +66,6 @@ pub struct HttpFrontend {
     backups: Option<Backups>,
     admin: Admin,
     has_console: bool,
-    cluster: ClusterId,
 }
 
 impl HttpFrontend {
@@ -94,7 +93,6 @@ impl HttpFrontend {
             reports: Semaphore::new(REPORTS_MAX),
             backups: None,
             has_console: true,
-            cluster: ClusterId::new([0; 16]),
         };
         frontend.with_monitor(monitor)
     }
@@ -137,8 +135,8 @@ impl HttpFrontend {
 
     /// Receipts and sessions of other clusters than this do not count.
     pub fn with_cluster(mut self, cluster: Option<ClusterId>) -> Self {
-        self.cluster = cluster.unwrap_or(self.cluster);
-        self.config.access.name_cookie(&self.cluster.to_string());
+        self.admin.cluster = cluster.unwrap_or(self.admin.cluster);
+        self.config.access.name_cookie(&self.admin.cluster.to_string());
         self
     }
 
@@ -219,7 +217,7 @@ impl HttpFrontend {
         };
         let page = match page.await {
             Ok(page) => Page {
-                cluster: self.cluster.to_string(),
+                cluster: self.admin.cluster.to_string(),
                 ..page
             },
             Err(error) => return Ok(refusal(&error)),

@@ -331,6 +331,7 @@ pub(super) fn publish_error(error: PublishError) -> HttpResult {
         PublishError::TopicPaused => "TOPIC_PAUSED",
         PublishError::TopicDeleted | PublishError::EndedHere | PublishError::BehindRefusal => "EXITING",
         PublishError::DiskFull => "DISK_FULL",
+        PublishError::Restoring => "RESTORING",
         PublishError::TooManyDeferred => "TOO_MANY_DEFERRED",
         PublishError::TimedOut => "TIMED_OUT",
         PublishError::Quarantined => "QUARANTINED",

@@ -82,7 +82,7 @@ impl HttpFrontend {
     fn signing(&self) -> Signing {
         let lease_max = Duration::from_millis(self.config.limits.max_msg_timeout_ms);
         Signing::new(
-            self.cluster,
+            self.admin.cluster,
             self.broker.receipt_key().as_ref(),
             self.broker.wall_time(),
             lease_max,

@@ -1,6 +1,6 @@
 //! The rows of nodes, and whether each may be stopped.
 
-use nsquorum_api::v1::{Node, NodeState};
+use nsquorum_api::v1::{Node, NodeName, NodeState};
 use nsquorum_broker::{ClusterStatus, GroupStatus, Liveness, NodeStatus, Unforwarded};
 use nsquorum_display::counted;
 use nsquorum_ids::NodeId;
@@ -15,6 +15,22 @@ pub(super) fn rows(snapshot: &Snapshot) -> Vec<Node> {
     rows
 }
 
+impl Snapshot {
+    /// A node that may get new replicas, and would refuse publishes after so many more bytes.
+    pub fn node_without_room_for(&self, bytes: u64) -> Option<NodeName> {
+        let nodes = self.status().nodes.iter();
+        let mut candidates = nodes.filter(|node| node.liveness.is_alive() && !node.is_draining);
+        let short = candidates.find(|node| usable_bytes(self, node.node).is_some_and(|usable| usable < bytes))?;
+        Some(self.name_of(short.node))
+    }
+}
+
+/// What the node can store before it refuses publishes.
+fn usable_bytes(snapshot: &Snapshot, node: NodeId) -> Option<u64> {
+    let vitals = &snapshot.sources.table.nodes.get(&node)?.vitals;
+    Some(vitals.disk_free_bytes?.saturating_sub(vitals.disk_reserve_bytes))
+}
+
 fn row(snapshot: &Snapshot, node: &NodeStatus) -> Node {
     let (sources, id, description) = (&snapshot.sources, node.node, node.description.as_ref());
     let entry = sources.table.nodes.get(&id);
@@ -27,7 +43,7 @@ fn row(snapshot: &Snapshot, node: &NodeStatus) -> Node {
         Liveness::NotReached => (NodeState::NotReached, None),
     };
     let groups = || sources.status.topics.iter().map(|(_, group)| group);
-    let usable = vitals.and_then(|vitals| Some(vitals.disk_free_bytes?.saturating_sub(vitals.disk_reserve_bytes)));
+    let usable = usable_bytes(snapshot, id);
     let falling = sources.disk_use.get(&id).filter(|rate| **rate > 0.0 && current);
     Node {
         node: snapshot.name_of(id),

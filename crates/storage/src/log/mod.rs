@@ -182,6 +182,11 @@ pub trait NodeStore: Clone + Send + Sync + 'static {
     /// How much space is left, as of the last look.
     fn space(&self) -> SpaceState;
 
+    /// Bytes that can be written before publishes are refused; any number by default.
+    fn room_for_publishes(&self) -> u64 {
+        u64::MAX
+    }
+
     /// The table files at this moment; none by default.
     ///
     /// # Errors
@@ -226,6 +231,9 @@ pub trait GroupStore: Send + Sync + 'static {
     /// See [`NodeStore::space`].
     fn space(&self) -> SpaceState;
 
+    /// See [`NodeStore::room_for_publishes`].
+    fn room_for_publishes(&self) -> u64;
+
     /// See [`NodeStore::tables`].
     ///
     /// # Errors
@@ -253,6 +261,10 @@ impl<S: NodeStore> GroupStore for S {
 
     fn space(&self) -> SpaceState {
         NodeStore::space(self)
+    }
+
+    fn room_for_publishes(&self) -> u64 {
+        NodeStore::room_for_publishes(self)
     }
 
     fn tables(&self) -> Result<Vec<TableFile>, StorageError> {

@@ -229,6 +229,10 @@ impl NodeStore for RocksStore {
         self.store.space.get()
     }
 
+    fn room_for_publishes(&self) -> u64 {
+        self.store.space.left_for_publishes()
+    }
+
     fn tables(&self) -> Result<Vec<TableFile>, StorageError> {
         self.store.database.reader()?.tables()
     }

@@ -83,6 +83,9 @@ pub enum Event {
         /// The last session that ends.
         last: SessionId,
     },
+    /// The log was restored into another group. Nodes number their publishes to a new group from 1, so what the log
+    /// knows of their sessions does not hold any more.
+    ForgetSessions,
     /// The wall clocks were set, and show this at the log time of the batch.
     SetClocks {
         /// Their median.
@@ -295,6 +298,7 @@ mod kind {
     pub(super) const OPEN_CHANNEL: u8 = 30;
     pub(super) const FORCE_RELEASE_KEY: u8 = 31;
     pub(super) const RENAME_RUN: u8 = 32;
+    pub(super) const FORGET_SESSIONS: u8 = 33;
 }
 
 const RANGE_BYTES: usize = 16;
@@ -311,6 +315,7 @@ impl Event {
             Self::ReleaseKey { force: true, .. } => FeatureLevel::MOVING_IN,
             Self::ReleaseKey { .. } => FeatureLevel::KEYS,
             Self::SetUp(_)
+            | Self::ForgetSessions
             | Self::OpenChannel { .. }
             | Self::KeyFault { .. }
             | Self::BeginRun { .. }
@@ -359,6 +364,7 @@ impl Event {
             Self::Finish { .. } => kind::FINISH,
             Self::Requeue { .. } => kind::REQUEUE,
             Self::EndSession { .. } => kind::END_SESSION,
+            Self::ForgetSessions => kind::FORGET_SESSIONS,
             Self::SetClocks { .. } => kind::SET_CLOCKS,
             Self::Retain { messages, .. } if RetainedMessage::have_keys(messages) => kind::RETAIN_WITH_KEYS,
             Self::Retain { .. } => kind::RETAIN,
@@ -397,7 +403,7 @@ impl Event {
             | Self::Release { .. } => 8,
             Self::KeyFault { .. } => 9,
             Self::Forwarded { ranges, .. } => 32 + ranges.len() * RANGE_BYTES,
-            Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic => 0,
+            Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic | Self::ForgetSessions => 0,
             Self::Finish { ranges, .. }
             | Self::Redrive { ranges, .. }
             | Self::Withdraw { ranges, .. }
@@ -446,7 +452,7 @@ impl Event {
             | Self::EmptyChannel { channel }
             | Self::PauseChannel { channel }
             | Self::UnpauseChannel { channel } => out.put_u64_le(channel.get()),
-            Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic => {}
+            Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic | Self::ForgetSessions => {}
             Self::Finish { channel, ranges }
             | Self::Redrive { channel, ranges }
             | Self::Withdraw { channel, ranges }
@@ -584,6 +590,7 @@ impl Event {
                     incarnation: NodeIncarnation::new(content.u64("session")?),
                 },
             },
+            kind::FORGET_SESSIONS => Self::ForgetSessions,
             kind::SET_CLOCKS => Self::SetClocks {
                 median: MedianTime::new(content.u64("median of the clocks")?),
             },

@@ -8,7 +8,7 @@ use crate::batch::{BatchHeader, BatchView, Event, LeaderStart};
 use crate::channel::{Channel, Exception};
 use crate::dead_letters::Death;
 use crate::index_points::UNKNOWN_TIME;
-use crate::session::SessionVerdict;
+use crate::session::{SessionVerdict, Sessions};
 use crate::settings::Settings;
 use crate::{Attempts, ChannelIncarnation, EntryPosition, LogTime, RequeueCause, Seq, SeqRange};
 use nsquorum_ids::{FEATURE_LEVEL, FeatureLevel};
@@ -224,6 +224,7 @@ impl TopicState {
             Event::EmptyTopic => self.empty_topic(effects),
             Event::DeleteTopic => self.delete_topic(effects),
             Event::EndSession { last } => self.sessions.end(last),
+            Event::ForgetSessions => self.sessions = Sessions::default(),
             Event::SetClocks { median } => self.clock.compare(median),
             Event::Retain { range, messages } => self.retain(range, &messages),
             Event::Finish { channel, ranges } => self.finish(channel, ranges, effects),

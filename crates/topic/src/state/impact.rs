@@ -80,6 +80,7 @@ impl TopicState {
             Event::Requeue { .. }
             | Event::NoteFailure { .. }
             | Event::EndSession { .. }
+            | Event::ForgetSessions
             | Event::SetClocks { .. }
             | Event::Retain { .. }
             | Event::Release { .. }

@@ -124,6 +124,7 @@ impl Publishers {
                 Ok(Err(
                     PublishError::DiskFull
                     | PublishError::TooManyDeferred
+                    | PublishError::Restoring
                     | PublishError::TopicDeleted
                     | PublishError::ChannelNotFound
                     | PublishError::TopicPaused,

@@ -35,6 +35,9 @@ impl MetadataState {
         self.rebuilt.clear();
         self.placements.groups.clear();
         self.placements.damaged.clear();
+        for group in std::mem::take(&mut self.reserved).into_keys() {
+            self.tombstones.insert(group, BTreeSet::from([node]));
+        }
         self.tombstones.retain(|_, nodes| {
             nodes.retain(|replica| *replica == node);
             !nodes.is_empty()
@@ -45,6 +48,8 @@ impl MetadataState {
         for (name, topic) in &mut self.topics {
             topic.replicas = vec![node];
             topic.first_leader = node;
+            // What is left of its log may end before that term, and no process that the log names runs any more.
+            topic.restored_in = None;
             match next_seqs.get(&topic.group) {
                 Some(next) => {
                     let steps = self.id_steps.entry(name.clone()).or_default();

@@ -1,0 +1,246 @@
+//! What the metadata know of topics that are restored from a backup into the running cluster.
+
+use std::collections::BTreeSet;
+
+use nsquorum_ids::{GroupId, NodeId};
+use nsquorum_topic::{MessageIds, Seq};
+
+use super::{MetadataState, Reservation, StoredTopic};
+use crate::metadata::command::UploadedTopic;
+
+impl MetadataState {
+    /// Whether the group is no topic yet, because its log is being uploaded.
+    pub fn is_reserved(&self, group: GroupId) -> bool {
+        self.reserved.contains_key(&group.get())
+    }
+
+    /// Whether the group's topic was restored, and has not had all its replicas yet. It takes no publish until then.
+    pub fn is_restoring(&self, group: GroupId) -> bool {
+        self.restoring.contains_key(&group.get())
+    }
+
+    /// The reserved groups, ascending.
+    pub(crate) fn reserved_groups(&self) -> impl Iterator<Item = GroupId> + '_ {
+        self.reserved.keys().copied().map(GroupId::new)
+    }
+
+    /// The token of the node's upload for which the group is reserved.
+    pub(crate) fn upload_token(&self, group: GroupId, node: NodeId) -> Option<u64> {
+        let reservation = self.reserved.get(&group.get())?;
+        (reservation.node == node.get()).then_some(reservation.token)
+    }
+
+    /// Every topic that is added from now on has this group or a higher one.
+    pub(crate) fn lowest_future_group(&self) -> GroupId {
+        self.reserved_groups().next().unwrap_or(self.next_group())
+    }
+
+    /// Whether the name may have given ids above `seq_base` to its own messages. The messages of another topic must
+    /// not come back under them.
+    pub(crate) fn has_used_ids_above(&self, name: &str, seq_base: u64) -> bool {
+        self.retired.get(name).is_some_and(|last_id| *last_id > seq_base)
+    }
+
+    pub(super) fn reserve_group(&mut self, node: u64, token: u64) -> Result<(), String> {
+        let reservation = Reservation { node, token };
+        if self.removed.contains(&node) || self.reserved.values().any(|known| *known == reservation) {
+            return Ok(());
+        }
+        let group = self.next_group;
+        self.next_group = group.checked_add(1).ok_or("no group number is left")?;
+        self.reserved.insert(group, reservation);
+        Ok(())
+    }
+
+    pub(super) fn discard_upload(&mut self, group: u64) {
+        if let Some(reservation) = self.reserved.remove(&group) {
+            self.tombstones.insert(group, BTreeSet::from([reservation.node]));
+        }
+    }
+
+    pub(super) fn add_uploaded_topic(&mut self, uploaded: &UploadedTopic) {
+        let name = &uploaded.name;
+        let repeats_ids = !uploaded.is_same_topic && self.has_used_ids_above(name, uploaded.seq_base);
+        if repeats_ids || self.topics.contains_key(name) {
+            return;
+        }
+        let Some(reservation) = self.reserved.remove(&uploaded.group) else {
+            return;
+        };
+        let mut steps = uploaded.id_steps.clone();
+        steps.retain(|(first, _)| *first < uploaded.next_seq);
+        let ids = MessageIds::with_steps(steps.iter().map(|(first, id)| (Seq::new(*first), *id)));
+        let next_id = ids.of(Seq::new(uploaded.next_seq));
+        self.retire_ids(name, next_id.max(uploaded.ids_used).max(self.ids_used));
+        steps.push((uploaded.next_seq, self.retired[name].saturating_add(1)));
+        self.id_steps.insert(name.clone(), steps);
+        let topic = StoredTopic {
+            group: uploaded.group,
+            seq_base: uploaded.seq_base,
+            replicas: vec![reservation.node],
+            first_leader: reservation.node,
+            set_up: None,
+            restored_in: Some(uploaded.first_term),
+        };
+        self.topics.insert(name.clone(), topic);
+        self.restoring.insert(uploaded.group, name.clone());
+    }
+
+    /// A restore ends when its topic has its replicas for the first time, or is deleted.
+    pub(super) fn end_restores(&mut self) {
+        let mut restoring = std::mem::take(&mut self.restoring);
+        restoring.retain(|group, name| self.lacks_replicas(name, *group));
+        self.restoring = restoring;
+    }
+
+    fn lacks_replicas(&self, name: &str, group: u64) -> bool {
+        if self.first_replicas(name, group).is_none() {
+            return false;
+        }
+        let is_moving = self.moving(GroupId::new(group)).is_some();
+        is_moving || self.wanted_nodes_of(name, group).len() < self.replica_target(group)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nsquorum_protocol::TopicName;
+
+    use super::*;
+    use crate::metadata::MetadataCommand;
+
+    const NAME: &str = "invoices";
+
+    fn name() -> TopicName {
+        NAME.parse().unwrap()
+    }
+
+    /// Applies the command twice, as after a lost answer.
+    fn apply(state: &mut MetadataState, command: &MetadataCommand) {
+        state.apply(command).unwrap();
+        let once = state.clone();
+        state.apply(command).unwrap();
+        assert_eq!(*state, once, "{command:?}");
+        assert_eq!(MetadataState::decode(&state.encode()).as_ref(), Ok(&once));
+    }
+
+    fn cluster(nodes: u64) -> MetadataState {
+        let mut state = MetadataState::default();
+        state.set_members((1..=nodes).collect());
+        state
+    }
+
+    fn reserve(state: &mut MetadataState) -> GroupId {
+        let group = state.next_group();
+        let token = group.get();
+        apply(state, &MetadataCommand::ReserveGroup { node: 1, token });
+        group
+    }
+
+    /// The messages 1 to 9 of a backup.
+    fn uploaded(group: GroupId) -> UploadedTopic {
+        UploadedTopic {
+            name: NAME.to_owned(),
+            group: group.get(),
+            seq_base: 0,
+            next_seq: 10,
+            id_steps: vec![(5, 100)],
+            ids_used: 0,
+            first_term: 7,
+            is_same_topic: true,
+        }
+    }
+
+    fn create(state: &mut MetadataState) -> u64 {
+        let create = MetadataCommand::CreateTopic {
+            name: NAME.to_owned(),
+            at: None,
+            avoid: BTreeSet::new(),
+        };
+        apply(state, &create);
+        state.topic(&name()).unwrap().seq_base.get()
+    }
+
+    fn delete(state: &mut MetadataState, last_seq: u64) {
+        let delete = MetadataCommand::DeleteTopic {
+            name: NAME.to_owned(),
+            group: state.topic(&name()).unwrap().group.get(),
+            last_seq,
+        };
+        apply(state, &delete);
+    }
+
+    #[test]
+    fn restored_messages_keep_their_ids_and_no_later_one_repeats_an_id_of_the_name() {
+        let mut state = cluster(1);
+        create(&mut state);
+        delete(&mut state, 500);
+        let group = reserve(&mut state);
+        apply(&mut state, &MetadataCommand::AddUploadedTopic(uploaded(group)));
+        let ids = state.message_ids(&name());
+        assert_eq!([4, 9, 10].map(|seq| ids.of(Seq::new(seq))), [4, 104, 501]);
+        assert!(!state.is_restoring(group), "one node is all that it needs");
+        delete(&mut state, 9);
+        assert_eq!(create(&mut state), 500);
+    }
+
+    #[test]
+    fn a_name_that_is_taken_or_has_used_the_ids_gets_no_upload() {
+        let mut state = cluster(1);
+        let group = reserve(&mut state);
+        create(&mut state);
+        apply(&mut state, &MetadataCommand::AddUploadedTopic(uploaded(group)));
+        assert_ne!(state.topic(&name()).unwrap().group, group);
+        assert_eq!(state.lowest_future_group(), group);
+        delete(&mut state, 1);
+        let foreign = UploadedTopic {
+            is_same_topic: false,
+            ..uploaded(group)
+        };
+        apply(&mut state, &MetadataCommand::AddUploadedTopic(foreign));
+        assert_eq!(state.topic(&name()), None);
+    }
+
+    #[test]
+    fn an_upload_is_either_added_or_discarded() {
+        for is_added_first in [true, false] {
+            let mut state = cluster(1);
+            let group = reserve(&mut state);
+            let mut commands = [
+                MetadataCommand::DiscardUpload { group: group.get() },
+                MetadataCommand::AddUploadedTopic(uploaded(group)),
+            ];
+            if is_added_first {
+                commands.reverse();
+            }
+            commands.iter().for_each(|command| apply(&mut state, command));
+            assert_eq!(state.topic(&name()).is_some(), is_added_first);
+            assert_eq!(state.tombstones().count(), usize::from(!is_added_first));
+            assert!(!state.is_reserved(group));
+        }
+    }
+
+    #[test]
+    fn a_restore_ends_for_good_when_the_topic_has_its_replicas() {
+        let mut state = cluster(4);
+        let group = reserve(&mut state);
+        apply(&mut state, &MetadataCommand::AddUploadedTopic(uploaded(group)));
+        let place = |nodes: [u64; 3]| MetadataCommand::PlaceTopic {
+            name: NAME.to_owned(),
+            group: group.get(),
+            nodes: nodes.into(),
+            is_by_hand: false,
+        };
+        assert!(state.is_restoring(group));
+        apply(&mut state, &place([1, 2, 3]));
+        assert!(state.is_restoring(group));
+        let settle = MetadataCommand::SettleTopic {
+            group: group.get(),
+            version: state.moving(group).unwrap().version,
+        };
+        apply(&mut state, &settle);
+        assert!(!state.is_restoring(group));
+        apply(&mut state, &place([1, 2, 4]));
+        assert!(!state.is_restoring(group));
+    }
+}
