@@ -63,23 +63,34 @@ pub fn is_backup(path: &Path) -> bool {
     path.starts_with("s3:") || is_manifest || has_manifest(path.to_owned()) || has_backups()
 }
 
-/// Reads all files, and notes in the manifest which topics have no whole log in them. A backup that is not whole in a
-/// folder is put together in `scratch`.
+/// The directories of a backup's nodes on this machine.
+#[derive(Debug)]
+pub struct FetchedBackup {
+    /// Has a directory for each node, named by its id.
+    pub folder: PathBuf,
+    /// Files that are missing, or are not what was written.
+    pub changed: Vec<String>,
+}
+
+/// Reads all files. A backup that is not whole in a folder is put together in `scratch`.
+pub async fn fetch(target: &Target, backup: &StoredBackup, scratch: &Scratch) -> anyhow::Result<FetchedBackup> {
+    if let Some(folder) = in_place(target, backup) {
+        let changed = changed_files(target, backup).await?;
+        return Ok(FetchedBackup { folder, changed });
+    }
+    let folder = scratch.path()?.to_owned();
+    let changed = assemble(target, backup, &folder).await?;
+    Ok(FetchedBackup { folder, changed })
+}
+
+/// [Fetches](fetch) and replays a backup, and notes in the manifest which topics have no whole log in it.
 pub async fn check_files(
     target: &Target,
     backup: &mut StoredBackup,
     options: VerifyOptions,
     scratch: &Scratch,
 ) -> anyhow::Result<CheckedBackup> {
-    let folder;
-    let changed;
-    if let Some(whole) = in_place(target, backup) {
-        folder = whole;
-        changed = changed_files(target, backup).await?;
-    } else {
-        folder = scratch.path()?.to_owned();
-        changed = assemble(target, backup, &folder).await?;
-    }
+    let FetchedBackup { folder, changed } = fetch(target, backup, scratch).await?;
     let manifest = &mut backup.manifest;
     let mut nodes = Vec::new();
     if changed.is_empty() {

@@ -29,7 +29,7 @@ mod target;
 mod weeks;
 
 pub use catalog::{Catalog, Point};
-pub use checking::{CheckedBackup, Scratch, check_files, is_backup};
+pub use checking::{CheckedBackup, FetchedBackup, Scratch, check_files, fetch, is_backup};
 pub use choice::Choice;
 pub use cluster::{AskedReport, Cluster, FailureKind, RequestFailure};
 pub use following::follow;

@@ -188,16 +188,7 @@ fn take_over(
     if groups.is_empty() {
         return Ok(());
     }
-    let damaged = |what: String| StorageError::Corrupt {
-        group: None,
-        index: None,
-        what: format!("{}: {what}", survivor.path.display()).into(),
-    };
-    let files = survivor.held.check_files(keys)?;
-    let database = files
-        .open_database()
-        .unwrap_or_else(|| Err("there is no database".to_owned()));
-    let database = database.map_err(damaged)?;
+    let database = survivor.open_database(keys)?;
     for (group, is_intact) in groups {
         adopt(store, &database, group, is_intact)?;
     }

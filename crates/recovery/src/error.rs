@@ -67,6 +67,12 @@ pub enum RecoveryError {
     /// A topic that is to be left out does not exist.
     #[error("there is no topic {0}")]
     UnknownTopic(String),
+    /// The one topic that is to be restored is not in the backup, or its deletion is. The text follows the backup's name.
+    #[error("has no topic {0}. If the topic was deleted before, name an earlier time with --until")]
+    TopicMissing(String),
+    /// The one topic that is to be restored has no complete log. The text follows the backup's name.
+    #[error("has no intact and complete log of {0}. Name another backup with --from, or a time with --until")]
+    TopicIncomplete(String),
     /// A node has run in the directory since it was looked at. Trying again helps.
     #[error("a node has run in {} in the meantime: stop it, and run this again", .0.display())]
     Changed(PathBuf),

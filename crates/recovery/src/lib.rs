@@ -11,6 +11,8 @@
 //!
 //! The directory cannot be started between the first change and the last. Doing all of it again finishes what was cut
 //! off. The other directories are only read.
+//!
+//! [`TopicCopy`] reads one topic out of a backup, for a cluster that goes on running.
 
 mod adopting;
 mod alone;
@@ -22,10 +24,12 @@ mod missing_messages;
 mod replaying;
 mod survey;
 mod survey_text;
+mod topic_copy;
 mod verdict;
 
 pub use alone::{GroupsLeft, go_on_alone};
 pub use beginning::{NewCluster, Occasion, RESTORE, begin_anew};
 pub use error::RecoveryError;
 pub use survey::{Remains, Survey, TopicRemains};
+pub use topic_copy::TopicCopy;
 pub use verdict::{Verdict, judge};

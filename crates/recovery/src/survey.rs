@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use nsquorum_ids::{ClusterId, GroupId};
-use nsquorum_storage::inspect::{Finding, StoppedNode};
-use nsquorum_storage::{EncryptionKeys, Identity, refuse_wrong_key};
+use nsquorum_storage::inspect::{Database, Finding, StoppedNode};
+use nsquorum_storage::{EncryptionKeys, Identity, StorageError, refuse_wrong_key};
 use nsquorum_topic::MedianTime;
 use nsquorum_verify::{Report, VerifyOptions, verify};
 
@@ -18,9 +18,9 @@ use crate::missing_messages::count_to_give_up;
 pub(crate) struct Survivor {
     pub(crate) path: PathBuf,
     pub(crate) identity: Identity,
-    report: Report,
+    pub(crate) report: Report,
     /// No node starts in it meanwhile.
-    pub(crate) held: StoppedNode,
+    held: StoppedNode,
 }
 
 /// What is left of a topic.
@@ -95,6 +95,18 @@ impl Survivor {
             identity,
             report,
             held,
+        })
+    }
+
+    pub(crate) fn open_database(&self, keys: &EncryptionKeys) -> Result<Database, StorageError> {
+        let files = self.held.check_files(keys)?;
+        let database = files
+            .open_database()
+            .unwrap_or_else(|| Err("there is no database".to_owned()));
+        database.map_err(|what| StorageError::Corrupt {
+            group: None,
+            index: None,
+            what: format!("{}: {what}", self.path.display()).into(),
         })
     }
 
@@ -187,6 +199,16 @@ impl Survey {
     /// # Panics
     /// Without a directory.
     pub fn of(directories: &[PathBuf], without: &[String], keys: EncryptionKeys) -> Result<Self, RecoveryError> {
+        Self::of_topics(directories, |_| true, without, keys)
+    }
+
+    /// As [`of`](Self::of), but topics that are not wanted are ignored, and so is their damage.
+    pub(crate) fn of_topics(
+        directories: &[PathBuf],
+        is_wanted: impl Fn(&str) -> bool,
+        without: &[String],
+        keys: EncryptionKeys,
+    ) -> Result<Self, RecoveryError> {
         assert!(!directories.is_empty(), "there is a directory");
         refuse_twice(directories)?;
         let survivors = directories.iter().map(|path| Survivor::look(path, &keys));
@@ -195,7 +217,8 @@ impl Survey {
         let mut logs = furthest_logs(survivors.iter().map(Survivor::logs));
         let groups = survivors.iter().flat_map(|survivor| &survivor.report.groups);
         let last_group = groups.map(|report| report.group).max().unwrap_or(GroupId::METADATA);
-        let names = topic_names(&survivors, logs.get(&GroupId::METADATA))?;
+        let mut names = topic_names(&survivors, logs.get(&GroupId::METADATA))?;
+        names.retain(|_, name| is_wanted(name));
         // Those of deleted topics are on their way out.
         logs.retain(|group, _| *group == GroupId::METADATA || names.contains_key(group));
         refuse_different_pasts(&survivors, &logs)?;

@@ -17,7 +17,7 @@ use super::reaching::{Nodes, Repeat, in_query, lacks_route, parse};
 use crate::log_output;
 
 /// The manual describes the flags below this heading once, for all commands.
-const HEADING: &str = "Changes";
+pub(super) const HEADING: &str = "Changes";
 
 /// The flags of a command that changes something.
 #[derive(Debug, Args)]

@@ -129,8 +129,8 @@ enum Command {
     Backup(backup::BackupArgs),
     /// List the backups and restore points in a folder or bucket.
     Backups(backup::ListArgs),
-    /// Make a new cluster of a backup.
-    Restore(backup::RestoreArgs),
+    /// Make a new cluster from a backup, or bring one topic back into the running cluster.
+    Restore(Box<backup::RestoreArgs>),
     /// Add a topic's new messages to a chain of files for an auditor.
     Export(export::ExportArgs),
     /// Make a token for the console and the commands.
@@ -200,7 +200,7 @@ fn run_nsquorum() -> Exit {
         Command::Backup(args) => client(backup::run(args)),
         Command::Backups(args) => client(backup::list(args)),
         Command::Export(args) => client(export::run(args)),
-        Command::Restore(args) => backup::restore(&args),
+        Command::Restore(args) => backup::restore(&args).map_or_else(|error| failed(&error), Exit::from),
         Command::Top(common) => client(top::run(common)),
         Command::Doctor(args) => client(doctor::run(args)),
         Command::Audit(args) => client(audit::run(args)),

@@ -43,9 +43,9 @@ pub(crate) struct RecoverArgs {
 /// What `recover` and `restore` print.
 #[derive(Debug, Args)]
 pub(super) struct NewClusterOutput {
-    /// Print the new cluster as one JSON object, and all other text on standard error.
+    /// Print the result as one JSON object, and all other text on standard error.
     #[arg(long)]
-    json: bool,
+    pub(super) json: bool,
 }
 
 impl NewClusterOutput {
@@ -195,14 +195,16 @@ fn next_steps(new: &NewCluster) -> String {
 fn exit_of(error: &RecoveryError) -> Exit {
     match error {
         RecoveryError::Storage(error) => Exit::of_storage(error),
-        RecoveryError::Damaged { .. } | RecoveryError::DamagedTopics(_) | RecoveryError::Impossible(_) => {
-            Exit::ImpossibleData
-        }
+        RecoveryError::Damaged { .. }
+        | RecoveryError::DamagedTopics(_)
+        | RecoveryError::TopicIncomplete(_)
+        | RecoveryError::Impossible(_) => Exit::ImpossibleData,
         RecoveryError::NoCluster(_)
         | RecoveryError::DifferentClusters(..)
         | RecoveryError::DifferentPasts { .. }
         | RecoveryError::NamedTwice(_)
         | RecoveryError::IntactTopic(_)
+        | RecoveryError::TopicMissing(_)
         | RecoveryError::UnknownTopic(_) => Exit::Usage,
         RecoveryError::Changed(_) => Exit::Failed,
     }

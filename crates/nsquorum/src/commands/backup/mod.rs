@@ -1,9 +1,13 @@
 //! `nsquorum backup`, `backups` and `restore`: the flags and the output of the crate `backup`.
 
+mod choosing;
 mod cluster;
 mod listing;
+mod one_topic;
 mod restoring;
+mod scratch;
 mod terminal;
+mod uploading;
 mod verifying;
 
 use std::num::NonZeroUsize;

@@ -5,9 +5,8 @@ use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use clap::Args;
-use nsquorum_api::Timestamp;
 use nsquorum_backup::{Choice, FileEntry, assemble, changed_files, in_place};
 use nsquorum_display::counted;
 use nsquorum_environment::Environment;
@@ -16,73 +15,60 @@ use nsquorum_storage::{
     DirectoryLock, EncryptionKeys, IDENTITY_FILE, Identity, create_folder, mark_unfinished, refuse_wrong_key,
 };
 
+use super::choosing::{PointArgs, refuse_changed};
+use super::one_topic::{self, TopicArgs};
 use crate::commands::new_directory::{DOWNLOAD_FOLDER, make_room};
 use crate::commands::recover::NewClusterOutput;
-use crate::commands::typed::{moment, now};
-use crate::complaint::{complain, explain};
-use crate::exit::Exit;
+use crate::complaint::complain;
 use crate::privacy::{KeyFile, is_root};
 
 /// Flags of `restore`.
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {
-    /// A backup, or the folder in which backups are: the newest complete backup or restore point there is taken. Or
-    /// the .json file of one. Each may be in a bucket: s3://BUCKET/…
-    #[arg(long, value_name = "DIR")]
-    from: String,
-    /// Take nothing that happened after this time, such as 2027-01-12T09:41:00Z or 15m (ago).
-    #[arg(long, value_name = "TIME", value_parser = moment)]
-    until: Option<Timestamp>,
+    #[command(flatten)]
+    point: PointArgs,
     /// The new node's data directory: missing or empty.
-    #[arg(long, value_name = "DIR")]
-    data_path: PathBuf,
+    #[arg(long, value_name = "DIR", required_unless_present = "topic", conflicts_with_all = one_topic::FLAGS)]
+    data_path: Option<PathBuf>,
     /// Where other nodes will reach the new one: its address in --cluster-seeds, if it is to be started with them.
-    #[arg(long, value_name = "HOST:PORT", value_parser = crate::cli::address::of_peer)]
+    #[arg(long, value_name = "HOST:PORT", value_parser = crate::cli::address::of_peer, conflicts_with = "topic")]
     peer_broadcast_address: Option<String>,
     /// Give up this topic, whose data in the backup are damaged; may be repeated.
-    #[arg(long, value_name = "TOPIC")]
+    #[arg(long, value_name = "TOPIC", conflicts_with = "topic")]
     without: Vec<String>,
     #[command(flatten)]
     keys: KeyFile,
     #[command(flatten)]
     output: NewClusterOutput,
+    #[command(flatten)]
+    one_topic: TopicArgs,
 }
 
 const COPY_BYTES: usize = 1 << 20;
 
-/// Returns when a node can be started in the directory.
-pub(crate) fn restore(args: &RestoreArgs) -> Exit {
-    match restored(args) {
-        Ok(()) => Exit::Ok,
-        Err(error) => {
-            complain(&explain(&error));
-            Exit::Failed
-        }
+/// Returns when a node can be started in the directory, or when the one topic takes publishes.
+pub(crate) fn restore(args: &RestoreArgs) -> anyhow::Result<()> {
+    let keys = args.keys.read()?;
+    if let Some(data_path) = &args.data_path {
+        return restore_cluster(args, data_path, keys);
     }
+    one_topic::restore(&args.one_topic, &args.point, keys, &args.output)
 }
 
-fn restored(args: &RestoreArgs) -> anyhow::Result<()> {
-    let keys = args.keys.read()?;
+fn restore_cluster(args: &RestoreArgs, data_path: &Path, keys: EncryptionKeys) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let choice = runtime.block_on(Choice::find(&args.from, args.until, now()))?;
-    choice.notes.iter().for_each(|note| complain(note));
+    let choice = runtime.block_on(args.point.choose(&args.output))?;
     let Choice { target, backup, .. } = &choice;
-    let cluster = backup.manifest.cluster().context("the backup has no node")?;
-    args.output.say(&format!(
-        "{} of cluster {cluster}, as of {}",
-        target.path_of(&backup.name),
-        backup.manifest.as_of()
-    ));
-    let restore = |folder: &Path, changed: Vec<String>| match changed.first() {
-        Some(file) => bail!("{file} is damaged or missing; name another backup with --from, or a time with --until"),
-        None => restored_from(folder, &choice, args, keys),
+    let restore = |folder: &Path, changed: Vec<String>| {
+        refuse_changed(&changed)?;
+        restored_from(folder, &choice, args, data_path, keys)
     };
     if let Some(folder) = in_place(target, backup) {
         return restore(&folder, runtime.block_on(changed_files(target, backup))?);
     }
-    make_room(&args.data_path, 0, RESTORE)?;
+    make_room(data_path, 0, RESTORE)?;
     // Download into the data directory: in a container it may be the only place with enough space.
-    let folder = args.data_path.join(DOWNLOAD_FOLDER);
+    let folder = data_path.join(DOWNLOAD_FOLDER);
     if folder.exists() {
         fs::remove_dir_all(&folder).with_context(|| format!("cannot remove {}", folder.display()))?;
     }
@@ -94,7 +80,13 @@ fn restored(args: &RestoreArgs) -> anyhow::Result<()> {
     restored.and(removed)
 }
 
-fn restored_from(backup: &Path, choice: &Choice, args: &RestoreArgs, keys: EncryptionKeys) -> anyhow::Result<()> {
+fn restored_from(
+    backup: &Path,
+    choice: &Choice,
+    args: &RestoreArgs,
+    data_path: &Path,
+    keys: EncryptionKeys,
+) -> anyhow::Result<()> {
     let manifest = &choice.backup.manifest;
     let nodes = manifest.node_ids();
     let first = *nodes.first().context("the backup has no node")?;
@@ -105,23 +97,19 @@ fn restored_from(backup: &Path, choice: &Choice, args: &RestoreArgs, keys: Encry
     directories
         .iter()
         .try_for_each(|directory| refuse_wrong_key(directory, &keys))?;
-    make_room(
-        &args.data_path,
-        first_files.iter().map(|file| file.bytes).sum(),
-        RESTORE,
-    )?;
+    make_room(data_path, first_files.iter().map(|file| file.bytes).sum(), RESTORE)?;
     let survey = if keys.is_empty() {
-        copy_node(first_files, &folder(first), &args.data_path)?;
+        copy_node(first_files, &folder(first), data_path)?;
         args.output.say("Everything is copied. Checking it.");
-        directories[0].clone_from(&args.data_path);
+        directories[0] = data_path.to_owned();
         Survey::of(&directories, &args.without, keys)?
     } else {
         for directory in &directories {
-            if backup.starts_with(&args.data_path) && Identity::read(directory)?.data_key.is_none() {
+            if backup.starts_with(data_path) && Identity::read(directory)?.data_key.is_none() {
                 complain("the backup is not encrypted, so its download has put clear text on this disk");
             }
         }
-        Survey::of(&directories, &args.without, keys)?.into_new(args.data_path.clone(), true)
+        Survey::of(&directories, &args.without, keys)?.into_new(data_path.to_owned(), true)
     };
     let warnings = survey.topics().iter().flat_map(TopicRemains::warnings);
     let warnings: Vec<String> = warnings
@@ -134,7 +122,7 @@ fn restored_from(backup: &Path, choice: &Choice, args: &RestoreArgs, keys: Encry
     let count = counted(topics.len() as u64, "topic");
     let address = args.peer_broadcast_address.clone();
     let new = begin_anew(survey, Occasion::Restore { address }, &Environment::system())?;
-    let path = args.data_path.display();
+    let path = data_path.display();
     let owner = if is_root() {
         format!("\nThe files belong to root. If the node runs as another user, first: chown -R USER {path}")
     } else {

@@ -1,18 +1,12 @@
 //! `nsquorum verify` of a backup.
 
-use std::time::Duration;
-
-use anyhow::anyhow;
 use nsquorum_api::Timestamp;
 use nsquorum_backup::{CheckedBackup, Choice, Scratch, check_files};
 use nsquorum_verify::VerifyOptions;
 
+use super::scratch::with_scratch;
 use crate::commands::typed::now;
 use crate::complaint::complain;
-use crate::serve::Signals;
-
-/// After a signal, a write that is under way has so long to end. Otherwise it could make the copy's folder again.
-const LAST_WRITE_MAX: Duration = Duration::from_secs(1);
 
 /// What `restore` would take, and what it holds.
 pub(crate) struct Verified {
@@ -23,17 +17,9 @@ pub(crate) struct Verified {
 
 /// A signal ends it, and deletes the temporary copy of the messages.
 pub(crate) fn verify(address: &str, until: Option<Timestamp>, options: VerifyOptions) -> anyhow::Result<Verified> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let scratch = Scratch::default();
-    let verified = runtime.block_on(async {
-        let mut signals = Signals::new()?;
-        tokio::select! {
-            verified = Box::pin(choose_and_check(address, until, options, &scratch)) => verified,
-            () = signals.received() => Err(anyhow!("interrupted; nothing is known of the backup")),
-        }
-    });
-    runtime.shutdown_timeout(LAST_WRITE_MAX);
-    verified
+    with_scratch("interrupted; nothing is known of the backup", async |scratch| {
+        choose_and_check(address, until, options, scratch).await
+    })
 }
 
 async fn choose_and_check(

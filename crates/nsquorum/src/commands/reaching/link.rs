@@ -178,7 +178,8 @@ impl Link {
         if let Some(token) = self.token().filter(|_| is_tls || self.0.https_port.is_none()) {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
         }
-        if path == v1::Route::Actions.path() {
+        let json_routes = [v1::Route::Actions, v1::Route::BeginRestore, v1::Route::FinishRestore];
+        if json_routes.iter().any(|route| route.path() == path) {
             request = request.header(CONTENT_TYPE, "application/json");
         }
         let unsent = |why: &dyn std::fmt::Display| Trouble::Connect(why.to_string());

@@ -1,0 +1,43 @@
+//! Which backup or restore point `restore` takes.
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use nsquorum_api::Timestamp;
+use nsquorum_backup::Choice;
+
+use crate::commands::recover::NewClusterOutput;
+use crate::commands::typed::{moment, now};
+use crate::complaint::complain;
+
+/// The flags that name it.
+#[derive(Debug, Args)]
+pub(super) struct PointArgs {
+    /// A backup, or the folder in which backups are: the newest complete backup or restore point there is taken. Or
+    /// the .json file of one. Each may be in a bucket: s3://BUCKET/…
+    #[arg(long, value_name = "DIR")]
+    from: String,
+    /// Take nothing that happened after this time, such as 2027-01-12T09:41:00Z or 15m (ago).
+    #[arg(long, value_name = "TIME", value_parser = moment)]
+    until: Option<Timestamp>,
+}
+
+impl PointArgs {
+    /// Finds it, and says which it is.
+    pub(super) async fn choose(&self, output: &NewClusterOutput) -> anyhow::Result<Choice> {
+        let choice = Choice::find(&self.from, self.until, now()).await?;
+        choice.notes.iter().for_each(|note| complain(note));
+        let manifest = &choice.backup.manifest;
+        let cluster = manifest.cluster().context("the backup has no node")?;
+        let path = choice.target.path_of(&choice.backup.name);
+        output.say(&format!("{path} of cluster {cluster}, as of {}", manifest.as_of()));
+        Ok(choice)
+    }
+}
+
+/// Fails if a file of the backup is missing, or is not what was written.
+pub(super) fn refuse_changed(changed: &[String]) -> anyhow::Result<()> {
+    if let Some(file) = changed.first() {
+        bail!("{file} is damaged or missing; name another backup with --from, or a time with --until");
+    }
+    Ok(())
+}

@@ -1,0 +1,124 @@
+//! One topic's log in a backup, as the upload that a running node takes.
+
+use std::path::PathBuf;
+
+use bytes::{Bytes, BytesMut};
+use nsquorum_consensus::{RECORD_HEADER_BYTES, push_record};
+use nsquorum_ids::GroupId;
+use nsquorum_protocol::TopicName;
+use nsquorum_storage::inspect::{Database, GroupFindings, StoredGroup};
+use nsquorum_storage::{CheckpointSlot, EncryptionKeys, StorageError};
+use nsquorum_topic::{MessageIds, Seq, TopicState};
+
+use crate::error::RecoveryError;
+use crate::survey::{Survey, TopicRemains};
+
+/// The longest intact log of a topic in the directories of a backup.
+pub struct TopicCopy {
+    /// The number below its first message.
+    pub seq_base: Seq,
+    /// The ids of its messages.
+    pub ids: MessageIds,
+    /// The length of the upload.
+    pub bytes: u64,
+    /// What the copy lacks that the backup knows of.
+    pub warnings: Vec<String>,
+    database: Database,
+    stored: StoredGroup,
+    /// The topic's state before the first entry of `stored`.
+    first_state: Bytes,
+    /// Keeps nodes from starting in the directories.
+    _survey: Survey,
+}
+
+impl TopicCopy {
+    /// Checks the directories, and finds the topic. Damage in the logs of other topics does not matter.
+    ///
+    /// # Errors
+    /// See [`RecoveryError`].
+    ///
+    /// # Panics
+    /// Without a directory.
+    pub fn of(directories: &[PathBuf], topic: &TopicName, keys: EncryptionKeys) -> Result<Self, RecoveryError> {
+        let missing = || RecoveryError::TopicMissing(topic.to_string());
+        let incomplete = || RecoveryError::TopicIncomplete(topic.to_string());
+        let survey = match Survey::of_topics(directories, |name| name == topic.as_str(), &[], keys) {
+            Err(RecoveryError::DamagedTopics(_)) => return Err(incomplete()),
+            survey => survey?,
+        };
+        let with_metadata = &survey.survivors[survey.logs[&GroupId::METADATA].survivor];
+        let metadata = with_metadata.report.metadata.as_ref().ok_or_else(missing)?;
+        let record = metadata.topic(topic).ok_or_else(missing)?;
+        let log = survey.logs.get(&record.group).filter(|log| log.is_intact);
+        let survivor = &survey.survivors[log.ok_or_else(incomplete)?.survivor];
+        let report = survivor.logs().group(record.group);
+        if report
+            .and_then(|report| report.topic.as_ref())
+            .is_some_and(|state| state.is_deleted)
+        {
+            return Err(missing());
+        }
+
+        let database = survivor.open_database(&survey.keys)?;
+        let mut stored = database.group(record.group, &mut GroupFindings::new(record.group));
+        let mut checkpoints = std::mem::take(&mut stored.checkpoints).into_iter();
+        let first_state = match checkpoints.find(|(slot, _)| *slot == CheckpointSlot::Purge) {
+            Some((_, checkpoint)) => {
+                // The node may not have purged that far yet.
+                stored.purged = checkpoint.log_id;
+                checkpoint.state
+            }
+            None if stored.purged.is_some() => return Err(incomplete()),
+            None => TopicState::new(record.seq_base).encode().into(),
+        };
+        let mut copy = Self {
+            seq_base: record.seq_base,
+            ids: metadata.message_ids(topic),
+            bytes: 0,
+            warnings: survey.topics().iter().flat_map(TopicRemains::warnings).collect(),
+            database,
+            stored,
+            first_state,
+            _survey: survey,
+        };
+        let mut bytes = 0;
+        copy.each_record(|content| bytes += (RECORD_HEADER_BYTES + content.len()) as u64)?;
+        copy.bytes = bytes;
+        Ok(copy)
+    }
+
+    /// Reads the upload, and calls `send` with each part. All parts but the last have `part_bytes`.
+    ///
+    /// # Errors
+    /// If an entry cannot be read any more. The parts end before it.
+    pub fn read(&self, part_bytes: usize, mut send: impl FnMut(Bytes)) -> Result<(), RecoveryError> {
+        let mut unsent = BytesMut::new();
+        self.each_record(|content| {
+            push_record(content, &mut unsent);
+            while unsent.len() >= part_bytes {
+                send(unsent.split_to(part_bytes).freeze());
+            }
+        })?;
+        if !unsent.is_empty() {
+            send(unsent.freeze());
+        }
+        Ok(())
+    }
+
+    fn each_record(&self, mut visit: impl FnMut(&[u8])) -> Result<(), StorageError> {
+        visit(&self.first_state);
+        let mut result = Ok(());
+        self.database.entries(&self.stored, &mut |index, entry| match entry {
+            _ if result.is_err() => {}
+            Ok(entry) => visit(&entry),
+            Err(what) => {
+                result = Err(StorageError::Corrupt {
+                    group: Some(self.stored.group),
+                    index: Some(index),
+                    what: what.into(),
+                });
+            }
+        });
+        result
+    }
+}
