@@ -28,6 +28,7 @@ mod paying;
 mod racing;
 mod relaying;
 mod replicated;
+mod restoring;
 mod run;
 mod seeds;
 mod trace;
@@ -87,6 +88,9 @@ struct Arguments {
     /// Only changes that exclude each other, and consumers whose retries wait for an hour.
     #[arg(long, conflicts_with_all = ["joining", "moving"])]
     racing: bool,
+    /// One topic is backed up and restored into the running cluster, again and again.
+    #[arg(long, conflicts_with_all = ["joining", "moving", "racing"])]
+    restoring: bool,
     /// Virtual seconds with faults.
     #[arg(long, default_value_t = 20)]
     seconds: u64,
@@ -120,6 +124,8 @@ impl Arguments {
             line.push("--moving".to_owned());
         } else if self.racing {
             line.push("--racing".to_owned());
+        } else if self.restoring {
+            line.push("--restoring".to_owned());
         } else {
             line.push(format!("--joining={}", self.joining));
         }
@@ -148,8 +154,10 @@ fn main() -> ExitCode {
     trace::begin(arguments.trace);
     let begin = Instant::now();
     let plan = Plan {
-        nodes: arguments.nodes,
-        joining: arguments.joining,
+        nodes: arguments.nodes.or(arguments.restoring.then_some(3)),
+        // Only a cluster that can grow moves replicas.
+        joining: arguments.joining.max(arguments.restoring.into()),
+        restoring: arguments.restoring,
         settings: arguments.settings,
         cuts: arguments.cuts,
         moving: arguments.moving,
@@ -175,6 +183,9 @@ fn main() -> ExitCode {
     }
     if let Some(tally) = outcome.racing {
         println!("races: {tally}");
+    }
+    if let Some(tally) = outcome.restoring {
+        println!("restores: {tally}");
     }
     if let Some(finishes) = outcome.finishes_in_cuts {
         println!("FINs in cuts: {finishes}");

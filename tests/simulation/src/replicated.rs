@@ -55,6 +55,12 @@ impl ReplicatedLog {
         }
     }
 
+    /// A log whose beginning no replica has. `state` is the state before its first entry.
+    pub(crate) fn after(group: GroupId, state: TopicState) -> Self {
+        let empty = Self::new(group, state.seq_base());
+        Self { state, ..empty }
+    }
+
     /// Keeps every state.
     pub(crate) fn with_steps(mut self) -> Self {
         self.steps.push(Step {
@@ -148,10 +154,7 @@ impl ReplicatedLog {
             }
             return;
         }
-        let expected = self
-            .entries
-            .last_key_value()
-            .map_or(LogIndex::new(0), |(last, _)| last.next());
+        let expected = self.state.applied().map_or(LogIndex::new(0), |(last, _)| last.next());
         if index != expected {
             trace::fail(format_args!(
                 "nobody has entry {expected} of group {}; node {node} has {index}",

@@ -28,6 +28,7 @@ use crate::paying::Paying;
 use crate::racing::Racing;
 use crate::relaying::{self, Freezing, Relaying};
 use crate::replicated::ReplicatedLog;
+use crate::restoring::Restoring;
 use crate::trace;
 use crate::world::World;
 
@@ -51,6 +52,7 @@ pub(crate) struct Plan {
     /// Whether hosts forward to one more topic.
     pub(crate) moving: bool,
     pub(crate) racing: bool,
+    pub(crate) restoring: bool,
     pub(crate) length: Duration,
     pub(crate) faults: Option<Vec<Fault>>,
 }
@@ -66,6 +68,7 @@ pub(crate) struct Outcome {
     pub(crate) paying: Option<String>,
     pub(crate) moving: Option<String>,
     pub(crate) racing: Option<String>,
+    pub(crate) restoring: Option<String>,
 }
 
 struct Run {
@@ -102,6 +105,9 @@ pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
     }
     if plan.racing {
         return run.race(Racing::new(seed), faults, end);
+    }
+    if plan.restoring {
+        return run.restore(Restoring::new(seed), faults, end);
     }
     let mut relaying = plan.cuts.map(|freezing| Relaying::new(seed, freezing));
     // Among many nodes the other clients would take most of the time.
@@ -281,6 +287,34 @@ impl Run {
         Outcome {
             virtual_time: self.world.now(),
             racing: racing.check(),
+            ..Outcome::default()
+        }
+    }
+
+    /// A whole run with only these clients.
+    fn restore(mut self, mut restoring: Restoring, mut faults: Faults, end: Duration) -> Outcome {
+        for node in self.world.newcomers() {
+            self.world.start(node);
+        }
+        while self.world.now() < end && !trace::has_failed() {
+            faults.act(&mut self.world);
+            self.world.tick();
+            restoring.act(&self.world);
+        }
+        faults.stop(&mut self.world);
+        restoring.stop();
+        while !trace::has_failed() && !restoring.is_done(&self.world) {
+            if self.world.now() > end + 2 * RECOVERY_MAX {
+                trace::fail(format_args!(
+                    "not in time: the last restore ends, and leaves nothing behind"
+                ));
+            }
+            self.world.tick();
+            restoring.act(&self.world);
+        }
+        Outcome {
+            virtual_time: self.world.now(),
+            restoring: Some(restoring.tally()),
             ..Outcome::default()
         }
     }
