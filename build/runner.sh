@@ -31,11 +31,12 @@ has_failed() { [[ "$(result_of "$1")" == FAILED* ]]; }
 # What tests have skipped. The form is `NOT RUN: what: why`.
 skips_in() { grep -aho 'NOT RUN.*' "$@" | sort -u || true; }
 
-# The skips that CI does not accept. Only a kernel feature or a route to the advisory database may be missing there.
+# The skips that CI does not accept. Only a kernel feature, a route to the advisory database, or a program that
+# only conda-forge has may be missing there.
 refused_skips_in() {
     [ "${CI:-}" = true ] || return 0
-    skips_in "$@" |
-        grep -vE '^NOT RUN: .+: .*(needs kernel feature [^ ]|the advisory database cannot be reached)' || true
+    local accepted='needs kernel feature [^ ]|the advisory database cannot be reached|or micromamba to install it'
+    skips_in "$@" | grep -vE "^NOT RUN: .+: .*($accepted)" || true
 }
 
 # The commands that repeat what has failed in a stage. Tests name them in lines `REPEAT: COMMAND`.

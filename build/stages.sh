@@ -210,6 +210,17 @@ stage_install_rest() {
     java_client "$PWD/tests/interop/java"
     java_client "$PWD/tests/refusals/java"
     stock_programs
+    install_seaweedfs
+}
+
+seaweedfs=seaweedfs-4.18
+
+# A real S3 server. Debian has none.
+install_seaweedfs() {
+    local folder="$cache/tools/$seaweedfs"
+    if [ ! -x "$folder/bin/weed" ] && command -v micromamba >/dev/null; then
+        micromamba create --quiet --yes --prefix "$folder" --override-channels -c conda-forge "${seaweedfs/-/=}"
+    fi
 }
 
 # Tests of real processes are in the quick tier unless they are named here. These take long or load the machine.
@@ -269,7 +280,6 @@ stage_interop_kills() { step tests/interop/run --cluster; }
 stage_nsqjs_suite() { step tests/interop/nsqjs_suite/run; }
 stage_stock_lookup() { step tests/stock/lookupd_differential; }
 stage_stock_tools() { step tests/stock/tools; }
-stage_s3() { step tests/s3/run; }
 stage_invoices() { step examples/invoices/run; }
 stage_tutorial() { step tests/tutorial/run; }
 stage_teams() { step tests/teams/run; }
@@ -282,6 +292,11 @@ stage_console() { step tests/console/run; }
 stage_monitoring() { step tests/monitoring/run; }
 stage_backups_quick() { step tests/backups/run; }
 stage_backups_rest() { step examples/ledger/run lost-site; }
+
+stage_s3() {
+    # shellcheck disable=SC2154 # set by build/environment.sh
+    PATH="$PATH:$cache/tools/$seaweedfs/bin" step tests/s3/run
+}
 
 stage_ledger() {
     step examples/ledger/run
