@@ -10,11 +10,11 @@ use nsquorum_api::{Count, Request};
 use nsquorum_display::visible;
 use nsquorum_environment::Environment;
 use nsquorum_http::Method;
+use nsquorum_node::log_output;
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::output::Common;
 use super::reaching::{Nodes, Repeat, in_query, lacks_route, parse};
-use crate::log_output;
 
 /// The manual describes the flags below this heading once, for all commands.
 pub(super) const HEADING: &str = "Changes";

@@ -5,6 +5,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use nsquorum_api::v1::{Action, ActionKind, GetChannel, GetChannels, Sort};
 use nsquorum_api::{ErrorCode, Id, Operation, Position, Read, Request, Sought, TopicChange, TopicSettings};
 use nsquorum_display::counted;
+use nsquorum_node::complaint::complain;
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::changing::{Changing, on_channel};
@@ -13,7 +14,6 @@ use super::output::Common;
 use super::reaching::{PAGE_ROWS, code_of, parse};
 use super::reading::ask;
 use super::{settings, typed, views};
-use crate::complaint::complain;
 
 /// Flags of `channel`.
 #[derive(Debug, Args)]

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 use nsquorum_display::counted;
+use nsquorum_node::complaint::complain;
+use nsquorum_node::config::{self, Mistakes};
+use nsquorum_node::exit::Exit;
 
 use super::output::print;
-use crate::complaint::complain;
-use crate::config::{self, Mistakes};
-use crate::exit::Exit;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {

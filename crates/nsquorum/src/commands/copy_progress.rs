@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use indicatif::ProgressBar;
 use nsquorum_api::cluster::{Report, Topic};
 use nsquorum_api::v1::{GetJobs, JobKind};
+use nsquorum_node::complaint::complain;
 
 use super::output::progress_bar;
 use super::reaching::Nodes;
 use super::status::Names;
-use crate::complaint::complain;
 
 /// Small topics have moved before the first line is due.
 const POLLS_PER_LINE: u32 = 10;

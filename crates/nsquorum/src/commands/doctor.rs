@@ -9,11 +9,11 @@ use futures_util::future::join_all;
 use nsquorum_api::v1::{Finding, GetChannels, GetChecks, GetJobs, GetNodes, GetOverview, GetTopics, Level, Node};
 use nsquorum_display::{counted, visible};
 use nsquorum_http::Method;
+use nsquorum_node::complaint::complain;
+use nsquorum_node::exit::Exit;
 
 use super::output::{Common, paragraphs, table};
 use super::reaching::{Link, Nodes, PAGE_ROWS, Trouble};
-use crate::complaint::complain;
-use crate::exit::Exit;
 
 /// What `--help` says about them.
 pub(crate) const EXIT_CODES: &str = "\
@@ -40,7 +40,7 @@ pub(crate) struct DoctorArgs {
 pub(crate) async fn run(args: DoctorArgs) -> anyhow::Result<Exit> {
     let (mut findings, nodes) = match args.data_path {
         Some(path) => {
-            let checking = tokio::task::spawn_blocking(move || crate::machine::check_before_start(&path));
+            let checking = tokio::task::spawn_blocking(move || nsquorum_node::machine::check_before_start(&path));
             (checking.await?, None)
         }
         None => {

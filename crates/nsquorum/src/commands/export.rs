@@ -8,12 +8,12 @@ use nsquorum_api::export::{Page, PageStart};
 use nsquorum_backup::Target;
 use nsquorum_backup::export::{self, Export, Exported, Pages};
 use nsquorum_display::{counted, visible};
+use nsquorum_node::complaint::complain;
+use nsquorum_node::exit::Exit;
 use nsquorum_protocol::TopicName;
 
 use super::output::{Common, print};
 use super::reaching::{Nodes, Refusal, Unreached, lacks_route, parse};
-use crate::complaint::complain;
-use crate::exit::Exit;
 
 /// For a page, while the topic has no leader.
 const ATTEMPTS_MAX: usize = 4;

@@ -7,12 +7,12 @@ use indicatif::ProgressBar;
 use nsquorum_api::Id;
 use nsquorum_api::v1::{Found, FoundBy, GetFound, GetMessage, Hit, Suggestion};
 use nsquorum_display::{counted, lossy_text, shortened, visible};
+use nsquorum_node::complaint::complain;
+use nsquorum_node::exit::Exit;
 
 use super::output::{Common, print, print_to_reader, table, time};
 use super::reaching::if_supported;
 use super::views;
-use crate::complaint::complain;
-use crate::exit::Exit;
 
 /// Characters of a body in the table.
 const SHOWN_CHARS_MAX: usize = 80;

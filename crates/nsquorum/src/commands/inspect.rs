@@ -7,6 +7,9 @@ use clap::Args;
 use nsquorum_api::Timestamp;
 use nsquorum_backup::export::is_export;
 use nsquorum_backup::is_backup;
+use nsquorum_node::complaint::complain;
+use nsquorum_node::exit::Exit;
+use nsquorum_node::privacy::KeyFile;
 use nsquorum_storage::inspect::{Repair, RepairError};
 use nsquorum_storage::{ErrorClass, IDENTITY_FILE, StorageError};
 use nsquorum_verify::{Outcome, Report, VerifyOptions};
@@ -15,9 +18,6 @@ use serde_json::{Value, json};
 use super::export;
 use super::typed::moment;
 use crate::commands::backup;
-use crate::complaint::complain;
-use crate::exit::Exit;
-use crate::privacy::KeyFile;
 
 /// Flags of `verify`.
 #[derive(Debug, Args)]

@@ -11,14 +11,14 @@ use nsquorum_api::v1::{Action, ActionKind};
 use nsquorum_api::{Count, ErrorCode, Id};
 use nsquorum_display::visible;
 use nsquorum_keys::{Encodings, Key, KeyRule, extract};
+use nsquorum_node::complaint::complain;
+use nsquorum_node::exit::Exit;
 use nsquorum_protocol::{ChannelName, Limits, TopicName};
 use serde::Serialize;
 
 use super::changing::{Changing, on_topic};
 use super::output::print;
 use super::reaching::code_of;
-use crate::complaint::complain;
-use crate::exit::Exit;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {

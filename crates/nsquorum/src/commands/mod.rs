@@ -48,13 +48,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::{CommandFactory as _, Parser, Subcommand};
-
-use crate::cli::start_logging;
-use crate::complaint::{abridged, complain, explain};
-use crate::config::ServeFlags;
-use crate::exit::{self, Exit};
-use crate::privacy::write_for_owner_only;
-use crate::serve;
+use nsquorum_node::cli::start_logging;
+use nsquorum_node::complaint::{abridged, complain, explain};
+use nsquorum_node::config::ServeFlags;
+use nsquorum_node::exit::{self, Exit};
+use nsquorum_node::privacy::write_for_owner_only;
+use nsquorum_node::serve;
 
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("BUILT_FROM"), ")");
 
@@ -166,7 +165,7 @@ fn run_nsquorum() -> Exit {
     let cli = match parse(std::env::args_os().collect()) {
         Ok(cli) => cli,
         Err(error) if error.use_stderr() => {
-            crate::log_output::write_line(&abridged(&error.to_string()));
+            nsquorum_node::log_output::write_line(&abridged(&error.to_string()));
             return Exit::Usage;
         }
         // Help and version are "errors" too.
@@ -235,7 +234,7 @@ fn serve_node(flags: &ServeFlags) -> Exit {
         return checked.map_or(Exit::Usage, Exit::from);
     }
     let log_filter = start_logging(configuration.args.log_level, &configuration.args.log_style);
-    crate::forwarding::announce(&configuration.args);
+    nsquorum_node::forwarding::announce(&configuration.args);
     let flags = flags.clone();
     let reread = Box::new(move || flags.configuration().ok());
     match serve::run(configuration, reread, log_filter) {
@@ -273,7 +272,6 @@ mod tests {
     use nsquorum_api::v1::{Action, ActionKind};
 
     use super::*;
-    use crate::config::{Capacity, Configuration};
 
     #[test]
     fn the_command_line_is_consistent() {
@@ -416,78 +414,5 @@ mod tests {
         }
         let described = page.lines().filter(|line| line.starts_with("## `nsquorum"));
         assert_eq!(described.map(str::to_owned).collect::<BTreeSet<_>>(), headings);
-    }
-
-    fn serve_args(line: &[&str]) -> Option<crate::cli::ServeArgs> {
-        let Command::Serve(flags) = Cli::try_parse_from(line).ok()?.command else {
-            panic!("not serve")
-        };
-        Some(Configuration::of(flags.with([]), Capacity::at).ok()?.args)
-    }
-
-    #[test]
-    fn serve_needs_no_flags_and_has_nsqds_ports() {
-        let args = serve_args(&["nsquorum", "serve"]).unwrap();
-        assert_eq!(args.tcp_address, "0.0.0.0:4150");
-        assert_eq!(args.http_address, "0.0.0.0:4151");
-        assert_eq!(args.lookup.lookup_http_address, "0.0.0.0:4161");
-        assert_eq!(args.limits(), nsquorum_protocol::Limits::default());
-    }
-
-    #[test]
-    fn flags_have_nsqds_names_and_forms() {
-        let flags = [
-            "nsquorum",
-            "serve",
-            "--tcp-address=127.0.0.1:0",
-            "--max-msg-size",
-            "2048",
-            "--msg-timeout=2s",
-            "--max-req-timeout=168h",
-            "--max-heartbeat-interval=1m30s",
-            "--publish-timeout=250ms",
-            "--memory-budget=64MiB",
-        ];
-        let args = serve_args(&flags).unwrap();
-        let limits = args.limits();
-        assert_eq!(limits.max_msg_size, 2048);
-        assert_eq!(limits.msg_timeout_ms, 2000);
-        assert_eq!(limits.max_req_timeout_ms, 168 * 3_600_000);
-        assert_eq!(limits.max_heartbeat_interval_ms, 90_000);
-        assert_eq!(args.publish_timeout.as_millis(), 250);
-        assert_eq!(args.memory_budget, 64 << 20);
-    }
-
-    fn is_refused(flags: [&str; 2]) -> bool {
-        serve_args(&[["nsquorum", "serve"], flags].concat()).is_none()
-    }
-
-    #[test]
-    fn impossible_settings_are_refused() {
-        for flags in [
-            ["--msg-timeout", "30"],
-            ["--msg-timeout", "0"],
-            ["--max-req-timeout", "1200h"],
-            ["--max-msg-size", "0"],
-            ["--max-msg-size", "1073741825"],
-            ["--max-body-size", "1073741825"],
-        ] {
-            assert!(is_refused(flags), "{flags:?}");
-        }
-    }
-
-    #[test]
-    fn what_nsqd_allows_is_allowed() {
-        for flags in [
-            ["--msg-timeout", "20m"],
-            ["--max-req-timeout", "168h"],
-            ["--max-msg-size", "10485760"],
-            ["--max-body-size", "1024"],
-            ["--max-heartbeat-interval", "500ms"],
-            ["--max-output-buffer-size", "0"],
-            ["--min-output-buffer-timeout", "1m"],
-        ] {
-            assert!(!is_refused(flags), "{flags:?}");
-        }
     }
 }

@@ -4,9 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
+use nsquorum_node::privacy::refuse_other_owner;
 use nsquorum_storage::{DirectoryLock, IDENTITY_FILE, Identity, create_folder};
-
-use crate::privacy::refuse_other_owner;
 
 /// Where a restore point or a backup from a bucket lies, in the new data directory, until the restore has ended.
 pub(super) const DOWNLOAD_FOLDER: &str = "nsquorum-download";

@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 use nsquorum_api::cluster::{self, Node, Report, Topic};
 use nsquorum_api::v1::{self, Action, ActionKind, GetNode};
 use nsquorum_display::{bytes, duration, number, visible};
+use nsquorum_node::exit::Exit;
 
 use super::changing::Changing;
 use super::copy_progress::CopyProgress;
@@ -14,7 +15,6 @@ use super::output::{Common, facts, figure, or_dash, table, time};
 use super::reaching::Nodes;
 use super::status::{Names, Polling};
 use super::views;
-use crate::exit::Exit;
 
 /// Flags of `node`.
 #[derive(Debug, Args)]

@@ -7,14 +7,14 @@ use anyhow::Context as _;
 use nsquorum_environment::Environment;
 use nsquorum_http::{Access, StopSource};
 use nsquorum_lookup::{Lifetimes, LookupService, LookupSettings};
+use nsquorum_node::cli::duration::GoDuration;
+use nsquorum_node::cli::logging;
+use nsquorum_node::complaint::explain;
+use nsquorum_node::descriptors::DescriptorShares;
+use nsquorum_node::exit::Exit;
+use nsquorum_node::serve::{Signals, host_name, resolve};
 
 use super::go::{self, Common, Flag, NSQ_VERSION, Options};
-use crate::cli::duration::GoDuration;
-use crate::cli::logging;
-use crate::complaint::explain;
-use crate::descriptors::DescriptorShares;
-use crate::exit::Exit;
-use crate::serve::{Signals, host_name, resolve};
 
 /// Serves until a signal or a failure.
 pub(crate) fn run(arguments: impl Iterator<Item = OsString>) -> Exit {

@@ -8,10 +8,10 @@ use comfy_table::{CellAlignment, Table};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use nsquorum_api::Timestamp;
 use nsquorum_display::visible;
+use nsquorum_node::complaint::complain;
 use serde::Serialize;
 
 use super::reaching::{AskedArgs, Nodes};
-use crate::complaint::complain;
 
 /// Stands for a figure that is not known.
 pub(super) const UNKNOWN: &str = "?";

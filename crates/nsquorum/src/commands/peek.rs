@@ -6,11 +6,11 @@ use clap::Args;
 use nsquorum_api::{Id, MESSAGES_MAX, Message, MessageState, Peek, Position, Read};
 use nsquorum_display::{lossy_text, visible};
 use nsquorum_keys::join_parts;
+use nsquorum_node::complaint::complain;
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::output::Common;
 use super::reaching::{Nodes, parse};
-use crate::complaint::complain;
 
 /// Characters of a body in a line for people.
 const SHOWN_CHARS_MAX: usize = 100;

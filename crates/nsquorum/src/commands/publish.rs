@@ -9,14 +9,14 @@ use nsquorum_api::{DUPLICATE_HEADER, ErrorCode, Id, MESSAGE_ID_HEADER};
 use nsquorum_client::{ClientError, Producer, PublishAck};
 use nsquorum_http::Method;
 use nsquorum_keys::KeyRule;
+use nsquorum_node::cli::parse_duration;
+use nsquorum_node::complaint::complain;
 use nsquorum_protocol::TopicName;
 use serde::Serialize;
 
 use super::output::print;
-use crate::cli::parse_duration;
 use crate::commands::reaching::{NodeArgs, Refusal, Repeat, Unreached, in_query, with_advice};
 use crate::commands::reading::announce_creation;
-use crate::complaint::complain;
 
 /// Go's durations have no days, and those of `max_defer` do.
 fn parse_delay(text: &str) -> Result<Duration, String> {

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nsquorum_api::{ErrorCode, Read, TopicSettings};
+use nsquorum_node::complaint::complain;
 use nsquorum_protocol::TopicName;
 
 use super::reaching::{Nodes, code_of, parse};
-use crate::complaint::complain;
 
 /// The body of the answer to a request that changes nothing.
 pub(super) async fn ask(nodes: &Nodes, topic: &TopicName, read: Read) -> anyhow::Result<Bytes> {

@@ -3,13 +3,13 @@
 use nsquorum_api::v1::Action;
 use nsquorum_api::{Read, SettingValues, TopicSettings};
 use nsquorum_display::visible;
+use nsquorum_node::complaint::complain;
 use nsquorum_topic::{SETTINGS, SettingSpec};
 
 use super::changing::Changing;
 use super::reaching::parse;
 use super::reading::ask;
 use super::views;
-use crate::complaint::complain;
 
 const RULES: &str = "\
 A key rule is `einvoice`, `einvoice:buyer`, `json:/seller,json:/number`, `xpath:/*/ID,or://Header/@id`, `xml:/*/ID`,

@@ -9,12 +9,12 @@ use clap::Args;
 use nsquorum_api::{Id, Message, Peek, Read, Timestamp, TopicSettings};
 use nsquorum_client::{ClientError, Consumer, Event};
 use nsquorum_environment::Environment;
+use nsquorum_node::complaint::complain;
 use nsquorum_protocol::{ChannelName, LOOKING_CHANNEL_PREFIX, TopicName};
 
 use super::peek::{next_page, whole_body};
 use super::reading::{announce_creation, ask};
 use crate::commands::reaching::{NodeArgs, Nodes, TcpNodes, Unreached, parse};
-use crate::complaint::complain;
 
 /// Messages of an ephemeral channel that may be on their way at once.
 const READY: u32 = 100;

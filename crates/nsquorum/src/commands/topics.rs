@@ -4,6 +4,7 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use nsquorum_api::cluster::{self, Report};
 use nsquorum_api::v1::{Action, ActionKind, Sort};
+use nsquorum_node::complaint::complain;
 use nsquorum_protocol::TopicName;
 
 use super::changing::{Changing, on_topic};
@@ -14,7 +15,6 @@ use super::reaching::{Nodes, in_query};
 use super::settings;
 use super::status::{Names, Polling};
 use super::topic_pages::{self, nodes_of};
-use crate::complaint::complain;
 
 /// Flags of `topic`.
 #[derive(Debug, Args)]

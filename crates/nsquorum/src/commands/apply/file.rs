@@ -5,11 +5,10 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 use nsquorum_api::{SettingValues, TopicSettings};
+use nsquorum_node::config::{line_finder, scalar};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_topic::{Setting, Settings};
 use toml::de::{DeTable, DeValue};
-
-use crate::config::{line_finder, scalar};
 
 type Values<'a> = Vec<(&'a String, &'a String)>;
 /// Each with its line.

@@ -12,6 +12,9 @@ use clap::Args;
 use nsquorum_api::v1::GetOverview;
 use nsquorum_api::{ErrorCode, Read, TopicSettings};
 use nsquorum_display::{counted, visible};
+use nsquorum_node::complaint::complain;
+use nsquorum_node::config::read_text;
+use nsquorum_node::exit::Exit;
 use nsquorum_protocol::TopicName;
 
 use self::plan::Plan;
@@ -20,9 +23,6 @@ use super::changing::Changing;
 use super::output::{paragraphs, print};
 use super::reaching::{Nodes, Refusal, code_of, parse};
 use super::reading::ask;
-use crate::complaint::complain;
-use crate::config::read_text;
-use crate::exit::Exit;
 
 pub(super) const HELP: &str = r#"The file has the settings of `topic set` and `channel set`; "" removes one:
   [topics.invoices]

@@ -3,13 +3,13 @@
 use nsquorum_api::v1::{Action, ActionKind, Outcome};
 use nsquorum_api::{ErrorCode, TopicSettings};
 use nsquorum_display::{counted, visible};
+use nsquorum_node::complaint::complain;
 
 use super::file::{Mistakes, WantedTopic};
 use super::plan::Plan;
 use super::requests::{in_one_step, in_parts};
 use crate::commands::changing::{Changing, on_channel};
 use crate::commands::reaching::{Nodes, Refusal};
-use crate::complaint::complain;
 
 pub(super) struct Previewer<'a> {
     changing: &'a Changing,

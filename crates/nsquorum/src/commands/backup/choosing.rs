@@ -4,10 +4,10 @@ use anyhow::{Context as _, bail};
 use clap::Args;
 use nsquorum_api::Timestamp;
 use nsquorum_backup::Choice;
+use nsquorum_node::complaint::complain;
 
 use crate::commands::recover::NewClusterOutput;
 use crate::commands::typed::{moment, now};
-use crate::complaint::complain;
 
 /// The flags that name it.
 #[derive(Debug, Args)]

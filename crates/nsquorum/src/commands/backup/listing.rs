@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use clap::Args;
 use nsquorum_api::Timestamp;
 use nsquorum_backup::{Catalog, Point, StoredBackup, Target, keys_of};
+use nsquorum_node::complaint::complain;
 use serde::Serialize;
 
 use crate::commands::output::{or_dash, print, table};
-use crate::complaint::complain;
 
 /// Flags of `backups`.
 #[derive(Debug, Args)]

@@ -16,13 +16,13 @@ use std::time::Duration;
 
 use clap::Args;
 use nsquorum_backup::{BackupJob, Damaged, Intervals, Target, follow};
+use nsquorum_node::cli::{parse_bytes, parse_duration};
+use nsquorum_node::complaint::complain;
+use nsquorum_node::exit::Exit;
+use nsquorum_node::privacy::KeyFile;
+use nsquorum_node::serve::Signals;
 
-use crate::cli::{parse_bytes, parse_duration};
 use crate::commands::reaching::AskedArgs;
-use crate::complaint::complain;
-use crate::exit::Exit;
-use crate::privacy::KeyFile;
-use crate::serve::Signals;
 pub(crate) use listing::{ListArgs, list};
 pub(crate) use restoring::{RestoreArgs, restore};
 use terminal::Terminal;

@@ -7,6 +7,8 @@ use clap::Args;
 use nsquorum_api::v1::{BeginRestore, FinishRestore, IdStep, RestoreSource};
 use nsquorum_backup::{Choice, Manifest, Scratch, fetch};
 use nsquorum_display::bytes;
+use nsquorum_node::cli::parse_bytes;
+use nsquorum_node::complaint::complain;
 use nsquorum_protocol::TopicName;
 use nsquorum_recovery::{RecoveryError, TopicCopy};
 use nsquorum_storage::EncryptionKeys;
@@ -15,12 +17,10 @@ use super::choosing::{PointArgs, refuse_changed};
 use super::scratch::with_scratch;
 use super::terminal::Terminal;
 use super::uploading::{UploadNode, await_replicas};
-use crate::cli::parse_bytes;
 use crate::commands::changing::HEADING;
 use crate::commands::output::print;
 use crate::commands::reaching::AskedArgs;
 use crate::commands::recover::NewClusterOutput;
-use crate::complaint::complain;
 
 /// The flags that a restore into a new directory would ignore.
 pub(super) const FLAGS: [&str; 9] = [

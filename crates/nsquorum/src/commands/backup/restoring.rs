@@ -10,6 +10,8 @@ use clap::Args;
 use nsquorum_backup::{Choice, FileEntry, assemble, changed_files, in_place};
 use nsquorum_display::counted;
 use nsquorum_environment::Environment;
+use nsquorum_node::complaint::complain;
+use nsquorum_node::privacy::{KeyFile, is_root};
 use nsquorum_recovery::{Occasion, RESTORE, Survey, TopicRemains, begin_anew};
 use nsquorum_storage::{
     DirectoryLock, EncryptionKeys, IDENTITY_FILE, Identity, create_folder, mark_unfinished, refuse_wrong_key,
@@ -19,8 +21,6 @@ use super::choosing::{PointArgs, refuse_changed};
 use super::one_topic::{self, TopicArgs};
 use crate::commands::new_directory::{DOWNLOAD_FOLDER, make_room};
 use crate::commands::recover::NewClusterOutput;
-use crate::complaint::complain;
-use crate::privacy::{KeyFile, is_root};
 
 /// Flags of `restore`.
 #[derive(Debug, Args)]
@@ -31,7 +31,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "DIR", required_unless_present = "topic", conflicts_with_all = one_topic::FLAGS)]
     data_path: Option<PathBuf>,
     /// Where other nodes will reach the new one: its address in --cluster-seeds, if it is to be started with them.
-    #[arg(long, value_name = "HOST:PORT", value_parser = crate::cli::address::of_peer, conflicts_with = "topic")]
+    #[arg(long, value_name = "HOST:PORT", value_parser = nsquorum_node::cli::address::of_peer, conflicts_with = "topic")]
     peer_broadcast_address: Option<String>,
     /// Give up this topic, whose data in the backup are damaged; may be repeated.
     #[arg(long, value_name = "TOPIC", conflicts_with = "topic")]

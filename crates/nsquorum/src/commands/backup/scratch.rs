@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use nsquorum_backup::Scratch;
-
-use crate::serve::Signals;
+use nsquorum_node::serve::Signals;
 
 /// After a signal, a write that is under way has so long to end. Otherwise it could make the copy's folder again.
 const LAST_WRITE_MAX: Duration = Duration::from_secs(1);

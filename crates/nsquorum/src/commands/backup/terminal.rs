@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use nsquorum_backup::{Made, Observer, Transfer};
+use nsquorum_node::complaint::complain;
 use parking_lot::Mutex;
 
 use crate::commands::output::progress_bar;
-use crate::complaint::complain;
 
 /// Without a terminal, progress is printed so often.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);

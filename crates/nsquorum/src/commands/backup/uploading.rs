@@ -9,6 +9,7 @@ use nsquorum_api::v1::{
 };
 use nsquorum_backup::{Observer, Transfer};
 use nsquorum_http::Method;
+use nsquorum_node::complaint::complain;
 use nsquorum_recovery::TopicCopy;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -17,7 +18,6 @@ use tokio::time::Instant;
 
 use crate::commands::reaching::{Nodes, Repeat, code_of, parse};
 use crate::commands::recover::NewClusterOutput;
-use crate::complaint::complain;
 
 /// Bytes a second. A node gives an upload up after a silent minute.
 const RATE_MIN: u64 = 1 << 20;

@@ -2,11 +2,11 @@
 
 use nsquorum_api::Timestamp;
 use nsquorum_backup::{CheckedBackup, Choice, Scratch, check_files};
+use nsquorum_node::complaint::complain;
 use nsquorum_verify::VerifyOptions;
 
 use super::scratch::with_scratch;
 use crate::commands::typed::now;
-use crate::complaint::complain;
 
 /// What `restore` would take, and what it holds.
 pub(crate) struct Verified {

@@ -1,10 +1,10 @@
 //! The configuration file.
 
+use nsquorum_node::config::{line_finder, read_text};
 use toml::Table;
 
 use super::values::plain;
 use super::{End, Flag, Given};
-use crate::config::{line_finder, read_text};
 
 /// Takes from the file what the command line has not given. Keys that nobody knows are ignored.
 pub(super) fn apply(path: &str, flags: &mut [Flag<'_>], given: &mut Given) -> Result<(), End> {
@@ -38,9 +38,9 @@ pub(super) fn apply(path: &str, flags: &mut [Flag<'_>], given: &mut Given) -> Re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::duration::GoDuration;
-    use crate::cli::logging::LogLevel;
     use crate::commands::go::Percentiles;
+    use nsquorum_node::cli::duration::GoDuration;
+    use nsquorum_node::cli::logging::LogLevel;
 
     #[derive(Debug, PartialEq)]
     struct Values {

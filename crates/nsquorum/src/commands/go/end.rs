@@ -2,11 +2,12 @@
 
 use std::io::Write as _;
 
+use nsquorum_node::cli::log_lines::GoTime;
+use nsquorum_node::complaint::abridged;
+use nsquorum_node::exit::Exit;
+use nsquorum_node::log_output;
+
 use super::version_line;
-use crate::cli::log_lines::GoTime;
-use crate::complaint::abridged;
-use crate::exit::Exit;
-use crate::log_output;
 
 /// Why there is nothing to run.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -146,7 +146,7 @@ fn usage(program: &str, flags: &[Flag<'_>]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::duration::GoDuration;
+    use nsquorum_node::cli::duration::GoDuration;
 
     struct Values {
         on: bool,

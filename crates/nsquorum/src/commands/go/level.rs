@@ -1,10 +1,10 @@
 //! The level of the log as a value.
 
 use clap::ValueEnum as _;
+use nsquorum_node::cli::logging::LogLevel;
 use toml::Value;
 
 use super::values::{BadValue, GoValue, configure_as_text, plain};
-use crate::cli::logging::LogLevel;
 
 impl GoValue for LogLevel {
     fn placeholder(&self) -> Option<&'static str> {

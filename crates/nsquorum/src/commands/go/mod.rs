@@ -5,6 +5,9 @@
 //! with names and meanings, for the command line, the file and the usage alike. What is given on the command line goes
 //! before the file.
 
+use nsquorum_node::cli::log_lines::LogStyle;
+use nsquorum_node::cli::logging::LogLevel;
+
 mod config;
 mod end;
 mod flags;
@@ -16,9 +19,6 @@ use std::ffi::OsString;
 pub(crate) use end::{End, fatal};
 pub(crate) use flags::{Flag, Given};
 pub(crate) use values::{BadValue, GoValue, Percentiles, configure_as_text, plain};
-
-use crate::cli::log_lines::LogStyle;
-use crate::cli::logging::LogLevel;
 
 /// The version of NSQ whose programs these are.
 pub(crate) const NSQ_VERSION: &str = "1.3.0";

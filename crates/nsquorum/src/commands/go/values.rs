@@ -1,9 +1,8 @@
 //! Values of options: as they stand on a command line and in a TOML file.
 
+use nsquorum_node::cli::boolean;
+use nsquorum_node::cli::duration::GoDuration;
 use toml::Value;
-
-use crate::cli::boolean;
-use crate::cli::duration::GoDuration;
 
 /// Why a value on the command line was refused.
 #[derive(Clone, Debug, PartialEq, Eq)]

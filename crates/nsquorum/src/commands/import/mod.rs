@@ -17,11 +17,11 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::Args;
 use nsquorum_diskqueue::{DataPath, DataPathError, Position, Queue, QueueName, QueueReader, TopicEntry};
+use nsquorum_node::cli::parse_duration;
+use nsquorum_node::complaint::complain;
+use nsquorum_node::exit::Exit;
 
-use crate::cli::parse_duration;
 use crate::commands::reaching::{LinkArgs, ServerArgs};
-use crate::complaint::complain;
-use crate::exit::Exit;
 use progress::{Progress, on_disk};
 use report::Report;
 use target::{Stored, Target};

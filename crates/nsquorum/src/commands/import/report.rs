@@ -4,8 +4,7 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 
 use nsquorum_diskqueue::{DataPath, Finding, Queue, QueueReader};
-
-use crate::exit::Exit;
+use nsquorum_node::exit::Exit;
 
 /// Counts and findings.
 #[derive(Debug)]

@@ -4,12 +4,12 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nsquorum_node::exit::Exit;
 use parking_lot::Mutex;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
 
 use super::{ImportArgs, run};
-use crate::exit::Exit;
 
 fn record(body: &str) -> Vec<u8> {
     let length = i32::try_from(26 + body.len()).unwrap().to_be_bytes();

@@ -7,12 +7,13 @@ mod values;
 
 use std::ffi::OsString;
 
+use nsquorum_node::cli::logging;
+use nsquorum_node::complaint::{abridged, explain};
+use nsquorum_node::config::Configuration;
+use nsquorum_node::exit::Exit;
+use nsquorum_node::serve;
+
 use super::go::{self, End, Given, Options as _};
-use crate::cli::logging;
-use crate::complaint::{abridged, explain};
-use crate::config::Configuration;
-use crate::exit::Exit;
-use crate::serve;
 use options::{MEANS_SOMETHING_ELSE, NsqdOptions};
 
 /// Runs a node until a signal or a failure.
@@ -20,7 +21,7 @@ pub(crate) fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
     let arguments: Vec<OsString> = arguments.collect();
     let served = read(arguments.iter().cloned()).and_then(|(configuration, given)| {
         let log_filter = logging::start(configuration.args.log_level, &configuration.args.log_style);
-        crate::forwarding::announce(&configuration.args);
+        nsquorum_node::forwarding::announce(&configuration.args);
         tracing::info!("{}", go::version_line(NsqdOptions::PROGRAM));
         for (name, meaning) in MEANS_SOMETHING_ELSE.iter().filter(|(name, _)| given.has(name)) {
             tracing::info!("--{name}: {meaning}");
@@ -63,7 +64,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::cli::ServeArgs;
+    use nsquorum_node::cli::ServeArgs;
 
     fn args(line: &str) -> Result<ServeArgs, End> {
         read(line.split_whitespace().map(OsString::from)).map(|(configuration, _)| configuration.args)
@@ -84,7 +85,7 @@ mod tests {
         let mut expected = ServeArgs {
             neighbours: nsquorum_storage::Neighbours::Allowed,
             peer_address: Some(String::new()),
-            log_style: crate::cli::log_lines::LogStyle::Go {
+            log_style: nsquorum_node::cli::log_lines::LogStyle::Go {
                 prefix: "[nsqd] ".to_owned(),
             },
             ..ServeArgs::default()
@@ -117,7 +118,7 @@ mod tests {
         assert_eq!(args.session.topology().map(|here| here.zone), Some("z".to_owned()));
         let features = args.session.features();
         assert!(!features.deflate && features.snappy && features.topology_zone == "z");
-        assert_eq!(args.tls.requirement(), crate::cli::TlsRequirement::TcpClients);
+        assert_eq!(args.tls.requirement(), nsquorum_node::cli::TlsRequirement::TcpClients);
         assert_eq!(args.session.auth_http_address, ["a", "b"]);
 
         let line = "-max-output-buffer-size=1000 -max-output-buffer-timeout=2s -min-output-buffer-timeout=3ms -output-buffer-timeout=40ms";

@@ -1,9 +1,10 @@
 //! The options of nsqd: every setting of a node, and those that only nsqd has.
 
+use nsquorum_node::cli::duration::GoDuration;
+use nsquorum_node::config::Setting;
+
 use super::values::NodeValue;
-use crate::cli::duration::GoDuration;
 use crate::commands::go::{Common, Flag, Options};
-use crate::config::Setting;
 
 /// Options about what is different here, and what is true instead.
 pub(super) const MEANS_SOMETHING_ELSE: [(&str, &str); 9] = [

@@ -3,13 +3,13 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use nsquorum_node::cli::log_lines::LogStyle;
+use nsquorum_node::config::{Capacity, Configuration, Origin, Sources};
 use nsquorum_storage::{Neighbours, directory_among_neighbours};
 
 use super::options::{NodeOption, NsqdOptions};
 use super::values::NodeValue;
-use crate::cli::log_lines::LogStyle;
 use crate::commands::go::Given;
-use crate::config::{Capacity, Configuration, Origin, Sources};
 
 /// nsqd takes an empty text for the default of these.
 const EMPTY_IS_DEFAULT: [&str; 6] = [

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use clap::ValueEnum as _;
 use nsquorum_frontend::tls::ClientAuth;
+use nsquorum_node::cli::duration::GoDuration;
+use nsquorum_node::cli::session_args::Method;
+use nsquorum_node::cli::tls_args::{TlsRequirement, TlsVersion, parse_policy, parse_requirement};
+use nsquorum_node::config::Setting;
 use toml::Value;
 
-use crate::cli::duration::GoDuration;
-use crate::cli::session_args::Method;
-use crate::cli::tls_args::{TlsRequirement, TlsVersion, parse_policy, parse_requirement};
 use crate::commands::go::{BadValue, GoValue, Percentiles, configure_as_text, plain};
-use crate::config::Setting;
 
 /// The value of one setting.
 pub(super) enum NodeValue {

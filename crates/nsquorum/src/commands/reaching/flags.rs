@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use clap::Args;
+use nsquorum_node::cli::parse_duration;
+use nsquorum_node::credentials::read_token;
+use nsquorum_node::node_address as address;
 
 use super::link::{Link, TlsFiles};
 use super::nodes::Nodes;
 use super::tcp::TcpNodes;
-use crate::cli::parse_duration;
 use crate::commands::up;
-use crate::credentials::read_token;
-use crate::node_address as address;
 
 /// The manual describes the flags below this heading once, for all commands.
 const HEADING: &str = "Reaching the nodes";

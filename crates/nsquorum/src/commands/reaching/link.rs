@@ -13,14 +13,14 @@ use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use nsquorum_api::v1;
 use nsquorum_frontend::tls::server_verifier;
 use nsquorum_http::{ExchangeError, Method, ServerAnswer, StatusCode, exchange};
+use nsquorum_node::credentials::client_config;
+use nsquorum_node::node_address as address;
 use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
 use rustls::{CertificateError, ClientConfig};
 use tokio_rustls::TlsConnector;
 
 use super::trouble::{Refusal, Trouble};
-use crate::credentials::client_config;
-use crate::node_address as address;
 
 /// The status of thousands of topics, or a part of a backup.
 const ANSWER_BYTES_MAX: usize = 64 << 20;

@@ -7,11 +7,11 @@ use nsquorum_api::cluster::{self, Report};
 use nsquorum_api::v1::{Answer, Get, List};
 use nsquorum_display::visible;
 use nsquorum_http::{Method, ServerAnswer, StatusCode};
+use nsquorum_node::complaint::complain;
 use serde::de::DeserializeOwned;
 
 use super::link::Link;
 use super::trouble::{Refusal, Trouble, Unreached, lacks_route};
-use crate::complaint::complain;
 
 /// The most rows that a node puts on a page.
 pub(crate) const PAGE_ROWS: Option<u64> = Some(1000);

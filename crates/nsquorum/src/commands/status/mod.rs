@@ -10,13 +10,13 @@ use std::time::Duration;
 use clap::Args;
 use nsquorum_api::cluster::{self, Report};
 use nsquorum_api::{ProblemCode, State};
+use nsquorum_node::cli::parse_duration;
+use nsquorum_node::complaint::explain;
+use nsquorum_node::exit::Exit;
 use tokio::time::Instant;
 
-use crate::cli::parse_duration;
 use crate::commands::output::print;
 use crate::commands::reaching::{AskedArgs, Nodes, parse};
-use crate::complaint::explain;
-use crate::exit::Exit;
 pub(crate) use names::Names;
 pub(crate) use polling::Polling;
 

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use nsquorum_api::cluster::Report;
+use nsquorum_node::complaint::complain;
 use tokio::time::Instant;
 
 use crate::commands::reaching::Nodes;
-use crate::complaint::complain;
 
 /// Between two reports.
 const POLL_EVERY: Duration = Duration::from_secs(1);

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use nsquorum_api::v1::{GetChannel, GetChannels, GetOverview};
+use nsquorum_node::complaint::explain;
 use ratatui::DefaultTerminal;
 use ratatui::crossterm::event::{self, Event};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::output::Common;
 use super::reaching::{Nodes, PAGE_ROWS};
-use crate::complaint::explain;
 use screen::{Figures, Screen, Step, Wanted};
 
 const REFRESH_EVERY: Duration = Duration::from_secs(2);

@@ -9,12 +9,12 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, bail, ensure};
 use nsquorum_client::{Event, Producer};
+use nsquorum_node::complaint::{complain, explain};
 use serde_json::{Value, json};
 
 use super::plan::NodePlan;
 use super::plan_file::PlanFile;
 use crate::commands::reaching::{Nodes, TcpNodes};
-use crate::complaint::{complain, explain};
 
 /// Where the demo is if nothing else is said.
 pub(super) const DIRECTORY: &str = "nsquorum-demo";

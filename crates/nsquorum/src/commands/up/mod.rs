@@ -20,14 +20,14 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use futures_util::FutureExt as _;
+use nsquorum_node::complaint::complain;
+use nsquorum_node::exit::Exit;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::complaint::complain;
-use crate::exit::Exit;
 use cluster_file::{ClusterFile, DIRECTORY, left_behind};
 pub(crate) use cluster_file::{Interface, addresses, listed_nodes};
 use plan::{NodePlan, Plan};

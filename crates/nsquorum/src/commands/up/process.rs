@@ -6,13 +6,13 @@ use std::time::Duration;
 use anyhow::Context as _;
 use bytes::Bytes;
 use nsquorum_http::Method;
+use nsquorum_node::exit::Exit;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 use tokio::sync::{mpsc, watch};
 
 use super::plan::NodePlan;
 use crate::commands::reaching::Link;
-use crate::exit::Exit;
 
 /// Between a node's death and its next start.
 const RESTART_DELAY: Duration = Duration::from_secs(1);

@@ -1,0 +1,135 @@
+//! The values that were given, by where they come from.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::fmt;
+use std::path::PathBuf;
+
+use nsquorum_display::{shortened, visible};
+
+use super::setting::{Setting, VARIABLE_PREFIX};
+
+/// Variables that begin so are meant for a node, and ignoring one may leave it alone.
+const SLIPS: [&str; 3] = ["CLUSTER_SEED", "CLUSTER_SECRET", "SEEDS"];
+const MISTAKE_CHARS_MAX: usize = 400;
+/// More are in a file that is no configuration.
+const MISTAKES_SHOWN_MAX: usize = 50;
+
+/// Where a value comes from. A later one beats an earlier one.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Origin {
+    /// Nobody has set it.
+    Default,
+    /// With the line, if it is known.
+    File(PathBuf, Option<usize>),
+    /// The environment.
+    Variable,
+    /// The command line.
+    Flag,
+}
+
+/// All that is wrong with a configuration; shown one on each line.
+#[derive(Debug, Default)]
+pub struct Mistakes(BTreeSet<(Origin, String)>);
+
+impl Mistakes {
+    pub(super) fn add(&mut self, origin: Origin, text: &str) {
+        self.0
+            .insert((origin, visible(&shortened(text, MISTAKE_CHARS_MAX)).into_owned()));
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl fmt::Display for Mistakes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (origin, text) in self.0.iter().take(MISTAKES_SHOWN_MAX) {
+            match origin {
+                Origin::File(path, Some(line)) => writeln!(f, "{}:{line}: {text}", path.display())?,
+                Origin::File(path, None) => writeln!(f, "{}: {text}", path.display())?,
+                Origin::Default | Origin::Variable | Origin::Flag => writeln!(f, "{text}")?,
+            }
+        }
+        match self.0.len().saturating_sub(MISTAKES_SHOWN_MAX) {
+            0 => Ok(()),
+            more => writeln!(f, "and {more} more mistakes"),
+        }
+    }
+}
+
+/// See the module documentation.
+#[derive(Debug, Default)]
+pub struct Sources {
+    /// By flag, the value that wins. `None` stands for one that was refused.
+    pub(super) values: BTreeMap<&'static str, (Origin, Option<Vec<OsString>>)>,
+    pub(super) mistakes: Mistakes,
+    pub(super) warnings: Vec<String>,
+}
+
+impl Sources {
+    /// Checks a value, and keeps it unless one of a stronger origin is there.
+    pub fn give(&mut self, setting: &'static Setting, origin: Origin, values: Vec<OsString>) {
+        let name = match origin {
+            Origin::File(..) => setting.key(),
+            Origin::Variable => setting.variable(),
+            Origin::Default | Origin::Flag => format!("--{}", setting.flag()),
+        };
+        let is_blank = values.iter().all(|value| value.is_empty());
+        let values = setting.read(values);
+        let is_none = values.as_ref().is_ok_and(Vec::is_empty);
+        // A template's missing value must not cancel the file's seeds.
+        if origin == Origin::Variable && (is_none || is_blank && values.is_err() && setting.may_be_left_empty()) {
+            return self.warnings.push(format!("{name} is empty, and counts as not set"));
+        }
+        match &values {
+            Err(why) => self.mistakes.add(origin.clone(), &format!("{name}: {why}")),
+            Ok(_) if is_none => self.warnings.push(format!("{name} is empty, which means none")),
+            Ok(_) => {}
+        }
+        if self.values.get(setting.flag()).is_none_or(|(other, _)| *other < origin) {
+            self.values.insert(setting.flag(), (origin, values.ok()));
+        }
+    }
+
+    /// Replaces the declared default of the setting with this flag.
+    pub fn default_to(&mut self, flag: &str, value: &str) {
+        self.give(
+            Setting::named(flag).expect("a declared flag"),
+            Origin::Default,
+            vec![value.into()],
+        );
+    }
+
+    /// Whether the setting with this flag was given a value.
+    pub fn has(&self, flag: &str) -> bool {
+        self.values
+            .get(flag)
+            .is_some_and(|(_, values)| values.as_ref().is_none_or(|values| !values.is_empty()))
+    }
+
+    /// Takes the variables that name a setting. Others are no mistake: Kubernetes makes some for each Service.
+    /// Give the flags first: a variable that a flag overrides is not checked.
+    pub fn read_variables(&mut self, variables: impl IntoIterator<Item = (OsString, OsString)>) {
+        for (name, value) in variables {
+            let name = name.to_string_lossy();
+            let Some(key) = name.strip_prefix(VARIABLE_PREFIX) else {
+                continue;
+            };
+            if let Some(setting) = Setting::named(&key.to_lowercase()) {
+                if matches!(self.values.get(setting.flag()), Some((Origin::Flag, _))) {
+                    continue;
+                }
+                // A file of variables that was saved with CRLF leaves the CR in each value.
+                let trimmed = value.to_str().map(|text| text.trim().into());
+                self.give(setting, Origin::Variable, vec![trimmed.unwrap_or(value)]);
+            } else if let Some(meant) = Setting::similar_to(key).map(Setting::variable)
+                && (strsim::osa_distance(&name, &meant) <= 2 || SLIPS.iter().any(|slip| key.starts_with(slip)))
+            {
+                self.warnings
+                    .push(format!("{} is no setting; did you mean {meant}?", visible(&name)));
+            }
+        }
+    }
+}

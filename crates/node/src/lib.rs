@@ -1,0 +1,33 @@
+//! Puts a node together from the libraries, and runs it: its flags, its ports, its log and its exit codes.
+//!
+//! [`serve`] is the way in. The other public modules are what the commands share with a node.
+
+mod access_checks;
+mod allocator;
+pub mod backup_guard;
+mod beginning;
+pub mod cli;
+mod cluster;
+pub mod complaint;
+mod compose;
+pub mod config;
+pub mod credentials;
+pub mod descriptors;
+pub mod exit;
+pub mod forwarding;
+pub mod log_output;
+pub mod machine;
+mod memory_limit;
+mod metric_help;
+pub mod node_address;
+mod node_warnings;
+mod peer_port;
+pub mod privacy;
+mod receipt_key;
+mod rejoining;
+mod retiring;
+pub mod serve;
+mod stopped;
+mod systemd;
+mod threads;
+mod vitals;

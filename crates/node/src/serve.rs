@@ -1,0 +1,441 @@
+//! `nsquorum serve`: from flags to a running node and back.
+//!
+//! The sockets are opened first and the data recovered behind them: supervisors and clients find the ports at once, and
+//! wait until the node has recovered, over HTTP for a few seconds, over TCP in the kernel's queue. Stopping goes the
+//! other way: leaderships go to other nodes, publishes in progress are answered, consumers are closed, then the groups
+//! and the store.
+
+mod addresses;
+mod certificates;
+mod frontend_config;
+mod next_start;
+mod operators;
+mod plain_port;
+mod runtime;
+mod secure_port;
+mod settings;
+mod signals;
+mod tokens_file;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
+use nsquorum_broker::NodeDescription;
+use nsquorum_environment::Environment;
+use nsquorum_frontend::{ConnectionRegistry, FrontendConfig, HttpFrontend, StatsdPusher, TcpServer};
+use nsquorum_http::{CommonRoom, Gate, Port, PortRoom, StopSignal, StopSource, TlsRequired};
+use nsquorum_lookup::{Announcer, Directory, LookupFrontend, LookupServer, QuestionTimeouts};
+use nsquorum_storage::{DirectoryLock, EncryptionKeys, refuse_later_release};
+use tokio::net::TcpListener;
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinSet;
+
+use crate::backup_guard::refuse_as_data_path;
+use crate::cli::{LogFilter, ServeArgs, TlsRequirement};
+use crate::cluster::PeerSetup;
+use crate::compose::{Node, NodeSettings, was_removed};
+use crate::config::Configuration;
+use crate::descriptors::DescriptorShares;
+use crate::exit::Exit;
+use crate::forwarding::{Destination, Forwarding};
+use crate::metric_help;
+use crate::peer_port;
+use crate::privacy::{fitting_keys, read_cluster_secrets, write_for_owner_only};
+use crate::rejoining::DamageNotes;
+use crate::stopped::Stopped;
+use crate::{allocator, systemd, threads};
+use addresses::{Address, Addresses, write_ports_file};
+pub use addresses::{host_name, listen_for_peers, resolve};
+use frontend_config::frontend_config;
+use next_start::NextStart;
+pub use next_start::{Reread, check};
+use secure_port::SecurePort;
+pub use signals::Signals;
+
+/// Upper bounds of the buckets of all times, in seconds.
+const SECONDS_BUCKETS: [f64; 15] = [
+    0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0,
+];
+
+/// Each port takes one client for this much of the memory budget. What a connection takes is beside the budget, and up
+/// to three times as much.
+const BUDGET_BYTES_PER_CLIENT: u64 = 16 << 10;
+/// How long the report of a panic may take.
+const PANIC_REPORT_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// Runs a node until a signal or a failure.
+pub fn run(configuration: Configuration, reread: Reread, log_filter: LogFilter) -> Result<(), Stopped> {
+    let configuration = Arc::new(configuration);
+    let args = &configuration.args;
+    for warning in &configuration.warnings {
+        tracing::warn!("{warning}");
+    }
+    stop_on_panic();
+    allocator::disable_huge_pages();
+    threads::check(args.worker_threads)?;
+    allocator::return_memory_at_rest();
+    refuse_as_data_path(&args.data_path)?;
+    // Before the node may take the directory for damaged and put its data aside.
+    refuse_later_release(&args.data_path)?;
+    let keys = fitting_keys(args)?;
+    // The process that has the directory usually has the ports, too, and what is wrong then is not the ports.
+    DirectoryLock::refuse_held(&args.data_path)?;
+    let shares = DescriptorShares::claim();
+    let runtime = runtime::build(args.worker_threads).context("cannot start")?;
+    let ending = runtime.block_on(serve(&configuration, reread, shares, keys, log_filter));
+    ending.inspect_err(|stopped| DamageNotes::of(args).note_cause(stopped))
+}
+
+/// A panic is an invariant that does not hold. It would end one task only, and others would wait for that task for
+/// ever. So the process ends. What was answered OK is on disk.
+fn stop_on_panic() {
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        let lacks_threads = panic.payload_as_str().is_some_and(threads::is_shortage);
+        let exit = if lacks_threads {
+            Exit::Failed
+        } else {
+            Exit::ImpossibleData
+        };
+        // The report is written here, and whoever should read it may hang.
+        exit.end_within(PANIC_REPORT_TIME_MAX);
+        report(panic);
+        exit.now()
+    }));
+}
+
+/// Open sockets.
+struct Listeners {
+    tcp: Port,
+    web: WebListeners,
+    lookup_tcp: Option<Port>,
+    peer: Option<TcpListener>,
+}
+
+/// Those of them that speak HTTP.
+struct WebListeners {
+    http: Option<Port>,
+    https: Option<Port>,
+    lookup_http: Option<Port>,
+}
+
+/// What stands behind the HTTP sockets once there is a broker.
+struct Gates {
+    http: Arc<Gate<HttpFrontend>>,
+    lookup_http: Arc<Gate<LookupFrontend>>,
+}
+
+impl Gates {
+    /// Tells clients what the node waits for.
+    fn explainer(&self, has_console: bool) -> impl Fn(&str) + use<> {
+        let gate = Arc::downgrade(&self.http);
+        move |why| {
+            if let Some(gate) = gate.upgrade() {
+                gate.explain(why, has_console);
+            }
+        }
+    }
+}
+
+async fn serve(
+    configuration: &Arc<Configuration>,
+    reread: Reread,
+    shares: DescriptorShares,
+    keys: EncryptionKeys,
+    log_filter: LogFilter,
+) -> Result<(), Stopped> {
+    let args = &configuration.args;
+    let mut signals = Signals::new()?;
+    let environment = Environment::system();
+    let config = Arc::new(frontend_config(args, &environment)?);
+    certificates::follow(config.tls.clone(), &environment)?;
+    let secret = read_cluster_secrets(args).map_err(|error| Stopped::usage(format!("{error:#}")))?;
+    operators::recognise(args, &config, secret.as_ref(), &environment)?;
+    let destination = Destination::of(args, &environment)?;
+    let listeners = Listeners::open(args, shares, config.tls.is_some())?;
+    // Behind the listeners: sockets in the file system are for whom the operator's umask lets in.
+    write_for_owner_only();
+    let addresses = listeners.addresses()?;
+    let prometheus = install_metrics()?;
+    addresses.log();
+
+    let (stop, stopped) = StopSource::new();
+    let mut servers = JoinSet::new();
+    let (tcp, peer) = (listeners.tcp, listeners.peer);
+
+    let directory = Directory::new(environment.clone(), args.lookup.lifetimes());
+    if let Some(port) = listeners.lookup_tcp {
+        let server = lookup_server(directory.clone(), &config, &addresses);
+        servers.spawn(server.serve(port, stopped.clone()));
+    }
+    let gates = open_http(&mut servers, listeners.web, &config, args, &stopped)?;
+
+    let explain = gates.explainer(args.console.console);
+    let peers = PeerSetup::new(args, shares, peer, secret.clone(), environment.clone(), explain)?;
+    let description = description(args, &config, &addresses);
+    let (lookupd_addresses, announced_at) = watch::channel(args.lookup.lookupd_tcp_address.clone());
+    let (recovered, held) = oneshot::channel();
+    let mut known_channels = None;
+    if !args.forwards() {
+        let announcer = Announcer::new(announced_at);
+        known_channels = Some(announcer.channel_source(question_timeouts(args)));
+        // At once, as nsqd does. The topics follow when they are recovered.
+        let held = async { held.await.ok().flatten() };
+        servers.spawn(announcer.run(held, description.clone().into(), stopped.clone()));
+    }
+    let next_start = NextStart::new(Arc::clone(configuration), reread, secret.as_ref(), keys.fingerprints());
+    let settings = NodeSettings::of(args, shares.database_files, known_channels, keys);
+    let recovering = Node::open(settings, peers, description.clone(), environment);
+    let node = tokio::select! {
+        node = Box::pin(recovering) => node?,
+        () = signals.received() => return Ok(()),
+    };
+
+    if let Some(peering) = node.peering() {
+        config.access.recognise_members(peering.is_member_at());
+    }
+    let registry = ConnectionRegistry::default();
+    let broker = node.broker();
+    let forwarding = Box::pin(start_forwarding(&broker, destination)).await?;
+    let ports = (addresses.tcp.port(), addresses.http_port());
+    let http = HttpFrontend::new(
+        broker.clone(),
+        Arc::clone(&config),
+        settings::effective(configuration, &description, log_filter, lookupd_addresses),
+        registry.clone(),
+        Some(prometheus.clone()),
+        ports,
+    );
+    operators::watch(
+        &mut servers,
+        (args, &config, &node),
+        next_start,
+        prometheus,
+        stopped.clone(),
+    );
+    let http = http.with_backups(node.backups()).with_monitor(node.monitor());
+    let http = http.with_console(args.console.console);
+    gates.http.open(http.with_cluster(node.cluster_id()));
+    if let Some(statsd) = args
+        .metrics
+        .statsd(&description.broadcast_address, description.http_port)
+    {
+        servers.spawn(StatsdPusher::new(&broker, statsd).run(broker.clone(), stopped.clone()));
+    }
+    let lookup = LookupFrontend::of_node(directory, broker.clone(), description.into(), config.access.clone());
+    // An operator who has closed the lookup port has not agreed to show all names at the HTTPS port.
+    gates
+        .lookup_http
+        .open(lookup.with_public_names(addresses.lookup_http.is_some()));
+    drop(recovered.send(broker.hosted_topics()));
+    servers.spawn(TcpServer::new(broker, Arc::clone(&config), registry).serve(tcp, stopped.clone()));
+    report_serving(args, &addresses)?;
+
+    let ending = wait_for_end(&mut signals, &node, args).await;
+    stop_serving(&node, stop, servers).await;
+    stop_node(node, forwarding).await?;
+    ending
+}
+
+/// Tells whoever has started the node that it serves.
+fn report_serving(args: &ServeArgs, addresses: &Addresses) -> anyhow::Result<()> {
+    if let Some(path) = &args.ports_file {
+        write_ports_file(path, addresses)?;
+    }
+    tracing::info!(data_path = %args.data_path.display(), "serving");
+    systemd::started("serving");
+    Ok(())
+}
+
+async fn stop_serving(node: &Node, stop: StopSource, mut servers: JoinSet<()>) {
+    // First, because a supervisor may kill the process while it waits for its clients.
+    node.hand_over().await;
+    stop.stop();
+    while servers.join_next().await.is_some() {}
+}
+
+async fn start_forwarding(
+    broker: &nsquorum_broker::Broker,
+    destination: Option<Destination>,
+) -> anyhow::Result<Option<Forwarding>> {
+    let Some(destination) = destination else {
+        return Ok(None);
+    };
+    Forwarding::start(broker.clone(), destination).await.map(Some)
+}
+
+/// Resolves when the node has to stop. An error says why, unless that was a signal.
+async fn wait_for_end(signals: &mut Signals, node: &Node, args: &ServeArgs) -> Result<(), Stopped> {
+    let ending = tokio::select! {
+        () = signals.received() => Ok(()),
+        () = node.removed() => Err(was_removed()),
+        damage = node.due_for_replacement(), if DamageNotes::of(args).is_replaceable() => Err(damage),
+    };
+    tracing::info!("stopping");
+    systemd::stopping();
+    ending
+}
+
+/// To be called when the clients are gone.
+async fn stop_node(node: Node, forwarding: Option<Forwarding>) -> Result<(), Stopped> {
+    if let Some(forwarding) = forwarding {
+        forwarding.finish().await;
+    }
+    node.stop().await?;
+    tracing::info!("stopped");
+    Ok(())
+}
+
+impl Listeners {
+    fn open(args: &ServeArgs, shares: DescriptorShares, has_tls: bool) -> anyhow::Result<Self> {
+        let clients_max = usize::try_from(args.memory_budget / BUDGET_BYTES_PER_CLIENT).unwrap_or(usize::MAX);
+        let room = PortRoom {
+            reserved: shares.reserved_clients,
+            connections_max: clients_max.max(shares.reserved_clients),
+            common: CommonRoom::new(shares.common_clients),
+        };
+        let port = |name, listener| Port {
+            listener,
+            name,
+            room: room.clone(),
+        };
+        Ok(Self {
+            tcp: port("tcp", addresses::listen_anywhere(&args.tcp_address, "--tcp-address")?),
+            web: WebListeners {
+                http: match args.http_address.as_str() {
+                    "" => None,
+                    address => Some(port("http", addresses::listen_anywhere(address, "--http-address")?)),
+                },
+                https: match (args.https_address.as_str(), has_tls) {
+                    ("", _) | (_, false) => None,
+                    (address, true) => Some(port("https", addresses::listen(address, "--https-address")?)),
+                },
+                lookup_http: match args.lookup.lookup_http_address.as_str() {
+                    _ if args.forwards() => None,
+                    "" => None,
+                    address => Some(port(
+                        "lookup_http",
+                        addresses::listen(address, "--lookup-http-address")?,
+                    )),
+                },
+            },
+            lookup_tcp: match args.lookup.lookup_tcp_address.as_str() {
+                _ if args.forwards() => None,
+                "" => None,
+                address => Some(port("lookup_tcp", addresses::listen(address, "--lookup-tcp-address")?)),
+            },
+            peer: peer_port::open(args)?,
+        })
+    }
+
+    fn addresses(&self) -> anyhow::Result<Addresses> {
+        let of = |port: &Option<Port>| port.as_ref().map(|port| Address::of(&port.listener)).transpose();
+        Ok(Addresses {
+            tcp: Address::of(&self.tcp.listener)?,
+            http: of(&self.web.http)?,
+            https: of(&self.web.https)?,
+            lookup_tcp: of(&self.lookup_tcp)?,
+            lookup_http: of(&self.web.lookup_http)?,
+        })
+    }
+}
+
+fn open_http(
+    servers: &mut JoinSet<()>,
+    ports: WebListeners,
+    config: &FrontendConfig,
+    args: &ServeArgs,
+    stopped: &StopSignal,
+) -> anyhow::Result<Gates> {
+    let sign_on_header = args.access.sign_on().map(|sign_on| sign_on.header);
+    let gates = Gates {
+        http: Arc::new(Gate::new().with_extra_header(sign_on_header.clone())),
+        lookup_http: Arc::new(Gate::new().with_extra_header(sign_on_header)),
+    };
+    let https_port = ports
+        .https
+        .as_ref()
+        .map(|port| Address::of(&port.listener))
+        .transpose()?;
+    let https_port = https_port.and_then(|address| address.port()).unwrap_or_default();
+    match (ports.http, args.tls.requirement()) {
+        (None, _) => {}
+        (Some(port), TlsRequirement::Everybody) => {
+            let (service, refusal) = (Arc::clone(&gates.http), TlsRequired { https_port });
+            let service = Arc::new(plain_port::ReadinessOnly { service, refusal });
+            servers.spawn(nsquorum_http::serve(port, service, stopped.clone()));
+        }
+        (Some(port), TlsRequirement::TcpClients | TlsRequirement::Nobody) => {
+            servers.spawn(nsquorum_http::serve(port, Arc::clone(&gates.http), stopped.clone()));
+        }
+    }
+    if let (Some(port), Some(tls)) = (ports.https, &config.tls) {
+        let service = SecurePort::new(
+            Arc::clone(&gates.http),
+            Arc::clone(&gates.lookup_http),
+            !args.forwards(),
+        );
+        servers.spawn(nsquorum_http::serve_tls(
+            port,
+            tls.acceptor(),
+            Arc::new(service),
+            stopped.clone(),
+        ));
+    }
+    if let Some(port) = ports.lookup_http {
+        servers.spawn(nsquorum_http::serve(
+            port,
+            Arc::clone(&gates.lookup_http),
+            stopped.clone(),
+        ));
+    }
+    Ok(gates)
+}
+
+/// How long nsqlookupds are asked for the channels of a new topic. Half of the time of the publishes that wait for it
+/// is left to have them stored.
+fn question_timeouts(args: &ServeArgs) -> QuestionTimeouts {
+    QuestionTimeouts {
+        connect: args.session.http_client_connect_timeout,
+        request: args.session.http_client_request_timeout,
+        total: args.publish_timeout / 2,
+    }
+}
+
+/// Where stock nsqds register.
+fn lookup_server(directory: Directory, config: &FrontendConfig, addresses: &Addresses) -> LookupServer {
+    let port = |address: &Option<Address>| address.as_ref().and_then(Address::port).unwrap_or_default();
+    LookupServer::new(
+        directory,
+        (config.broadcast_address.clone(), config.hostname.clone()),
+        (port(&addresses.lookup_tcp), port(&addresses.lookup_http)),
+        config.features.version.clone(),
+        config.access.clone(),
+    )
+}
+
+/// How clients reach this node.
+fn description(args: &ServeArgs, config: &FrontendConfig, addresses: &Addresses) -> NodeDescription {
+    // A socket in the file system has no port that others could be told.
+    let or_real = |port: u16, real: Option<u16>| if port == 0 { real.unwrap_or_default() } else { port };
+    NodeDescription {
+        hostname: config.hostname.clone(),
+        broadcast_address: config.broadcast_address.clone(),
+        tcp_port: or_real(args.broadcast_tcp_port, addresses.tcp.port()),
+        http_port: or_real(args.broadcast_http_port, addresses.http_port()),
+        version: config.features.version.clone(),
+        topology_zone: config.features.topology_zone.clone(),
+        topology_region: config.features.topology_region.clone(),
+        release: config.release.clone(),
+    }
+}
+
+fn install_metrics() -> anyhow::Result<PrometheusHandle> {
+    PrometheusBuilder::new()
+        .set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &SECONDS_BUCKETS)
+        .and_then(PrometheusBuilder::install_recorder)
+        .inspect(|_| metric_help::describe())
+        .context("cannot collect metrics")
+}

@@ -1,0 +1,239 @@
+//! Whether the node could start with its files as they are now. `serve --check` asks once, and a running node whenever
+//! one of the files has changed.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use nsquorum_environment::{Environment, Monotonic};
+use nsquorum_links::ClusterSecret;
+use nsquorum_storage::{IDENTITY_FILE, Identity, is_removed};
+
+use super::frontend_config::frontend_config;
+use super::tokens_file;
+use crate::cli::ServeArgs;
+use crate::compose::was_removed;
+use crate::config::Configuration;
+use crate::forwarding::Destination;
+use crate::privacy::{fitting_keys, read_cluster_secrets};
+
+/// The longest failure text that a node reports to its peers.
+const CAUSE_CHARS_MAX: usize = 500;
+/// A failure may pass without a change of the files, as when the node had no file descriptor left.
+const RETRY_EVERY: Duration = Duration::from_secs(4);
+
+/// Reads flags, variables and the configuration file again. `None` if they have a mistake.
+pub type Reread = Box<dyn Fn() -> Option<Configuration> + Send>;
+
+/// What a start finds in the files.
+#[derive(Default)]
+struct Found {
+    key_fingerprints: Option<Vec<String>>,
+    secret_fingerprints: Vec<u64>,
+}
+
+/// `serve --check`: finds a bad file or a removed node, which a supervisor would restart for ever.
+pub fn check(args: &ServeArgs) -> anyhow::Result<()> {
+    try_files(args, &mut Found::default(), |_| true)?;
+    anyhow::ensure!(!is_removed(&args.data_path), was_removed().cause);
+    Ok(())
+}
+
+fn tls_files(args: &ServeArgs) -> [&Option<PathBuf>; 3] {
+    [&args.tls.tls_cert, &args.tls.tls_key, &args.tls.tls_root_ca_file]
+}
+
+fn secret_files(args: &ServeArgs) -> [&Option<PathBuf>; 2] {
+    [&args.cluster_secret_file, &args.cluster_other_secret_file]
+}
+
+/// Reads the files as a start does. It leaves out each part that has a file which `may_read` refuses.
+fn try_files(args: &ServeArgs, found: &mut Found, may_read: fn(&Path) -> bool) -> anyhow::Result<()> {
+    let may_read_all = |files: &[&Option<PathBuf>]| files.iter().copied().flatten().all(|path| may_read(path));
+    if may_read_all(&[&args.encryption_key_file]) {
+        found.key_fingerprints = Some(fitting_keys(args)?.fingerprints());
+    }
+    if may_read_all(&tls_files(args)) {
+        frontend_config(args, &Environment::system())?;
+        if may_read_all(&[&args.forward_token_file]) {
+            Destination::of(args, &Environment::system())?;
+        }
+    }
+    if let Some(path) = &args.access.admin_tokens_file
+        && may_read(path)
+    {
+        tokens_file::read_valid(path)?;
+    }
+    if may_read_all(&secret_files(args)) {
+        found.secret_fingerprints = fingerprints_of(read_cluster_secrets(args)?.as_ref());
+    }
+    Ok(())
+}
+
+fn fingerprints_of(secret: Option<&ClusterSecret>) -> Vec<u64> {
+    secret.map(ClusterSecret::fingerprints).unwrap_or_default()
+}
+
+/// Two nodes link if each accepts the secret that the other uses, or if neither has one.
+fn would_link(one: &[u64], other: &[u64]) -> bool {
+    match (one.first(), other.first()) {
+        (Some(used_by_one), Some(used_by_other)) => other.contains(used_by_one) && one.contains(used_by_other),
+        _ => one == other,
+    }
+}
+
+/// A pipe gives its content once, and opening it again may wait for ever. The next start gets a new pipe.
+fn is_no_pipe(path: &Path) -> bool {
+    !std::fs::metadata(path).is_ok_and(|file| !file.is_file() && !file.is_dir())
+}
+
+/// Changes whenever a file is written, replaced, deleted or given other permissions.
+#[derive(Debug, PartialEq, Eq)]
+struct Stamp {
+    inode: u64,
+    bytes: u64,
+    changed_seconds: i64,
+    changed_nanos: i64,
+}
+
+fn stamps(files: &[PathBuf]) -> Vec<Option<Stamp>> {
+    let stamp = |path| {
+        let file = std::fs::metadata(path).ok()?;
+        Some(Stamp {
+            inode: file.ino(),
+            bytes: file.len(),
+            changed_seconds: file.ctime(),
+            changed_nanos: file.ctime_nsec(),
+        })
+    };
+    files.iter().map(stamp).collect()
+}
+
+fn files_of(configuration: &Configuration) -> Vec<PathBuf> {
+    let args = &configuration.args;
+    let mut named = vec![
+        &configuration.file,
+        &args.encryption_key_file,
+        &args.access.admin_tokens_file,
+        &args.forward_token_file,
+    ];
+    named.extend(tls_files(args));
+    named.extend(secret_files(args));
+    let mut files: Vec<PathBuf> = named.into_iter().flatten().cloned().collect();
+    files.push(args.data_path.join(IDENTITY_FILE));
+    files
+}
+
+/// Watches the files of a running node. All of it may touch the disk.
+pub(super) struct NextStart {
+    running: Arc<Configuration>,
+    reread: Reread,
+    running_secrets: Vec<u64>,
+    files: Vec<PathBuf>,
+    /// Of `files`, from before they were last tried. Empty at first: they may have changed while the node recovered.
+    stamps: Vec<Option<Stamp>>,
+    tried_at: Monotonic,
+    failure: Option<String>,
+    found: Found,
+}
+
+impl NextStart {
+    /// `secret` and `key_fingerprints` are what the node has started with.
+    pub(super) fn new(
+        running: Arc<Configuration>,
+        reread: Reread,
+        secret: Option<&ClusterSecret>,
+        key_fingerprints: Vec<String>,
+    ) -> Self {
+        Self {
+            files: files_of(&running),
+            running,
+            reread,
+            running_secrets: fingerprints_of(secret),
+            stamps: Vec::new(),
+            tried_at: Monotonic::START,
+            failure: None,
+            found: Found {
+                key_fingerprints: Some(key_fingerprints),
+                secret_fingerprints: fingerprints_of(secret),
+            },
+        }
+    }
+
+    /// Why a start would fail now. `secrets_in_cluster` has the fingerprints of each node that it must link with.
+    pub(super) fn failure(&mut self, secrets_in_cluster: &[Vec<u64>], now: Monotonic) -> Option<String> {
+        let stamps = stamps(&self.files);
+        let is_retry_due = self.failure.is_some() && now.since(self.tried_at) >= RETRY_EVERY;
+        if stamps != self.stamps || is_retry_due {
+            self.stamps = stamps;
+            self.tried_at = now;
+            let failure = self.try_start().err();
+            let failure = failure.map(|error| format!("{:.CAUSE_CHARS_MAX$}", format!("{error:#}")));
+            match &failure {
+                _ if failure == self.failure => {}
+                Some(cause) => tracing::warn!(cause, "this node could not start again"),
+                None => tracing::info!("this node could start again"),
+            }
+            self.failure = failure;
+        }
+        let is_refused_by = |secrets: &Vec<u64>| !would_link(&self.found.secret_fingerprints, secrets);
+        if self.failure.is_none() && secrets_in_cluster.iter().any(is_refused_by) {
+            let why = "its cluster secret has changed, and a peer would refuse the new one";
+            return Some(why.to_owned());
+        }
+        self.failure.clone()
+    }
+
+    /// The keys of the last key file that opened the data.
+    pub(super) fn key_fingerprints(&self) -> Option<Vec<String>> {
+        self.found.key_fingerprints.clone()
+    }
+
+    /// The fingerprints of the cluster secrets that the node has started with.
+    pub(super) fn running_secrets(&self) -> Vec<u64> {
+        self.running_secrets.clone()
+    }
+
+    fn try_start(&mut self) -> anyhow::Result<()> {
+        let mut next = Arc::clone(&self.running);
+        if let Some(path) = &self.running.file
+            && is_no_pipe(path)
+        {
+            // A mistake may quote a password of the file, and every viewer reads this.
+            let mistaken = || {
+                format!(
+                    "{} is missing or has a mistake; `serve --check` names it",
+                    path.display()
+                )
+            };
+            next = Arc::new((self.reread)().with_context(mistaken)?);
+            let files = files_of(&next);
+            if files != self.files {
+                self.stamps = stamps(&files);
+                self.files = files;
+            }
+        }
+        if next.args.data_path == self.running.args.data_path {
+            Identity::read(&next.args.data_path)?;
+        }
+        try_files(&next.args, &mut self.found, is_no_pipe)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::would_link;
+
+    #[test]
+    fn nodes_link_only_within_one_round_of_a_change_of_the_secret() {
+        let rounds: [&[u64]; 4] = [&[1], &[1, 2], &[2, 1], &[2]];
+        for (one, first) in rounds.iter().enumerate() {
+            for (other, second) in rounds.iter().enumerate() {
+                assert_eq!(would_link(first, second), one.abs_diff(other) <= 1, "{one} {other}");
+            }
+        }
+        assert!(would_link(&[], &[]) && !would_link(&[], &[1]));
+    }
+}
