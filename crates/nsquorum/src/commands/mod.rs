@@ -1,5 +1,5 @@
-//! The commands, above the code that puts a node together. The name under which the program was started decides
-//! whose: `nsqd` and `nsqlookupd` have those of stock NSQ.
+//! The commands, above the code that puts a node together. The name under which the program was started, or its
+//! first argument, decides whose: `nsqd` and `nsqlookupd` have those of stock NSQ.
 
 mod apply;
 mod audit;
@@ -149,12 +149,16 @@ enum Command {
 /// Parses the arguments and carries the command out.
 pub(crate) fn run() -> Exit {
     let mut arguments = std::env::args_os();
-    let program = arguments.next().map(PathBuf::from);
-    match program.as_deref().and_then(Path::file_name).and_then(OsStr::to_str) {
-        Some("nsqd") => nsqd::run(arguments),
-        Some("nsqlookupd") => nsqlookupd::run(arguments),
-        _ => run_nsquorum(),
+    // The first argument counts as a name too: a container's command, such as `/nsqd`, follows the image's entry point.
+    for _ in 0..2 {
+        let program = arguments.next().map(PathBuf::from);
+        match program.as_deref().and_then(Path::file_name).and_then(OsStr::to_str) {
+            Some("nsqd") => return nsqd::run(arguments),
+            Some("nsqlookupd") => return nsqlookupd::run(arguments),
+            _ => {}
+        }
     }
+    run_nsquorum()
 }
 
 fn parse(words: Vec<OsString>) -> Result<Cli, clap::Error> {
