@@ -25,7 +25,7 @@ pub(crate) struct Changing {
     /// Only say what would happen.
     #[arg(long, help_heading = HEADING)]
     pub(super) dry_run: bool,
-    /// Keep to what a preview showed. BOUND is the as_of of `--dry-run --json`.
+    /// Change only what a dry run has shown. BOUND is its as_of in `--dry-run --json`.
     #[arg(long, value_name = "BOUND", help_heading = HEADING)]
     pub(super) as_of: Option<String>,
     /// Ask no question.

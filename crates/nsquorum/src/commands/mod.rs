@@ -15,6 +15,7 @@ mod doctor;
 mod export;
 mod find;
 mod go;
+mod help;
 mod import;
 mod inspect;
 mod jobs;
@@ -47,7 +48,7 @@ use std::future::Future;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use clap::{CommandFactory as _, Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use nsquorum_node::cli::start_logging;
 use nsquorum_node::complaint::{abridged, complain, explain};
 use nsquorum_node::config::ServeFlags;
@@ -66,7 +67,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a node. Without flags: a durable node of one on nsqd's ports, with its data in the current directory.
+    /// Run a node: by default a single one on nsqd's ports, with its data in the current directory.
     #[command(after_help = exit::HELP)]
     Serve(ServeFlags),
     /// Check a configuration file, or print one with all settings.
@@ -74,19 +75,19 @@ enum Command {
     Config(config::ConfigCommand),
     /// Run a whole cluster on this machine.
     Up(Box<up::UpArgs>),
-    /// Say how the cluster is: nodes, topics, who leads, what is missing.
+    /// Show the cluster's nodes, topics, leaders and problems.
     #[command(after_help = status::EXIT_CODES)]
     Status(status::StatusArgs),
     /// Exit with 0 if one node is ready, for health checks.
     Ready(ready::ReadyArgs),
-    /// Show verdict, nodes and channels, live. In a pipe: once.
+    /// Watch the state of the cluster, its nodes and its channels.
     Top(output::Common),
     /// Check whether the cluster, or this machine, is fit for production.
     #[command(after_help = doctor::EXIT_CODES)]
     Doctor(doctor::DoctorArgs),
     /// Show who has changed what.
     Audit(audit::AuditArgs),
-    /// List the copies and drains that go on.
+    /// List the replicas being copied and the nodes being drained.
     Jobs(output::Common),
     /// List, check, drain and remove the nodes of the cluster.
     Node(nodes::NodeCommands),
@@ -119,12 +120,12 @@ enum Command {
     Bench(Box<bench::BenchCommand>),
     /// Check the data directory of a stopped node, a backup or an export.
     Verify(inspect::VerifyArgs),
-    /// Cut what a power loss left behind the last synced byte in the directory of a stopped node.
+    /// Remove the unsynced bytes that a power loss left in a stopped node's directory.
     Repair(inspect::RepairArgs),
-    /// Begin a new cluster with what is left after a majority of the nodes was lost. The nodes must be stopped.
+    /// Make a new cluster from the stopped nodes that are left after a majority was lost.
     #[command(after_help = exit::HELP)]
     Recover(recover::RecoverArgs),
-    /// Copy the data of a running node, as they are at this moment, to another place.
+    /// Back up a running cluster to a folder or bucket.
     Backup(backup::BackupArgs),
     /// List the backups and restore points in a folder or bucket.
     Backups(backup::ListArgs),
@@ -134,7 +135,7 @@ enum Command {
     Export(export::ExportArgs),
     /// Make a token for the console and the commands.
     Token(token::TokenCommands),
-    /// Print the script with which a shell completes these commands.
+    /// Print a completion script for a shell.
     Completion {
         /// The shell.
         shell: clap_complete::Shell,
@@ -161,8 +162,14 @@ pub(crate) fn run() -> Exit {
     run_nsquorum()
 }
 
+fn command_line() -> clap::Command {
+    help::completed(Cli::command())
+}
+
 fn parse(words: Vec<OsString>) -> Result<Cli, clap::Error> {
-    Cli::try_parse_from(typed::split_channel(&Cli::command(), words))
+    let command = command_line();
+    let words = typed::split_channel(&command, words);
+    Cli::from_arg_matches(&command.try_get_matches_from(words)?)
 }
 
 fn run_nsquorum() -> Exit {
@@ -224,7 +231,7 @@ fn complete(shell: clap_complete::Shell) -> anyhow::Result<()> {
 
 fn write_manual(dir: &Path) -> anyhow::Result<()> {
     std::fs::create_dir_all(dir)
-        .and_then(|()| clap_mangen::generate_to(Cli::command(), dir))
+        .and_then(|()| clap_mangen::generate_to(command_line(), dir))
         .with_context(|| format!("cannot write to {}", dir.display()))
 }
 
