@@ -105,6 +105,9 @@ async fn the_demo_has_a_billing_day_that_outlives_a_node_and_enters_no_other_clu
     shows("billing", "dead", 3..=3).await;
     shows("billing", "parked", 6..=99).await;
     shows("mail", "deferred", 12..=12).await;
+    shows("ledger", "deferred", 2..=2).await;
+    assert!(must(&http, "dead list invoices billing").contains("the card has expired"));
+    assert!(must(&http, "audit").contains("setting up the demo"));
     assert!(must(&http, "find RE-117").contains("invoices"));
     assert!(ask(&http, "doctor").1.contains("a disk of its own"));
     let killed = cluster.nodes().unwrap()[0].pid;

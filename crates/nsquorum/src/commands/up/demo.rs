@@ -1,25 +1,28 @@
 //! `up --demo`: a small billing day, played by ordinary clients.
 //!
 //! A shop publishes invoices and deferred reminders. The channel `billing` turns each invoice into a payment, and
-//! `archive` has no consumer. Every topic has a dedup key, so after a lost connection the day simply begins again.
+//! `archive` has no consumer. Some invoices become dead letters, and some payments wait for a retry. Every topic has a
+//! dedup key, so after a lost connection the day simply begins again.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, bail, ensure};
+use nsquorum_api::receiving::FAILURE;
 use nsquorum_client::{Event, Producer};
+use nsquorum_http::Method;
 use nsquorum_node::complaint::{complain, explain};
 use serde_json::{Value, json};
 
 use super::plan::NodePlan;
 use super::plan_file::PlanFile;
-use crate::commands::reaching::{Nodes, TcpNodes};
+use crate::commands::reaching::{Nodes, Repeat, TcpNodes};
 
 /// Where the demo is if nothing else is said.
 pub(super) const DIRECTORY: &str = "nsquorum-demo";
 /// The file that marks a demo's directory.
 const MARK: &str = "demo";
+const AUDIT_FLAG: &str = "--audit-topic";
 
 const SET_UP: [&str; 7] = [
     "/topic/configure?topic=invoices&dedup_key=json:/number&order_key=json:/customer&keep=24h",
@@ -27,18 +30,59 @@ const SET_UP: [&str; 7] = [
     "/topic/configure?topic=reminders&dedup_key=json:/number",
     "/channel/configure?topic=invoices&channel=billing&order=on&max_attempts=3",
     "/channel/create?topic=invoices&channel=archive",
-    "/channel/create?topic=payments&channel=ledger",
+    "/channel/configure?topic=payments&channel=ledger&max_attempts=5&retry=15m",
     "/channel/create?topic=reminders&channel=mail",
 ];
 /// How many invoices are published at the start.
 const MORNING: u64 = 240;
-/// These invoices fail until they are dead letters, and pass when they are redriven.
-const FAILING: [&str; 3] = ["RE-117", "RE-150", "RE-188"];
-const MAX_ATTEMPTS: u32 = 3;
+/// Each fails for its reason until it is a dead letter, and passes when it is redriven.
+const FAILING_INVOICES: [Failure; 3] = [
+    Failure::new("RE-117", 3, "the card has expired"),
+    Failure::new("RE-150", 3, "the card has expired"),
+    Failure::new("RE-188", 3, "the customer's VAT id is unknown"),
+];
+/// Each fails once, and waits for its retry.
+const FAILING_PAYMENTS: [Failure; 2] = [
+    Failure::new("RE-42", 1, "the bank does not answer"),
+    Failure::new("RE-43", 1, "the bank does not answer"),
+];
 /// The day's end bounds the backlog.
 const DAY: Duration = Duration::from_secs(8 * 3600);
 /// Between two invoices, and between two attempts to connect.
 const STEP: Duration = Duration::from_secs(1);
+
+/// A message that its consumer fails at.
+struct Failure {
+    number: &'static str,
+    times_left: u32,
+    reason: &'static str,
+}
+
+impl Failure {
+    const fn new(number: &'static str, times_left: u32, reason: &'static str) -> Self {
+        Self {
+            number,
+            times_left,
+            reason,
+        }
+    }
+}
+
+/// The failures that are still to come.
+#[derive(Default)]
+struct Failures {
+    invoices: Vec<Failure>,
+    payments: Vec<Failure>,
+}
+
+/// The nodes' flags, with an audit trail.
+pub(super) fn serve_flags(given: &[String]) -> Vec<String> {
+    let mut flags = given.to_vec();
+    if !given.iter().any(|flag| flag.starts_with(AUDIT_FLAG)) {
+        flags.push(format!("{AUDIT_FLAG}=audit"));
+    }
+    flags
+}
 
 /// Keeps invented invoices out of a cluster that has real ones. Returns whether the demo is new.
 pub(super) fn claim(dir: &Path) -> anyhow::Result<bool> {
@@ -55,10 +99,14 @@ pub(super) fn claim(dir: &Path) -> anyhow::Result<bool> {
     Ok(is_new)
 }
 
-/// Plays the day on nodes that serve. Invoices fail only in a new demo.
+/// Plays the day on nodes that serve. Messages fail only in a new demo.
 pub(super) async fn run(nodes: Vec<NodePlan>, is_new: bool) {
-    let failed = if is_new { 0 } else { MAX_ATTEMPTS };
-    let (mut failures, mut last_complaint) = (FAILING.map(|number| (number, failed)).into(), String::new());
+    let mut failures = Failures::default();
+    if is_new {
+        failures.invoices.extend(FAILING_INVOICES);
+        failures.payments.extend(FAILING_PAYMENTS);
+    }
+    let mut last_complaint = String::new();
     let day = async {
         while let Err(error) = play(&nodes, &mut failures).await {
             let complaint = format!("the demo's clients try again: {}", explain(&error));
@@ -74,31 +122,28 @@ pub(super) async fn run(nodes: Vec<NodePlan>, is_new: bool) {
 }
 
 /// Returns only with an error.
-async fn play(nodes: &[NodePlan], failures: &mut BTreeMap<&'static str, u32>) -> anyhow::Result<()> {
+async fn play(nodes: &[NodePlan], failures: &mut Failures) -> anyhow::Result<()> {
     let http = Nodes::default().at(nodes.iter().map(|node| node.http.clone()).collect());
     for path in SET_UP {
-        http.change(path).await?;
+        http.change(&format!("{path}&reason=setting+up+the+demo")).await?;
     }
     let tcp = TcpNodes::at(nodes.iter().map(|node| node.tcp.clone()).collect(), &http.link)?;
     let producer = tcp.connect().await?.into_producer();
-    let bill = async |body: &[u8]| {
-        let invoice: Value = serde_json::from_slice(body).unwrap_or_default();
-        let Some(number) = invoice["number"].as_str() else {
-            return Ok(false);
-        };
-        if let Some(count) = failures.get_mut(number).filter(|count| **count < MAX_ATTEMPTS) {
-            *count += 1;
-            return Ok(false);
-        }
+    let bill = async |number: &str| {
         let payment = json!({"number": number, "state": "paid"}).to_string();
-        producer.publish(&"payments".parse()?, payment.as_bytes()).await?;
-        Ok(true)
+        Ok(producer.publish(&"payments".parse()?, payment.as_bytes()).await?)
+    };
+    let worker = |topic, channel| Worker {
+        http: &http,
+        tcp: &tcp,
+        topic,
+        channel,
     };
     tokio::try_join!(
         shop(&producer),
-        consume(&tcp, "invoices", "billing", bill),
-        consume(&tcp, "payments", "ledger", async |_| Ok(true)),
-        consume(&tcp, "reminders", "mail", async |_| Ok(true)),
+        worker("invoices", "billing").consume(&mut failures.invoices, bill),
+        worker("payments", "ledger").consume(&mut failures.payments, async |_| Ok(())),
+        worker("reminders", "mail").consume(&mut [], async |_| Ok(())),
     )
     .map(drop)
 }
@@ -129,24 +174,48 @@ async fn shop(producer: &Producer) -> anyhow::Result<()> {
     }
 }
 
-/// `work` says whether a message has succeeded.
-async fn consume(
-    nodes: &TcpNodes,
-    topic: &str,
-    channel: &str,
-    mut work: impl AsyncFnMut(&[u8]) -> anyhow::Result<bool>,
-) -> anyhow::Result<()> {
-    let mut consumer = nodes
-        .connect()
-        .await?
-        .subscribe(&topic.parse()?, &channel.parse()?, 10)
-        .await?;
-    while let Some(event) = consumer.next().await? {
-        match event {
-            Event::Message(message) if work(&message.body).await? => consumer.fin(message.id)?,
-            Event::Message(message) => consumer.req(message.id, 0)?,
-            Event::Refused(_) => {}
+struct Worker<'a> {
+    http: &'a Nodes,
+    tcp: &'a TcpNodes,
+    topic: &'static str,
+    channel: &'static str,
+}
+
+/// Why the message with this number fails now, if it does.
+fn next_failure(failures: &mut [Failure], number: Option<&str>) -> Option<&'static str> {
+    let Some(number) = number else {
+        return Some("the message has no number");
+    };
+    let failure = failures.iter_mut().find(|failure| failure.number == number)?;
+    failure.times_left = failure.times_left.checked_sub(1)?;
+    Some(failure.reason)
+}
+
+impl Worker<'_> {
+    /// `work` gets the number of each message that does not fail.
+    async fn consume(
+        self,
+        failures: &mut [Failure],
+        mut work: impl AsyncFnMut(&str) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let Self { topic, channel, .. } = self;
+        let connection = self.tcp.connect().await?;
+        let mut consumer = connection.subscribe(&topic.parse()?, &channel.parse()?, 10).await?;
+        while let Some(event) = consumer.next().await? {
+            let Event::Message(message) = event else { continue };
+            let body: Value = serde_json::from_slice(&message.body).unwrap_or_default();
+            let number = body["number"].as_str();
+            if let Some(reason) = next_failure(failures, number) {
+                let path = format!("{FAILURE}?topic={topic}&channel={channel}&id={}", message.id);
+                self.http
+                    .ask(Method::POST, &path, reason.into(), Repeat::Harmless)
+                    .await?;
+                consumer.req(message.id, 0)?;
+            } else {
+                work(number.unwrap_or_default()).await?;
+                consumer.fin(message.id)?;
+            }
         }
+        bail!("the node has closed {topic}/{channel}")
     }
-    bail!("the node has closed {topic}/{channel}")
 }

@@ -74,7 +74,12 @@ fn prepare(args: &UpArgs, dir: &std::path::Path) -> anyhow::Result<Plan> {
             pids.join(" ")
         );
     }
-    let plan = Plan::load_or_make(dir, args.nodes, args.base_port, &args.serve_flags)?;
+    let serve_flags = if args.demo {
+        demo::serve_flags(&args.serve_flags)
+    } else {
+        args.serve_flags.clone()
+    };
+    let plan = Plan::load_or_make(dir, args.nodes, args.base_port, &serve_flags)?;
     plan.check_ports()?;
     Ok(plan)
 }

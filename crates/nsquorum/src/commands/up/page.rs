@@ -9,11 +9,13 @@ use super::plan::Plan;
 use super::shell;
 
 const WIDTH: usize = 80;
-const DEMO: [(&str, &str); 5] = [
+const DEMO: [(&str, &str); 7] = [
     ("status", "what needs attention"),
-    ("dead list invoices billing", "three invoices have failed"),
+    ("dead list invoices billing", "three invoices fail, and why"),
     ("find RE-117", "one of them"),
     ("dead redrive invoices billing", "this time they pass"),
+    ("peek payments ledger", "two wait for a retry"),
+    ("audit", "who has changed what"),
     ("top", "rates and backlogs, live"),
 ];
 
@@ -69,6 +71,10 @@ fn text(plan: &Plan, pids: &[u32], dir: &str, program_folder: Option<&str>, is_d
     if let Some(folder) = program_folder {
         _ = writeln!(text, "  PATH={folder}:$PATH");
     }
+    let needs_token = plan.nodes[0].argv.iter().any(|word| word == "--require-accounts");
+    if needs_token {
+        text.push_str("  export NSQUORUM_TOKEN_FILE=FILE                 # with an operator's token\n");
+    }
     // Elsewhere than on the usual ports the commands have to be told where the nodes are.
     let place = match plan.has_usual_ports() {
         true => String::new(),
@@ -87,8 +93,12 @@ fn text(plan: &Plan, pids: &[u32], dir: &str, program_folder: Option<&str>, is_d
         (format!("nsquorum pub chat 'still here'{place}"), ""),
         (format!("nsquorum status{place}"), "nodes, topics, who leads"),
     ];
+    let mut lines = lines.to_vec();
+    if needs_token {
+        lines.retain(|(command, _)| !command.starts_with("curl"));
+    }
     let of_demo = DEMO.map(|(command, what)| (format!("nsquorum {command}{place}"), what));
-    for (command, what) in if is_demo { of_demo.to_vec() } else { lines.to_vec() } {
+    for (command, what) in if is_demo { of_demo.to_vec() } else { lines } {
         let line = match what {
             "" => format!("  {command}"),
             what => format!("  {command:<47} # {what}"),
