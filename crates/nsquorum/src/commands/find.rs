@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use anyhow::bail;
 use clap::Args;
 use indicatif::ProgressBar;
 use nsquorum_api::Id;
@@ -9,6 +10,7 @@ use nsquorum_api::v1::{Found, FoundBy, GetFound, GetMessage, Hit, Suggestion};
 use nsquorum_display::{counted, lossy_text, shortened, visible};
 use nsquorum_node::complaint::complain;
 use nsquorum_node::exit::Exit;
+use nsquorum_protocol::TopicName;
 
 use super::output::{Common, print, print_to_reader, table, time};
 use super::reaching::if_supported;
@@ -29,7 +31,7 @@ pub(crate) struct FindArgs {
     #[arg(conflicts_with_all = ["key", "id"])]
     text: Option<String>,
     /// Show the message with this dedup key, and its state in each channel.
-    #[arg(long, conflicts_with = "id")]
+    #[arg(long, alias = "dedup-key", conflicts_with = "id")]
     key: Option<String>,
     /// Show the message with this id, and its state in each channel.
     #[arg(long, value_parser = Id::typed)]
@@ -55,6 +57,9 @@ pub(crate) async fn run(args: FindArgs) -> anyhow::Result<Exit> {
     if key.is_some() || id.is_some() {
         let detail = nodes.get(&GetMessage { topic, id, key }).await?;
         return common.say(&views::message(&detail), &detail).map(Exit::from);
+    }
+    if text.is_some() && topic.parse::<TopicName>().is_err() {
+        bail!("{topic:?} is no topic's name. To look for several words, put them in quotes");
     }
     let (topic, q) = match text {
         Some(text) => (Some(topic), text),

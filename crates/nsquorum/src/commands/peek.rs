@@ -33,7 +33,7 @@ pub(crate) struct PeekArgs {
     #[arg(long, conflicts_with = "dedup_key", value_parser = Id::typed)]
     id: Option<Id>,
     /// Only the message with this dedup key. Give it once for each part of a key rule.
-    #[arg(long, value_name = "KEY")]
+    #[arg(long, alias = "key", value_name = "KEY")]
     dedup_key: Vec<String>,
     /// At most so many.
     #[arg(long, short = 'n', value_name = "COUNT", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]

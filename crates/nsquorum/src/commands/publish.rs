@@ -37,12 +37,12 @@ pub(crate) struct PubArgs {
     #[arg(long, conflicts_with_all = ["body", "key", "order_key"])]
     lines: bool,
     /// The dedup key, for a topic with dedup_key=given. The message goes over HTTP.
-    #[arg(long)]
+    #[arg(long, alias = "dedup-key")]
     key: Option<String>,
     /// The order key, for a topic with order_key=given. The message goes over HTTP.
     #[arg(long, value_name = "KEY")]
     order_key: Option<String>,
-    /// Deliver it only after this time.
+    /// Deliver it only after this time. Beyond --max-req-timeout, an hour by default, the topic needs max_defer.
     #[arg(long, value_name = "DURATION", value_parser = parse_delay)]
     defer: Option<Duration>,
     /// Print the count, and as far as they are known the id, the keys and whether it was a duplicate.

@@ -76,9 +76,33 @@ pub(super) async fn set(
             .await?,
         )?,
     };
+    if ["order", "order_key"]
+        .iter()
+        .any(|name| action.settings.contains_key(*name))
+    {
+        unused_order(&all).into_iter().for_each(complain);
+    }
     match action.channel.map(|name| all.of_channel(&name)) {
         Some(one) => changing.common.say(&channel_line(&one.channel, &one.settings), &one),
         None => changing.common.say(&topic_text(&all), &all),
+    }
+}
+
+/// Messages are delivered in order only if the topic has `order_key` and the channel has `order=on`.
+fn unused_order(all: &TopicSettings) -> Option<&'static str> {
+    let is_ordered = |settings: &SettingValues| {
+        settings
+            .get("order")
+            .is_some_and(|value| value.as_deref() == Some("on"))
+    };
+    let has_order = is_ordered(&all.settings) || all.channels.values().any(is_ordered);
+    let has_key = all.settings.get("order_key").is_some_and(Option::is_some);
+    if has_order && !has_key {
+        Some("order=on orders nothing until the topic has an order_key")
+    } else if has_key && !has_order && !all.channels.is_empty() {
+        Some("order_key orders nothing until a channel has order=on")
+    } else {
+        None
     }
 }
 

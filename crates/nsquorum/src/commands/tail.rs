@@ -33,16 +33,19 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) struct TailArgs {
     /// The topic; created if absent.
     topic: TopicName,
-    /// The channel: it keeps what was not printed yet, also while nobody reads. Without it an own one that goes away
-    /// with the connection: it gets the messages published from now on. A topic that has no channel but messages, a
-    /// key rule or protection is peeked at over HTTP instead, from its oldest message on, so that nothing is consumed.
-    #[arg(long)]
+    /// The channel to consume; created if absent. It keeps messages while nobody reads. Without one, tail makes an
+    /// ephemeral channel, which gets the messages published from now on. If that would take messages away from the
+    /// topic's first channel, tail only peeks.
+    #[arg(value_name = "CHANNEL", group = "any_channel")]
+    second_argument: Option<ChannelName>,
+    /// The same as CHANNEL.
+    #[arg(long, group = "any_channel")]
     channel: Option<ChannelName>,
     /// End after so many messages.
     #[arg(long, short = 'n', value_name = "COUNT")]
     count: Option<u64>,
     /// Requeue each message instead of finishing it, as a failing consumer does. That uses up one of its attempts.
-    #[arg(long, requires_all = ["channel", "count"])]
+    #[arg(long, requires_all = ["any_channel", "count"])]
     requeue: bool,
     /// Print each message as a JSON object on a line, as `peek --json` does. Its body is in base64.
     #[arg(long)]
@@ -53,7 +56,8 @@ pub(crate) struct TailArgs {
 
 /// Prints each message as one line (its bytes and a newline) and finishes it. Goes on at another node when one dies;
 /// ends after the count or by SIGINT.
-pub(crate) async fn run(args: TailArgs) -> anyhow::Result<()> {
+pub(crate) async fn run(mut args: TailArgs) -> anyhow::Result<()> {
+    args.channel = args.channel.or(args.second_argument.take());
     let http = args.nodes.http()?;
     let known = announce_creation(&http, &args.topic).await;
     let hint = std::io::stderr().is_terminal().then(|| hint(&args, known));
