@@ -150,7 +150,7 @@ fn words(action: &Action, effect: &Effect) -> (String, String) {
             format!("{both} begins anew at {to}. Its consumers are disconnected."),
         ),
         Kind::Finish => (
-            format!("Finish {messages}"),
+            format!("Cancel {messages}"),
             format!("{both} will not deliver it, unless a seek in a kept log asks for withdrawn messages."),
         ),
         Kind::Retry => (

@@ -85,7 +85,7 @@ fn progress(context: &Context<'_>, channel: &Channel) -> Block {
             ("channel", &channel.channel),
             ("id", &id.to_string()),
         ];
-        message_link(&channel.topic, id) + context.action("Finish…", Kind::Finish, &fields).class("flat accent")
+        message_link(&channel.topic, id) + context.action("Cancel…", Kind::Finish, &fields).class("flat accent")
     });
     let none = || if channel.current { dim("none") } else { parts::unknown() };
     let finish = channel

@@ -83,9 +83,9 @@ fn channel_row(context: &Context<'_>, detail: &MessageDetail, place: &Whereabout
     let actions = match place.state {
         Some(State::Dead) => action("Redrive…", Kind::Redrive) + action("Discard…", Kind::Discard).class("bad"),
         Some(State::Deferred) if place.attempts > Some(0) => {
-            action("Retry now…", Kind::Retry) + action("Finish…", Kind::Finish)
+            action("Retry now…", Kind::Retry) + action("Cancel…", Kind::Finish)
         }
-        Some(State::Waiting | State::Deferred) => action("Finish…", Kind::Finish),
+        Some(State::Waiting | State::Deferred) => action("Cancel…", Kind::Finish),
         _ => Line::default(),
     };
     let death = place.death.as_ref().map(|death| {

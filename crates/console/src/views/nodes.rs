@@ -1,6 +1,7 @@
 //! Nodes, their disks and jobs, and whether the cluster is fit for production.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use futures_util::future::join3;
 use nsquorum_api::v1::{
@@ -184,9 +185,14 @@ fn jobs(jobs: &[Job]) -> Block {
     }
     Block::table_or_empty(
         table,
-        "No copy or drain goes on. This starts one:",
+        "No replica is being copied, and no node drained. To drain a node:",
         "nsquorum node drain NODE",
     )
+}
+
+/// Findings of several nodes share a row of the table if this is equal. The worst row comes first.
+fn row_of(finding: &Finding) -> (Reverse<Level>, [&str; 3]) {
+    (Reverse(finding.level), [&finding.check, &finding.limit, &finding.fix])
 }
 
 /// What one check has found: once if all its nodes agree, and otherwise for each node.
@@ -203,9 +209,6 @@ fn found(alike: &[Finding]) -> Line {
 
 /// Nodes share a row if a check gives them the same result and advice.
 fn checks(mut findings: Vec<Finding>) -> Block {
-    fn row_of(finding: &Finding) -> (Reverse<Level>, [&str; 3]) {
-        (Reverse(finding.level), [&finding.check, &finding.limit, &finding.fix])
-    }
     findings.sort_by(|one, other| row_of(one).cmp(&row_of(other)));
     let mut table = Table::new("Checks", "Check|Result|Found|~Wanted");
     for alike in findings.chunk_by(|one, other| row_of(one) == row_of(other)) {
@@ -255,7 +258,8 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         ),
     ];
     let verdict = findings.as_ref().ok().map(|list| {
-        let count = |level| list.items.iter().filter(|finding| finding.level == level).count() as u64;
+        let rows: BTreeSet<_> = list.items.iter().map(row_of).collect();
+        let count = |level| rows.iter().filter(|(of_row, _)| *of_row == Reverse(level)).count() as u64;
         let (failures, warnings) = (
             counted(count(Level::Failure), "failure"),
             counted(count(Level::Warning), "warning"),

@@ -17,7 +17,7 @@ fn phrase(verb: &str) -> Option<&'static str> {
         "redrive" => "Redrive dead letters of {}",
         "discard" => "Discard dead letters of {}",
         "seek" => "Move the cursor of {}",
-        "finish" => "Finish a message of {}",
+        "finish" => "Cancel a message of {}",
         "retry" => "Retry messages of {}",
         "release" | "release_key" => "Release a dedup key of {}",
         "replicas" => "Change the number of replicas of {}",

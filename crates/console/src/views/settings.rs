@@ -98,7 +98,7 @@ pub(super) fn guarantees(detail: &TopicDetail) -> Block {
             .map_or_else(|| "its `dedup_window`".to_owned(), span_words);
         let duplicates = detail
             .duplicates
-            .map(|count| small(format!("· {}", counted(count, "duplicate"))));
+            .map(|count| small(format!("· {} under the present leader", counted(count, "duplicate"))));
         prose(&format!("by {} for {window}", key_words(rule))) + duplicates
     });
     let order = channels_with("order", |channel, _| channel.to_owned()).map(|channels| {
