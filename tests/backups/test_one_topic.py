@@ -8,7 +8,6 @@ from datetime import datetime, timezone
 from fixture import NODES
 from harness import nsq_tcp
 from harness.http_client import call
-from harness.waiting import until
 
 from vault import ROOT, Follower, VaultTest
 
@@ -79,7 +78,8 @@ class Recipe(InvoicesTest):
         # Each replica has made its own index of the keys.
         after = self.state()
         self.kill(1)
-        until(lambda: call(self.address(0), "POST", "/pub?topic=invoices&dedup_key=RE-3&order_key=c3", "invoice 3")[0] == 200, "a new leader")
+        repeat = "/pub?topic=invoices&dedup_key=RE-3&order_key=c3"
+        self.until_equal(lambda: call(self.address(0), "POST", repeat, "invoice 3"), (200, b"OK"))
         self.assertEqual(self.state(), after)
         self.stop(2)
         self.nsquorum("verify node2 --encryption-key-file key")
@@ -157,5 +157,6 @@ class Refusals(InvoicesTest):
         self.assertEqual(self.state("copy"), self.state())
         self.stop(0)
         report = json.loads(self.nsquorum("verify node0 --json").stdout)
-        self.assertEqual(sorted(filter(None, (group["name"] for group in report["groups"]))), ["audit", "copy", "invoices"])
+        names = [group["name"] for group in report["groups"] if group["name"]]
+        self.assertEqual(sorted(names), ["audit", "copy", "invoices"])
         self.assertEqual(len(report["groups"]), 4)

@@ -67,7 +67,7 @@ pub enum RecoveryError {
     /// A topic that is to be left out does not exist.
     #[error("there is no topic {0}")]
     UnknownTopic(String),
-    /// The one topic that is to be restored is not in the backup, or its deletion is. The text follows the backup's name.
+    /// The one topic that is to be restored is missing or deleted. The text follows the backup's name.
     #[error("has no topic {0}. If the topic was deleted before, name an earlier time with --until")]
     TopicMissing(String),
     /// The one topic that is to be restored has no complete log. The text follows the backup's name.
