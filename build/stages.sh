@@ -15,7 +15,7 @@ heavy_stages=(nodes-rest clusters-rest)
 # These mostly wait, and run in parallel. Each takes its ports from tests/harness, and stage_install_rest must install
 # what it uses.
 script_stages=(console interop-rest stock-nsqd interop-nodes stock-tools ledger snippets backups-rest interop-kills
-    refusals forwarding access move migration nsqjs-suite stock-lookup s3 invoices monitoring script-tests)
+    refusals forwarding access move migration nsqjs-suite stock-lookup s3 invoices monitoring openapi script-tests)
 
 deploy_stages=(package docker kubernetes)
 split_stages=(install nodes clusters interop backups simulation)
@@ -201,6 +201,7 @@ stage_install_rest() {
     . tests/stock/programs.sh
     python_client examples/invoices/requirements.txt
     python_client examples/ledger/requirements.txt
+    python_client tests/openapi/requirements.txt
     node_client tests/interop/nsqjs_suite
     node_client tests/console
     node_client examples/invoices
@@ -289,6 +290,7 @@ stage_access() { step tests/access/run; }
 stage_move() { step tests/stock/move/run; }
 stage_refusals() { step tests/refusals/run; }
 stage_console() { step tests/console/run; }
+stage_openapi() { step tests/openapi/run; }
 stage_monitoring() { step tests/monitoring/run; }
 stage_backups_quick() { step tests/backups/run; }
 stage_backups_rest() { step examples/ledger/run lost-site; }

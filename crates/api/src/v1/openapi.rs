@@ -19,6 +19,31 @@ use crate::error::Error;
 use crate::problem::Problem;
 use crate::receiving::{ChannelQuery, FAILURE, FailureQuery, RECEIVE, ReceiveQuery, Received, SETTLE, Settle, Settled};
 
+#[derive(IntoParams)]
+#[expect(dead_code, reason = "only describes the route, which reads its query as nsqd does")]
+struct PublishQuery {
+    /// The topic; created if absent.
+    topic: String,
+    /// Deliver the message only after so many milliseconds.
+    defer: Option<u32>,
+    /// For a topic with `dedup_key=given`.
+    dedup_key: Option<String>,
+    /// For a topic with `order_key=given`.
+    order_key: Option<String>,
+}
+
+#[derive(IntoParams)]
+#[expect(dead_code, reason = "only describes the route, which reads its query as nsqd does")]
+struct PublishManyQuery {
+    /// The topic; created if absent.
+    topic: String,
+    /// If true, the body is a 4-byte count, then each message as a 4-byte length and its bytes, all big-endian.
+    /// Otherwise each line is a message.
+    binary: Option<bool>,
+    /// For a topic with `order_key=given`. It holds for all the messages.
+    order_key: Option<String>,
+}
+
 #[derive(Default)]
 struct Description {
     paths: BTreeMap<&'static str, Value>,
@@ -57,6 +82,29 @@ impl Description {
         self.add(Route::RestorePart, part, &json!({}));
         let restored = self.answer::<Restored>();
         self.post::<FinishRestore>(Route::FinishRestore, &restored);
+    }
+
+    /// These need the right to publish and no role, and refuse in nsqd's form.
+    fn of_producers(&mut self) {
+        let text = json!({"text/plain": {"schema": {"type": "string"}}});
+        let error = json!({"application/json": {"schema": {
+            "type": "object",
+            "required": ["message"],
+            "properties": {"message": {"type": "string"}, "detail": {"type": "string"}},
+        }}});
+        let place = || Some(ParameterIn::Query);
+        for (name, path, parameters) in [
+            ("Publish", "/pub", PublishQuery::into_params(place)),
+            ("PublishMany", "/mpub", PublishManyQuery::into_params(place)),
+        ] {
+            let operation = json!({
+                "operationId": name,
+                "parameters": parameters,
+                "requestBody": {"required": true, "content": binary()},
+                "responses": responses(&text, &error),
+            });
+            self.paths.insert(path, json!({"post": operation}));
+        }
     }
 
     /// These need the right to subscribe and no role, and refuse in nsqd's form.
@@ -140,6 +188,7 @@ pub fn openapi() -> String {
     api.post::<SignIn>(Route::SignIn, &json!({}));
     api.add(Route::SignOut, json!({}), &json!({}));
     api.of_restores();
+    api.of_producers();
     api.of_consumers();
     let whole = json!({
         "openapi": "3.1.0",
