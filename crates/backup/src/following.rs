@@ -23,7 +23,7 @@ const CLEAN_UP_MAX: Duration = Duration::from_secs(20);
 const ADDRESSES_MAX: usize = 100;
 
 /// A task, with the job as it knows the nodes' addresses by now.
-struct Order {
+struct Assignment {
     job: BackupJob,
     task: Task,
 }
@@ -41,7 +41,7 @@ enum Outcome {
 /// Only before the first restore point, or if a backup is [`Damaged`].
 pub async fn follow(job: BackupJob, intervals: Intervals, stop: impl Future<Output = ()>) -> anyhow::Result<()> {
     // One task runs at a time.
-    let (orders, ordered) = mpsc::channel(1);
+    let (assignments, ordered) = mpsc::channel(1);
     let (outcomes, ended) = mpsc::channel(1);
     let mut points = PointMaker {
         sources: Sources::new(Rc::clone(&job.observer)),
@@ -54,7 +54,7 @@ pub async fn follow(job: BackupJob, intervals: Intervals, stop: impl Future<Outp
     let mut unfinished = Unfinished::default();
     let result = tokio::select! {
         () = stop => Ok(()),
-        Err(error) = Box::pin(points.run(intervals.point, orders, ended)) => Err(error),
+        Err(error) = Box::pin(points.run(intervals.point, assignments, ended)) => Err(error),
         Err(error) = Box::pin(run_tasks(ordered, outcomes, intervals.backup, &mut unfinished)) => Err(error),
     };
     points.sources.end().await;
@@ -67,12 +67,12 @@ pub async fn follow(job: BackupJob, intervals: Intervals, stop: impl Future<Outp
 }
 
 async fn run_tasks(
-    mut orders: mpsc::Receiver<Order>,
+    mut assignments: mpsc::Receiver<Assignment>,
     outcomes: mpsc::Sender<Outcome>,
     period: Duration,
     unfinished: &mut Unfinished,
 ) -> anyhow::Result<()> {
-    while let Some(Order { job, task }) = orders.recv().await {
+    while let Some(Assignment { job, task }) = assignments.recv().await {
         let outcome = match task {
             Task::BackUp(point) => match unless_damaged(&job, job.back_up_until_good(Some(point), unfinished).await)? {
                 Some(new) => {
@@ -118,7 +118,7 @@ impl PointMaker {
     async fn run(
         &mut self,
         interval: Duration,
-        orders: mpsc::Sender<Order>,
+        assignments: mpsc::Sender<Assignment>,
         mut outcomes: mpsc::Receiver<Outcome>,
     ) -> anyhow::Result<Infallible> {
         let mut ticks = tokio::time::interval(interval);
@@ -140,7 +140,7 @@ impl PointMaker {
             if let Some(task) = self.schedule.point_made(self.started.elapsed(), &point) {
                 let job = self.job.clone();
                 // Without a receiver the follower is ending.
-                drop(orders.send(Order { job, task }).await);
+                drop(assignments.send(Assignment { job, task }).await);
             }
             self.earlier = vec![point];
         }

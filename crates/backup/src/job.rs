@@ -181,7 +181,7 @@ impl BackupJob {
                 name: name.clone(),
                 manifest,
             };
-            self.judge(&mut backup, asked).await?;
+            self.note_gaps(&mut backup, asked).await?;
             self.write_manifest(&backup).await?;
             unfinished.0 = None;
             if backup.manifest.is_complete() {
@@ -217,7 +217,7 @@ impl BackupJob {
     }
 
     /// Notes in the manifest what a new backup lacks. A node's files may have damage that it has not found yet.
-    async fn judge(&self, backup: &mut StoredBackup, asked: &AskedReport) -> anyhow::Result<()> {
+    async fn note_gaps(&self, backup: &mut StoredBackup, asked: &AskedReport) -> anyhow::Result<()> {
         if !self.target.is_trusted() {
             let options = VerifyOptions {
                 encryption: (self.read_keys)()?,

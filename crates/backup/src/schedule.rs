@@ -40,7 +40,7 @@ enum Phase {
     },
     Working,
     /// A new backup waits for its first restore point.
-    Turning {
+    AwaitingFirstPoint {
         backup: String,
         outdated: Vec<String>,
     },
@@ -87,9 +87,11 @@ impl Schedule {
             Phase::Idle { from } if *from <= now && is_backup_due(point, self.intervals.backup) => {
                 Task::BackUp(point.clone())
             }
-            Phase::Turning { backup, outdated } if *backup == point.name => Task::Delete(std::mem::take(outdated)),
+            Phase::AwaitingFirstPoint { backup, outdated } if *backup == point.name => {
+                Task::Delete(std::mem::take(outdated))
+            }
             // The new backup has gone before its first point, so nothing is outdated.
-            Phase::Turning { .. } => {
+            Phase::AwaitingFirstPoint { .. } => {
                 self.phase = Phase::Idle { from: now };
                 return None;
             }
@@ -101,7 +103,7 @@ impl Schedule {
 
     /// The next restore point goes into this new backup. `outdated` may be deleted after that.
     pub(crate) fn backup_made(&mut self, backup: String, outdated: Vec<String>) {
-        self.phase = Phase::Turning { backup, outdated };
+        self.phase = Phase::AwaitingFirstPoint { backup, outdated };
         self.pause = self.intervals.point;
     }
 

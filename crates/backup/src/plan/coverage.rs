@@ -9,7 +9,7 @@ use nsquorum_api::cluster::Report;
 pub(crate) struct Coverage {
     missing: BTreeSet<String>,
     /// Nodes that were taken, or asked for in vain.
-    taken: BTreeSet<u64>,
+    considered: BTreeSet<u64>,
 }
 
 fn topics_of(report: &Report) -> impl Iterator<Item = String> {
@@ -28,18 +28,18 @@ impl Coverage {
     pub(crate) fn new(report: &Report) -> Self {
         Self {
             missing: topics_of(report).collect(),
-            taken: BTreeSet::new(),
+            considered: BTreeSet::new(),
         }
     }
 
     /// The node's files are in the backup. They were frozen between the two reports, while topics may have moved.
     pub(crate) fn take(&mut self, node: u64, before: &Report, after: &Report) {
-        if self.taken.is_empty() {
+        if self.considered.is_empty() {
             // The first node's metadata says which topics a restored cluster has.
             let existing: BTreeSet<String> = topics_of(after).collect();
             self.missing.retain(|topic| existing.contains(topic));
         }
-        self.taken.insert(node);
+        self.considered.insert(node);
         for topic in in_sync_on(before, node).intersection(&in_sync_on(after, node)) {
             self.missing.remove(*topic);
         }
@@ -47,20 +47,20 @@ impl Coverage {
 
     /// The node that has the most of what is missing; a preferred one if that has any.
     pub(crate) fn next(&mut self, report: &Report, preferred: &[u64]) -> Option<u64> {
-        let others = report.nodes.iter().filter(|node| !self.taken.contains(&node.id));
+        let others = report.nodes.iter().filter(|node| !self.considered.contains(&node.id));
         let useful = others.filter_map(|node| {
             let topics = in_sync_on(report, node.id).into_iter();
             let count = topics.filter(|topic| self.missing.contains(*topic)).count();
             (count > 0 && node.alive).then_some(((preferred.contains(&node.id), count), node.id))
         });
         let (_, node) = useful.max()?;
-        self.taken.insert(node);
+        self.considered.insert(node);
         Some(node)
     }
 
     /// This node is not to be taken.
     pub(crate) fn avoid(&mut self, node: u64) {
-        self.taken.insert(node);
+        self.considered.insert(node);
     }
 
     /// Topics of which no replica that was in sync is in the backup.

@@ -86,3 +86,51 @@ pub(crate) fn forget_missing(backup: &mut StoredBackup, lengths: &BTreeMap<Strin
     }
     missing
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::manifest::Manifest;
+
+    const LOG: &str = "rocksdb/000004.log";
+
+    /// The identity file of a start, and a write-ahead log of this length.
+    fn listed(start: u32, log_bytes: u64) -> [ListedFile; 2] {
+        let file = |name: &str, bytes, mark| ListedFile {
+            name: name.to_owned(),
+            bytes,
+            mark,
+        };
+        [file(IDENTITY_FILE, 100, start), file(LOG, log_bytes, 0)]
+    }
+
+    fn backup_of(listed: &[ListedFile]) -> StoredBackup {
+        let mut node = NodeEntry::new(1, "cluster".to_owned());
+        node.files = listed.iter().map(|file| FileEntry::new(file, Vec::new())).collect();
+        node.files.sort_by(|one, other| one.name.cmp(&other.name));
+        let mut manifest = Manifest::new(String::new());
+        manifest.nodes.push(node);
+        StoredBackup {
+            name: "backup".to_owned(),
+            manifest,
+        }
+    }
+
+    #[test]
+    fn a_log_that_has_grown_is_continued_unless_the_node_has_restarted() {
+        let earlier = [backup_of(&listed(1, PART_BYTES_MIN))];
+        let step =
+            |start| files_to_send(1, "cluster", &listed(start, 2 * PART_BYTES_MIN), "backup", &earlier).remove(1);
+        assert!(matches!(step(1), FileStep::Send { stored } if stored.len() == 1));
+        assert_eq!(step(2), FileStep::Send { stored: Vec::new() });
+    }
+
+    #[test]
+    fn a_stored_file_that_is_too_short_counts_as_missing() {
+        let mut backup = backup_of(&listed(1, 500));
+        let log = format!("backup/1/{LOG}");
+        let lengths = BTreeMap::from([(format!("backup/1/{IDENTITY_FILE}"), 100), (log.clone(), 499)]);
+        assert_eq!(forget_missing(&mut backup, &lengths), [log]);
+        assert_eq!(backup.manifest.nodes[0].files.len(), 1);
+    }
+}
