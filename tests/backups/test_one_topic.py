@@ -52,7 +52,7 @@ class Recipe(InvoicesTest):
 
     def manual(self, command, flags="", **options):
         command = command.replace("s3://vault/queue", f"{self.s3} --encryption-key-file key")
-        return self.ask(f"{command.replace('15m', self.time)} {flags}", **options)
+        return self.ask(f"{command.replace('2027-01-12T09:41:00Z', self.time)} {flags}", **options)
 
     def assert_is_back(self):
         self.assertEqual(self.state(), self.before)
@@ -67,6 +67,7 @@ class Recipe(InvoicesTest):
     def test_a_deleted_topic_comes_back_and_others_keep_their_later_messages(self):
         self.ask("topic delete invoices --yes")
         self.publish()
+        self.assertIn("--encryption-key-file", self.ask(f"restore --from {self.s3} --topic invoices", code=1).stderr)
         self.manual(FREE_NAME, "--dry-run")
         self.assertNotIn("invoices", [topic["name"] for topic in self.status()["topics"]])
         said = self.manual(FREE_NAME, "--reason mistake", node=1).stdout
@@ -89,12 +90,15 @@ class Recipe(InvoicesTest):
             self.ask(f"channel empty invoices {channel} --yes")
         self.assertIn("--as", self.manual(FREE_NAME, code=1).stderr)
         self.manual(OTHER_NAME)
-        self.assertEqual(self.state("invoices.restored"), self.before)
+        self.assertEqual(self.state("invoices.0112"), self.before)
         with nsq_tcp.Client(self.port(2)) as consumer:
-            consumer.ok(b"SUB invoices.restored archive")
+            consumer.ok(b"SUB invoices.0112 archive")
             consumer.command(b"RDY 1")
             self.assertEqual(consumer.message()[2], b"invoice 0")
-        self.manual(DELETE)
+        checked = self.manual(REPLACE, "--dry-run", code=1)
+        self.assertIn("archive: 31 unfinished messages", checked.stdout)
+        self.assertIn("TOPIC_EXISTS", checked.stderr)
+        self.manual(DELETE, "--yes")
         self.manual(REPLACE)
         self.assert_is_back()
 

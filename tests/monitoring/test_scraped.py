@@ -105,12 +105,13 @@ class Scraped(unittest.TestCase):
     def test_each_problem_has_an_alert_or_a_reason_for_none(self):
         schemas = json.loads(ask(self.addresses[0], "GET", "/api/v1/openapi.json"))["components"]["schemas"]
         named = "|".join(re.findall(r'code=~?"(.*?)"', (DEPLOY / "alerts.yaml").read_text())).split("|")
-        by_severity_or_metric = {"no_leader", "no_metadata_leader", "disk_full", "clock_wrong", "dead_letters"}
+        by_severity = {"no_leader", "no_metadata_leader", "restoring"}
+        by_metric = {"disk_full", "clock_wrong", "dead_letters"}
         chosen_by_operators = {"moving", "ignored_conflicts", "key_faults", "two_nodes", "node_setup", "sole_seed"}
         usual_while_a_change_is_rolled_out = {"nodes_differ"}
         self.assertEqual(
             set(schemas["ProblemCode"]["enum"]) - {*named, "other"},
-            by_severity_or_metric | chosen_by_operators | usual_while_a_change_is_rolled_out,
+            by_severity | by_metric | chosen_by_operators | usual_while_a_change_is_rolled_out,
         )
 
     def test_each_alert_evaluates_and_a_dead_letter_raises_its_own(self):

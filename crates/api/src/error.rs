@@ -240,14 +240,11 @@ impl ErrorCode {
             Self::BackupNotFound => {
                 "The node has restarted, needed the space, or heard nothing of this backup for a minute; run it again."
             }
-            Self::TopicExists => {
-                "Restore under another name with --as, and consume the copy too. To get the keys back as well: stop \
-                 the producers, let the consumers finish the topic, delete it, and restore."
-            }
+            Self::TopicExists => "You can also restore under another name with --as, and consume that copy too.",
             Self::IdsInUse => "Choose a name that was never used, with --as.",
             Self::UploadNotFound => {
                 "The node has restarted, heard nothing of the upload for a minute, or got another one for the name; \
-                 or the topic was deleted again. Run the restore again."
+                 or the topic was deleted again. Run the restore again, and name a node, not a load balancer."
             }
             Self::BackupFailed => "The node's log says why.",
             Self::DiskFull => "Free some space first. While a backup is made, deleted files keep their space.",

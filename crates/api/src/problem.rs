@@ -42,6 +42,8 @@ pub enum ProblemCode {
     NoLeader,
     /// A leader lacks acknowledged messages.
     LostCommits,
+    /// Restored topics refuse publishes until they have their replicas.
+    Restoring,
     /// The node that answers refuses publishes.
     RefusesPublishes,
     /// A node does not answer.

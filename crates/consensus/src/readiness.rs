@@ -158,6 +158,7 @@ mod tests {
             topics: vec![(name.clone(), group(record.group, of_topic, behind))],
             pending_voters: Vec::new(),
             incomplete: 0,
+            restoring: Vec::new(),
             usual_replicas: 3,
             refused_leaders: Vec::new(),
             is_partial: false,

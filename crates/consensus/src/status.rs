@@ -62,6 +62,8 @@ pub struct ClusterStatus {
     pub topics: Vec<(TopicName, GroupStatus)>,
     /// How many of them are not on as many nodes as they should be, or are on their way there.
     pub incomplete: usize,
+    /// Restored topics that refuse publishes until they have their replicas.
+    pub restoring: Vec<TopicName>,
     /// How many replicas a topic has, unless somebody has said otherwise.
     pub usual_replicas: usize,
     /// The groups whose leader the asked node refuses, because it lacks entries that this node knows to be committed.
@@ -393,6 +395,11 @@ impl StatusSources {
                 })
                 .collect(),
             incomplete: state.incomplete_topics(),
+            restoring: state
+                .topics()
+                .filter(|(_, record)| state.is_restoring(record.group))
+                .map(|(name, _)| name)
+                .collect(),
             usual_replicas: state.usual_replicas(),
             refused_leaders: self.refused_leaders(),
             is_partial: reports.iter().filter_map(|(_, report)| report.as_ref()).any(|report| {
@@ -566,6 +573,7 @@ mod tests {
             topics,
             pending_voters: Vec::new(),
             incomplete: 0,
+            restoring: Vec::new(),
             usual_replicas: 3,
             refused_leaders: Vec::new(),
             is_partial: false,

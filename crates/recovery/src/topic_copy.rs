@@ -1,5 +1,7 @@
 //! One topic's log in a backup, as the upload that a running node takes.
 
+use std::collections::BTreeMap;
+use std::num::NonZeroU8;
 use std::path::PathBuf;
 
 use bytes::{Bytes, BytesMut};
@@ -19,6 +21,10 @@ pub struct TopicCopy {
     pub seq_base: Seq,
     /// The ids of its messages.
     pub ids: MessageIds,
+    /// The number of replicas, if an operator had set one for this topic.
+    pub replicas: Option<NonZeroU8>,
+    /// The number of unfinished messages, by the name of their channel.
+    pub unfinished: BTreeMap<String, u64>,
     /// The length of the upload.
     pub bytes: u64,
     /// What the copy lacks that the backup knows of.
@@ -52,12 +58,12 @@ impl TopicCopy {
         let log = survey.logs.get(&record.group).filter(|log| log.is_intact);
         let survivor = &survey.survivors[log.ok_or_else(incomplete)?.survivor];
         let report = survivor.logs().group(record.group);
-        if report
-            .and_then(|report| report.topic.as_ref())
-            .is_some_and(|state| state.is_deleted)
-        {
+        let state = report.and_then(|report| report.topic.as_ref());
+        if state.is_some_and(|state| state.is_deleted) {
             return Err(missing());
         }
+        let channels = state.into_iter().flat_map(|state| &state.channels);
+        let unfinished = channels.map(|channel| (channel.name.clone(), channel.unfinished));
 
         let database = survivor.open_database(&survey.keys)?;
         let mut stored = database.group(record.group, &mut GroupFindings::new(record.group));
@@ -74,6 +80,8 @@ impl TopicCopy {
         let mut copy = Self {
             seq_base: record.seq_base,
             ids: metadata.message_ids(topic),
+            replicas: metadata.replicas_set_for(record.group),
+            unfinished: unfinished.collect(),
             bytes: 0,
             warnings: survey.topics().iter().flat_map(TopicRemains::warnings).collect(),
             database,

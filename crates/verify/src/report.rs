@@ -201,6 +201,8 @@ pub struct ChannelReport {
     pub name: String,
     /// Whether it is paused.
     pub is_paused: bool,
+    /// How many messages it has not finished.
+    pub unfinished: u64,
     /// The first unfinished number: everything below it is finished.
     pub floor: Seq,
     /// What is finished above the floor, ascending.

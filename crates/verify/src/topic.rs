@@ -93,6 +93,7 @@ impl TopicReplay {
                     incarnation: channel.incarnation(),
                     name: channel.name().as_str().to_owned(),
                     is_paused: channel.is_paused(),
+                    unfinished: channel.unfinished_below(state.readable_end()),
                     floor: channel.floor(),
                     finished: ranges(channel.finished_above_floor()),
                     exceptions: channel

@@ -86,6 +86,7 @@ impl Admin {
                 is_same_topic: source.topic == restore.topic && source.cluster == self.cluster.to_string(),
                 seq_base: Seq::new(source.seq_base),
                 ids: MessageIds::with_steps(steps.map(|step| (Seq::new(step.seq), step.id))),
+                replicas: source.replicas,
                 bytes: source.bytes,
             }
         });

@@ -1,5 +1,7 @@
 //! The three steps that add one topic from a backup: begin, send the parts, finish. All go to the same node.
 
+use std::num::NonZeroU8;
+
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -36,10 +38,13 @@ pub struct RestoreSource {
     pub topic: String,
     /// The time of the backup or restore point.
     pub as_of: Timestamp,
-    /// The number below its first message.
+    /// Its messages are numbered from this number plus one.
     pub seq_base: u64,
     /// Where the ids of its messages leave a gap, ascending.
     pub id_steps: Vec<IdStep>,
+    /// The number of replicas, if an operator had set one for this topic.
+    #[schema(value_type = Option<u8>, minimum = 1)]
+    pub replicas: Option<NonZeroU8>,
     /// The length of the upload.
     pub bytes: u64,
 }

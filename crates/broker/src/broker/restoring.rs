@@ -12,7 +12,7 @@ use crate::refusals::unavailable;
 
 fn refusal(error: UploadError) -> Error {
     let code = match error {
-        UploadError::NameTaken => ErrorCode::TopicExists,
+        UploadError::NameTaken | UploadError::NameOfAnother | UploadError::BeingRestored => ErrorCode::TopicExists,
         UploadError::IdsInUse => ErrorCode::IdsInUse,
         UploadError::NoSpace => ErrorCode::DiskFull,
         UploadError::NotFound => ErrorCode::UploadNotFound,

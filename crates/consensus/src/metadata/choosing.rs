@@ -211,7 +211,7 @@ impl MetadataState {
     }
 
     /// Also those that cannot take any at the moment.
-    fn nodes_for_replicas(&self) -> usize {
+    pub(super) fn nodes_for_replicas(&self) -> usize {
         let nodes = self.storage_nodes().into_iter();
         nodes.filter(|node| !self.is_unwanted(*node)).count()
     }

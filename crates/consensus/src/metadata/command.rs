@@ -1,6 +1,7 @@
 //! Commands of the metadata group.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU8;
 
 use bytes::{BufMut, BytesMut};
 use nsquorum_ids::FeatureLevel;
@@ -157,6 +158,8 @@ pub(crate) struct UploadedTopic {
     pub(crate) first_term: u64,
     /// Whether it had this name in this cluster.
     pub(crate) is_same_topic: bool,
+    /// The number of replicas, if an operator had set one for this topic.
+    pub(crate) replicas: Option<NonZeroU8>,
 }
 
 /// Longest text that a node may announce of itself. Names of machines have at most 255 bytes.

@@ -17,7 +17,7 @@ use crate::beginning_anew::only_replica;
 use crate::group::apply_for_key_rows;
 use crate::raft::{encode_only_replica, is_possible_term};
 
-/// No log gets there, and counting on from there cannot overflow.
+/// The limit for an uploaded index, message number or id. Real logs stay far below it, and it leaves room to count on.
 pub(super) const NUMBER_MAX: u64 = u64::MAX / 2;
 
 /// The end of a log that is complete.
@@ -39,7 +39,7 @@ pub(super) struct LogCopy {
 }
 
 /// A failed write stops the node, and the caller's flush hears of it.
-fn unheard() -> Completion {
+fn ignore_completion() -> Completion {
     Box::new(|_| {})
 }
 
@@ -91,8 +91,9 @@ impl LogCopy {
             membership: encode_only_replica(self.node, purged),
             state: encoded,
         };
-        self.log.put_checkpoint(&[CheckpointSlot::Purge], checkpoint, unheard());
-        self.log.purge(purged, unheard());
+        self.log
+            .put_checkpoint(&[CheckpointSlot::Purge], checkpoint, ignore_completion());
+        self.log.purge(purged, ignore_completion());
         self.state = state;
         Ok(())
     }
@@ -118,7 +119,7 @@ impl LogCopy {
             let applied = apply_for_key_rows(&mut self.state, entry);
             rows.extend(applied.map_err(|error| format!("entry {index}: {error}"))?);
         }
-        self.log.append(entries, unheard());
+        self.log.append(entries, ignore_completion());
         self.log.put_keys(rows);
         Ok(())
     }
@@ -133,7 +134,7 @@ impl LogCopy {
             node: self.node,
             committed: true,
         };
-        self.log.save_vote(vote, unheard());
+        self.log.save_vote(vote, ignore_completion());
         // A term that begins with a membership would look like that of an interrupted `recover`.
         let blank = Entry::copy_of(&[], EntryKind::Blank, group, term, last.index.next());
         let alone = LogId {
@@ -153,7 +154,7 @@ impl LogCopy {
         };
         // As a candidate it lets the uploaded log be purged once its messages are finished.
         let slots = [CheckpointSlot::Newest, CheckpointSlot::Candidate];
-        self.log.put_checkpoint(&slots, checkpoint, unheard());
+        self.log.put_checkpoint(&slots, checkpoint, ignore_completion());
         self.log.save_committed(end);
         Ok(CopiedLog {
             next_seq: self.state.next_seq(),

@@ -99,7 +99,6 @@ impl Uploads {
         let context = &self.0.context;
         self.0.commands.clone().submit(MetadataCommand::Barrier).await?;
         let metadata = self.metadata();
-        check_name(&metadata, name, source)?;
         if let Some(source) = source {
             source.check_numbers()?;
             check_room(context, source.bytes)?;
@@ -108,11 +107,12 @@ impl Uploads {
             !metadata.is_draining(*node) && context.quorum.answers(*node) && context.spaces.has_space(*node)
         };
         let usable = metadata.members().filter(is_usable).count();
-        let needed = metadata.usual_replicas();
+        let needed = metadata.replicas_to_restore(source.and_then(|source| source.replicas));
         if usable < needed {
             return Err(UploadError::TooFewNodes { usable, needed });
         }
-        Ok(())
+        // Last, so that who is told to delete a topic knows that nothing else is in the way.
+        check_name(&metadata, name, source)
     }
 
     /// Begins an upload, and returns its group. It ends an earlier upload for the name at this node, whose command may

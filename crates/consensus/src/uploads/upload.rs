@@ -1,5 +1,6 @@
 //! One upload, from the reservation of its group until it is a topic.
 
+use std::num::NonZeroU8;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,6 +31,8 @@ pub struct UploadSource {
     pub seq_base: Seq,
     /// The ids of its messages.
     pub ids: MessageIds,
+    /// The number of replicas, if an operator had set one for this topic.
+    pub replicas: Option<NonZeroU8>,
     /// The length of the upload.
     pub bytes: u64,
 }
@@ -44,19 +47,23 @@ impl UploadSource {
     }
 }
 
-/// Apply decides in the end. This says why it will refuse, or has refused.
+/// Why the metadata would refuse the name, or have refused it. They check it again when they add the topic.
 pub(super) fn check_name(
     metadata: &MetadataState,
     name: &TopicName,
     source: Option<&UploadSource>,
 ) -> Result<(), UploadError> {
-    if metadata.topic(name).is_some() {
+    let foreign = source.filter(|source| !source.is_same_topic);
+    if let Some(topic) = metadata.topic(name) {
+        if metadata.is_restoring(topic.group) {
+            return Err(UploadError::BeingRestored);
+        }
+        if foreign.is_some() {
+            return Err(UploadError::NameOfAnother);
+        }
         return Err(UploadError::NameTaken);
     }
-    if let Some(source) = source
-        && !source.is_same_topic
-        && metadata.has_used_ids_above(name.as_str(), source.seq_base.get())
-    {
+    if foreign.is_some_and(|source| metadata.has_used_ids_above(name.as_str(), source.seq_base.get())) {
         return Err(UploadError::IdsInUse);
     }
     Ok(())
@@ -187,6 +194,7 @@ impl Upload {
             ids_used: self.context.clocks.now(&voters).as_nanos() / 1000,
             first_term: log.first_term.get(),
             is_same_topic: self.source.is_same_topic,
+            replicas: self.source.replicas,
         };
         let add = MetadataCommand::AddUploadedTopic(topic);
         self.commands.clone().until_applied(add).await?;

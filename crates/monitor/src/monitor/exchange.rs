@@ -310,6 +310,12 @@ impl Monitor {
             nodes: status.nodes.clone(),
             metadata: status.metadata.clone(),
             pending_voters: status.pending_voters.clone(),
+            restoring: status
+                .restoring
+                .iter()
+                .filter(|name| name.as_str() == topic)
+                .cloned()
+                .collect(),
             refused_leaders: Vec::new(),
             is_partial: false,
             ..*status

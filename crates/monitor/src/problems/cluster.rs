@@ -7,7 +7,7 @@ use nsquorum_api::{Problem, ProblemCode as Code, Subject, Timestamp};
 use nsquorum_broker::{ClockError, ClusterStatus, GroupStatus, Health, Liveness, NodeStatus, ReplicaFault};
 use nsquorum_display::counted;
 use nsquorum_ids::NodeId;
-use nsquorum_protocol::join_host_port;
+use nsquorum_protocol::{TopicName, join_host_port};
 
 use super::{listed, problem};
 
@@ -32,6 +32,7 @@ pub(crate) fn of_cluster(
     for node in &status.nodes {
         problems.extend(of_node(node, down.get(&node.node).copied(), &name(node.node)));
     }
+    problems.extend(restoring(status));
     if status.incomplete > 0 {
         let are = if status.incomplete == 1 { "is" } else { "are" };
         let text = format!(
@@ -134,6 +135,20 @@ fn without_leader(status: &ClusterStatus, name: Naming<'_>) -> Vec<Problem> {
         ));
     }
     problems
+}
+
+fn restoring(status: &ClusterStatus) -> Option<Problem> {
+    if status.restoring.is_empty() {
+        return None;
+    }
+    let names: Vec<&str> = status.restoring.iter().map(TopicName::as_str).collect();
+    let text = format!(
+        "{} restored and still being copied, publishes fail: {}",
+        topics(&names),
+        listed(&names)
+    );
+    let advice = "`nsquorum jobs` shows the copies. If they wait for a node, start it.";
+    Some(problem(Code::Restoring, Unavailable, text, advice))
 }
 
 fn of_node(node: &NodeStatus, since: Option<Timestamp>, name: &str) -> impl Iterator<Item = Problem> {

@@ -62,6 +62,7 @@ fn status(liveness: [Liveness; 3], metadata: GroupStatus, topics: Vec<(&str, Gro
             .collect(),
         pending_voters: Vec::new(),
         incomplete: 0,
+        restoring: Vec::new(),
         usual_replicas: 3,
         refused_leaders: Vec::new(),
         is_partial: false,
@@ -139,6 +140,16 @@ fn a_cluster_is_degraded_until_its_new_nodes_vote() {
     growing.pending_voters = vec![NodeId::new(2), NodeId::new(3)];
     let line = "the metadata group waits for 2 new voters: stop no node until then";
     assert_eq!(lines(growing), (State::Degraded, vec![line.to_owned()]));
+}
+
+#[test]
+fn a_restored_topic_is_unavailable_until_it_has_its_replicas() {
+    let mut status = healthy();
+    status.restoring = vec!["invoices".parse().unwrap()];
+    let snapshot = snapshot(status, Table::default(), Settings::default(), 0);
+    assert_eq!(snapshot.state(), State::Unavailable);
+    assert_eq!(codes(&snapshot), [ProblemCode::Restoring]);
+    assert!(snapshot.problems[0].text.ends_with("invoices"));
 }
 
 #[test]

@@ -101,6 +101,7 @@ impl Attempt {
             is_same_topic: self.name == self.backup.topic,
             seq_base: self.backup.state.seq_base(),
             ids: self.backup.ids.clone(),
+            replicas: None,
             bytes: self.backup.upload.len() as u64,
         };
         let group = broker.begin_restore(&self.name, source).await?;

@@ -1,6 +1,7 @@
 //! What the metadata know of topics that are restored from a backup into the running cluster.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroU8;
 
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_topic::{MessageIds, Seq};
@@ -17,6 +18,19 @@ impl MetadataState {
     /// Whether the group's topic was restored, and has not had all its replicas yet. It takes no publish until then.
     pub fn is_restoring(&self, group: GroupId) -> bool {
         self.restoring.contains_key(&group.get())
+    }
+
+    /// The number of replicas that an operator has set for the group's topic.
+    pub fn replicas_set_for(&self, group: GroupId) -> Option<NonZeroU8> {
+        NonZeroU8::new(*self.placements.factors.get(&group.get())?)
+    }
+
+    /// How many replicas a restored topic needs, if its operator had set this number or none.
+    pub(crate) fn replicas_to_restore(&self, set: Option<NonZeroU8>) -> usize {
+        match set {
+            Some(set) => self.replicas_possible(self.nodes_for_replicas(), usize::from(set.get())),
+            None => self.usual_replicas(),
+        }
     }
 
     /// The reserved groups, ascending.
@@ -83,6 +97,9 @@ impl MetadataState {
             restored_in: Some(uploaded.first_term),
         };
         self.topics.insert(name.clone(), topic);
+        if let Some(replicas) = uploaded.replicas {
+            self.set_replicas(name, uploaded.group, replicas.get());
+        }
         self.restoring.insert(uploaded.group, name.clone());
     }
 
@@ -148,6 +165,7 @@ mod tests {
             ids_used: 0,
             first_term: 7,
             is_same_topic: true,
+            replicas: None,
         }
     }
 
@@ -218,6 +236,19 @@ mod tests {
             assert_eq!(state.tombstones().count(), usize::from(!is_added_first));
             assert!(!state.is_reserved(group));
         }
+    }
+
+    #[test]
+    fn a_restored_topic_keeps_its_own_number_of_replicas() {
+        let mut state = cluster(5);
+        let group = reserve(&mut state);
+        let topic = UploadedTopic {
+            replicas: NonZeroU8::new(5),
+            ..uploaded(group)
+        };
+        apply(&mut state, &MetadataCommand::AddUploadedTopic(topic));
+        assert_eq!(state.replica_target(group.get()), 5);
+        assert_eq!(cluster(3).replicas_to_restore(state.replicas_set_for(group)), 3);
     }
 
     #[test]

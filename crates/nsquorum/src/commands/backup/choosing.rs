@@ -9,7 +9,7 @@ use nsquorum_node::complaint::complain;
 use crate::commands::recover::NewClusterOutput;
 use crate::commands::typed::{moment, now};
 
-/// The flags that name it.
+/// The flags that select a backup or restore point.
 #[derive(Debug, Args)]
 pub(super) struct PointArgs {
     /// A backup, or the folder in which backups are: the newest complete backup or restore point there is taken. Or
@@ -22,7 +22,7 @@ pub(super) struct PointArgs {
 }
 
 impl PointArgs {
-    /// Finds it, and says which it is.
+    /// Finds the backup or restore point, and prints its path and time.
     pub(super) async fn choose(&self, output: &NewClusterOutput) -> anyhow::Result<Choice> {
         let choice = Choice::find(&self.from, self.until, now()).await?;
         choice.notes.iter().for_each(|note| complain(note));

@@ -1,12 +1,15 @@
 //! `nsquorum restore --topic`: one topic of a backup, added to the running cluster.
 
+use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
+use nsquorum_api::ErrorCode;
 use nsquorum_api::v1::{BeginRestore, FinishRestore, IdStep, RestoreSource};
-use nsquorum_backup::{Choice, Manifest, Scratch, fetch};
-use nsquorum_display::bytes;
+use nsquorum_backup::{Choice, Manifest, Scratch, fetch, keys_of};
+use nsquorum_display::{bytes, counted};
 use nsquorum_node::cli::parse_bytes;
 use nsquorum_node::complaint::complain;
 use nsquorum_protocol::TopicName;
@@ -19,7 +22,7 @@ use super::terminal::Terminal;
 use super::uploading::{UploadNode, await_replicas};
 use crate::commands::changing::HEADING;
 use crate::commands::output::print;
-use crate::commands::reaching::AskedArgs;
+use crate::commands::reaching::{AskedArgs, Nodes, code_of};
 use crate::commands::recover::NewClusterOutput;
 
 /// The flags that a restore into a new directory would ignore.
@@ -67,72 +70,134 @@ pub(super) fn restore(
     keys: EncryptionKeys,
     output: &NewClusterOutput,
 ) -> anyhow::Result<()> {
-    let interrupted = "interrupted. If `nsquorum topic list` has the topic, it is complete and gets its replicas by \
-                       itself; otherwise run this again";
-    with_scratch(interrupted, async |scratch| {
-        let choice = point.choose(output).await?;
-        restore_from(&choice, args, keys, output, scratch).await
-    })
-}
-
-async fn restore_from(
-    choice: &Choice,
-    args: &TopicArgs,
-    keys: EncryptionKeys,
-    output: &NewClusterOutput,
-    scratch: &Scratch,
-) -> anyhow::Result<()> {
-    let manifest = &choice.backup.manifest;
     let topic = args.topic.as_ref().context("name --topic or --data-path")?;
     if topic.is_ephemeral() {
         bail!("an ephemeral topic cannot be restored");
     }
-    let name = args.new_name.as_ref().unwrap_or(topic);
-    let nodes = args.asked.nodes()?;
-    let mut begin = BeginRestore {
-        topic: name.to_string(),
-        source: None,
-        dry_run: true,
-        reason: args.reason.clone(),
-        unaudited: args.unaudited,
+    let restore = Restore {
+        args,
+        output,
+        topic,
+        name: args.new_name.as_ref().unwrap_or(topic),
+        is_uploaded: Cell::new(false),
     };
-    // Before the download, which may take hours.
-    let node = UploadNode::choose(&nodes, &begin, &manifest.node_ids()).await?;
+    let interrupted = || {
+        if restore.is_uploaded.get() {
+            "interrupted after the upload. If `nsquorum topic list` has the topic, it gets its replicas by itself"
+        } else {
+            "interrupted; nothing was restored"
+        }
+    };
+    with_scratch(interrupted, async |scratch| {
+        let choice = point.choose(output).await?;
+        restore.run(&choice, keys, scratch).await
+    })
+}
 
-    let copy = read_topic(choice, topic, keys, scratch).await?;
-    let warnings = warnings_of(choice, topic, &copy);
-    warnings.iter().for_each(|warning| complain(warning));
-    let size = copy.bytes;
-    begin.source = Some(source_of(manifest, topic, &copy));
-    begin.dry_run = args.dry_run;
-    let as_of = manifest.as_of();
-    if let Some(upload) = node.begin(&begin).await? {
-        node.send(upload, copy, args.rate, &Terminal::new(output.json)).await?;
-        let finish = FinishRestore {
-            topic: begin.topic,
-            upload,
-            reason: begin.reason,
-            unaudited: begin.unaudited,
+struct Restore<'a> {
+    args: &'a TopicArgs,
+    output: &'a NewClusterOutput,
+    /// The topic's name in the backup.
+    topic: &'a TopicName,
+    /// Its name in the cluster.
+    name: &'a TopicName,
+    /// From then on the topic may exist.
+    is_uploaded: Cell<bool>,
+}
+
+impl Restore<'_> {
+    async fn run(&self, choice: &Choice, keys: EncryptionKeys, scratch: &Scratch) -> anyhow::Result<()> {
+        let Self { args, topic, name, .. } = *self;
+        let manifest = &choice.backup.manifest;
+        let nodes = args.asked.nodes()?;
+        let refused = || format!("cannot restore {name}");
+        let mut begin = BeginRestore {
+            topic: name.to_string(),
+            source: None,
+            dry_run: true,
+            reason: args.reason.clone(),
+            unaudited: args.unaudited,
         };
-        await_replicas(&node.before(&nodes), &finish, output).await?;
-        output.say(&format!(
-            "Done: {name} is restored as of {as_of}, and takes publishes. It has no later message: producers must \
-             send again what they published from then on."
-        ));
-    } else {
-        output.say(&format!(
-            "{name} would be restored as of {as_of}, from {} of log.\nThis was a dry run: nothing has changed.",
-            bytes(size)
-        ));
-    }
-    if output.json {
+        // Before the download, which may take hours.
+        let node = match UploadNode::choose(&nodes, &begin, &manifest.node_ids()).await {
+            // Whoever is about to delete the topic that has the name must first learn whether the backup is good.
+            Err(error) if args.dry_run && code_of(&error) == Some(ErrorCode::TopicExists) => UploadNode::any_of(&nodes),
+            node => node.with_context(refused)?,
+        };
+        let mut warnings = check_encryption(choice, &keys, &nodes).await?;
+
+        let copy = read_topic(choice, topic, keys, scratch).await?;
+        warnings.extend(warnings_of(choice, topic, &copy));
+        warnings.iter().for_each(|warning| complain(warning));
+        self.output.say(&contents(topic, &copy.unfinished));
+        let as_of = manifest.as_of();
         let json = serde_json::json!({
-            "topic": name.as_str(), "done": !args.dry_run, "bytes": size, "time": as_of, "cut": manifest.cut,
-            "warnings": warnings,
+            "topic": name.as_str(), "done": !args.dry_run, "bytes": copy.bytes, "time": as_of, "cut": manifest.cut,
+            "unfinished": copy.unfinished, "warnings": warnings,
         });
-        print(&json.to_string())?;
+        begin.source = Some(source_of(manifest, topic, &copy));
+        begin.dry_run = args.dry_run;
+        if let Some(upload) = node.begin(&begin).await.with_context(refused)? {
+            self.upload(&node, &nodes, upload, copy).await?;
+            self.output.say(&format!(
+                "Done: {name} is restored as of {as_of}, and takes publishes. It has no later message: producers must \
+                 send again what they published from then on."
+            ));
+        } else {
+            self.output.say(&format!(
+                "{name} would be restored as of {as_of}, from {} of log.\nThis was a dry run: nothing has changed.",
+                bytes(copy.bytes)
+            ));
+        }
+        if self.output.json {
+            print(&json.to_string())?;
+        }
+        Ok(())
     }
-    Ok(())
+
+    async fn upload(&self, node: &UploadNode, nodes: &Nodes, upload: u64, copy: TopicCopy) -> anyhow::Result<()> {
+        let terminal = Terminal::new(self.output.json);
+        node.send(upload, copy, self.args.rate, &terminal).await?;
+        self.is_uploaded.set(true);
+        let finish = FinishRestore {
+            topic: self.name.to_string(),
+            upload,
+            reason: self.args.reason.clone(),
+            unaudited: self.args.unaudited,
+        };
+        await_replicas(&node.with_fallbacks(nodes), &finish, self.output).await
+    }
+}
+
+/// Shows whether the backup is from before the mistake.
+fn contents(topic: &TopicName, unfinished: &BTreeMap<String, u64>) -> String {
+    if unfinished.is_empty() {
+        return format!("There, {topic} has no channel.");
+    }
+    let mut text = format!("There, the channels of {topic} have:");
+    for (channel, count) in unfinished {
+        text += &format!("\n  {channel}: {}", counted(*count, "unfinished message"));
+    }
+    text
+}
+
+/// Fails without a key of an encrypted backup. Warns if nodes would store its messages in the clear.
+async fn check_encryption(choice: &Choice, keys: &EncryptionKeys, nodes: &Nodes) -> anyhow::Result<Vec<String>> {
+    let needed = keys_of(&choice.target, &choice.backup).await.unwrap_or_default();
+    if needed.is_empty() {
+        return Ok(Vec::new());
+    }
+    let given = keys.fingerprints();
+    if let Some(missing) = needed.iter().find(|key| !given.contains(key)) {
+        bail!("the backup is encrypted with the key {missing}; name its file with --encryption-key-file");
+    }
+    let report = nodes.report().await?;
+    let mut answering = report.nodes.iter().filter(|node| node.alive);
+    if answering.any(|node| node.encryption_key.is_none()) {
+        let warning = "the backup is encrypted, but this cluster has nodes that store the topic unencrypted";
+        return Ok(vec![warning.to_owned()]);
+    }
+    Ok(Vec::new())
 }
 
 async fn read_topic(
@@ -179,6 +244,7 @@ fn source_of(manifest: &Manifest, topic: &TopicName, copy: &TopicCopy) -> Restor
                 id: *id,
             })
             .collect(),
+        replicas: copy.replicas,
         bytes: copy.bytes,
     }
 }

@@ -37,7 +37,7 @@ async fn post<T: DeserializeOwned>(nodes: &Nodes, route: Route, body: &impl Seri
 }
 
 /// Repeats a request until a node carries it out or refuses it, for a minute at most.
-async fn persist<T>(request: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::Result<T> {
+async fn retry<T>(request: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::Result<T> {
     let give_up = Instant::now() + SILENCE_MAX;
     loop {
         match request().await {
@@ -52,6 +52,11 @@ async fn persist<T>(request: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::Res
 pub(super) struct UploadNode(Nodes);
 
 impl UploadNode {
+    /// The first node that answers, for a dry run.
+    pub(super) fn any_of(nodes: &Nodes) -> Self {
+        Self(nodes.clone())
+    }
+
     /// The first node that passes the dry run, unless a later one is among the backup's `sources`. A running
     /// `backup --follow` would copy one more node in full if none of its sources had the topic.
     pub(super) async fn choose(nodes: &Nodes, dry_run: &BeginRestore, sources: &[u64]) -> anyhow::Result<Self> {
@@ -75,7 +80,7 @@ impl UploadNode {
     }
 
     /// This node, and then the others.
-    pub(super) fn before(&self, nodes: &Nodes) -> Nodes {
+    pub(super) fn with_fallbacks(&self, nodes: &Nodes) -> Nodes {
         let mut addresses = self.0.addresses.clone();
         let others = nodes.addresses.iter().filter(|other| !self.0.addresses.contains(other));
         addresses.extend(others.cloned());
@@ -124,7 +129,7 @@ impl UploadNode {
             due = Instant::now() + Duration::from_secs_f64(part.len() as f64 / rate.max(RATE_MIN) as f64);
             let offset = transfer.sent;
             let path = v1::path(Route::RestorePart, &RestorePart { upload, offset });
-            persist(async || self.0.ask(Method::POST, &path, part.clone(), Repeat::Harmless).await).await?;
+            retry(async || self.0.ask(Method::POST, &path, part.clone(), Repeat::Harmless).await).await?;
             transfer.sent += part.len() as u64;
             observer.progress(transfer);
         }
@@ -141,7 +146,7 @@ pub(super) async fn await_replicas(
     let topic = &finish.topic;
     let mut remind_at = Instant::now() + POLL_EVERY;
     loop {
-        let answer = persist(async || post::<Restored>(nodes, Route::FinishRestore, finish).await).await;
+        let answer = retry(async || post::<Restored>(nodes, Route::FinishRestore, finish).await).await;
         match answer {
             Ok(answer) if answer.content.takes_publishes => return Ok(()),
             Ok(_) => {}

@@ -17,7 +17,8 @@ pub(crate) struct Verified {
 
 /// A signal ends it, and deletes the temporary copy of the messages.
 pub(crate) fn verify(address: &str, until: Option<Timestamp>, options: VerifyOptions) -> anyhow::Result<Verified> {
-    with_scratch("interrupted; nothing is known of the backup", async |scratch| {
+    let interrupted = || "interrupted; nothing is known of the backup";
+    with_scratch(interrupted, async |scratch| {
         choose_and_check(address, until, options, scratch).await
     })
 }

@@ -208,6 +208,11 @@ impl Link {
 
 /// In TLS 1.3 a node refuses a client's certificate only after the client's handshake is over.
 fn lost(error: &ExchangeError) -> Trouble {
+    if matches!(error, ExchangeError::Http(error) if error.is_parse()) {
+        return Trouble::Lost(format!(
+            "the answer is not HTTP ({error}); name the node's HTTP port, usually 4151"
+        ));
+    }
     let causes = std::iter::successors(Some(error as &dyn std::error::Error), |cause| cause.source());
     let refused = causes.filter_map(|cause| cause.downcast_ref()).find_map(tls_failure);
     refused.map_or_else(|| Trouble::Lost(error.to_string()), Trouble::Tls)
