@@ -23,7 +23,8 @@ ENV PATH=/usr/bin
 USER 1000:1000
 WORKDIR /data
 VOLUME /data
-EXPOSE 4150 4151 4161 4170
+EXPOSE 4150 4151 4160 4161 4170
+# A command that begins with /nsqd or /nsqlookupd, as for the image nsqio/nsq, runs the program under that name.
 ENTRYPOINT ["/usr/bin/nsquorum"]
 # Requests from outside of the container do not come from `local`. Who reaches its ports is decided where it is run.
 CMD ["serve", "--admin-networks=all"]
