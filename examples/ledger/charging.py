@@ -72,7 +72,7 @@ def over_http(nodes: Nodes, process: Process) -> None:
     stopping = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
     while not stopping.is_set():
-        answer = nodes.request(f"/receive?{CHANNEL}&count=10&lease={LEASE_S}s&client_id=http-worker", b"")
+        answer = nodes.request(f"/receive?{CHANNEL}&count=10&wait=10s&lease={LEASE_S}s&client_id=http-worker", b"")
         items = []
         for message in json.loads(answer)["messages"]:
             if stopping.is_set():
