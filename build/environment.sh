@@ -126,6 +126,9 @@ prepare() {
 # Later versions of actionlint do not build with Debian 12's Go.
 declare -A tool_versions=([actionlint]=1.7.7 [cargo-deb]=3.8.0 [cargo-nextest]=0.9.132 [cargo-deny]=0.19.0 [shellcheck]=0.9.0)
 
+# Writes the bill of materials of a release.
+tool_versions[syft]=1.44.0
+
 # Without optimisation: the tools do little work themselves.
 compile_tool() {
     CARGO_TARGET_DIR="$cache/tools/target" CARGO_PROFILE_DEV_DEBUG=0 cargo install --debug --quiet --locked "$@"
@@ -146,6 +149,8 @@ prepare_tool() {
         elif command -v micromamba >/dev/null &&
             micromamba create --quiet --yes --prefix "$folder" --override-channels -c conda-forge "$1=$version"; then
             :
+        elif [ "$1" = syft ]; then
+            fail "syft is too large to compile here. Install micromamba, which fetches it from conda-forge."
         elif [ "$1" = shellcheck ]; then
             command -v shellcheck >/dev/null || install_packages shellcheck
             return

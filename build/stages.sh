@@ -332,6 +332,7 @@ stage_script_tests() {
 stage_package() {
     cargo package --quiet --locked --workspace --no-verify --allow-dirty
     tests/package/checksums "$NSQUORUM_BIN"
+    tests/package/tag
     tests/package/run
 }
 
