@@ -214,13 +214,14 @@ stage_install_rest() {
     install_seaweedfs
 }
 
-seaweedfs=seaweedfs-4.18
+seaweedfs_version=4.18
+seaweedfs_folder="${cache:?}/tools/seaweedfs-$seaweedfs_version"
 
 # A real S3 server. Debian has none.
 install_seaweedfs() {
-    local folder="$cache/tools/$seaweedfs"
-    if [ ! -x "$folder/bin/weed" ] && command -v micromamba >/dev/null; then
-        micromamba create --quiet --yes --prefix "$folder" --override-channels -c conda-forge "${seaweedfs/-/=}"
+    if [ ! -x "$seaweedfs_folder/bin/weed" ] && command -v micromamba >/dev/null; then
+        micromamba create --quiet --yes --prefix "$seaweedfs_folder" --override-channels -c conda-forge \
+            "seaweedfs=$seaweedfs_version"
     fi
 }
 
@@ -297,7 +298,7 @@ stage_backups_rest() { step examples/ledger/run lost-site; }
 
 stage_s3() {
     # shellcheck disable=SC2154 # set by build/environment.sh
-    PATH="$PATH:$cache/tools/$seaweedfs/bin" step tests/s3/run
+    PATH="$PATH:$seaweedfs_folder/bin" step tests/s3/run
 }
 
 stage_ledger() {
