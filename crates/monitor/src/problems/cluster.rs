@@ -147,7 +147,8 @@ fn restoring(status: &ClusterStatus) -> Option<Problem> {
         topics(&names),
         listed(&names)
     );
-    let advice = "`nsquorum jobs` shows the copies. If they wait for a node, start it.";
+    let advice = "`nsquorum jobs` shows the copies. If they wait for a node, start or drain it. If the only copy \
+                  is lost, POST /topic/delete?topic=NAME&force=true, and restore again.";
     Some(problem(Code::Restoring, Unavailable, text, advice))
 }
 

@@ -83,7 +83,7 @@ pub(super) fn restore(
     };
     let interrupted = || {
         if restore.is_uploaded.get() {
-            "interrupted after the upload. If `nsquorum topic list` has the topic, it gets its replicas by itself"
+            "interrupted after the upload; the restore may go on. See `nsquorum status` and `nsquorum topic list`"
         } else {
             "interrupted; nothing was restored"
         }

@@ -158,7 +158,8 @@ pub(super) async fn await_replicas(
         if Instant::now() >= remind_at {
             remind_at = Instant::now() + REMIND_EVERY;
             output.say(&format!(
-                "{topic} is back, and refuses publishes until it has its replicas. `nsquorum jobs` shows the copies."
+                "{topic} is uploaded, and refuses publishes until it has its replicas. If that stalls, see `nsquorum \
+                 status`."
             ));
         }
         tokio::time::sleep(POLL_EVERY).await;
