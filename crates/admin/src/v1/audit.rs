@@ -6,6 +6,7 @@ use nsquorum_api::v1::{Audit, AuditRecord, GetAudit, Route};
 use nsquorum_api::{Error, ErrorCode, Id, Peek, Position, cluster, is_like};
 use nsquorum_monitor::limit_of;
 use nsquorum_protocol::TopicName;
+use nsquorum_topic::Seq;
 
 use super::messages::{Budget, topic_name};
 use crate::admin::Admin;
@@ -94,31 +95,23 @@ impl Admin {
             .iter()
             .chain(&query.before)
             .fold(self.next_id(&topic).await?, |end, id| end.min(id.0));
-        let mut window = WINDOW;
+        let ids = self.broker.message_ids(&topic);
         while end > first && records.len() < limit && !budget.is_spent() {
-            let from = end.saturating_sub(window).max(first);
+            // Counted in numbers, because ids take a long step where a topic was restored.
+            let from_seq = Seq::new(ids.seq_from(end).get().saturating_sub(WINDOW));
+            let from = ids.of(from_seq).max(first);
             let mut page = self
                 .broker
                 .peek(
                     &topic,
                     Peek {
                         from: Position::Id(Id(from)),
-                        count: WINDOW + 1,
+                        count: WINDOW,
                         ..Peek::default()
                     },
                 )
                 .await?;
             page.retain(|message| message.id.0 < end);
-            // Ids take a long step where a topic was restored. Too many records: the window has passed it.
-            if page.len() as u64 > WINDOW {
-                window /= 2;
-                continue;
-            }
-            window = if page.is_empty() {
-                window.saturating_mul(2)
-            } else {
-                WINDOW
-            };
             end = from;
             for message in page.into_iter().rev() {
                 let Ok(record) = serde_json::from_slice::<AuditRecord>(&message.body) else {

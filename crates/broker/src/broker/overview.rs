@@ -78,7 +78,7 @@ impl Broker {
     }
 
     /// Which ids the topic's messages have.
-    pub(super) fn message_ids(&self, topic: &TopicName) -> MessageIds {
+    pub fn message_ids(&self, topic: &TopicName) -> MessageIds {
         let cluster = self.inner.cluster.get();
         cluster.map_or_else(MessageIds::default, |cluster| {
             cluster.metadata().borrow().message_ids(topic)
