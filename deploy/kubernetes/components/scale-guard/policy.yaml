@@ -21,7 +21,7 @@ spec:
       || !(variables.mark in ['', variables.oldMark])
     message: >-
       fewer pods can leave topics without a majority: use deploy/kubernetes/scale-down,
-      or write the present number of replicas into your kustomization
+      or write the present number of replicas into your configuration
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

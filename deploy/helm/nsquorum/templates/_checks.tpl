@@ -1,0 +1,112 @@
+{{/* Refusals that the schema cannot express, or cannot explain. */}}
+
+{{/* Fails with a message, which is given as a list of its lines. */}}
+{{- define "nsquorum.refuse" }}
+  {{- fail (printf "\n\n%s" (join "\n" .)) }}
+{{- end }}
+
+{{- define "nsquorum.checkValues" }}
+  {{- $_ := required "Set image.repository to where you pushed the image of nsquorum." .Values.image.repository }}
+  {{- $_ := required "Set storage.className; `kubectl get storageclass` lists the classes." .Values.storage.className }}
+  {{- $_ := required "Set storage.size to the size of each node's volume, such as 100Gi." .Values.storage.size }}
+  {{- if eq (int .Values.replicas) 2 }}
+    {{- fail "Set replicas to 1, or to at least 3: two nodes cannot survive the loss of one." }}
+  {{- end }}
+  {{- if and .Values.tls.required (not .Values.tls.enabled) }}
+    {{- fail "tls.required needs tls.enabled." }}
+  {{- end }}
+  {{- if and .Values.restorePoints.enabled (not .Values.backup.enabled) }}
+    {{- fail "restorePoints.enabled needs backup.enabled, for its claim and its restore Job." }}
+  {{- end }}
+{{- end }}
+
+{{/*
+Not empty if `lookup` reaches Kubernetes, which it does not in `helm template` and Argo CD. Every namespace has this
+ConfigMap. Only a namespace that Helm has yet to create needs the second lookup, and its cluster-wide right.
+*/}}
+{{- define "nsquorum.seesKubernetes" }}
+  {{- if lookup "v1" "ConfigMap" .Release.Namespace "kube-root-ca.crt" }}yes
+  {{- else if lookup "v1" "Namespace" "" "kube-system" }}yes
+  {{- end }}
+{{- end }}
+
+{{/* How many pods it takes to use all of the nodes' claims that exist. */}}
+{{- define "nsquorum.podsWithClaims" }}
+  {{- $pods := 0 }}
+  {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
+    {{- if regexMatch "^data-nsquorum-[0-9]+$" .metadata.name }}
+      {{- $pods = trimPrefix "data-nsquorum-" .metadata.name | atoi | add1 | max $pods }}
+    {{- end }}
+  {{- end }}
+  {{- $pods }}
+{{- end }}
+
+{{/* A size in Gi. Kubernetes stores 1024Gi as 1Ti. */}}
+{{- define "nsquorum.gibibytes" }}
+  {{- if hasSuffix "Ti" . }}{{ trimSuffix "Ti" . | atoi | mul 1024 }}{{ else }}{{ trimSuffix "Gi" . }}{{ end }}
+{{- end }}
+
+{{- define "nsquorum.checkStatefulSet" }}
+  {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "nsquorum" }}
+    {{- $owner := dig "metadata" "annotations" "meta.helm.sh/release-name" $.Release.Name . }}
+    {{- if ne $owner $.Release.Name }}
+      {{- include "nsquorum.refuse" (list
+        (printf "The namespace %s already holds the release %s of nsquorum." $.Release.Namespace $owner)
+        "Install each cluster into a namespace of its own.") }}
+    {{- end }}
+
+    {{- if lt (int $.Values.replicas) (int .spec.replicas) }}
+      {{- include "nsquorum.refuse" (list
+        (printf "replicas is %d, but there are %d pods." (int $.Values.replicas) (int .spec.replicas))
+        "Fewer pods can leave topics without a majority. Raise replicas, or first run:"
+        (printf "  deploy/kubernetes/scale-down %d --namespace %s" (int $.Values.replicas) $.Release.Namespace)) }}
+    {{- end }}
+
+    {{- $claim := (first .spec.volumeClaimTemplates).spec }}
+    {{- $size := $claim.resources.requests.storage }}
+    {{- $sameSize := eq (include "nsquorum.gibibytes" $size) (include "nsquorum.gibibytes" $.Values.storage.size) }}
+    {{- if not (and $sameSize (eq $claim.storageClassName $.Values.storage.className)) }}
+      {{- include "nsquorum.refuse" (list
+        (printf "Kubernetes cannot change a StatefulSet's storage, which is %s of %s." $size $claim.storageClassName)
+        "Keep these values, or follow \"Enlarging volumes\" in docs/operating/kubernetes.md.") }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{/* The claims also tell the number of nodes when there is no StatefulSet, as after `helm uninstall`. */}}
+{{- define "nsquorum.checkClaims" }}
+  {{- $pods := include "nsquorum.podsWithClaims" . | atoi }}
+  {{- if lt (int .Values.replicas) $pods }}
+    {{- include "nsquorum.refuse" (list
+      (printf "replicas is %d, but the claim data-nsquorum-%d exists." (int .Values.replicas) (sub $pods 1))
+      "Its node may still hold topics."
+      (printf "Set replicas to %d. Afterwards deploy/kubernetes/scale-down can remove nodes." $pods)) }}
+  {{- end }}
+{{- end }}
+
+{{/* An upgrade must not stop a node whose next pod cannot start. */}}
+{{- define "nsquorum.checkSecrets" }}
+  {{- $needed := dict "nsquorum" (list "secret" "token") }}
+  {{- if .Values.secret.acceptOther }}
+    {{- $_ := set $needed "nsquorum" (append $needed.nsquorum "other-secret") }}
+  {{- end }}
+  {{- if .Values.accounts.enabled }}
+    {{- $_ := set $needed "nsquorum-accounts" (list "tokens") }}
+  {{- else }}
+    {{- $_ := set $needed "nsquorum" (append $needed.nsquorum "tokens") }}
+  {{- end }}
+  {{- if .Values.tls.enabled }}
+    {{- $_ := set $needed "nsquorum-tls" (list "tls.crt" "tls.key" "ca.crt") }}
+  {{- end }}
+  {{- if .Values.encryption.enabled }}
+    {{- $_ := set $needed "nsquorum-encryption" (list "keys") }}
+  {{- end }}
+  {{- range $name, $keys := $needed }}
+    {{- $secret := lookup "v1" "Secret" $.Release.Namespace $name }}
+    {{- range $keys }}
+      {{- if not (dig "data" . "" $secret) }}
+        {{- fail (printf "These values need a Secret %s with the key %s. Create it, then upgrade." $name .) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}

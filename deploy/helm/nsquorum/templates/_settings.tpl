@@ -1,0 +1,65 @@
+{{/* The nodes' variables as a map, so that the value `env` can override each. Kubernetes refuses a repeated name. */}}
+{{- define "nsquorum.settings" -}}
+NSQUORUM_AUDIT_TOPIC: {value: nsquorum-audit}
+
+{{- if eq (int .Values.replicas) 1 }}
+CLUSTER_SEEDS: {value: "nsquorum-0.nsquorum-headless:4170"}
+# Once the cluster has grown, pod 0 on an empty volume must join the others, and not found a second cluster.
+NSQUORUM_JOIN: {value: "nsquorum-1.nsquorum-headless:4170,nsquorum-2.nsquorum-headless:4170"}
+{{- else }}
+# Further pods join these three, so adding a pod restarts no other.
+CLUSTER_SEEDS:
+  value: nsquorum-0.nsquorum-headless:4170,nsquorum-1.nsquorum-headless:4170,nsquorum-2.nsquorum-headless:4170
+{{- end }}
+
+{{- if .Values.accounts.enabled }}
+NSQUORUM_REQUIRE_ACCOUNTS: {value: "true"}
+NSQUORUM_ADMIN_NETWORKS: {value: none}
+NSQUORUM_ADMIN_TOKENS_FILE: {value: /etc/nsquorum-accounts/tokens}
+{{- else }}
+# `kubectl exec` and `port-forward`. Not `cluster`: the address of a deleted pod goes to some other pod.
+NSQUORUM_ADMIN_NETWORKS: {value: local}
+NSQUORUM_ADMIN_TOKENS_FILE: {value: /etc/nsquorum/tokens}
+{{- end }}
+
+{{- if .Values.tls.enabled }}
+NSQUORUM_TLS_CERT: {value: /etc/nsquorum-tls/tls.crt}
+NSQUORUM_TLS_KEY: {value: /etc/nsquorum-tls/tls.key}
+# Commands in `kubectl exec` call the node by a name in its certificate.
+NSQUORUM_SERVER: {value: "https://$(POD_NAME).nsquorum-headless.$(POD_NAMESPACE).svc:4152"}
+NSQUORUM_TLS_CA: {value: /etc/nsquorum-tls/ca.crt}
+{{- end }}
+
+{{- if .Values.tls.required }}
+NSQUORUM_TLS_REQUIRED: {value: "true"}
+{{- end }}
+
+{{- if or .Values.tls.enabled .Values.accounts.enabled }}
+# For commands in `kubectl exec`, and so for scale-down.
+NSQUORUM_TOKEN_FILE: {value: /etc/nsquorum/token}
+{{- end }}
+
+{{- if .Values.zones.enabled }}
+# Empty where Kubernetes does not copy this label from the machine to the pod.
+NSQUORUM_TOPOLOGY_ZONE:
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+{{- end }}
+{{- end }}
+
+{{/* A node's list `env`. The pod's name and namespace come first, because $(NAME) sees only earlier variables. */}}
+{{- define "nsquorum.env" -}}
+- name: POD_NAME
+  valueFrom: {fieldRef: {fieldPath: metadata.name}}
+- name: POD_NAMESPACE
+  valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+{{- $settings := include "nsquorum.settings" . | fromYaml }}
+{{- range $name, $value := .Values.env }}
+  {{- /* toString would write a large number with an exponent. */}}
+  {{- $text := kindIs "string" $value | ternary $value (toJson $value) }}
+  {{- $_ := set $settings $name (dict "value" $text) }}
+{{- end }}
+{{- range $name, $source := $settings }}
+- name: {{ $name }}
+  {{- toYaml $source | nindent 2 }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,103 @@
+{{- if .Values.backup.enabled }}
+# Defaults. A Secret of the same name overrides them, and can add the variables for S3.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: nsquorum-backup
+  namespace: {{ quote .Release.Namespace }}
+data:
+  BACKUPS: /backups/nsquorum
+  KEEP: {{ int .Values.backup.keep | quote }}
+  {{- if .Values.restorePoints.enabled }}
+  EVERY: {{ quote .Values.restorePoints.every }}
+  {{- end }}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: nsquorum-backup
+  namespace: {{ quote .Release.Namespace }}
+  annotations: # the backups outlive the release, and the value backup.enabled
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+spec:
+  accessModes: [ReadWriteOnce]
+  storageClassName: {{ .Values.backup.storage.className | default .Values.storage.className | quote }}
+  resources:
+    requests: {storage: {{ .Values.backup.storage.size | default .Values.storage.size | quote }}}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: nsquorum-backup
+  namespace: {{ quote .Release.Namespace }}
+spec:
+  {{- if .Values.restorePoints.enabled }}
+  suspend: true # the Deployment makes the daily backup, and holds the volume
+  {{- end }}
+  schedule: {{ quote .Values.backup.schedule }}
+  timeZone: Etc/UTC
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 1
+      activeDeadlineSeconds: 82800 # a Job that hangs must not hold up the next night's
+      template:
+        metadata:
+          # Not the nodes' label, which the Services and the disruption budget select.
+          labels: {app.kubernetes.io/name: nsquorum-backup}
+        spec:
+          restartPolicy: Never
+          {{- include "nsquorum.pod" . | nindent 10 }}
+          initContainers: # the image has no shell to run two commands
+          - name: backup
+            args:
+            - backup
+            {{- include "nsquorum.backupFlags" . | nindent 12 }}
+            env:
+            {{- include "nsquorum.backupEnv" . | nindent 12 }}
+            {{- include "nsquorum.backupContainer" . | nindent 12 }}
+            {{- include "nsquorum.clientMounts" . | nindent 12 }}
+          containers:
+          - name: verify
+            args:
+            - verify
+            - $(BACKUPS)
+            {{- include "nsquorum.encryptionFlag" . | nindent 12 }}
+            {{- include "nsquorum.backupContainer" . | nindent 12 }}
+          volumes:
+          {{- include "nsquorum.backupVolumes" . | nindent 10 }}
+          {{- include "nsquorum.clientVolumes" . | nindent 10 }}
+---
+# Never runs by itself: it is the template for `kubectl create job --from`. It refuses a volume that is not empty.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: nsquorum-restore
+  namespace: {{ quote .Release.Namespace }}
+spec:
+  suspend: true
+  schedule: "@yearly"
+  jobTemplate:
+    spec:
+      backoffLimit: 0
+      template:
+        metadata:
+          labels: {app.kubernetes.io/name: nsquorum-restore}
+        spec:
+          restartPolicy: Never
+          {{- include "nsquorum.pod" . | nindent 10 }}
+          containers:
+          - name: restore
+            args:
+            - restore
+            - --from=$(BACKUPS)
+            - --data-path=/data
+            - --peer-broadcast-address=nsquorum-0.nsquorum-headless:4170
+            {{- include "nsquorum.encryptionFlag" . | nindent 12 }}
+            {{- include "nsquorum.backupContainer" . | nindent 12 }}
+            - {name: data, mountPath: /data}
+          volumes:
+          {{- include "nsquorum.backupVolumes" . | nindent 10 }}
+          - {name: data, persistentVolumeClaim: {claimName: data-nsquorum-0}}
+{{- end }}

@@ -1,0 +1,34 @@
+{{- if .Values.restorePoints.enabled }}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: nsquorum-backup
+  namespace: {{ quote .Release.Namespace }}
+spec:
+  # No `replicas`, so that an upgrade does not start it in the middle of a restore.
+  strategy: {type: Recreate} # only one machine can mount the volume
+  selector:
+    matchLabels: {app.kubernetes.io/name: nsquorum-backup, app.kubernetes.io/component: restore-points}
+  template:
+    metadata:
+      # The NetworkPolicy admits this name.
+      labels: {app.kubernetes.io/name: nsquorum-backup, app.kubernetes.io/component: restore-points}
+      annotations: # a pod reads the ConfigMap only at its start, so a change must replace the pod
+        nsquorum/settings: "keep={{ int .Values.backup.keep }} every={{ .Values.restorePoints.every }}"
+    spec:
+      {{- include "nsquorum.pod" . | nindent 6 }}
+      containers:
+      - name: backup
+        args:
+        - backup
+        - --follow
+        - --every=$(EVERY)
+        {{- include "nsquorum.backupFlags" . | nindent 8 }}
+        env:
+        {{- include "nsquorum.backupEnv" . | nindent 8 }}
+        {{- include "nsquorum.backupContainer" . | nindent 8 }}
+        {{- include "nsquorum.clientMounts" . | nindent 8 }}
+      volumes:
+      {{- include "nsquorum.backupVolumes" . | nindent 6 }}
+      {{- include "nsquorum.clientVolumes" . | nindent 6 }}
+{{- end }}

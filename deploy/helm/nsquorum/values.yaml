@@ -1,0 +1,102 @@
+# docs/operating/kubernetes.md has the procedures. The objects have the same names as those of deploy/kubernetes, so a
+# namespace holds one release. No value is a secret: the chart reads Secrets with fixed names.
+
+image:
+  # Required. Build deploy/Dockerfile, and push it to your registry.
+  repository: ""
+  # Empty means the chart's appVersion.
+  tag: ""
+  # Names of image pull Secrets. Without any, pods use those of the namespace's default ServiceAccount.
+  pullSecrets: []
+
+# 1, or at least 3. Each pod needs its own machine. Run deploy/kubernetes/scale-down before you lower the number.
+replicas: 3
+
+# Each node's volume. Both values are required, and Kubernetes cannot change them in a StatefulSet.
+storage:
+  className: ""
+  # In Gi or Ti, such as 100Gi.
+  size: ""
+
+secret:
+  # `helm install` creates the Secret nsquorum if it is missing, and with accounts also nsquorum-accounts. Helm never
+  # changes or deletes them afterwards. With `helm template` or Argo CD, set this to false and create them yourself.
+  create: true
+  # While you change the cluster's secret: the nodes also accept the key other-secret of the Secret nsquorum.
+  acceptOther: false
+
+tls:
+  # Offers TLS. Needs the Secret nsquorum-tls, with the keys tls.crt, tls.key and ca.crt.
+  enabled: false
+  # Refuses clients without TLS.
+  required: false
+
+accounts:
+  # Every client needs a token. The key tokens of the Secret nsquorum-accounts is the whole tokens file.
+  enabled: false
+
+encryption:
+  # Encrypts new volumes, which then do not open without this value. Needs the Secret nsquorum-encryption, with the
+  # key file under the key keys. Keep a copy outside Kubernetes.
+  enabled: false
+
+zones:
+  # Spreads the pods over at least three zones.
+  enabled: false
+
+scaleGuard:
+  # An admission policy that refuses fewer pods unless scale-down has removed their nodes. Installing it needs
+  # cluster-wide rights. Without it, nothing stops `helm rollback`, Argo CD or kubectl from taking a topic's majority.
+  enabled: true
+
+monitoring:
+  # A ServiceMonitor for the Prometheus Operator. With accounts, it needs a viewer's token in the key token of the
+  # Secret nsquorum-metrics.
+  enabled: false
+  # Also a PrometheusRule with the alerts. One is enough for all clusters that a Prometheus scrapes.
+  alerts: true
+  # The labels by which your Prometheus selects both objects.
+  labels: {}
+
+backup:
+  # A verified backup every night, and the template of a Job that restores it. The optional Secret nsquorum-backup
+  # holds the variables for S3. If the storage class has WaitForFirstConsumer, the claim is pending until the first
+  # backup, and `helm --wait` waits for it.
+  enabled: false
+  # In UTC.
+  schedule: "17 2 * * *"
+  # How many backups are kept.
+  keep: 7
+  # The claim nsquorum-backup, which Helm never deletes. Empty values mean those of a node's volume.
+  storage:
+    className: ""
+    size: ""
+
+restorePoints:
+  # Runs `backup --follow` in place of the nightly backup. Needs backup.enabled.
+  enabled: false
+  every: 30s
+
+# The text of a topics file: --set-file topics=topics.toml. A Job applies it after each install and upgrade, but not
+# after a rollback. Helm waits for that Job.
+topics: ""
+
+# The nodes' settings as variables, such as NSQUORUM_MSG_TIMEOUT: 2m. They override the chart's own variables.
+env: {}
+
+networkPolicy:
+  # Who may reach the clients' ports, as the `from` of a NetworkPolicy. Empty means everybody. Include Prometheus.
+  clients: []
+
+# Of a node's container.
+resources:
+  requests: {cpu: 500m, memory: 1Gi}
+  limits: {memory: 1Gi}
+
+# Of the nodes' pods.
+podAnnotations: {}
+priorityClassName: ""
+
+# Of all pods, also those of Jobs.
+nodeSelector: {}
+tolerations: []
