@@ -125,6 +125,14 @@ prepare() {
 # Without conda-forge, the shell linter is the system's. Debian 12 has this version.
 # Later versions of actionlint do not build with Debian 12's Go.
 declare -A tool_versions=([actionlint]=1.7.7 [cargo-deb]=3.8.0 [cargo-nextest]=0.9.132 [cargo-deny]=0.19.0 [shellcheck]=0.9.0)
+# Without conda-forge, these two need the Go that tests/kubernetes needs.
+tool_versions+=([helm]=4.2.0 [kustomize]=5.8.1)
+declare -A conda_packages=([helm]=kubernetes-helm)
+declare -A go_packages=(
+    [actionlint]=github.com/rhysd/actionlint/cmd/actionlint
+    [helm]=helm.sh/helm/v4/cmd/helm
+    [kustomize]=sigs.k8s.io/kustomize/kustomize/v5
+)
 
 # Writes the bill of materials of a release.
 tool_versions[syft]=1.44.0
@@ -147,16 +155,17 @@ prepare_tool() {
             # The system's xz compresses instead of a library.
             compile_tool --root "$folder" --no-default-features "$1@$version"
         elif command -v micromamba >/dev/null &&
-            micromamba create --quiet --yes --prefix "$folder" --override-channels -c conda-forge "$1=$version"; then
+            micromamba create --quiet --yes --prefix "$folder" --override-channels -c conda-forge \
+                "${conda_packages[$1]:-$1}=$version"; then
             :
         elif [ "$1" = syft ]; then
             fail "syft is too large to compile here. Install micromamba, which fetches it from conda-forge."
         elif [ "$1" = shellcheck ]; then
             command -v shellcheck >/dev/null || install_packages shellcheck
             return
-        elif [ "$1" = actionlint ]; then
+        elif [ -n "${go_packages[$1]:-}" ]; then
             command -v go >/dev/null || install_packages golang-go
-            GOBIN="$folder/bin" GOTOOLCHAIN=local go install "github.com/rhysd/actionlint/cmd/actionlint@v$version"
+            GOBIN="$folder/bin" GOTOOLCHAIN=local go install "${go_packages[$1]}@v$version"
         else
             compile_tool --root "$folder" "$1@$version"
         fi

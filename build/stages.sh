@@ -17,16 +17,18 @@ heavy_stages=(nodes-rest clusters-rest)
 script_stages=(console interop-rest stock-nsqd interop-nodes stock-tools ledger snippets backups-rest interop-kills
     refusals forwarding access move migration nsqjs-suite stock-lookup s3 invoices monitoring openapi script-tests)
 
-deploy_stages=(package docker kubernetes)
+deploy_process_stages=(package docker kubernetes)
+# shellcheck disable=SC2034 # for ./dev
+deploy_stages=(helm "${deploy_process_stages[@]}")
 split_stages=(install nodes clusters interop backups simulation)
 
 # shellcheck disable=SC2034 # for ./dev
 quick_tier=(release build install-quick fast-tests "${quick_process_stages[@]}" simulation-quick)
 stages_needing_release=("${quick_process_stages[@]}" simulation-quick "${heavy_stages[@]}" "${script_stages[@]}"
-    simulation-rest "${deploy_stages[@]}")
+    simulation-rest "${deploy_process_stages[@]}")
 # shellcheck disable=SC2034 # for ./dev
 all_stages=(release build install-quick install-rest fast-tests "${static_stages[@]}" "${compiling_stages[@]}"
-    "${stages_needing_release[@]}" "${split_stages[@]}")
+    helm "${stages_needing_release[@]}" "${split_stages[@]}")
 
 is_among() { [[ " ${*:2} " == *" $1 "* ]]; }
 
@@ -338,4 +340,5 @@ stage_package() {
 }
 
 stage_docker() { tests/docker/run; }
+stage_helm() { step tests/helm/run; }
 stage_kubernetes() { tests/kubernetes/run; }

@@ -1,0 +1,145 @@
+"""What the chart does and refuses without a cluster. tests/kubernetes covers the checks that look into one."""
+
+import tempfile
+import unittest
+from pathlib import Path
+
+import tomllib
+import yaml
+
+from rendering import CHART, NAMESPACE, REQUIRED, ROOT, TOPICS, Failed, helm, pod_specs, template
+
+ALL_PODS = {"backup": {"enabled": True}, "restorePoints": {"enabled": True}, "topics": TOPICS}
+
+
+def node_pod(values):
+    return template(values)["StatefulSet/nsquorum"]["spec"]["template"]
+
+
+class Refusals(unittest.TestCase):
+    def assert_refused(self, values, pattern):
+        with self.subTest(values=values), self.assertRaisesRegex(Failed, pattern):
+            template(values)
+
+    def test_the_schema_names_a_wrong_value(self):
+        for name, values in [
+            ("replicaCount", {"replicaCount": 3}),
+            ("replicas", {"replicas": 0}),
+            ("replicas", {"replicas": "three"}),
+            ("replicas", {"replicas": None}),
+            ("enable", {"tls": {"enable": True}}),
+            ("accounts", {"accounts": True}),
+            ("encryption.enabled", {"encryption": {"enabled": "false"}}),
+            ("image.repository", {"image": {"repository": "registry.example/nsquorum:1"}}),
+            ("image.tag", {"image": {"tag": 0.3}}),
+            ("image.pullSecrets", {"image": {"pullSecrets": [{"name": "pull"}]}}),
+            ("storage.size", {"storage": {"size": "100GB"}}),
+            ("storage.size", {"storage": {"size": 100}}),
+            ("backup.keep", {"backup": {"keep": 0}}),
+            ("backup.schedule", {"backup": {"schedule": "02:17"}}),
+            ("restorePoints.every", {"restorePoints": {"every": "30"}}),
+            ("msg-timeout", {"env": {"msg-timeout": "2m"}}),
+            ("topics", {"topics": {"invoices": {}}}),
+            ("matchLabels", {"networkPolicy": {"clients": [{"matchLabels": {"a": "b"}}]}}),
+            ("limit", {"resources": {"limit": {"memory": "2Gi"}}}),
+        ]:
+            self.assert_refused(values, rf"(?s)specifications of the schema.*\b{name}\b")
+
+    def test_a_missing_value_is_explained(self):
+        self.assert_refused({"image": {"repository": ""}}, "Set image.repository")
+        self.assert_refused({"storage": {"className": ""}}, "Set storage.className")
+        self.assert_refused({"storage": {"size": ""}}, "Set storage.size")
+
+    def test_values_that_cannot_work_are_explained(self):
+        self.assert_refused({"replicas": 2}, "two nodes cannot survive")
+        self.assert_refused({"tls": {"required": True}}, "tls.required needs tls.enabled")
+        self.assert_refused({"restorePoints": {"enabled": True}}, "needs backup.enabled")
+
+    def test_no_secret_is_generated_without_a_cluster(self):
+        self.assert_refused({"secret": {"create": True}}, "Set secret.create=false")
+
+
+class Safety(unittest.TestCase):
+    def test_an_upgrade_renders_no_secret(self):
+        objects = template({"secret": {"create": True}, "accounts": {"enabled": True}}, "--is-upgrade")
+        self.assertNotIn("Secret", [item["kind"] for item in objects.values()])
+
+    def test_adding_pods_restarts_none(self):
+        self.assertEqual(node_pod({"replicas": 3}), node_pod({"replicas": 5}))
+
+    def test_the_backups_outlive_the_release(self):
+        claim = template(ALL_PODS)["PersistentVolumeClaim/nsquorum-backup"]
+        self.assertEqual("keep", claim["metadata"]["annotations"]["helm.sh/resource-policy"])
+
+    def test_the_guard_is_on_by_default_and_covers_only_its_namespace(self):
+        binding = template({})[f"ValidatingAdmissionPolicyBinding/nsquorum-scale-guard-{NAMESPACE}"]
+        selector = binding["spec"]["matchResources"]["namespaceSelector"]
+        self.assertEqual({"matchLabels": {"kubernetes.io/metadata.name": NAMESPACE}}, selector)
+
+
+class Values(unittest.TestCase):
+    def test_env_adds_and_overrides_variables(self):
+        env = {"NSQUORUM_ADMIN_NETWORKS": "none", "NSQUORUM_MAX_MSG_SIZE": 10485760, "NSQUORUM_SNAPPY": False}
+        variables = node_pod({"env": env})["spec"]["containers"][0]["env"]
+        self.assertEqual(
+            [
+                {"name": "NSQUORUM_ADMIN_NETWORKS", "value": "none"},
+                {"name": "NSQUORUM_MAX_MSG_SIZE", "value": "10485760"},
+                {"name": "NSQUORUM_SNAPPY", "value": "false"},
+            ],
+            [variable for variable in variables if variable["name"] in env],
+        )
+
+    def test_placement_applies_to_all_pods(self):
+        placement = {"nodeSelector": {"pool": "queue"}, "tolerations": [{"key": "queue", "operator": "Exists"}]}
+        pods = pod_specs(template(ALL_PODS | placement))
+        self.assertEqual([placement] * 5, [{key: pod[key] for key in placement} for pod in pods])
+
+    def test_the_nodes_get_their_annotations_priority_and_resources(self):
+        resources = {"requests": {"cpu": 2, "memory": "4Gi"}, "limits": {"memory": "4Gi"}}
+        pod = node_pod({"podAnnotations": {"a": "b"}, "priorityClassName": "high", "resources": resources})
+        self.assertEqual({"a": "b"}, pod["metadata"]["annotations"])
+        self.assertEqual("high", pod["spec"]["priorityClassName"])
+        self.assertEqual(resources, pod["spec"]["containers"][0]["resources"])
+
+    def test_clients_restrict_only_the_clients_ports(self):
+        clients = [{"namespaceSelector": {"matchLabels": {"queue-client": "true"}}}]
+        expected = template({})["NetworkPolicy/nsquorum"]
+        expected["spec"]["ingress"][0]["from"] = clients
+        self.assertEqual(expected, template({"networkPolicy": {"clients": clients}})["NetworkPolicy/nsquorum"])
+
+    def test_monitoring_takes_labels_and_can_omit_the_alerts(self):
+        objects = template({"monitoring": {"enabled": True, "labels": {"release": "prometheus"}}})
+        for kind in "ServiceMonitor", "PrometheusRule":
+            self.assertEqual({"release": "prometheus"}, objects[f"{kind}/nsquorum"]["metadata"]["labels"])
+        self.assertNotIn("PrometheusRule/nsquorum", template({"monitoring": {"enabled": True, "alerts": False}}))
+
+    def test_backups_take_their_own_settings(self):
+        backup = {"enabled": True, "schedule": "@daily", "keep": 3, "storage": {"className": "slow", "size": "1Ti"}}
+        objects = template({"backup": backup, "restorePoints": {"enabled": True, "every": "5m"}})
+        self.assertEqual("@daily", objects["CronJob/nsquorum-backup"]["spec"]["schedule"])
+        settings = objects["ConfigMap/nsquorum-backup"]["data"]
+        self.assertEqual(("3", "5m"), (settings["KEEP"], settings["EVERY"]))
+        claim = objects["PersistentVolumeClaim/nsquorum-backup"]["spec"]
+        self.assertEqual(("slow", "1Ti"), (claim["storageClassName"], claim["resources"]["requests"]["storage"]))
+        # The running pod would keep its old settings.
+        self.assertNotEqual(template(ALL_PODS)["Deployment/nsquorum-backup"], objects["Deployment/nsquorum-backup"])
+
+
+class Package(unittest.TestCase):
+    def test_the_chart_and_its_image_have_the_programs_version(self):
+        version = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
+        self.assertEqual(version, yaml.safe_load((CHART / "Chart.yaml").read_text())["version"])
+        image = node_pod({"image": {"tag": ""}})["spec"]["containers"][0]["image"]
+        self.assertEqual(f"registry.example/nsquorum:{version}", image)
+
+    def test_the_package_contains_the_alert_rules(self):
+        with tempfile.TemporaryDirectory() as folder:
+            helm("package", CHART, "--destination", folder)
+            [package] = Path(folder).iterdir()
+            rule = template({"monitoring": {"enabled": True}}, chart=package)["PrometheusRule/nsquorum"]
+        self.assertEqual(yaml.safe_load((ROOT / "deploy/monitoring/alerts.yaml").read_text()), rule["spec"])
+
+    def test_helm_lint_finds_nothing(self):
+        values = yaml.safe_dump(REQUIRED | ALL_PODS)
+        self.assertIn("0 chart(s) failed", helm("lint", "--strict", CHART, "--values=-", stdin=values))

@@ -1,0 +1,109 @@
+"""The chart renders the same objects as the Kustomize manifests, except for the differences that are named here."""
+
+import re
+import unittest
+
+import yaml
+
+from rendering import MANIFESTS, NAMESPACE, TOPICS, containers, kustomize, merged, pod_specs, template
+
+# The values for each component, in the order in which a kustomization lists the components.
+COMPONENTS = {
+    "scale-guard": {"scaleGuard": {"enabled": True}},
+    "zones": {"zones": {"enabled": True}},
+    "monitoring": {"monitoring": {"enabled": True}},
+    "backup": {"backup": {"enabled": True}},
+    "restore-points": {"restorePoints": {"enabled": True}},
+    "topics": {"topics": TOPICS},
+    "pull-secret": {"image": {"pullSecrets": ["nsquorum-pull"]}},
+    "tls": {"tls": {"enabled": True}},
+    "tls-required": {"tls": {"enabled": True, "required": True}},
+    "accounts": {"accounts": {"enabled": True}},
+    "encryption": {"encryption": {"enabled": True}},
+    "other-secret": {"secret": {"acceptOther": True}},
+}
+BASES = {"one": {"replicas": 1}, "three": {}}
+
+
+def without_helm_details(objects):
+    """Removes what only the chart needs. Each removal fails if the chart lacks it."""
+    if claim := objects.get("PersistentVolumeClaim/nsquorum-backup"):
+        del claim["metadata"]["annotations"]
+    if job := objects.get("Job/nsquorum-topics"):
+        del job["metadata"]["annotations"]
+    if deployment := objects.get("Deployment/nsquorum-backup"):
+        del deployment["spec"]["template"]["metadata"]["annotations"]
+    # Each release has its own guard. Kustomize has one for all namespaces.
+    guard = "nsquorum-scale-guard"
+    if policy := objects.pop(f"ValidatingAdmissionPolicy/{guard}-{NAMESPACE}", None):
+        binding = objects.pop(f"ValidatingAdmissionPolicyBinding/{guard}-{NAMESPACE}")
+        del binding["spec"]["matchResources"]
+        binding["spec"]["policyName"] = binding["spec"]["policyName"].removesuffix(f"-{NAMESPACE}")
+        for item in policy, binding:
+            item["metadata"]["name"] = guard
+            objects[f"{item['kind']}/{guard}"] = item
+    return objects
+
+
+def without_kustomize_details(objects):
+    # Neither is part of a release.
+    del objects[f"Namespace/{NAMESPACE}"]
+    del objects["Secret/nsquorum"]
+    objects["StatefulSet/nsquorum"]["spec"].setdefault("replicas", 1)
+    for item in objects.values():
+        if item["kind"].startswith("ValidatingAdmissionPolicy"):
+            item["metadata"].pop("namespace", None)
+    return objects
+
+
+def comparable(objects):
+    """The objects as text, with the lists sorted whose order means nothing."""
+    for pod in pod_specs(objects):
+        pod["volumes"].sort(key=lambda volume: volume["name"])
+        for container in containers(pod):
+            container["volumeMounts"].sort(key=lambda mount: mount["name"])
+            container.get("env", []).sort(key=lambda variable: variable["name"])
+    return yaml.safe_dump(objects)
+
+
+class SameObjects(unittest.TestCase):
+    maxDiff = None
+
+    def assert_same(self, base, *components):
+        components = [name for name in COMPONENTS if name in components]
+        values = merged({"scaleGuard": {"enabled": False}}, BASES[base], *(COMPONENTS[name] for name in components))
+        with self.subTest(base=base, components=components):
+            chart = without_helm_details(template(values))
+            self.assert_variables_follow_those_they_use(chart)
+            manifests = without_kustomize_details(kustomize(base, components))
+            self.assertEqual(comparable(manifests), comparable(chart))
+
+    def assert_variables_follow_those_they_use(self, objects):
+        for pod in pod_specs(objects):
+            for container in containers(pod):
+                earlier = set()
+                for variable in container.get("env", []):
+                    self.assertLessEqual(set(re.findall(r"\$\((\w+)\)", variable.get("value", ""))), earlier)
+                    earlier.add(variable["name"])
+
+    def test_every_component_has_values(self):
+        self.assertCountEqual(COMPONENTS, [folder.name for folder in (MANIFESTS / "components").iterdir()])
+
+    def test_one_node_and_three(self):
+        for base in BASES:
+            self.assert_same(base)
+
+    def test_each_component_alone(self):
+        for name in COMPONENTS:
+            if name == "restore-points":
+                self.assert_same("three", "backup", name)
+            else:
+                self.assert_same("three", name)
+
+    def test_each_component_that_patches_other_components(self):
+        for name in "pull-secret", "tls", "tls-required", "accounts", "encryption":
+            self.assert_same("three", "monitoring", "backup", "restore-points", "topics", name)
+
+    def test_all_components_together(self):
+        self.assert_same("three", *(name for name in COMPONENTS if name != "tls"))
+        self.assert_same("one", *(name for name in COMPONENTS if name != "tls-required"))
