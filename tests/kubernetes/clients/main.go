@@ -28,7 +28,10 @@ const (
 	lastDelivery = 90 * time.Second // longer than a message's timeout
 )
 
-var authority = flag.String("tls-root-ca-file", "", "with it go-nsq uses TLS")
+var (
+	authority = flag.String("tls-root-ca-file", "", "with it go-nsq uses TLS")
+	token     = flag.String("token", "", "of an account; with it the HTTP producer uses HTTPS, and trusts SSL_CERT_FILE")
+)
 
 type journal struct {
 	mutex        sync.Mutex
@@ -106,6 +109,7 @@ func config() *nsq.Config {
 	config.LookupdPollInterval = 5 * time.Second
 	config.MaxAttempts = 0
 	config.MaxInFlight = 100
+	config.AuthSecret = *token
 	if *authority != "" {
 		config.TlsV1 = true
 		check(config.Set("tls_root_ca_file", *authority))
@@ -150,7 +154,13 @@ func main() {
 	}
 	start("go-nsq", func(body string) error { return producer.Publish(*topic, []byte(body)) })
 	start("HTTP", func(body string) error {
-		answer, err := client.Post("http://"+*web+"/pub?topic="+*topic, "", strings.NewReader(body))
+		request, err := http.NewRequest(http.MethodPost, "http://"+*web+"/pub?topic="+*topic, strings.NewReader(body))
+		check(err)
+		if *token != "" {
+			request.URL.Scheme = "https"
+			request.Header.Set("Authorization", "Bearer "+*token)
+		}
+		answer, err := client.Do(request)
 		if err != nil {
 			return err
 		}

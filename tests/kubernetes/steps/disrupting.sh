@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # What operators and Kubernetes do to the pods, volumes and machines of the namespace `queue`.
-: "${here:?}" "${work:?}"
+: "${here:?}" "${work:?}" "${queue:?}"
 
 step_one() {
     apply one zones scale-guard backup tls
@@ -19,7 +19,7 @@ scale_up() {
     healthy "$1"
 }
 
-scale_down() { "$work/kubernetes/scale-down" "$1" --namespace queue; }
+scale_down() { "$work/kubernetes/scale-down" "$1" --namespace "$queue"; }
 
 step_grow() {
     scale_up 3

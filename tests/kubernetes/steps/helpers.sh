@@ -2,10 +2,11 @@
 # What the steps share. Their files lie with the cluster's, so that a later run can continue.
 : "${here:?}" "${run:?}"
 work=$run/work
-PATH=$work/bin:$PATH # kubectl
+PATH=$work/bin:$PATH # kubectl and helm
+queue=queue          # the namespace of most steps; the chart's steps set their own
 
 k() { kubectl -n nsquorum "$@"; } # deploy/kubernetes/three as it is
-q() { kubectl -n queue "$@"; }    # an operator's own folder, with components
+q() { kubectl -n "$queue" "$@"; } # an operator's own folder with components, or the chart
 nsquorum() { q exec nsquorum-0 -- nsquorum "$@"; }
 machine_of() { q get pod "nsquorum-$1" -o 'jsonpath={.spec.nodeName}'; }
 setting() { sed -i "s#^$1=.*#$1=$2#" "$work/kubernetes/settings/settings.env"; }
@@ -15,9 +16,9 @@ failed() {
     [ "$BASH_SUBSHELL" = 0 ] || exit 1
     {
         kubectl get pods --all-namespaces -o wide
-        for namespace in nsquorum queue; do
-            kubectl -n $namespace events | tail -n 15
-            kubectl -n $namespace logs -l app.kubernetes.io/name --all-containers --prefix --ignore-errors --tail=8
+        for namespace in nsquorum "$queue"; do
+            kubectl -n "$namespace" events | tail -n 15
+            kubectl -n "$namespace" logs -l app.kubernetes.io/name --all-containers --prefix --ignore-errors --tail=8
         done
         tail -n 10 "$work"/*.log
         echo "FAILED: $what"
@@ -49,7 +50,7 @@ eventually() {
 }
 
 # ready PODS [NAMESPACE]: waits until exactly so many pods exist, and all are ready.
-ready() { eventually are_ready "$1" "${2:-queue}"; }
+ready() { eventually are_ready "$1" "${2:-$queue}"; }
 are_ready() {
     local state='{range .items[*]}{.status.conditions[?(@.type=="Ready")].status}{.metadata.deletionTimestamp},{end}'
     [[ $(kubectl -n "$2" get pods -l app.kubernetes.io/name=nsquorum -o "jsonpath=$state") =~ ^(True,){$1}$ ]]
@@ -66,7 +67,7 @@ has_nodes() { [ "$(nsquorum node list --json | wc -l)" = "$1" ]; }
 plain_http() { # METHOD PATH [BODY]
     local body=${3:-}
     printf '%s %s HTTP/1.0\r\nContent-Length: %s\r\n\r\n%s' "$1" "$2" ${#body} "$body" |
-        "$here/cluster" on node-1 timeout 20 bash -c 'exec 5<> /dev/tcp/nsquorum.queue/4151 && cat >&5 && cat <&5'
+        "$here/cluster" on node-1 timeout 20 bash -c "exec 5<> /dev/tcp/nsquorum.$queue/4151 && cat >&5 && cat <&5"
 }
 
 # overlay BASE COMPONENT...: writes the operator's own folder.

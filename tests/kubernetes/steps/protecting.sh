@@ -1,11 +1,11 @@
 # shellcheck shell=bash
 # Certificates, backups and the restore, in the namespace `queue`.
-: "${here:?}" "${run:?}" "${work:?}"
+: "${here:?}" "${run:?}" "${work:?}" "${queue:?}"
 
 issue_certificate() { # SERIAL
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=nsquorum -set_serial "$1" \
         -CA "$run/pki/ca.crt" -CAkey "$run/pki/ca.key" -keyout "$work/tls.key" -out "$work/tls.crt" \
-        -addext 'subjectAltName=DNS:nsquorum,DNS:nsquorum.queue,DNS:*.nsquorum-headless.queue.svc' \
+        -addext "subjectAltName=DNS:nsquorum,DNS:nsquorum.$queue,DNS:*.nsquorum-headless.$queue.svc" \
         -addext basicConstraints=CA:FALSE 2> "$work/openssl.log"
     q create secret generic nsquorum-tls --from-file={"$work/tls.crt","$work/tls.key","$run/pki/ca.crt"} \
         --dry-run=client -o yaml | q apply -f - > /dev/null
@@ -66,7 +66,8 @@ apply_with_pods() { # PODS COMPONENT...
     kubectl apply -k "$work/queue" > /dev/null
 }
 
-restore_with() { # COMPONENT...
+# Stops all pods, deletes their volumes, and restores the newest backup to a new volume of pod 0.
+restore_first_volume() {
     q scale statefulset nsquorum --replicas=0 > /dev/null
     q delete pvc -l app.kubernetes.io/name=nsquorum > /dev/null
     q create -f - > /dev/null <<YAML
@@ -77,6 +78,10 @@ spec: {accessModes: [ReadWriteOnce], storageClassName: local, resources: {reques
 YAML
     run_job restore
     q delete job restore > /dev/null
+}
+
+restore_with() { # COMPONENT...
+    restore_first_volume
     apply_with_pods 1 "$@"
     ready 1
     scale_up 3

@@ -1,13 +1,15 @@
 # shellcheck shell=bash
 # Kubernetes with its machines, disks and images, and the clients.
-: "${here:?}" "${base:?}" "${run:?}" "${work:?}" "${control:?}" "${binary:?}" "${client_go:?}"
+: "${here:?}" "${base:?}" "${run:?}" "${work:?}" "${control:?}" "${binary:?}" "${client_go:?}" "${helm:?}"
 
 step_up() {
     local i token
     mkdir -p "$work/bin"
     printf '#!/usr/bin/env bash\nexec %q run timeout --foreground 330 kube kubectl "$@"\n' "$here/cluster" \
         > "$work/bin/kubectl"
-    chmod +x "$work/bin/kubectl"
+    printf '#!/usr/bin/env bash\nexec %q run timeout --foreground 330 %q "$@"\n' "$here/cluster" "$helm" \
+        > "$work/bin/helm"
+    chmod +x "$work"/bin/{kubectl,helm}
     "$here/../../deploy/image" "$binary" registry.example/nsquorum:1 "$work/nsquorum.tar"
     "$here/cluster" up 5 "$base/pause.tar" "$work/nsquorum.tar"
     for i in {1..5}; do
@@ -45,7 +47,7 @@ metadata: {name: local}
 provisioner: kubernetes.io/no-provisioner
 volumeBindingMode: WaitForFirstConsumer
 YAML
-    for disk in {1..5}-{a..j}; do
+    for disk in {1..5}-{a..p}; do
         mkdir -p "$run/disks/$disk"
         cat <<YAML
 ---
@@ -80,6 +82,7 @@ step_clients() {
         --http-address "${control}1:$(node_port 4151)" --topic outside \
         < "$work/outside" > "$work/outside.out" 2> "$work/outside.log" &
     clients+=($!)
+    client_places=(inside outside)
     exec 3> "$work/inside" 4> "$work/outside"
     eventually shows audit nsquorum channel list inside
     eventually shows audit nsquorum channel list outside
@@ -91,7 +94,7 @@ step_delivered() {
     exec 3>&- 4>&-
     for client in "${clients[@]}"; do wait "$client" || status=1; done
     clients=()
-    for where in inside outside; do
+    for where in "${client_places[@]}"; do
         echo "clients $where the cluster:"
         cat "$work/$where.out"
     done
