@@ -22,6 +22,7 @@ import forwarding
 import invoices
 import memory
 import protection
+import restoring
 import table
 from cluster import Cluster, Failure
 from comparison import Comparison, load_command
@@ -76,7 +77,8 @@ def parse() -> argparse.Namespace:
     protecting.add_argument("part", choices=protection.PARTS)
     forwarder = commands.add_parser("forwarding", help="what a forwarding node costs")
     weighing = commands.add_parser("memory", help="what a node and each of its topics take in memory")
-    for each in (parser, soaking, protecting, forwarder, weighing):
+    restorer = commands.add_parser("restore", help="what restoring one topic costs")
+    for each in (parser, soaking, protecting, forwarder, weighing, restorer):
         text = "an empty or new folder on the disk to measure (a new one in the cache)"
         each.add_argument("--out", type=Path, default=argparse.SUPPRESS, help=text)
     for each in (parser, again):
@@ -167,6 +169,9 @@ def main() -> bool:
         return True
     if options.command == "forwarding":
         forwarding.run(main_program(), new_folder(options))
+        return True
+    if options.command == "restore":
+        restoring.run(main_program(), new_folder(options))
         return True
     if options.command == "memory":
         memory.run(main_program(), new_folder(options))

@@ -47,7 +47,7 @@ pub(super) struct TopicArgs {
     /// Give the restored topic this name.
     #[arg(long = "as", value_name = "NAME", requires = "topic")]
     new_name: Option<TopicName>,
-    /// Upload at most this many bytes a second, so that other topics do not notice; at least 1MiB.
+    /// Upload at most this many bytes a second, at least 1MiB. A lower rate slows other topics less.
     #[arg(long, value_name = "BYTES", default_value = "64MiB", value_parser = parse_bytes)]
     rate: u64,
     /// Check the backup and the cluster, and change nothing.
