@@ -1,4 +1,4 @@
-// Runs a small shop's traffic through a real cluster, kills a node, and takes a picture of the overview.
+// Runs a small shop's traffic through a real cluster, and takes a picture of the overview.
 // Arguments: the nsquorum binary, Chromium, the picture's file, and the seconds to run.
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
@@ -17,13 +17,11 @@ async function publishForEver(cluster, topic, perSecond, body) {
     const wave = 1 + 0.15 * Math.sin(Date.now() / 30000) + 0.08 * Math.sin(Date.now() / 7000);
     const length = Math.ceil((perSecond * wave * BATCH_PAUSE_MS) / 1000);
     const lines = Array.from({ length }, () => JSON.stringify(body(number++)));
-    const published = cluster.request("/mpub", { topic }, { method: "POST", body: lines.join("\n") });
-    // A publish may fail while the node dies.
-    await published.then((response) => response.text()).catch(() => undefined);
+    const response = await cluster.request("/mpub", { topic }, { method: "POST", body: lines.join("\n") });
+    assert.equal(await response.text(), "OK");
   }
 }
 
-/** Returns the consumer that leaves later. */
 async function startTraffic(cluster) {
   const keys = { dedup_key: "json:/invoice_id", order_key: "json:/customer", keep: "30d" };
   await createTopic(cluster, "invoices", ["billing", "mailer", "archive"], keys);
@@ -33,28 +31,24 @@ async function startTraffic(cluster) {
   const start = (topic, channel, place, answer) =>
     consume(cluster.nodes[place], { topic, channel, name: `${channel}-${place + 1}`, ready: 50, answer });
   for (const place of [0, 1]) {
-    start("invoices", "billing", place, (body) => (/"INV-88(213|502|977)"/.test(body) ? "REQ" : "FIN"));
+    start("invoices", "billing", place);
     start("payments", "ledger", place);
     start("payments", "risk-check", place, () => sleep(200, "FIN"));
   }
-  start("invoices", "mailer", 0, () => sleep(1500, "FIN"));
+  start("invoices", "mailer", 0, () => sleep(500, "FIN"));
+  start("invoices", "archive", 2);
   publishForEver(cluster, "payments", 150, (number) => ({ payment: number }));
   publishForEver(cluster, "invoices", 20, (number) => ({
     invoice_id: `INV-${88000 + number}`,
     customer: `C-${20000 + (number % 997)}`,
   }));
-  return start("invoices", "archive", 1);
 }
 
 async function main(binary, chromium, file, seconds) {
   const cluster = await Cluster.start(binary);
-  const archiver = await startTraffic(cluster);
-  await sleep(seconds * 550);
-  archiver.destroy();
-  await sleep(seconds * 250);
-  await cluster.kill(cluster.nodes[2]);
-  await sleep(seconds * 200);
-  await cluster.untilState("degraded");
+  await startTraffic(cluster);
+  await sleep(seconds * 1000);
+  await cluster.untilState("ok");
 
   const browser = await launch(chromium);
   const tab = await Tab.open(browser, cluster.nodes[0]);
