@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream;
+use tokio::sync::RwLock;
 
 use super::Reading;
 
@@ -19,9 +20,17 @@ const READ_BYTES: usize = 1 << 20;
 #[derive(Clone, Debug)]
 pub struct Folder(pub(crate) PathBuf);
 
+/// Shared by all work on the disk. Such work goes on when its future is dropped.
+static DISK_WORK: RwLock<()> = RwLock::const_new(());
+
 /// Runs what touches the disk where it stops nobody.
 async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> anyhow::Result<T> {
-    Ok(tokio::task::spawn_blocking(work).await??)
+    let under_way = DISK_WORK.read().await;
+    let working = tokio::task::spawn_blocking(move || {
+        let _under_way = under_way;
+        work()
+    });
+    Ok(working.await??)
 }
 
 fn if_there<T>(result: io::Result<T>) -> io::Result<Option<T>> {
@@ -159,6 +168,8 @@ impl Folder {
             sync_folder(&folder)?;
             fs::remove_dir_all(folder)
         };
+        // The last write of an interrupted backup would make its folder again.
+        drop(DISK_WORK.write().await);
         self.at(name, remove).await
     }
 
@@ -206,5 +217,32 @@ impl Writing {
 
     pub(super) async fn finish(self) -> anyhow::Result<()> {
         on_disk(move || self.0.sync_all()).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_write_whose_future_was_dropped_does_not_bring_a_removed_folder_back() {
+        let root = tempfile::tempdir().unwrap();
+        let folder = Folder(root.path().to_owned());
+        folder.begin("backup").await.unwrap();
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        let write = folder.at("backup/1/file", move |path| {
+            let _closed = released.recv();
+            parent_of(&path).map(drop)
+        });
+        drop(tokio::time::timeout(Duration::from_millis(100), write).await);
+
+        let mut removal = Box::pin(folder.remove("backup", "first"));
+        let early = tokio::time::timeout(Duration::from_millis(100), &mut removal).await;
+        assert!(early.is_err(), "the removal waits for the write");
+        drop(release);
+        removal.await.unwrap();
+        assert!(!root.path().join("backup").exists());
     }
 }
