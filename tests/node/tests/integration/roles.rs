@@ -85,7 +85,16 @@ async fn start(flags: &[&str]) -> (Node, TempDir) {
     (node, dir)
 }
 
-/// A request that succeeds for whoever may use the route.
+/// What [`use_route`] answers to whoever may use the route.
+const fn status_if_allowed(route: Route) -> u16 {
+    match route {
+        // There is no upload.
+        Route::RestorePart | Route::FinishRestore => 404,
+        _ => 200,
+    }
+}
+
+/// A request that the route takes.
 fn use_route(node: &Node, route: Route, headers: &str) -> Answer {
     let me = || {
         ask(node, "GET", "/api/v1/me", "", "").json()["answered_by"]["id"]
@@ -100,6 +109,9 @@ fn use_route(node: &Node, route: Route, headers: &str) -> Answer {
         Route::Message | Route::Body => ("topic=orders&id=0000000000000001".to_owned(), json!(null)),
         Route::Find => ("q=88213".to_owned(), json!(null)),
         Route::Actions => (String::new(), json!({"kind": "pause_topic", "topic": "orders"})),
+        Route::BeginRestore => (String::new(), json!({"topic": "copy", "dry_run": true})),
+        Route::RestorePart => ("upload=99&offset=0".to_owned(), json!(null)),
+        Route::FinishRestore => (String::new(), json!({"topic": "copy", "upload": 99})),
         Route::SignIn => (String::new(), json!({"token": "viewer"})),
         _ => (String::new(), json!(null)),
     };
@@ -124,11 +136,15 @@ async fn each_route_refuses_the_roles_below_its_own() {
         assert!(!is_paused(&node));
         for route in Route::ALL {
             let answer = use_route(&node, *route, &token(role));
-            let expected = if role >= route.role() { 200 } else { 401 };
+            let expected = if role >= route.role() {
+                status_if_allowed(*route)
+            } else {
+                401
+            };
             assert_eq!(answer.status, expected, "{role} at {route:?}: {}", answer.body);
             let stranger = use_route(&node, *route, "Authorization: Bearer unknown\r\n");
             assert_eq!(
-                stranger.status == 200,
+                stranger.status == status_if_allowed(*route),
                 route.role() == Role::Viewer,
                 "a stranger at {route:?}"
             );
@@ -182,7 +198,8 @@ async fn a_foreign_page_changes_and_reads_nothing() {
             ""
         };
         let rebound = use_route(&node, *route, &format!("Host: evil.example\r\n{origin}"));
-        assert_eq!(rebound.status == 200, route.role() == Role::Viewer, "{route:?}");
+        let is_allowed = rebound.status == status_if_allowed(*route);
+        assert_eq!(is_allowed, route.role() == Role::Viewer, "{route:?}");
     }
     assert_eq!(
         ask(&node, "GET", "/messages?topic=orders", "Host: evil.example\r\n", "").status,
