@@ -217,12 +217,12 @@ stage_install_rest() {
 }
 
 seaweedfs_version=4.18
-seaweedfs_folder="${cache:?}/tools/seaweedfs-$seaweedfs_version"
+seaweedfs_folder() { echo "${cache:?}/tools/seaweedfs-$seaweedfs_version"; }
 
 # A real S3 server. Debian has none.
 install_seaweedfs() {
-    if [ ! -x "$seaweedfs_folder/bin/weed" ] && command -v micromamba >/dev/null; then
-        micromamba create --quiet --yes --prefix "$seaweedfs_folder" --override-channels -c conda-forge \
+    if [ ! -x "$(seaweedfs_folder)/bin/weed" ] && command -v micromamba >/dev/null; then
+        micromamba create --quiet --yes --prefix "$(seaweedfs_folder)" --override-channels -c conda-forge \
             "seaweedfs=$seaweedfs_version"
     fi
 }
@@ -300,7 +300,7 @@ stage_backups_rest() { step examples/ledger/run lost-site; }
 
 stage_s3() {
     # shellcheck disable=SC2154 # set by build/environment.sh
-    PATH="$PATH:$seaweedfs_folder/bin" step tests/s3/run
+    PATH="$PATH:$(seaweedfs_folder)/bin" step tests/s3/run
 }
 
 stage_ledger() {
