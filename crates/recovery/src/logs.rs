@@ -77,6 +77,17 @@ impl<'a> NodeLogs<'a> {
         if is_only_fault { self.end_of(report.group) } else { None }
     }
 
+    /// How far a replica has come that has a checkpoint and no log yet, as in the first moment of its copy.
+    pub(crate) fn end_if_only_checkpoint(self, group: GroupId) -> Option<LogId> {
+        let report = self.group(group)?;
+        let mut findings = self.findings_of(group);
+        if report.last.is_some() || !findings.all(|finding| matches!(finding.place, Place::Checkpoint { .. })) {
+            return None;
+        }
+        let checkpoints = report.checkpoints.iter().filter_map(|(_, log_id, _)| *log_id);
+        checkpoints.chain(report.committed).max()
+    }
+
     /// The groups whose logs can be read completely, and to which no recovery has added.
     pub(crate) fn intact_groups(self) -> BTreeSet<GroupId> {
         let intact = self

@@ -56,7 +56,8 @@ pub fn judge(reports: &[Report]) -> Verdict {
                 .group(group)
                 .is_some_and(|log| node.end_if_partly_copied(log).is_some());
             // A log whose end is unknown may be the longest.
-            let is_shorter = node.end_of(group).zip(best).is_some_and(|(end, best)| end <= best.last);
+            let end = node.end_of(group).or_else(|| node.end_if_only_checkpoint(group));
+            let is_shorter = end.zip(best).is_some_and(|(end, best)| end <= best.last);
             !is_being_copied && !is_shorter
         };
         if faulty.any(has_more) {
@@ -70,4 +71,62 @@ pub fn judge(reports: &[Report]) -> Verdict {
         }
     }
     verdict
+}
+
+#[cfg(test)]
+mod tests {
+    use nsquorum_ids::{LogIndex, Term};
+    use nsquorum_storage::inspect::{Finding, Place};
+    use nsquorum_storage::{CheckpointSlot, LogId};
+    use nsquorum_verify::GroupReport;
+
+    use super::*;
+
+    const GROUP: GroupId = GroupId::METADATA;
+
+    fn at(index: u64) -> LogId {
+        LogId {
+            term: Term::new(1),
+            index: LogIndex::new(index),
+        }
+    }
+
+    fn node(last: Option<LogId>) -> Report {
+        let log = GroupReport {
+            group: GROUP,
+            name: None,
+            vote: None,
+            purged: None,
+            last,
+            last_before_recovery: None,
+            committed: None,
+            term_starts: Vec::new(),
+            entries: 0,
+            entry_bytes: 0,
+            checkpoints: Vec::new(),
+            topic: None,
+        };
+        Report {
+            groups: vec![log],
+            ..Report::default()
+        }
+    }
+
+    fn with_only_a_checkpoint(index: u64) -> Report {
+        let slot = CheckpointSlot::Purge;
+        let mut report = node(None);
+        report.groups[0].checkpoints.push((slot, Some(at(index)), None));
+        report.findings.push(Finding {
+            place: Place::Checkpoint { group: GROUP, slot },
+            what: "the log ends at nothing".to_owned(),
+        });
+        report
+    }
+
+    #[test]
+    fn a_replica_whose_copy_has_just_begun_is_no_damage_unless_it_is_ahead() {
+        let damaged = |checkpoint| judge(&[with_only_a_checkpoint(checkpoint), node(Some(at(31)))]).damaged;
+        assert!(damaged(15).is_empty());
+        assert_eq!(damaged(32), ["the metadata"]);
+    }
 }
