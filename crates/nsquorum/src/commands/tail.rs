@@ -38,7 +38,7 @@ pub(crate) struct TailArgs {
     /// topic's first channel, tail only peeks.
     #[arg(value_name = "CHANNEL", group = "any_channel")]
     second_argument: Option<ChannelName>,
-    /// The same as CHANNEL.
+    /// The channel to consume, named with a flag instead of the second argument.
     #[arg(long, group = "any_channel")]
     channel: Option<ChannelName>,
     /// End after so many messages.
