@@ -195,7 +195,7 @@ pub struct Effect {
     /// Withdrawn messages that a seek skips, or brings back if it was asked to.
     #[serde(skip_serializing_if = "is_default")]
     pub withdrawn: u64,
-    /// At most so many messages of the kept log are lost.
+    /// At most so many retained messages are lost.
     #[serde(skip_serializing_if = "is_default")]
     pub kept: u64,
     /// At most so many dedup keys are forgotten.

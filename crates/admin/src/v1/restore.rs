@@ -105,10 +105,14 @@ impl Admin {
             self.broker.check_restore(&topic, source.as_ref()).await?;
             None
         } else {
-            let source = source.ok_or_else(|| invalid("a restore needs source"))?;
+            let source = source.clone().ok_or_else(|| invalid("a restore needs source"))?;
             Some(self.broker.begin_restore(&topic, source).await?.get())
         };
-        Ok(answer(snapshot.origin(), RestoreBegun { upload }))
+        let gives_new_ids = match &source {
+            Some(source) => self.broker.restore_gives_new_ids(&topic, source)?,
+            None => false,
+        };
+        Ok(answer(snapshot.origin(), RestoreBegun { upload, gives_new_ids }))
     }
 
     pub(super) async fn take_restore_part(&self, request: &mut Request) -> Result<Bytes, Error> {

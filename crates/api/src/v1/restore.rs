@@ -64,6 +64,8 @@ pub struct IdStep {
 pub struct RestoreBegun {
     /// Names the upload in the further steps; `null` after a dry run.
     pub upload: Option<u64>,
+    /// Whether the messages get new ids, because the cluster has forgotten which ids the name has used.
+    pub gives_new_ids: bool,
 }
 
 /// The query of `POST /api/v1/restore/part`, whose body is the part.

@@ -52,6 +52,11 @@ impl Broker {
         uploads.begin(topic.clone(), source).await.map_err(refusal)
     }
 
+    /// Whether the restored messages would get new ids, because the cluster has forgotten which the name has used.
+    pub fn restore_gives_new_ids(&self, topic: &TopicName, source: &UploadSource) -> Result<bool, Error> {
+        Ok(self.started_cluster()?.uploads().gives_new_ids(topic, source))
+    }
+
     /// Stores the next part of an upload.
     pub async fn upload(&self, group: GroupId, offset: u64, part: Bytes) -> Result<(), Error> {
         let uploads = self.started_cluster()?.uploads();

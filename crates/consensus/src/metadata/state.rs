@@ -125,6 +125,9 @@ pub struct MetadataState {
     /// Ids up to here may have been used. New topics begin above.
     #[serde(default, skip_serializing_if = "is_zero")]
     ids_used: u64,
+    /// Ids up to here may have been used by any name that `retired` lacks. Never above `ids_used`.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    ids_forgotten: u64,
     /// The ids of the latest administrators' requests that took effect, oldest first.
     #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
     requests: VecDeque<u64>,
@@ -169,6 +172,7 @@ impl Default for MetadataState {
             placements: Placements::default(),
             id_steps: BTreeMap::new(),
             ids_used: 0,
+            ids_forgotten: 0,
             requests: VecDeque::new(),
             receipt_key: None,
             reserved: BTreeMap::new(),
@@ -468,9 +472,14 @@ impl MetadataState {
     /// Part of apply, so that all nodes raise the level with the same entry.
     fn raise_feature_level(&mut self) {
         let known = |node| self.levels.get(node).copied().unwrap_or(first_level());
-        if let Some(lowest) = self.storage_nodes().iter().map(known).min() {
-            self.feature_level = self.feature_level.max(lowest);
+        let Some(lowest) = self.storage_nodes().iter().map(known).min() else {
+            return;
+        };
+        if self.feature_level() < FeatureLevel::MOVING_IN && lowest >= FeatureLevel::MOVING_IN.get() {
+            // Lower levels do not record which of the used ids are those of forgotten names.
+            self.ids_forgotten = self.ids_used;
         }
+        self.feature_level = self.feature_level.max(lowest);
     }
 
     /// Folds one command into the state.
@@ -644,11 +653,17 @@ impl MetadataState {
             self.id_steps.remove(name);
             self.retire_ids(name, last_id);
             if self.retired.len() > Self::RETIRED_MAX && self.feature_level() >= FeatureLevel::RETIRED_BOUNDED {
-                // All new topics begin above the ids of the forgotten ones.
-                self.ids_used = std::mem::take(&mut self.retired)
-                    .into_values()
-                    .fold(self.ids_used, u64::max);
+                self.forget_deleted_names();
             }
+        }
+    }
+
+    /// All new topics begin above the ids of the forgotten ones.
+    fn forget_deleted_names(&mut self) {
+        let highest = std::mem::take(&mut self.retired).into_values().max().unwrap_or(0);
+        self.ids_used = self.ids_used.max(highest);
+        if self.feature_level() >= FeatureLevel::MOVING_IN {
+            self.ids_forgotten = self.ids_forgotten.max(highest);
         }
     }
 

@@ -115,6 +115,12 @@ impl Uploads {
         check_name(&metadata, name, source)
     }
 
+    /// Whether the log's messages would get new ids under this name, as far as this node knows the metadata.
+    pub fn gives_new_ids(&self, name: &TopicName, source: &UploadSource) -> bool {
+        let metadata = self.metadata();
+        !source.is_same_topic && metadata.has_forgotten_ids_above(name.as_str(), source.seq_base.get())
+    }
+
     /// Begins an upload, and returns its group. It ends an earlier upload for the name at this node, whose command may
     /// have been interrupted. The cluster must have [`MOVING_IN`](nsquorum_ids::FeatureLevel::MOVING_IN).
     ///

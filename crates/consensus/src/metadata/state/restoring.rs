@@ -55,6 +55,12 @@ impl MetadataState {
         self.retired.get(name).is_some_and(|last_id| *last_id > seq_base)
     }
 
+    /// Whether it is no longer known if the name has used ids above `seq_base`. Refusing would refuse every name for
+    /// good, so the messages of another topic get new ids instead.
+    pub(crate) fn has_forgotten_ids_above(&self, name: &str, seq_base: u64) -> bool {
+        !self.retired.contains_key(name) && self.ids_forgotten > seq_base
+    }
+
     pub(super) fn reserve_group(&mut self, node: u64, token: u64) -> Result<(), String> {
         let reservation = Reservation { node, token };
         if self.removed.contains(&node) || self.reserved.values().any(|known| *known == reservation) {
@@ -81,7 +87,11 @@ impl MetadataState {
         let Some(reservation) = self.reserved.remove(&uploaded.group) else {
             return;
         };
-        let mut steps = uploaded.id_steps.clone();
+        let mut steps = if !uploaded.is_same_topic && self.has_forgotten_ids_above(name, uploaded.seq_base) {
+            vec![(uploaded.seq_base + 1, self.ids_used.saturating_add(1))]
+        } else {
+            uploaded.id_steps.clone()
+        };
         steps.retain(|(first, _)| *first < uploaded.next_seq);
         let ids = MessageIds::with_steps(steps.iter().map(|(first, id)| (Seq::new(*first), *id)));
         let next_id = ids.of(Seq::new(uploaded.next_seq));
@@ -121,6 +131,7 @@ impl MetadataState {
 
 #[cfg(test)]
 mod tests {
+    use nsquorum_ids::FeatureLevel;
     use nsquorum_protocol::TopicName;
 
     use super::*;
@@ -217,6 +228,59 @@ mod tests {
         };
         apply(&mut state, &MetadataCommand::AddUploadedTopic(foreign));
         assert_eq!(state.topic(&name()), None);
+    }
+
+    fn announce(state: &mut MetadataState, level: u16) {
+        apply(state, &MetadataCommand::AnnounceLevel { node: 1, level });
+    }
+
+    /// The name has used the ids up to 500, and was forgotten at this feature level.
+    fn with_forgotten_name(level: u16) -> MetadataState {
+        let mut state = cluster(1);
+        announce(&mut state, level);
+        state.retired = (0..MetadataState::RETIRED_MAX)
+            .map(|other| (format!("old{other}"), 1))
+            .collect();
+        create(&mut state);
+        delete(&mut state, 500);
+        assert!(state.retired.is_empty());
+        state
+    }
+
+    /// The ids of the first and the last restored message, and of the next one.
+    fn ids_after_restore(mut state: MetadataState, is_same_topic: bool) -> [u64; 3] {
+        let group = reserve(&mut state);
+        let topic = UploadedTopic {
+            is_same_topic,
+            ..uploaded(group)
+        };
+        apply(&mut state, &MetadataCommand::AddUploadedTopic(topic));
+        let ids = state.message_ids(&name());
+        assert!(ids.is_consistent());
+        [1, 9, 10].map(|seq| ids.of(Seq::new(seq)))
+    }
+
+    #[test]
+    fn under_a_forgotten_name_only_the_log_of_another_topic_gets_new_ids() {
+        for level in [12, 13] {
+            let mut state = with_forgotten_name(level);
+            assert_eq!(
+                state.ids_forgotten == 0,
+                level == 12,
+                "all releases of a level store the same"
+            );
+            announce(&mut state, FeatureLevel::MOVING_IN.get());
+            assert_eq!(ids_after_restore(state.clone(), false), [501, 509, 511]);
+            assert_eq!(ids_after_restore(state, true), [1, 104, 501]);
+        }
+    }
+
+    #[test]
+    fn a_recovered_cluster_gives_no_new_ids_to_a_topic_of_the_lost_one() {
+        let mut state = cluster(1);
+        announce(&mut state, FeatureLevel::MOVING_IN.get());
+        state.begin_anew(1, 1_000, &std::collections::BTreeMap::new());
+        assert_eq!(ids_after_restore(state, false), [1, 104, 1_001]);
     }
 
     #[test]

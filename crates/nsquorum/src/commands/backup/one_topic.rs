@@ -130,14 +130,20 @@ impl Restore<'_> {
         warnings.extend(warnings_of(choice, topic, &copy));
         warnings.iter().for_each(|warning| complain(warning));
         self.output.say(&contents(topic, &copy.unfinished));
+        begin.source = Some(source_of(manifest, topic, &copy));
+        begin.dry_run = args.dry_run;
+        let begun = node.begin(&begin).await.with_context(refused)?;
+        if begun.gives_new_ids {
+            let warning = format!("the messages get new ids, because {name} may have given theirs to other messages");
+            complain(&warning);
+            warnings.push(warning);
+        }
         let as_of = manifest.as_of();
         let json = serde_json::json!({
             "topic": name.as_str(), "done": !args.dry_run, "bytes": copy.bytes, "time": as_of, "cut": manifest.cut,
             "unfinished": copy.unfinished, "warnings": warnings,
         });
-        begin.source = Some(source_of(manifest, topic, &copy));
-        begin.dry_run = args.dry_run;
-        if let Some(upload) = node.begin(&begin).await.with_context(refused)? {
+        if let Some(upload) = begun.upload {
             self.upload(&node, &nodes, upload, copy).await?;
             self.output.say(&format!(
                 "Done: {name} is restored as of {as_of}, and takes publishes. It has no later message: producers must \

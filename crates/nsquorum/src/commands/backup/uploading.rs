@@ -87,10 +87,9 @@ impl UploadNode {
         nodes.at(addresses)
     }
 
-    /// The number of the upload; `None` after a dry run.
-    pub(super) async fn begin(&self, begin: &BeginRestore) -> anyhow::Result<Option<u64>> {
+    pub(super) async fn begin(&self, begin: &BeginRestore) -> anyhow::Result<RestoreBegun> {
         let answer: Answer<RestoreBegun> = post(&self.0, Route::BeginRestore, begin).await?;
-        Ok(answer.content.upload)
+        Ok(answer.content)
     }
 
     /// Sends all parts, at most `rate` bytes a second.
