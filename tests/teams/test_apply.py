@@ -59,6 +59,18 @@ class Apply(NodesTest):
         self.assertEqual(self.export(), EXPORTED)
         self.assertTrue(self.rows(f"pub invoices '{body('kept')}'")[0]["duplicate"])
 
+    def test_one_of_the_two_settings_of_order_gets_advice(self):
+        self.start_alone("")
+        keyed = '[topics.a]\norder_key = "json:/customer"\n'
+        channel = "[topics.a.channels.b]\n"
+        ordered = f'{channel}order = "on"\n'
+        self.assertIn("one message at a time", self.apply(ordered, "--dry-run").stderr)
+        self.assertIn("a: order_key orders nothing", self.apply(keyed + channel, "--check", code=1).stderr)
+        self.assertNotIn("order=on", self.apply(keyed + ordered).stderr)
+        self.assertIn("order_key orders nothing", self.ask("channel set a b order=off").stderr)
+        self.assertNotIn("order=on", self.ask("channel set a b order=on").stderr)
+        self.assertIn("one message at a time", self.ask("topic set a order_key=").stderr)
+
     def test_files_work_as_windows_saves_them(self):
         for encoding in ("utf-8-sig", "utf-16"):
             form = {"encoding": encoding, "newline": "\r\n"}

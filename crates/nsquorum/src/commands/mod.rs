@@ -25,6 +25,7 @@ mod new_directory;
 mod nodes;
 mod nsqd;
 mod nsqlookupd;
+mod order_advice;
 mod output;
 mod peek;
 mod publish;
@@ -113,7 +114,7 @@ enum Command {
     Pub(publish::PubArgs),
     /// Print the messages of a topic as they come.
     Tail(tail::TailArgs),
-    /// Publish what a stopped stock nsqd left in its data path.
+    /// Publish what NSQ's nsqd left in its data path.
     #[command(after_help = exit::HELP)]
     Import(import::ImportArgs),
     /// Measure a running node.

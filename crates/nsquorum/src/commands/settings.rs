@@ -7,6 +7,7 @@ use nsquorum_node::complaint::complain;
 use nsquorum_topic::{SETTINGS, SettingSpec};
 
 use super::changing::Changing;
+use super::order_advice::OrderSettings;
 use super::reaching::parse;
 use super::reading::ask;
 use super::views;
@@ -76,11 +77,11 @@ pub(super) async fn set(
             .await?,
         )?,
     };
-    if ["order", "order_key"]
+    let changes_order = OrderSettings::NAMES
         .iter()
-        .any(|name| action.settings.contains_key(*name))
-    {
-        unused_order(&all).into_iter().for_each(complain);
+        .any(|name| action.settings.contains_key(*name));
+    if changes_order && let Some(advice) = order_of(&all).advice() {
+        complain(advice);
     }
     match action.channel.map(|name| all.of_channel(&name)) {
         Some(one) => changing.common.say(&channel_line(&one.channel, &one.settings), &one),
@@ -88,21 +89,16 @@ pub(super) async fn set(
     }
 }
 
-/// Messages are delivered in order only if the topic has `order_key` and the channel has `order=on`.
-fn unused_order(all: &TopicSettings) -> Option<&'static str> {
+fn order_of(all: &TopicSettings) -> OrderSettings {
     let is_ordered = |settings: &SettingValues| {
         settings
             .get("order")
             .is_some_and(|value| value.as_deref() == Some("on"))
     };
-    let has_order = is_ordered(&all.settings) || all.channels.values().any(is_ordered);
-    let has_key = all.settings.get("order_key").is_some_and(Option::is_some);
-    if has_order && !has_key {
-        Some("order=on orders nothing until the topic has an order_key")
-    } else if has_key && !has_order && !all.channels.is_empty() {
-        Some("order_key orders nothing until a channel has order=on")
-    } else {
-        None
+    OrderSettings {
+        has_key: all.settings.get("order_key").is_some_and(Option::is_some),
+        has_order: is_ordered(&all.settings) || all.channels.values().any(is_ordered),
+        has_channels: !all.channels.is_empty(),
     }
 }
 

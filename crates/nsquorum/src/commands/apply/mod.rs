@@ -119,6 +119,9 @@ pub(crate) async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
         plan.others
             .iter()
             .for_each(|other| complain(&format!("not in the file, and left as it is: {}", visible(other))));
+        if let Some(advice) = plan.order_advice {
+            complain(&format!("{}: {advice}", wanted.name));
+        }
         if !args.check && mistakes.len() == known {
             actions.extend(Box::pin(previewer.preview(&wanted, present.as_ref(), &plan, &mut mistakes)).await?);
         }

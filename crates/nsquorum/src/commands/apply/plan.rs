@@ -5,6 +5,7 @@ use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{ChannelSetUp, Seq, SetUp, Setting, TopicState};
 
 use super::file::{Mistakes, Section, WantedTopic, own_values};
+use crate::commands::order_advice::OrderSettings;
 
 #[derive(Default)]
 pub(super) struct Plan {
@@ -16,6 +17,8 @@ pub(super) struct Plan {
     pub(super) differences: Vec<String>,
     /// What the topic has beside what the file says.
     pub(super) others: Vec<String>,
+    /// If the file changes the topic, and leaves it with only one of the two settings of order.
+    pub(super) order_advice: Option<&'static str>,
 }
 
 /// A topic before and after the file.
@@ -33,6 +36,15 @@ fn value(state: &TopicState, channel: Option<&ChannelName>, name: &str) -> Strin
     };
     let setting = all.iter().find(|setting| setting.name() == name);
     setting.and_then(Setting::value).unwrap_or("-".to_owned())
+}
+
+fn order_of(state: &TopicState) -> OrderSettings {
+    let is_default = value(state, None, "order") == "on";
+    OrderSettings {
+        has_key: state.settings().order_key().is_some(),
+        has_order: is_default || state.channels().any(|channel| channel.rules().is_ordered),
+        has_channels: state.channels().len() > 0,
+    }
 }
 
 /// Adds the settings of the topic, or of one of its channels.
@@ -69,7 +81,10 @@ impl Plan {
         for section in wanted.sections() {
             plan.compare(wanted, section, &models, &mut set_up);
         }
-        plan.set_up = (!plan.differences.is_empty()).then_some(set_up);
+        if !plan.differences.is_empty() {
+            plan.set_up = Some(set_up);
+            plan.order_advice = order_of(&models.after).advice();
+        }
         Ok(plan)
     }
 

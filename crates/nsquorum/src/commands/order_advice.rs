@@ -1,0 +1,25 @@
+//! Order per key takes two settings: `order_key` of the topic, and `order=on` of a channel.
+
+/// What a topic has of them.
+pub(super) struct OrderSettings {
+    pub(super) has_key: bool,
+    /// For a channel, or as the default of all.
+    pub(super) has_order: bool,
+    pub(super) has_channels: bool,
+}
+
+impl OrderSettings {
+    /// The settings whose change calls for [`advice`](Self::advice).
+    pub(super) const NAMES: [&str; 2] = ["order", "order_key"];
+
+    /// What follows from having only one of the two.
+    pub(super) const fn advice(&self) -> Option<&'static str> {
+        if self.has_order && !self.has_key {
+            Some("without an order_key, a channel with order=on delivers one message at a time")
+        } else if self.has_key && !self.has_order && self.has_channels {
+            Some("order_key orders nothing until a channel has order=on")
+        } else {
+            None
+        }
+    }
+}
