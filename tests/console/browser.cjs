@@ -112,4 +112,4 @@ class Tab {
   }
 }
 
-module.exports = { Tab, launch };
+module.exports = { PHONE, Tab, WIDE, launch };

@@ -53,6 +53,7 @@ const STEPS = {
   "the cluster gets a load": async (world) => Object.assign(world, await fill(world.cluster)),
   "roles": views.roles,
   "every view": ({ tab, ids }) => views.visitAll(tab, ids, () => true),
+  "a phone lists messages by their keys": views.keysOnAPhone,
   "bodies": views.bodies,
   "search, order and pages of lists": views.lists,
   "keyboard": views.keyboard,

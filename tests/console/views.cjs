@@ -1,7 +1,7 @@
 // What each view must show, who may see it, and how it behaves while it is updated.
 const assert = require("node:assert/strict");
 
-const { Tab } = require("./browser.cjs");
+const { PHONE, Tab, WIDE } = require("./browser.cjs");
 const { BILLING, shown } = require("./workload.cjs");
 
 const PAGE_BYTES_MAX = 30000;
@@ -43,6 +43,13 @@ async function visitAll(tab, ids, isThorough) {
     for (const text of texts) await tab.sees(text);
     await (isThorough(view, query) ? tab.checkAll() : tab.checkText());
   }
+}
+
+async function keysOnAPhone({ tab }) {
+  await tab.page.setViewportSize(PHONE);
+  await tab.go("topic", { topic: "invoices", tab: "messages" });
+  await tab.sees("INV-88213", "td:visible .parts");
+  await tab.page.setViewportSize(WIDE);
 }
 
 async function emptyViews(tab) {
@@ -197,4 +204,4 @@ async function pageSize({ tab, cluster }) {
   for (const topic of topics) await cluster.act({ kind: "delete_topic", topic });
 }
 
-module.exports = { bodies, emptyViews, follow, keyboard, lists, pageSize, roles, updates, visitAll };
+module.exports = { bodies, emptyViews, follow, keyboard, keysOnAPhone, lists, pageSize, roles, updates, visitAll };

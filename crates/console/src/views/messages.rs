@@ -13,7 +13,13 @@ use crate::widgets::inline::{dim, small, text};
 use crate::widgets::table::Table;
 
 fn table(context: &Context<'_>, topic: &str, messages: &[Message]) -> Table {
-    let mut table = Table::new("Messages", "Message|~Published|~Keys|Body|>~Size");
+    // A phone has room for keys or bodies. The dedup key names the message, as an invoice's number does.
+    let headings = if messages.iter().any(|message| message.dedup_key.is_some()) {
+        "Message|~Published|Keys|~Body|>~Size"
+    } else {
+        "Message|~Published|~Keys|Body|>~Size"
+    };
+    let mut table = Table::new("Messages", headings);
     for message in messages {
         let cells = vec![
             message_link(topic, message.id)
