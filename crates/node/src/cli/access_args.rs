@@ -25,8 +25,8 @@ pub struct AccessArgs {
     /// makes one. Changes count within three seconds.
     #[arg(long, value_name = "FILE", help_heading = heading::ACCESS)]
     pub admin_tokens_file: Option<PathBuf>,
-    /// Every client needs a token or certificate of --admin-tokens-file, and has only its rights. Strangers get only
-    /// health checks and lookup.
+    /// Every client needs a token or certificate of --admin-tokens-file, and has only its rights. Anonymous callers
+    /// get only health checks and lookup.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "false",
         default_missing_value = "true", value_parser = super::boolean::parse, action = clap::ArgAction::Set,
         help_heading = heading::ACCESS)]

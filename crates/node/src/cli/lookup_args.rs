@@ -14,7 +14,7 @@ pub struct LookupArgs {
     #[arg(long, value_name = "HOST:PORT", default_value = "0.0.0.0:4161", value_parser = address::to_listen::<4161>,
         help_heading = heading::ADDRESSES)]
     pub lookup_http_address: String,
-    /// Address for nsqlookupd's TCP interface, where stock nsqds may register; empty to have none.
+    /// Address for nsqlookupd's TCP interface, where NSQ's nsqds may register; empty to have none.
     #[arg(long, value_name = "HOST:PORT", default_value = "0.0.0.0:4160", value_parser = address::to_listen::<4160>,
         help_heading = heading::ADDRESSES)]
     pub lookup_tcp_address: String,

@@ -27,8 +27,8 @@ pub(crate) struct ExportArgs {
     /// A folder for this topic alone, or s3://BUCKET/PREFIX. An export that is there is continued.
     #[arg(long, value_name = "DIR")]
     to: String,
-    /// Where a new export begins, and one of a restored or recreated topic goes on. Without it: at the oldest kept
-    /// message.
+    /// The first message to export, if the export is new or its topic was restored or recreated. Without it: the oldest
+    /// retained one.
     #[arg(long, value_name = "ID", value_parser = Id::typed)]
     from: Option<Id>,
     /// Go on although messages have expired, or the topic was restored or recreated. The export records that.
