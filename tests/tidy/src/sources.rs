@@ -31,9 +31,14 @@ impl Source {
 }
 
 /// The root of this repository.
+///
+/// # Panics
+/// If neither cargo nor nextest runs the test.
 pub fn root() -> PathBuf {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.ancestors()
+    // Not `env!`: clones share their builds, and each must check its own files.
+    let here = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo names the crate's folder");
+    Path::new(&here)
+        .ancestors()
         .nth(2)
         .expect("this crate lies two folders below the root")
         .to_owned()
