@@ -68,6 +68,7 @@ class Apply(NodesTest):
         self.assertIn("a: order_key orders nothing", self.apply(keyed + channel, "--check", code=1).stderr)
         self.assertNotIn("order=on", self.apply(keyed + ordered).stderr)
         self.assertIn("order_key orders nothing", self.ask("channel set a b order=off").stderr)
+        self.assertIn("order_key orders nothing", self.ask("topic set a order=on").stderr)
         self.assertNotIn("order=on", self.ask("channel set a b order=on").stderr)
         self.assertIn("one message at a time", self.ask("topic set a order_key=").stderr)
 

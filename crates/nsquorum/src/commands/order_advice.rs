@@ -1,9 +1,9 @@
 //! Order per key takes two settings: `order_key` of the topic, and `order=on` of a channel.
 
-/// What a topic has of them.
+/// Which of the two settings of order a topic has.
 pub(super) struct OrderSettings {
     pub(super) has_key: bool,
-    /// For a channel, or as the default of all.
+    /// Whether a channel has `order=on`. Without channels: whether a new one would.
     pub(super) has_order: bool,
     pub(super) has_channels: bool,
 }

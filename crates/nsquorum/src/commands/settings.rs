@@ -95,10 +95,15 @@ fn order_of(all: &TopicSettings) -> OrderSettings {
             .get("order")
             .is_some_and(|value| value.as_deref() == Some("on"))
     };
+    let has_channels = !all.channels.is_empty();
     OrderSettings {
         has_key: all.settings.get("order_key").is_some_and(Option::is_some),
-        has_order: is_ordered(&all.settings) || all.channels.values().any(is_ordered),
-        has_channels: !all.channels.is_empty(),
+        has_order: if has_channels {
+            all.channels.values().any(is_ordered)
+        } else {
+            is_ordered(&all.settings)
+        },
+        has_channels,
     }
 }
 

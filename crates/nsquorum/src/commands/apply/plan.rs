@@ -39,11 +39,15 @@ fn value(state: &TopicState, channel: Option<&ChannelName>, name: &str) -> Strin
 }
 
 fn order_of(state: &TopicState) -> OrderSettings {
-    let is_default = value(state, None, "order") == "on";
+    let has_channels = state.channels().len() > 0;
     OrderSettings {
         has_key: state.settings().order_key().is_some(),
-        has_order: is_default || state.channels().any(|channel| channel.rules().is_ordered),
-        has_channels: state.channels().len() > 0,
+        has_order: if has_channels {
+            state.channels().any(|channel| channel.rules().is_ordered)
+        } else {
+            value(state, None, "order") == "on"
+        },
+        has_channels,
     }
 }
 
