@@ -109,7 +109,7 @@ impl Admin {
             Some(self.broker.begin_restore(&topic, source).await?.get())
         };
         let gives_new_ids = match &source {
-            Some(source) => self.broker.restore_gives_new_ids(&topic, source)?,
+            Some(source) => self.broker.restore_gives_new_ids(source)?,
             None => false,
         };
         Ok(answer(snapshot.origin(), RestoreBegun { upload, gives_new_ids }))

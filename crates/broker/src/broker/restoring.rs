@@ -53,8 +53,8 @@ impl Broker {
     }
 
     /// Whether the restored messages would get new ids, because the cluster has forgotten which the name has used.
-    pub fn restore_gives_new_ids(&self, topic: &TopicName, source: &UploadSource) -> Result<bool, Error> {
-        Ok(self.started_cluster()?.uploads().gives_new_ids(topic, source))
+    pub fn restore_gives_new_ids(&self, source: &UploadSource) -> Result<bool, Error> {
+        Ok(self.started_cluster()?.uploads().gives_new_ids(source))
     }
 
     /// Stores the next part of an upload.

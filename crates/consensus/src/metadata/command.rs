@@ -158,6 +158,8 @@ pub(crate) struct UploadedTopic {
     pub(crate) first_term: u64,
     /// Whether it had this name in this cluster.
     pub(crate) is_same_topic: bool,
+    /// Whether the log's messages get new ids. Decided when the upload began, so that the operator could be told.
+    pub(crate) gets_new_ids: bool,
     /// The number of replicas, if an operator had set one for this topic.
     pub(crate) replicas: Option<NonZeroU8>,
 }

@@ -125,7 +125,7 @@ pub struct MetadataState {
     /// Ids up to here may have been used. New topics begin above.
     #[serde(default, skip_serializing_if = "is_zero")]
     ids_used: u64,
-    /// Ids up to here may have been used by any name that `retired` lacks. Never above `ids_used`.
+    /// Any name may have used the ids up to here, whatever `retired` says of it. Never above `ids_used`.
     #[serde(default, skip_serializing_if = "is_zero")]
     ids_forgotten: u64,
     /// The ids of the latest administrators' requests that took effect, oldest first.
@@ -658,7 +658,7 @@ impl MetadataState {
         }
     }
 
-    /// All new topics begin above the ids of the forgotten ones.
+    /// Empties `retired`, and keeps its highest id, above which all new topics begin.
     fn forget_deleted_names(&mut self) {
         let highest = std::mem::take(&mut self.retired).into_values().max().unwrap_or(0);
         self.ids_used = self.ids_used.max(highest);

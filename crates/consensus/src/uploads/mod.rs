@@ -115,10 +115,9 @@ impl Uploads {
         check_name(&metadata, name, source)
     }
 
-    /// Whether the log's messages would get new ids under this name, as far as this node knows the metadata.
-    pub fn gives_new_ids(&self, name: &TopicName, source: &UploadSource) -> bool {
-        let metadata = self.metadata();
-        !source.is_same_topic && metadata.has_forgotten_ids_above(name.as_str(), source.seq_base.get())
+    /// Whether the log's messages would get new ids, as far as this node knows the metadata.
+    pub fn gives_new_ids(&self, source: &UploadSource) -> bool {
+        source.needs_new_ids(&self.metadata())
     }
 
     /// Begins an upload, and returns its group. It ends an earlier upload for the name at this node, whose command may
@@ -134,6 +133,7 @@ impl Uploads {
             context: self.0.context.clone(),
             commands: self.0.commands.clone(),
             token: registration.token,
+            gets_new_ids: self.gives_new_ids(&source),
             name,
             source,
         };

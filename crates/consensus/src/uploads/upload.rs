@@ -38,6 +38,10 @@ pub struct UploadSource {
 }
 
 impl UploadSource {
+    pub(super) const fn needs_new_ids(&self, metadata: &MetadataState) -> bool {
+        !self.is_same_topic && metadata.has_forgotten_ids_above(self.seq_base.get())
+    }
+
     pub(super) fn check_numbers(&self) -> Result<(), UploadError> {
         let highest_step = self.ids.steps().last().map_or(0, |(_, id)| *id);
         if self.ids.is_consistent() && highest_step < NUMBER_MAX && self.seq_base.get() < NUMBER_MAX {
@@ -93,6 +97,7 @@ pub(super) struct Upload {
     pub(super) token: u64,
     pub(super) name: TopicName,
     pub(super) source: UploadSource,
+    pub(super) gets_new_ids: bool,
 }
 
 /// What has arrived of an upload.
@@ -194,6 +199,7 @@ impl Upload {
             ids_used: self.context.clocks.now(&voters).as_nanos() / 1000,
             first_term: log.first_term.get(),
             is_same_topic: self.source.is_same_topic,
+            gets_new_ids: self.gets_new_ids,
             replicas: self.source.replicas,
         };
         let add = MetadataCommand::AddUploadedTopic(topic);
@@ -204,6 +210,9 @@ impl Upload {
             return Ok(());
         }
         check_name(&metadata, &self.name, Some(&self.source))?;
+        if !self.gets_new_ids && self.source.needs_new_ids(&metadata) {
+            return Err(UploadError::IdsInUse);
+        }
         Err(UploadError::NotFound)
     }
 

@@ -55,10 +55,10 @@ impl MetadataState {
         self.retired.get(name).is_some_and(|last_id| *last_id > seq_base)
     }
 
-    /// Whether it is no longer known if the name has used ids above `seq_base`. Refusing would refuse every name for
-    /// good, so the messages of another topic get new ids instead.
-    pub(crate) fn has_forgotten_ids_above(&self, name: &str, seq_base: u64) -> bool {
-        !self.retired.contains_key(name) && self.ids_forgotten > seq_base
+    /// Whether it is no longer known which names have used ids above `seq_base`. The messages of another topic need new
+    /// ids then, under any name.
+    pub(crate) const fn has_forgotten_ids_above(&self, seq_base: u64) -> bool {
+        self.ids_forgotten > seq_base
     }
 
     pub(super) fn reserve_group(&mut self, node: u64, token: u64) -> Result<(), String> {
@@ -80,14 +80,16 @@ impl MetadataState {
 
     pub(super) fn add_uploaded_topic(&mut self, uploaded: &UploadedTopic) {
         let name = &uploaded.name;
-        let repeats_ids = !uploaded.is_same_topic && self.has_used_ids_above(name, uploaded.seq_base);
+        let lacks_new_ids = !uploaded.gets_new_ids && self.has_forgotten_ids_above(uploaded.seq_base);
+        let repeats_ids =
+            !uploaded.is_same_topic && (lacks_new_ids || self.has_used_ids_above(name, uploaded.seq_base));
         if repeats_ids || self.topics.contains_key(name) {
             return;
         }
         let Some(reservation) = self.reserved.remove(&uploaded.group) else {
             return;
         };
-        let mut steps = if !uploaded.is_same_topic && self.has_forgotten_ids_above(name, uploaded.seq_base) {
+        let mut steps = if uploaded.gets_new_ids {
             vec![(uploaded.seq_base + 1, self.ids_used.saturating_add(1))]
         } else {
             uploaded.id_steps.clone()
@@ -176,6 +178,7 @@ mod tests {
             ids_used: 0,
             first_term: 7,
             is_same_topic: true,
+            gets_new_ids: false,
             replicas: None,
         }
     }
@@ -234,53 +237,65 @@ mod tests {
         apply(state, &MetadataCommand::AnnounceLevel { node: 1, level });
     }
 
-    /// The name has used the ids up to 500, and was forgotten at this feature level.
-    fn with_forgotten_name(level: u16) -> MetadataState {
-        let mut state = cluster(1);
-        announce(&mut state, level);
-        state.retired = (0..MetadataState::RETIRED_MAX)
-            .map(|other| (format!("old{other}"), 1))
-            .collect();
-        create(&mut state);
-        delete(&mut state, 500);
+    /// Deletes the topic as the 10,001st.
+    fn delete_and_forget(state: &mut MetadataState, last_seq: u64) {
+        let others = (0..MetadataState::RETIRED_MAX).map(|other| (format!("old{other}"), 1));
+        state.retired.extend(others);
+        delete(state, last_seq);
         assert!(state.retired.is_empty());
-        state
     }
 
-    /// The ids of the first and the last restored message, and of the next one.
-    fn ids_after_restore(mut state: MetadataState, is_same_topic: bool) -> [u64; 3] {
+    /// The ids of the first and the last restored message, and of the next one; `None` if the upload is refused.
+    fn ids_after_restore(mut state: MetadataState, is_same_topic: bool, gets_new_ids: bool) -> Option<[u64; 3]> {
         let group = reserve(&mut state);
         let topic = UploadedTopic {
             is_same_topic,
+            gets_new_ids,
             ..uploaded(group)
         };
         apply(&mut state, &MetadataCommand::AddUploadedTopic(topic));
+        state.topic(&name())?;
         let ids = state.message_ids(&name());
         assert!(ids.is_consistent());
-        [1, 9, 10].map(|seq| ids.of(Seq::new(seq)))
+        Some([1, 9, 10].map(|seq| ids.of(Seq::new(seq))))
     }
 
     #[test]
-    fn under_a_forgotten_name_only_the_log_of_another_topic_gets_new_ids() {
+    fn once_names_are_forgotten_the_log_of_another_topic_needs_new_ids() {
         for level in [12, 13] {
-            let mut state = with_forgotten_name(level);
+            let mut state = cluster(1);
+            announce(&mut state, level);
+            create(&mut state);
+            delete_and_forget(&mut state, 500);
             assert_eq!(
                 state.ids_forgotten == 0,
                 level == 12,
                 "all releases of a level store the same"
             );
             announce(&mut state, FeatureLevel::MOVING_IN.get());
-            assert_eq!(ids_after_restore(state.clone(), false), [501, 509, 511]);
-            assert_eq!(ids_after_restore(state, true), [1, 104, 501]);
+            assert_eq!(ids_after_restore(state.clone(), false, false), None);
+            assert_eq!(ids_after_restore(state.clone(), false, true), Some([501, 509, 511]));
+            assert_eq!(ids_after_restore(state, true, false), Some([1, 104, 501]));
         }
     }
 
     #[test]
-    fn a_recovered_cluster_gives_no_new_ids_to_a_topic_of_the_lost_one() {
+    fn a_forgotten_name_that_is_known_again_with_a_lower_id_still_needs_new_ids() {
+        let mut state = cluster(1);
+        announce(&mut state, FeatureLevel::MOVING_IN.get());
+        create(&mut state);
+        delete_and_forget(&mut state, 500);
+        // As after a restore of the topic from a time when it was empty, and another deletion.
+        state.retire_ids(NAME, 0);
+        assert_eq!(ids_after_restore(state, false, false), None);
+    }
+
+    #[test]
+    fn a_recovery_forgets_no_ids() {
         let mut state = cluster(1);
         announce(&mut state, FeatureLevel::MOVING_IN.get());
         state.begin_anew(1, 1_000, &std::collections::BTreeMap::new());
-        assert_eq!(ids_after_restore(state, false), [1, 104, 1_001]);
+        assert_eq!(ids_after_restore(state, false, false), Some([1, 104, 1_001]));
     }
 
     #[test]

@@ -134,7 +134,8 @@ impl Restore<'_> {
         begin.dry_run = args.dry_run;
         let begun = node.begin(&begin).await.with_context(refused)?;
         if begun.gives_new_ids {
-            let warning = format!("the messages get new ids, because {name} may have given theirs to other messages");
+            let warning =
+                format!("the messages may get new ids: the cluster no longer knows which ids {name} has used");
             complain(&warning);
             warnings.push(warning);
         }
