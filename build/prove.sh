@@ -33,10 +33,10 @@ stock_nsqd() (
     echo "$stock_bin/nsqd"
 )
 
-# The program of the newest release in tests/releases: built once, beside the other builds.
-previous_release() (
+# release_program FOLDER: the program of a release in tests/releases, built once, beside the other builds.
+release_program() (
     set -e
-    before="$(cat "$(printf '%s\n' tests/releases/format-* | sort -V | tail -n1)/commit")"
+    before="$(cat "$1/commit")"
     program="$CARGO_TARGET_DIR/releases/$before/nsquorum"
     if [ ! -x "$program" ]; then
         tree="$(mktemp -d)"
@@ -49,6 +49,7 @@ previous_release() (
     fi
     echo "$program"
 )
+previous_release() { release_program "$(printf '%s\n' tests/releases/format-* | sort -V | tail -n1)"; }
 
 # Where a line's log and result are: the name says what it ran on.
 place() {
@@ -128,10 +129,13 @@ line_leader_kills() { NSQUORUM_LEADER_KILLS=100 cluster_test leader_death killed
 line_leader_pauses() { NSQUORUM_LEADER_PAUSES=20 cluster_test leader_death paused; }
 line_rolling_restarts() { NSQUORUM_ROLLING_RESTARTS=20 cluster_test rolling; }
 line_upgrade() { # two releases in one cluster
-    # Two commands, so that a failed build fails the line.
-    other=$(previous_release) && NSQUORUM_OTHER_BINARY=$other cluster_test upgrade &&
-        NSQUORUM_OTHER_BINARY=$other tests/forwarding/run -k upgraded &&
-        NSQUORUM_OTHER_BINARY=$other tests/teams/run -k is_upgraded
+    # The assignments are commands of their own, so that a failed build fails the line. Forwarding and the key of
+    # receipts begin at feature level 13, so their tests need a release below that level.
+    previous=$(previous_release) && level_12=$(release_program tests/releases/format-3) &&
+        NSQUORUM_OTHER_BINARY=$previous cluster_test upgrade &&
+        NSQUORUM_OTHER_BINARY=$previous tests/teams/run prove_upgrade &&
+        NSQUORUM_OTHER_BINARY=$level_12 tests/teams/run prove_upgrade &&
+        NSQUORUM_OTHER_BINARY=$level_12 tests/forwarding/run prove_upgrade
 }
 line_disasters() { NSQUORUM_DISASTERS=500 cluster_test disasters; }
 line_membership() { NSQUORUM_RESIZES=100 NSQUORUM_LOST_DISKS=100 cluster_test membership; }   # a cluster grows, shrinks and loses disks

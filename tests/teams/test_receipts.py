@@ -1,17 +1,14 @@
-"""Receipts of HTTP workers count at every node of their cluster, also across an upgrade, and cannot be made up."""
+"""Receipts of HTTP workers count at every node of their cluster, and cannot be made up."""
 
 import base64
-import concurrent.futures
 import hashlib
 import http.client
 import itertools
-import os
 import struct
-import threading
 
-from harness.waiting import until, wait_for
+from harness.waiting import wait_for
 
-from fixture import ACCOUNTS, BINARY, NODES, NodesTest
+from fixture import ACCOUNTS, NODES, NodesTest
 
 # An export, which shows the cluster's id, needs `keep`.
 TOPICS = """
@@ -20,7 +17,6 @@ topics.invoices.channels.work.http_receive = true
 topics.orders.channels.work.http_receive = true
 """
 NUMBERS_BYTES, SIGNATURE_BYTES = 40, 16
-ITEMS_MAX = 100
 UNAVAILABLE = 503
 
 
@@ -104,104 +100,3 @@ class Receipts(ReceiptsTest):
         self.assertEqual(self.finish("invoices", [before_restore, made_up], 0), ["lost", "lost"])
         self.assertEqual(self.unfinished(), 1)
         self.assertEqual(self.finish("invoices", [message["receipt"]], 0), ["done"])
-
-
-class Traffic:
-    """On `orders`: a producer, and at each node a worker that settles at the next node."""
-
-    def __init__(self, test):
-        self.test = test
-        self.acknowledged, self.finished, self.receipts = set(), set(), []
-        self.finished_by_worker = [0 for _ in NODES]
-        self.stop_producing, self.stop_working = threading.Event(), threading.Event()
-
-    def __enter__(self):
-        self.pool = concurrent.futures.ThreadPoolExecutor(1 + len(NODES))
-        self.producer = self.pool.submit(self.produce)
-        self.tasks = [self.producer, *(self.pool.submit(self.work, node) for node in NODES)]
-        return self
-
-    def __exit__(self, failure, *_):
-        self.stop_producing.set()
-        try:
-            if not failure:
-                self.producer.result()
-                self.until(lambda: self.acknowledged <= self.finished, "every acknowledged message is finished")
-        finally:
-            self.stop_working.set()
-            self.pool.shutdown()
-        self.raise_failures()
-
-    def raise_failures(self):
-        for task in self.tasks:
-            if task.done():
-                task.result()
-
-    def until(self, holds, what):
-        until(lambda: self.raise_failures() or holds(), what)
-
-    def until_progress(self):
-        before = list(self.finished_by_worker)
-        self.until(lambda: all(self.finished_by_worker[node] > before[node] for node in NODES), "all workers go on")
-
-    def produce(self):
-        for number in itertools.count():
-            if self.stop_producing.wait(0.02):
-                return
-            self.test.publish("orders", f"ORD-{number}", number % len(NODES))
-            self.acknowledged.add(f"ORD-{number}")
-
-    def work(self, node):
-        while not self.stop_working.is_set():
-            # A message whose delivery was cut off by a restart comes again after its lease.
-            for message in self.test.receive("orders", node, "count=10&wait=1s&lease=5s"):
-                results = self.test.finish("orders", [message["receipt"]], (node + 1) % len(NODES))
-                self.test.assertEqual(results, ["done"], f"{message} from node {node}")
-                self.finished.add(base64.b64decode(message["body"]).decode())
-                self.receipts.append(message["receipt"])
-                self.finished_by_worker[node] += 1
-
-
-class Upgrade(ReceiptsTest):
-    """A change of the leader ends all leases, so it may legitimately lose a `retry` or an `extend`. A `finish` counts
-    after its lease and may be repeated, so here only a signature that a node does not accept can make it `lost`."""
-
-    def assert_all_count_at_every_node(self, topic, receipts):
-        for node, first in itertools.product(NODES, range(0, len(receipts), ITEMS_MAX)):
-            results = self.finish(topic, receipts[first : first + ITEMS_MAX], node)
-            self.assertEqual(set(results), {"done"}, f"{topic} at node {node}")
-
-    def roll(self, traffic, flags, secret):
-        """Each restart has a receipt from before it and one from its middle, whose messages stay unfinished."""
-        for node in NODES:
-            traffic.until_progress()
-            self.held.append(self.take_receipt(node))
-            self.stop(node)
-            self.held.append(self.take_receipt((node + 1) % len(NODES)))
-            self.start_member(node, flags, secret)
-            self.until_healthy()
-            self.assert_all_count_at_every_node("invoices", self.held)
-            self.assert_all_count_at_every_node("orders", traffic.receipts[::10])
-
-    def signs_with_the_id(self, node):
-        receipt = self.take_receipt(node)
-        self.assertEqual(self.finish("invoices", [receipt], (node + 1) % len(NODES)), ["done"])
-        return receipt == signed_with_id(receipt, self.cluster_id())
-
-    def test_no_receipt_is_lost_while_a_cluster_is_upgraded_and_its_secret_is_changed(self):
-        earlier = os.environ["NSQUORUM_OTHER_BINARY"]
-        if earlier == BINARY:
-            self.skipTest("NSQUORUM_OTHER_BINARY is not set")
-        self.start_cluster(ACCOUNTS, binary=earlier)
-        self.write("topics.toml", TOPICS)
-        self.ask("apply topics.toml", binary=earlier)
-        self.held = []
-        with Traffic(self) as traffic:
-            self.roll(traffic, ACCOUNTS, "secret")
-            until(lambda: not any(self.signs_with_the_id(node) for node in NODES), "all nodes sign with the key")
-            self.roll(traffic, f"{ACCOUNTS} --cluster-other-secret-file new-secret", "secret")
-            self.roll(traffic, f"{ACCOUNTS} --cluster-other-secret-file secret", "new-secret")
-            self.roll(traffic, ACCOUNTS, "new-secret")
-            traffic.until_progress()
-        self.assert_all_count_at_every_node("orders", traffic.receipts)
-        self.until_equal(lambda: self.unfinished("orders"), 0)

@@ -1,4 +1,7 @@
-"""A host whose cluster runs a release without POST /forward."""
+"""A host whose cluster runs a release without POST /forward.
+
+`./dev prove upgrade` builds the earlier release and runs this file. Its name keeps it out of unittest's discovery.
+"""
 
 import os
 import unittest
@@ -12,9 +15,7 @@ from fixture import BINARY, Site, numbered, until_equal
 
 class Upgrade(unittest.TestCase):
     def test_messages_wait_until_all_nodes_are_upgraded(self):
-        earlier = os.environ.get("NSQUORUM_OTHER_BINARY")
-        if not earlier:
-            self.skipTest("NSQUORUM_OTHER_BINARY is not set")
+        earlier = os.environ["NSQUORUM_OTHER_BINARY"]
         site = self.enterContext(Site())
         nodes = [site.node(f"node{number}", earlier) for number in range(3)]
         first = nodes[0]
@@ -32,8 +33,7 @@ class Upgrade(unittest.TestCase):
         for node in nodes:
             node.launch(*seed_flags(nodes))
         until_healthy()
-        if call(first.http, "POST", "/forward")[0] != 404:
-            self.skipTest(f"{earlier} already has POST /forward")
+        self.assertEqual(call(first.http, "POST", "/forward")[0], 404, f"{earlier} already has POST /forward")
         first.create("invoices")
         host = site.host(f"http://{first.http}")
         host.publish("invoices", numbered(5))
