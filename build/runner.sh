@@ -28,14 +28,38 @@ duration() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 result_of() { cat "$logs/$1.result" 2>/dev/null || echo "FAILED -"; }
 has_failed() { [[ "$(result_of "$1")" == FAILED* ]]; }
 
+# The skips of Python's unittest, in the form of `skips_in`. Without --verbose, unittest only counts them.
+unittest_skips_in() {
+    awk '
+        /^[A-Za-z0-9_]+ \([A-Za-z0-9_.]+\)/ { test = substr($2, 2, length($2) - 2) }
+        sub(/(^|.* \.\.\. )skipped [\047"]/, "") {
+            print "NOT RUN: " test ": " substr($0, 1, length($0) - 1)
+            named++
+        }
+        /^(OK|FAILED) \(.*skipped=/ {
+            sub(/.*skipped=/, "")
+            unnamed = $0 - named
+            if (unnamed > 0) print "NOT RUN: " unnamed " of the tests in " FILENAME ": unittest --verbose says why"
+            named = 0
+        }
+    ' "$@"
+}
+
 # What tests have skipped. The form is `NOT RUN: what: why`.
-skips_in() { grep -aho 'NOT RUN.*' "$@" | sort -u || true; }
+skips_in() {
+    {
+        grep -aho 'NOT RUN.*' "$@" || true
+        unittest_skips_in "$@"
+    } | sort -u
+}
 
 # The skips that CI does not accept. Only a kernel feature, a route to the advisory database, or a program that
 # only conda-forge has may be missing there.
 refused_skips_in() {
     [ "${CI:-}" = true ] || return 0
     local accepted='needs kernel feature [^ ]|the advisory database cannot be reached|or micromamba to install it'
+    # What Python tests tell unittest when the kernel gives them no namespace.
+    accepted+='|no private (tmpfs|network)$'
     skips_in "$@" | grep -vE "^NOT RUN: .+: .*($accepted)" || true
 }
 

@@ -1,6 +1,7 @@
 """The runner of stages, with stand-ins for the stages."""
 
 import os
+import shlex
 import subprocess
 import tempfile
 import unittest
@@ -55,6 +56,39 @@ class Repeating(unittest.TestCase):
         suite = r"suite() { printf '%s\n' 'FAIL: test_a (m.C.test_a) (n=1)' 'ERROR: setUpClass (m.D)'; false; }"
         lines = self.last_lines(suite + "; stage_one() { step suite; }")
         self.assertEqual(lines, ["./dev test -- suite m.C.test_a", "./dev test -- suite m.D"])
+
+
+class Skipping(unittest.TestCase):
+    def summary(self, body, flag="--verbose", ci="false", code=0):
+        """The summary of a stage that runs one test with this body under the real unittest."""
+        suite = f"import unittest\nclass C(unittest.TestCase):\n  def test_a(self): {body}\nunittest.main()"
+        stage = f"stage_one() {{ python3 -u -c {shlex.quote(suite)} {flag}; }}"
+        done = run(f"CI={ci}\n{stage}\none_by_one one\nsummary")
+        self.assertEqual(done.returncode, code, done)
+        return done.stdout.rpartition("== summary")[2]
+
+    def test_a_run_without_skips_says_so(self):
+        self.assertIn("Nothing was skipped.", self.summary("pass", ci="true"))
+
+    def test_a_skipped_python_test_is_named_once_with_its_reason(self):
+        for beginning in ("pass", "'A docstring.'", "print('output')"):
+            with self.subTest(beginning):
+                summary = self.summary(f"{beginning}; self.skipTest('no server')")
+                self.assertIn("incomplete", summary)
+                self.assertIn("NOT RUN: __main__.C.test_a: no server\n", summary)
+                self.assertEqual(summary.count("NOT RUN"), 1)
+                self.assertNotIn("Nothing was skipped.", summary)
+
+    def test_the_skips_of_a_quiet_suite_are_counted(self):
+        self.assertRegex(self.summary("self.skipTest('no server')", "--quiet"), "NOT RUN: 1 of the tests in .*/one.log")
+
+    def test_ci_refuses_a_skipped_python_test(self):
+        self.assertIn("With CI=true a skip fails", self.summary("self.skipTest('no server')", ci="true", code=1))
+
+    def test_ci_accepts_a_missing_kernel_feature(self):
+        for reason in ("needs kernel feature fuse", "no private tmpfs", "no private network"):
+            with self.subTest(reason):
+                self.assertIn(reason, self.summary(f"self.skipTest('{reason}')", ci="true"))
 
 
 class Tiers(unittest.TestCase):
