@@ -96,6 +96,13 @@ def read_table(text):
     return rows, differences, problems
 
 
+def is_made_by_tools(folder, files_beside):
+    """Cargo and Maven build into `target` beside their manifest. Any other folder of that name holds sources."""
+    if folder == "target":
+        return "Cargo.toml" in files_beside or "pom.xml" in files_beside
+    return folder in ("node_modules", "__pycache__")
+
+
 class Tree:
     """The files that may hold tests, and what is in them."""
 
@@ -106,7 +113,7 @@ class Tree:
             for top in FOLDERS
             for folder, inner, names in os.walk(self.root / top)
             # What tools build or fetch is no part of the tree.
-            if not inner.__setitem__(slice(None), [name for name in inner if name not in ("node_modules", "target", "__pycache__")])
+            if not inner.__setitem__(slice(None), [name for name in inner if not is_made_by_tools(name, names)])
             for name in names
         ]
         self.contents = {}

@@ -5,14 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Folders that hold what tools made.
-const FOREIGN: [&str; 6] = [
-    "target",
-    "node_modules",
-    "nsquorum-data",
-    "corpus",
-    "artifacts",
-    "__pycache__",
-];
+const FOREIGN: [&str; 5] = ["node_modules", "nsquorum-data", "corpus", "artifacts", "__pycache__"];
 
 /// A file and what is in it.
 #[derive(Debug)]
@@ -44,6 +37,12 @@ pub fn root() -> PathBuf {
         .to_owned()
 }
 
+/// Cargo and Maven build into `target` beside their manifest. Any other folder of that name holds sources.
+fn is_build_folder(path: &Path) -> bool {
+    let is_beside = |manifest: &str| path.with_file_name(manifest).exists();
+    path.ends_with("target") && (is_beside("Cargo.toml") || is_beside("pom.xml"))
+}
+
 /// All text files below a folder, in the order of their paths.
 ///
 /// # Panics
@@ -55,7 +54,7 @@ pub fn sources(root: &Path) -> Vec<Source> {
         for entry in fs::read_dir(&folder).expect("a readable folder") {
             let path = entry.expect("a readable folder").path();
             let name = path.file_name().and_then(OsStr::to_str).unwrap_or_default();
-            if path.is_symlink() || name == ".git" || FOREIGN.contains(&name) {
+            if path.is_symlink() || name == ".git" || FOREIGN.contains(&name) || is_build_folder(&path) {
                 continue;
             }
             if path.is_dir() {
@@ -68,4 +67,22 @@ pub fn sources(root: &Path) -> Vec<Source> {
     }
     found.sort_by(|a, b| a.path.cmp(&b.path));
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_folders_of_cargo_and_maven_are_build_folders() {
+        for folder in ["target", "fuzz/target", "tests/interop/java/target"] {
+            assert!(is_build_folder(&root().join(folder)), "{folder}");
+        }
+    }
+
+    #[test]
+    fn a_module_named_target_is_read() {
+        let found = sources(&root().join("crates/backup"));
+        assert!(found.iter().any(|source| source.path.starts_with("src/target")));
+    }
 }
