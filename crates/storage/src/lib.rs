@@ -11,6 +11,7 @@
 
 mod codec;
 pub mod directory;
+mod disk_activity;
 mod encryption;
 pub mod entry;
 mod error;
@@ -32,6 +33,7 @@ pub use directory::{
     has_begun_anew, has_no_peers, is_removed, mark_unfinished, new_cluster, note_damage, note_removal, note_start,
     read_peer_incarnations, refuse_later_release, refuse_wrong_key, replace_file, retire, write_peer_incarnations,
 };
+pub use disk_activity::{DiskActivity, DiskOperation};
 pub use encryption::{EncryptionKeys, WrappedKey};
 pub use entry::{ENTRY_HEADER_BYTES, Entry, EntryError, EntryHeader, EntryKind};
 pub use error::{ErrorClass, StorageError};

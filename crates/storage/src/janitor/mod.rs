@@ -68,13 +68,14 @@ impl Watched {
         let (mut looks, mut steps) = (0u32, 0u32);
         let mut dead = Swept::Clean;
         let mut told_since = 0;
+        let mut writes_before = 0;
         loop {
             match stopped.recv_timeout(self.pause(dead)) {
                 Err(RecvTimeoutError::Timeout) => {}
                 Ok(()) | Err(RecvTimeoutError::Disconnected) => return,
             }
             if dead == Swept::More {
-                dead = self.graveyard.step();
+                dead = probe.activity().track(|| self.graveyard.step());
                 steps = steps.wrapping_add(1);
                 if !steps.is_multiple_of(STEPS_PER_LOOK) {
                     continue;
@@ -87,8 +88,14 @@ impl Watched {
                 if self.space.get() == SpaceState::Ok {
                     probe.restore_memtable_sizes();
                 }
-                self.synced
-                    .look(probe.writes_begun(), || probe.writes_begun(), probe.writes_synced());
+                let writes = probe.writes_begun();
+                probe
+                    .activity()
+                    .track(|| self.synced.look(writes, || probe.writes_begun(), probe.writes_synced()));
+                if writes == writes_before && probe.activity().is_probing() {
+                    probe.activity().track(|| self.synced.write_again());
+                }
+                writes_before = writes;
                 told_since = probe.check_background(told_since, self.space.get());
             }
         }

@@ -130,6 +130,13 @@ impl SyncedWriter {
         }
     }
 
+    /// Syncs the present mark once more. That tests the disk, and changes nothing that is stored.
+    pub(super) fn write_again(&mut self) {
+        if self.written != SyncedMark::default() {
+            self.write(self.written);
+        }
+    }
+
     fn write(&mut self, mark: SyncedMark) {
         let at = self.slot * RECORD_BYTES as u64;
         let result = self

@@ -36,6 +36,7 @@ pub use crate::log_id::LogId;
 pub use key_scan::KeyScan;
 pub use records::{Checkpoint, CheckpointSlot, Completion, EntryRow, KeyRow, LogState, SpaceState, TableFile, Vote};
 
+use crate::disk_activity::DiskActivity;
 use crate::entry::Entry;
 use crate::error::StorageError;
 
@@ -182,6 +183,9 @@ pub trait NodeStore: Clone + Send + Sync + 'static {
     /// How much space is left, as of the last look.
     fn space(&self) -> SpaceState;
 
+    /// The reads and writes that wait for the disk.
+    fn disk_activity(&self) -> DiskActivity;
+
     /// Bytes that can be written before publishes are refused; any number by default.
     fn room_for_publishes(&self) -> u64 {
         u64::MAX
@@ -231,6 +235,9 @@ pub trait GroupStore: Send + Sync + 'static {
     /// See [`NodeStore::space`].
     fn space(&self) -> SpaceState;
 
+    /// The reads and writes that wait for the disk.
+    fn disk_activity(&self) -> DiskActivity;
+
     /// See [`NodeStore::room_for_publishes`].
     fn room_for_publishes(&self) -> u64;
 
@@ -261,6 +268,10 @@ impl<S: NodeStore> GroupStore for S {
 
     fn space(&self) -> SpaceState {
         NodeStore::space(self)
+    }
+
+    fn disk_activity(&self) -> DiskActivity {
+        NodeStore::disk_activity(self)
     }
 
     fn room_for_publishes(&self) -> u64 {

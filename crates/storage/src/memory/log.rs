@@ -98,6 +98,10 @@ impl GroupLog for MemoryLog {
     }
 
     fn read_cached(&self, from: LogIndex, to: LogIndex, bytes_max: usize) -> Option<Vec<Entry>> {
+        let evicted = self.shared.inner.lock().evicted.get(&self.group).copied();
+        if evicted.is_some_and(|last| from <= last) {
+            return None;
+        }
         self.entries(from, to, bytes_max)?.ok()
     }
 

@@ -15,6 +15,7 @@ use nsquorum_ids::{GroupId, LogIndex};
 use parking_lot::Mutex;
 
 use self::data::{GroupData, Operation};
+use crate::disk_activity::DiskActivity;
 use crate::error::StorageError;
 use crate::log::{Completion, LogState, NodeStore, SpaceState};
 
@@ -62,6 +63,10 @@ struct Inner {
     space: Option<SpaceState>,
     /// Entries that cannot be read.
     damaged: BTreeSet<(GroupId, LogIndex)>,
+    /// Filled by the test that plays the disk.
+    activity: DiskActivity,
+    /// Each group's entries up to this one count as not cached.
+    evicted: BTreeMap<GroupId, LogIndex>,
 }
 
 #[derive(Debug)]
@@ -158,6 +163,16 @@ impl MemoryStore {
             data.is_some_and(|data| data.entries.contains_key(index))
         };
         inner.damaged.iter().any(|(group, index)| is_there(group, index))
+    }
+
+    /// The entries that are durable now can no longer be read from the cache.
+    pub fn evict_cache(&self) {
+        let mut inner = self.shared.inner.lock();
+        let ends = inner
+            .durable
+            .iter()
+            .filter_map(|(group, data)| Some((*group, data.state().last?.index)));
+        inner.evicted = ends.collect();
     }
 
     /// Everything can be read again.
@@ -356,6 +371,10 @@ impl NodeStore for MemoryStore {
 
     fn space(&self) -> SpaceState {
         self.shared.inner.lock().space.unwrap_or(SpaceState::Ok)
+    }
+
+    fn disk_activity(&self) -> DiskActivity {
+        self.shared.inner.lock().activity.clone()
     }
 
     fn pending_bytes(&self) -> u64 {

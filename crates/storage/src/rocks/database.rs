@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::keys::PurgeMarks;
 use super::layout::{self, KEYS, LOG, ROWS, STATE, StateKey};
 use super::vault::Vault;
+use crate::disk_activity::DiskActivity;
 use crate::entry::{ENTRY_HEADER_BYTES, Entry};
 use crate::error::StorageError;
 use crate::free_space::free_bytes;
@@ -27,6 +28,7 @@ const BLOB_BYTES: &str = "rocksdb.live-blob-file-size";
 pub(super) struct Database {
     db: RwLock<Option<DB>>,
     pub(super) vault: Vault,
+    pub(super) activity: DiskActivity,
     /// Bytes of one memtable for entries, as asked for.
     memtable_bytes: u64,
     /// The memtables are larger, because there was no space for a flush when the database was opened.
@@ -197,6 +199,7 @@ impl Database {
         Ok(Self {
             db: RwLock::new(Some(db)),
             vault,
+            activity: DiskActivity::default(),
             memtable_bytes: options.memtable_bytes,
             has_large_memtables: AtomicBool::new(has_large_memtables),
         })
@@ -242,6 +245,11 @@ impl Reader<'_> {
         self.db()
             .cf_handle(name)
             .expect("all families are opened with the database")
+    }
+
+    /// Makes a single read, which may hang.
+    fn tracked<T>(&self, read: impl FnOnce() -> T) -> T {
+        self.database.activity.track(read)
     }
 
     fn range(lower: Vec<u8>, upper: Vec<u8>) -> ReadOptions {
@@ -301,7 +309,12 @@ impl Reader<'_> {
         options.set_read_tier(tier);
         let key = layout::row_key(group, key);
         let key = self.database.vault.row_key(&key);
-        let found = self.db().get_pinned_cf_opt(self.keys(), &key, &options);
+        let read = || self.db().get_pinned_cf_opt(self.keys(), &key, &options);
+        let found = if tier == ReadTier::All {
+            self.tracked(read)
+        } else {
+            read()
+        };
         let Some(found) = found.map_err(|error| self.located(group, None, &error))? else {
             return Ok(None);
         };
@@ -319,7 +332,7 @@ impl Reader<'_> {
         options.fill_cache(false);
         options.set_readahead_size(256 << 10);
         let mut rows = self.db().raw_iterator_cf_opt(self.keys(), options);
-        rows.seek(layout::row_key(group, scan.from));
+        self.tracked(|| rows.seek(layout::row_key(group, scan.from)));
         for _ in 0..scan.count {
             let Some(key) = rows.key() else { break };
             let row = self
@@ -327,7 +340,7 @@ impl Reader<'_> {
                 .vault
                 .key_row(key, rows.value().unwrap_or_default(), scan.fits);
             scan.found.extend(row.ok_or_else(|| damaged_row(group))?);
-            rows.next();
+            self.tracked(|| rows.next());
         }
         rows.status().map_err(|error| self.located(group, None, &error))?;
         Ok(rows.key().map(|key| key[prefix_bytes..].to_vec()))
@@ -469,8 +482,7 @@ impl Reader<'_> {
     pub(super) fn state_value(&self, group: GroupId, key: StateKey) -> Result<Option<Bytes>, StorageError> {
         let encoded = key.encode();
         let found = self
-            .db()
-            .get_pinned_cf(self.state(), &encoded)
+            .tracked(|| self.db().get_pinned_cf(self.state(), &encoded))
             .map_err(|error| self.located(group, None, &error))?;
         let Some(found) = found else { return Ok(None) };
         match self.database.vault.state_value(&encoded, &found) {
@@ -495,7 +507,7 @@ impl Reader<'_> {
         let lower = StateKey::Marker(GroupId::new(0)).encode();
         let options = Self::range(lower, vec![1]);
         let mut cursor = self.db().raw_iterator_cf_opt(self.state(), options);
-        cursor.seek_to_first();
+        self.tracked(|| cursor.seek_to_first());
         let mut groups = Vec::new();
         while let Some((key, value)) = cursor.item() {
             let damaged = |what: &str| StorageError::Corrupt {
@@ -516,7 +528,7 @@ impl Reader<'_> {
                 });
             }
             groups.push(group);
-            cursor.next();
+            self.tracked(|| cursor.next());
         }
         cursor
             .status()
@@ -528,21 +540,19 @@ impl Reader<'_> {
     pub(super) fn contents(&self, group: GroupId) -> Result<Vec<u64>, StorageError> {
         let (lower, upper) = StateKey::chunks_of(group);
         let mut cursor = self.db().raw_iterator_cf_opt(self.state(), Self::range(lower, upper));
-        cursor.seek_to_first();
+        self.tracked(|| cursor.seek_to_first());
         let mut contents = Vec::new();
         while let Some(key) = cursor.key() {
             let Some(StateKey::Chunk { content, .. }) = StateKey::parse(key) else {
                 return Err(StorageError::corrupt(group, None, "a checkpoint chunk has an odd key"));
             };
             contents.push(content);
-            cursor.seek(
-                StateKey::Chunk {
-                    group,
-                    content,
-                    chunk: u32::MAX,
-                }
-                .encode(),
-            );
+            let last_chunk = StateKey::Chunk {
+                group,
+                content,
+                chunk: u32::MAX,
+            };
+            self.tracked(|| cursor.seek(last_chunk.encode()));
         }
         cursor.status().map_err(|error| self.located(group, None, &error))?;
         Ok(contents)
@@ -563,9 +573,9 @@ impl Reader<'_> {
         for (end, backwards) in ends.iter_mut().zip([false, true]) {
             let mut cursor = self.db().raw_iterator_cf_opt(self.rows_family(), range());
             if backwards {
-                cursor.seek_to_last();
+                self.tracked(|| cursor.seek_to_last());
             } else {
-                cursor.seek_to_first();
+                self.tracked(|| cursor.seek_to_first());
             }
             *end = cursor
                 .item()
@@ -579,7 +589,7 @@ impl Reader<'_> {
     /// The row at `index`.
     pub(super) fn row(&self, group: GroupId, index: LogIndex) -> Result<EntryRow, StorageError> {
         let key = layout::entry_key(group, index);
-        match self.db().get_pinned_cf(self.rows_family(), key) {
+        match self.tracked(|| self.db().get_pinned_cf(self.rows_family(), key)) {
             Err(error) => Err(self.located(group, Some(index), &error)),
             Ok(None) => Err(StorageError::corrupt(group, Some(index), "row is missing")),
             Ok(Some(value)) => parse_row(group, &key, &value),
@@ -646,7 +656,7 @@ impl Reader<'_> {
             layout::entry_key(group, to).to_vec(),
         );
         let mut cursor = self.db().raw_iterator_cf_opt(family, range);
-        cursor.seek_to_first();
+        self.tracked(|| cursor.seek_to_first());
         let mut expected = from;
         while expected < to {
             let Some((key, value)) = cursor.item() else {
@@ -662,7 +672,7 @@ impl Reader<'_> {
                 return Ok(());
             }
             expected = expected.next();
-            cursor.next();
+            self.tracked(|| cursor.next());
         }
         cursor
             .status()

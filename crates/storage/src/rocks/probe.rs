@@ -8,6 +8,7 @@ use crossbeam_channel::Sender;
 use super::database::Database;
 use super::job::Message;
 use super::writer_shared::WriterShared;
+use crate::disk_activity::DiskActivity;
 use crate::error::StorageError;
 use crate::log::SpaceState;
 
@@ -22,6 +23,10 @@ pub(crate) struct Probe {
 }
 
 impl Probe {
+    pub(crate) fn activity(&self) -> &DiskActivity {
+        &self.database.activity
+    }
+
     /// How many writes have begun.
     pub(crate) fn writes_begun(&self) -> u64 {
         self.shared.writes_begun.load(Ordering::SeqCst)

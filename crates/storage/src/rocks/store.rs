@@ -18,6 +18,7 @@ use super::vault::Vault;
 use super::writer::{RocksEngine, Writer};
 use super::writer_shared::WriterShared;
 use crate::directory::{DataDirectory, Identity};
+use crate::disk_activity::DiskActivity;
 use crate::error::StorageError;
 use crate::frozen_files::{self, FrozenFiles};
 use crate::janitor::{Janitor, Watched};
@@ -227,6 +228,10 @@ impl NodeStore for RocksStore {
 
     fn space(&self) -> SpaceState {
         self.store.space.get()
+    }
+
+    fn disk_activity(&self) -> DiskActivity {
+        self.store.database.activity.clone()
     }
 
     fn room_for_publishes(&self) -> u64 {

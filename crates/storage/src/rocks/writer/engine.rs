@@ -33,6 +33,7 @@ impl Engine for RocksEngine {
     /// queue, for ever. Waiting out here, the next try either finds room or gets the flush's error. A stalled write has
     /// not begun, so this is no retry of a failed one.
     fn write_synced(&self, batch: &Batch) -> Result<(), StorageError> {
+        let _operation = self.database.activity.begin();
         if batch.has_compressed
             && let Some(directory) = self.uncompressed.take()
         {
