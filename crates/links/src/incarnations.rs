@@ -48,6 +48,8 @@ struct Inner {
     begun: OnceCell<()>,
     /// One at a time: what is written later must know all that was written before.
     writing: Mutex<()>,
+    /// Held while a blocking thread writes. Peers dial again and again, and a hanging disk would keep a thread for each.
+    thread: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl fmt::Debug for KnownIncarnations {
@@ -65,6 +67,7 @@ impl KnownIncarnations {
             record: Some(Box::new(record)),
             begun: OnceCell::new(),
             writing: Mutex::default(),
+            thread: Arc::default(),
         }))
     }
 
@@ -101,7 +104,12 @@ impl KnownIncarnations {
             return self.learn(peer);
         }
         let known = self.clone();
-        let learned = tokio::task::spawn_blocking(move || known.learn(peer)).await;
+        let thread = Arc::clone(&self.0.thread).lock_owned().await;
+        let learn = move || {
+            let _thread = thread;
+            known.learn(peer)
+        };
+        let learned = tokio::task::spawn_blocking(learn).await;
         learned.expect("writing a small file does not panic, and is never cancelled")
     }
 
@@ -212,5 +220,47 @@ mod tests {
         let known = KnownIncarnations::kept(BTreeMap::new(), Disk(None));
         assert_eq!(known.admit(peer(2, 1)).await, Ok(()));
         assert_eq!(known.admit(peer(1, 1)).await, Err(Rejection::OldIncarnation));
+    }
+
+    struct HangingRecord {
+        disk: Mutex<std::sync::mpsc::Receiver<()>>,
+    }
+
+    impl IncarnationRecord for HangingRecord {
+        fn begin(&self) -> Written {
+            Ok(())
+        }
+
+        fn keep(&self, _last: &BTreeMap<NodeId, NodeIncarnation>) -> Written {
+            _ = self.disk.lock().recv();
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn a_hanging_disk_keeps_one_thread_however_often_a_peer_dials() {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .max_blocking_threads(2)
+            .enable_time()
+            .build()
+            .unwrap();
+        let (_hang, disk) = std::sync::mpsc::channel();
+        let known = KnownIncarnations::kept(BTreeMap::new(), HangingRecord { disk: Mutex::new(disk) });
+        let restarted = PeerIdentity {
+            cluster: None,
+            node: NodeId::new(2),
+            incarnation: NodeIncarnation::of_start(2, 7),
+        };
+        runtime.block_on(async {
+            for _ in 0..3 {
+                assert_eq!(futures_util::FutureExt::now_or_never(known.admit(restarted)), None);
+            }
+            let other_work = tokio::task::spawn_blocking(|| ());
+            assert!(
+                tokio::time::timeout(std::time::Duration::from_secs(30), other_work)
+                    .await
+                    .is_ok()
+            );
+        });
     }
 }
