@@ -45,7 +45,7 @@ pub use incarnations::{IncarnationRecord, KnownIncarnations};
 pub use lane::{Class, Lane, Service};
 pub use limits::{ClassLimits, Limits};
 pub use links::{Links, Receiver, Sending};
-pub use memory::{MemoryLinks, MemoryMesh, MeshOptions, MeshOrder};
+pub use memory::{BulkFault, MemoryLinks, MemoryMesh, MeshOptions, MeshOrder};
 pub use nsquorum_ids::ClusterId;
 pub use peers::{PeerAddress, PeerState, Peers};
 pub use versions::ProtocolVersions;

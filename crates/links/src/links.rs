@@ -43,6 +43,9 @@ pub trait Links: Send + Sync + 'static {
     /// down here, or up under another epoch.
     fn peers(&self) -> watch::Receiver<Arc<Peers>>;
 
+    /// Bytes of bulk frames that have arrived from a peer, over all its connections. Parts of frames count.
+    fn bulk_bytes_from(&self, peer: NodeId) -> u64;
+
     /// The peers from now on. Those that are gone from the list are left; those that stay keep their links.
     fn set_peers(&self, peers: Vec<PeerAddress>);
 

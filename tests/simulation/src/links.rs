@@ -54,6 +54,10 @@ impl Links for NodeLinks {
         self.links.peers()
     }
 
+    fn bulk_bytes_from(&self, peer: NodeId) -> u64 {
+        self.links.bulk_bytes_from(peer)
+    }
+
     fn set_peers(&self, peers: Vec<PeerAddress>) {
         self.links.set_peers(peers);
     }

@@ -265,6 +265,9 @@ async fn read(core: &Core, accepted: Accepted, mut stream: Streaming<Dialled>) {
             })) => write,
             Ok(Some(_)) => break Evidence::Garbled,
         };
+        if class == Class::Bulk {
+            incoming.count_bulk(write.chunks.iter().map(|chunk| chunk.data.len()).sum());
+        }
         let deliver = |lane, bytes: Bytes| {
             let credit = FrameCredit {
                 way: Arc::clone(&credits),

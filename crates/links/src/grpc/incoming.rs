@@ -1,6 +1,7 @@
 //! The connection that a peer dialled: two streams become one link, and its receivers hear of it in order.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use metrics::{Counter, counter};
 use nsquorum_ids::{NodeId, NodeIncarnation};
@@ -30,6 +31,7 @@ pub(super) struct Incoming {
     connection: Mutex<Option<Connection>>,
     frames: [Counter; 2],
     bytes: [Counter; 2],
+    bulk_bytes: AtomicU64,
 }
 
 /// Later connections of a node are greater. One that was made before the node had a cluster is earlier than all others.
@@ -54,7 +56,16 @@ impl Incoming {
             connection: Mutex::new(None),
             frames: each("nsquorum_link_received_frames_total"),
             bytes: each("nsquorum_link_received_bytes_total"),
+            bulk_bytes: AtomicU64::new(0),
         }
+    }
+
+    pub(super) fn count_bulk(&self, bytes: usize) {
+        self.bulk_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    pub(super) fn bulk_bytes(&self) -> u64 {
+        self.bulk_bytes.load(Ordering::Relaxed)
     }
 
     /// A stream of this connection passed its handshake. The second one of a connection brings the link up. Returns the

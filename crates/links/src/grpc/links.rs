@@ -166,6 +166,10 @@ impl Links for GrpcLinks {
         self.core.watch()
     }
 
+    fn bulk_bytes_from(&self, peer: NodeId) -> u64 {
+        self.core.incoming(peer).bulk_bytes()
+    }
+
     fn set_peers(&self, peers: Vec<PeerAddress>) {
         let wanted: BTreeMap<_, _> = peers.into_iter().map(|peer| (peer.address, peer.node)).collect();
         let present = self.core.watch().borrow().clone();

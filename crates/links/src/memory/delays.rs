@@ -25,6 +25,20 @@ pub(super) struct Flight {
     pub(super) bytes: Bytes,
 }
 
+/// What is wrong with the bulk connection of a link. Control frames pass as usual.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BulkFault {
+    /// A frame with more bytes never arrives. As in TCP, neither does any frame behind it, until the link breaks.
+    DropsAbove(usize),
+    /// It carries so many bytes a second.
+    Narrow(u32),
+    /// Each frame takes this much longer.
+    Delay(Duration),
+}
+
+/// Longer than any test runs.
+const NEVER: Duration = Duration::from_secs(3600);
+
 /// All frames under way.
 pub(super) struct Delays {
     /// `None`: every frame takes the longest delay.
@@ -36,6 +50,9 @@ pub(super) struct Delays {
     /// When the last frame of a route arrives.
     last: BTreeMap<Route, Monotonic>,
     sent: u64,
+    faults: BTreeMap<(NodeId, NodeId), BulkFault>,
+    /// When a faulty connection has carried all that it was given.
+    busy_until: BTreeMap<(NodeId, NodeId), Monotonic>,
 }
 
 impl Delays {
@@ -47,6 +64,8 @@ impl Delays {
             under_way: BTreeMap::new(),
             last: BTreeMap::new(),
             sent: 0,
+            faults: BTreeMap::new(),
+            busy_until: BTreeMap::new(),
         }
     }
 
@@ -54,8 +73,33 @@ impl Delays {
         self.now = self.now + by;
     }
 
+    pub(super) fn set_fault(&mut self, pair: (NodeId, NodeId), fault: Option<BulkFault>) {
+        match fault {
+            Some(fault) => self.faults.insert(pair, fault),
+            None => self.faults.remove(&pair),
+        };
+    }
+
+    /// When the frame has got past its link's fault.
+    fn pass_fault(&mut self, flight: &Flight) -> Monotonic {
+        if flight.route.class == Class::Control {
+            return self.now;
+        }
+        let bytes = flight.bytes.len();
+        let takes = match self.faults.get(&flight.route.pair) {
+            None => return self.now,
+            Some(BulkFault::Delay(delay)) => return self.now + *delay,
+            Some(BulkFault::DropsAbove(limit)) if bytes > *limit => NEVER,
+            Some(BulkFault::DropsAbove(_)) => Duration::ZERO,
+            Some(BulkFault::Narrow(rate)) => Duration::from_secs(bytes as u64) / *rate,
+        };
+        let busy_until = self.busy_until.entry(flight.route.pair).or_insert(self.now);
+        *busy_until = self.now.max(*busy_until) + takes;
+        *busy_until
+    }
+
     pub(super) fn send(&mut self, flight: Flight) {
-        let due = self.now + self.delay();
+        let due = self.pass_fault(&flight) + self.delay();
         let last = self.last.entry(flight.route).or_insert(due);
         *last = due.max(*last);
         self.sent += 1;
@@ -92,5 +136,6 @@ impl Delays {
     pub(super) fn lose(&mut self, pair: (NodeId, NodeId)) {
         self.under_way.retain(|_, flight| flight.route.pair != pair);
         self.last.retain(|route, _| route.pair != pair);
+        self.busy_until.remove(&pair);
     }
 }

@@ -119,6 +119,10 @@ impl Links for MemoryLinks {
         self.peers.clone()
     }
 
+    fn bulk_bytes_from(&self, peer: NodeId) -> u64 {
+        self.shared.mesh.lock().bulk_bytes(peer, self.node)
+    }
+
     fn set_peers(&self, _peers: Vec<PeerAddress>) {}
 
     fn refuse(&self, nodes: BTreeSet<NodeId>) {

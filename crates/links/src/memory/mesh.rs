@@ -10,7 +10,7 @@ use nsquorum_ids::{ClusterId, NodeId};
 use tokio::sync::watch;
 
 use super::MeshOrder;
-use super::delays::{Delays, Flight, Route};
+use super::delays::{BulkFault, Delays, Flight, Route};
 use crate::outbox::Outbox;
 use crate::receivers::Receivers;
 use crate::{
@@ -99,6 +99,8 @@ pub(super) struct Mesh {
     holds: BTreeSet<(Pair, Option<Lane>)>,
     /// Ups and downs that receivers have not heard of. They go before frames.
     events: VecDeque<(Arc<Receivers>, Delivery)>,
+    /// What has arrived, by sender and receiver.
+    bulk_bytes: BTreeMap<Pair, u64>,
     processes: u64,
     epochs: u64,
     steps: u64,
@@ -119,6 +121,7 @@ impl Mesh {
             cuts: BTreeMap::new(),
             holds: BTreeSet::new(),
             events: VecDeque::new(),
+            bulk_bytes: BTreeMap::new(),
             processes: 0,
             epochs: 0,
             steps: 0,
@@ -280,6 +283,17 @@ impl Mesh {
         }
     }
 
+    pub(super) fn bulk_bytes(&self, from: NodeId, to: NodeId) -> u64 {
+        self.bulk_bytes.get(&(from, to)).copied().unwrap_or(0)
+    }
+
+    pub(super) fn set_bulk_fault(&mut self, from: NodeId, to: NodeId, fault: Option<BulkFault>) {
+        let Order::Delayed(delays) = &mut self.order else {
+            panic!("frames take no time in this mesh");
+        };
+        delays.set_fault((from, to), fault);
+    }
+
     pub(super) fn is_idle(&self) -> bool {
         let is_quiet = match &self.order {
             Order::InTurn | Order::Shuffled(_) => true,
@@ -316,6 +330,9 @@ impl Mesh {
             Order::Delayed(_) => self.receive_delayed()?,
         };
         let Route { pair, class, lane } = flight.route;
+        if class == Class::Bulk {
+            *self.bulk_bytes.entry(pair).or_default() += flight.bytes.len() as u64;
+        }
         let from = self.nodes.get(&pair.0)?.identity;
         let receivers = Arc::clone(&self.nodes.get(&pair.1)?.receivers);
         let delivery = Delivery::Frame {

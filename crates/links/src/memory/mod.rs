@@ -17,6 +17,7 @@ use nsquorum_ids::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+pub use delays::BulkFault;
 pub use links::MemoryLinks;
 use mesh::{Delivery, Mesh};
 
@@ -161,6 +162,14 @@ impl MemoryMesh {
     /// link stays up.
     pub fn hold(&self, from: NodeId, to: NodeId, lane: Option<Lane>) {
         self.change(|mesh| mesh.hold(from, to, lane));
+    }
+
+    /// Sets what happens to the bulk frames that `from` sends to `to` from now on.
+    ///
+    /// # Panics
+    /// If frames take no time in this mesh's [`MeshOrder`].
+    pub fn set_bulk_fault(&self, from: NodeId, to: NodeId, fault: Option<BulkFault>) {
+        self.change(|mesh| mesh.set_bulk_fault(from, to, fault));
     }
 
     /// Whether all lanes from one to the other are held.
