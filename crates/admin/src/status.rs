@@ -47,6 +47,7 @@ fn report(snapshot: &Snapshot, health: String) -> Report {
         state: snapshot.state(),
         problems,
         details,
+        advice: snapshot.advice.clone(),
         asked: Asked {
             node: status.asked.node.get(),
             health,
@@ -96,6 +97,7 @@ fn node(node: &NodeStatus, leads: usize, snapshot: &Snapshot) -> Node {
             .vitals(node.node)
             .and_then(|vitals| vitals.encryption_key.clone()),
         unfit_to_lead: node.unfit.map(|why| why.name().to_owned()),
+        health: Some(node.health.verdict.name().to_owned()),
     }
 }
 

@@ -36,6 +36,9 @@ pub struct Report {
     /// The same problems in parts. Nodes are named by their names. Earlier releases have none.
     #[serde(default)]
     pub details: Vec<Problem>,
+    /// What should be improved, and changes neither the state nor an exit code. Earlier releases have none.
+    #[serde(default)]
+    pub advice: Vec<Problem>,
     /// The node that says this.
     pub asked: Asked,
     /// How many replicas a new topic gets.
@@ -114,6 +117,10 @@ pub struct Node {
     /// Why it leads only what no other node can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unfit_to_lead: Option<String>,
+    /// `fit`, `slow_disk`, `sick`, `out`, `recovering`, `leaving`, `no_majority` or `silent`. Earlier releases do not
+    /// say.
+    #[serde(default)]
+    pub health: Option<String>,
     /// The fingerprint of the key with which its directory is encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption_key: Option<String>,

@@ -100,6 +100,10 @@ pub enum ProblemCode {
     NextStartFails,
     /// Nodes differ in their tokens, their keys, `--require-accounts` or `--audit-topic`.
     NodesDiffer,
+    /// A node's disk or one of its links gets no work done.
+    NodeSick,
+    /// A node's disk is much slower than those of the other nodes. This is advice.
+    SlowDisk,
     /// A kind of a later release.
     #[serde(other)]
     Other,

@@ -68,8 +68,8 @@ pub use leases::{
 };
 pub use nsquorum_api::{Error, ErrorCode, TopicChange};
 pub use nsquorum_consensus::{
-    ClockError, ClusterStatus, GroupStatus, LeaderLocation, Liveness, NodeDescription, NodeIdentity, NodeStatus,
-    ReceiptKey, ReplicaFault, ReplicaProgress, ReplicaStatus, Unfit, UploadSource,
+    ClockError, ClusterStatus, GroupStatus, LeaderLocation, Liveness, NodeDescription, NodeHealth, NodeIdentity,
+    NodeStatus, ReceiptKey, ReplicaFault, ReplicaProgress, ReplicaStatus, Sickness, Unfit, UploadSource, Verdict,
 };
 
 #[cfg(any(test, fuzzing))]

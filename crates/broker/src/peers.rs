@@ -5,15 +5,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use nsquorum_consensus::Cluster;
+use nsquorum_consensus::{Cluster, ServedTopics};
 use nsquorum_environment::Task;
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_links::{
     Class, Evidence, Frame, Lane, LinkEpoch, Links, PeerIdentity, Received, Receiver, SendError, Service,
 };
+use nsquorum_protocol::TopicName;
 use nsquorum_topic::SessionId;
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use crate::link_news::LinkNews;
 use crate::topic_input::TopicInput;
@@ -29,6 +30,8 @@ struct State {
     news: LinkNews,
     /// The topics that were told that they may have a leader that this node cannot reach.
     told_cut_off: BTreeSet<GroupId>,
+    /// The topics that were told to close their consumers.
+    told_out: BTreeSet<GroupId>,
 }
 
 /// The other nodes.
@@ -38,6 +41,7 @@ pub(crate) struct Peers {
     state: Mutex<State>,
     /// Whether topics wait for their turn. Spares each step of a topic the lock.
     has_news: AtomicBool,
+    served: watch::Sender<ServedTopics>,
 }
 
 impl Peers {
@@ -47,6 +51,7 @@ impl Peers {
             publish_timeout,
             state: Mutex::default(),
             has_news: AtomicBool::new(false),
+            served: watch::Sender::default(),
         }
     }
 
@@ -58,6 +63,7 @@ impl Peers {
     pub(crate) fn add(&self, group: GroupId, topic: mpsc::UnboundedSender<TopicInput>) {
         let mut state = self.state.lock();
         state.told_cut_off.remove(&group);
+        state.told_out.remove(&group);
         state.news.add(group, topic);
     }
 
@@ -66,6 +72,7 @@ impl Peers {
     pub(crate) fn remove(&self, group: GroupId) {
         let mut state = self.state.lock();
         state.told_cut_off.remove(&group);
+        state.told_out.remove(&group);
         if let Some(topic) = state.news.remove(group) {
             // The topic's task may have ended; ignore the error, here and below.
             drop(topic.send(TopicInput::Deleted));
@@ -101,30 +108,50 @@ impl Peers {
         }
     }
 
-    /// Tells each topic when it may have a leader that this node cannot reach, and when that is over. Ends with the
-    /// cluster.
+    /// Tells each topic when it may have a leader that this node cannot reach, when its consumers must leave this node,
+    /// and when either is over. Ends with the cluster.
     pub(crate) async fn watch_leaders(self: Arc<Self>, cluster: Weak<dyn Cluster>) {
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
             let Some(cluster) = cluster.upgrade() else { return };
             self.follow_cuts(&cluster.cut_off_groups());
+            self.follow_served(&*cluster);
+        }
+    }
+
+    /// Whether the topic's consumers must leave this node.
+    pub(crate) fn is_out_for(&self, topic: &TopicName) -> bool {
+        !self.served.borrow().contains(topic)
+    }
+
+    /// Resolves when the topic's consumers must leave this node.
+    pub(crate) async fn out_for(&self, topic: &TopicName) {
+        // The sender lives as long as `self`.
+        drop(self.served.subscribe().wait_for(|served| !served.contains(topic)).await);
+    }
+
+    fn follow_served(&self, cluster: &dyn Cluster) {
+        let served = cluster.served_topics();
+        let mut out = BTreeSet::new();
+        if served != ServedTopics::All {
+            let metadata = Arc::clone(&cluster.metadata().borrow());
+            let unserved = metadata.topics().filter(|(name, _)| !served.contains(name));
+            out.extend(unserved.map(|(_, record)| record.group));
+        }
+        let mut state = self.state.lock();
+        let State { news, told_out, .. } = &mut *state;
+        tell_changes(news, told_out, &out, |is_out| TopicInput::Out { is_out });
+        if *self.served.borrow() != served {
+            self.served.send_replace(served);
         }
     }
 
     fn follow_cuts(&self, cut_off: &BTreeSet<GroupId>) {
         let mut state = self.state.lock();
-        let State { news, told_cut_off } = &mut *state;
-        let changed: Vec<GroupId> = told_cut_off.symmetric_difference(cut_off).copied().collect();
-        for group in changed {
-            let is_cut_off = cut_off.contains(&group);
-            if let Some(topic) = news.informed(group) {
-                drop(topic.send(TopicInput::CutOff { is_cut_off }));
-                match is_cut_off {
-                    true => told_cut_off.insert(group),
-                    false => told_cut_off.remove(&group),
-                };
-            }
-        }
+        let State { news, told_cut_off, .. } = &mut *state;
+        tell_changes(news, told_cut_off, cut_off, |is_cut_off| TopicInput::CutOff {
+            is_cut_off,
+        });
     }
 
     /// Sends a frame about a topic's group. If the lane is full, the returned task sends it, in its order. A frame that
@@ -160,6 +187,26 @@ impl Receiver for Peers {
     }
 
     fn down(&self, _: NodeId, _: LinkEpoch, _: Evidence) {}
+}
+
+/// Tells the topics that have entered or left a set of groups. `told` has those that know that they are in the set.
+fn tell_changes(
+    news: &mut LinkNews,
+    told: &mut BTreeSet<GroupId>,
+    groups: &BTreeSet<GroupId>,
+    input: impl Fn(bool) -> TopicInput,
+) {
+    let changed: Vec<GroupId> = told.symmetric_difference(groups).copied().collect();
+    for group in changed {
+        let Some(topic) = news.informed(group) else { continue };
+        let has_entered = groups.contains(&group);
+        drop(topic.send(input(has_entered)));
+        if has_entered {
+            told.insert(group);
+        } else {
+            told.remove(&group);
+        }
+    }
 }
 
 fn session(identity: &PeerIdentity) -> SessionId {

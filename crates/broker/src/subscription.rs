@@ -49,6 +49,12 @@ pub enum SubscribeError {
     Unavailable(String),
 }
 
+impl SubscribeError {
+    pub(crate) fn out_of_service() -> Self {
+        Self::Unavailable("this node is out of service, use another one".to_owned())
+    }
+}
+
 /// What happens on a subscription.
 #[derive(Debug)]
 pub enum SubscriptionEvent {

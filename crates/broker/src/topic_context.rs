@@ -128,6 +128,8 @@ pub(crate) struct TopicContext {
     /// Since when the topic may have a leader that this node cannot reach, or since the subscriptions were closed for
     /// that reason. `None`: it has none.
     pub(crate) cut_off_since: Option<Monotonic>,
+    /// Whether this node is out of service for the topic. As a follower it keeps no consumer then.
+    pub(crate) is_out: bool,
     pub(crate) next: NextNumbers,
     /// Whether no other node has the log at the moment, as last looked at.
     pub(crate) is_only_replica: bool,
@@ -174,6 +176,7 @@ impl TopicContext {
             term: Term::default(),
             leader: None,
             cut_off_since: None,
+            is_out: false,
             next: NextNumbers {
                 publish: 1,
                 event: 1,

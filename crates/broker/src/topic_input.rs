@@ -303,6 +303,8 @@ pub(crate) enum TopicInput {
     Peer { node: NodeId, link: PeerLink },
     /// Whether the topic may have a leader that this node cannot reach.
     CutOff { is_cut_off: bool },
+    /// Whether this node is out of service for the topic, so that its consumers must go to other nodes.
+    Out { is_out: bool },
     /// The topic was deleted. Its leader may have ended without being able to tell this node.
     Deleted,
     /// Answered only by a leader.

@@ -15,9 +15,11 @@ use tokio::sync::watch;
 use crate::channels::ChannelNames;
 use crate::cut::Cuts;
 use crate::error::ConsensusError;
+use crate::health::Verdict;
 use crate::identity::NodeIdentity;
 use crate::locations::LeaderLocation;
 use crate::metadata::{FirstSetUp, MetadataState, TopicRecord};
+use crate::serving::ServedTopics;
 use crate::status::ClusterStatus;
 use crate::uploads::Uploads;
 
@@ -123,10 +125,14 @@ pub trait Cluster: Send + Sync {
     /// without one, as the metadata want it. Do not ask while the metadata is borrowed.
     fn replicas(&self, topic: &TopicRecord) -> Vec<NodeId>;
 
-    /// Whether the nodes that `counts` names decide for the cluster: they are a majority of the storage nodes, and
-    /// while those are being changed, a majority both of the old and of the new ones. Do not ask while the metadata is
-    /// borrowed.
-    fn is_quorum(&self, counts: &dyn Fn(NodeId) -> bool) -> bool;
+    /// How a node is, this one included. Asks no other node.
+    fn verdict(&self, node: NodeId) -> Verdict;
+
+    /// Whether lookups should send the topic's consumers to a node. Do not ask while the metadata is borrowed.
+    fn is_listed_for(&self, node: NodeId, topic: &TopicRecord) -> bool;
+
+    /// The topics whose consumers may stay at this node.
+    fn served_topics(&self) -> ServedTopics;
 
     /// How long a node has not answered this one; since this node began, if it never did. Nothing for this node.
     fn silent_for(&self, node: NodeId) -> Duration;
@@ -154,7 +160,7 @@ pub trait Cluster: Send + Sync {
     fn status(&self) -> BoxFuture<'static, ClusterStatus>;
 
     /// Whether the replicas that this node had at its start, or replaces, vote and are in sync; else what it waits for.
-    /// Once that was so it stays so. Asks the other nodes until then.
+    /// Asks the other nodes until that was so once. From then on only the node's [`Verdict`] counts.
     fn readiness(&self) -> BoxFuture<'static, Result<(), String>>;
 
     /// Whether there are topics, and none of them has had a leader for some seconds.

@@ -36,15 +36,15 @@ pub(crate) async fn create_topic(
 /// `None` if the topic would have no majority.
 fn command_for(name: &TopicName, set_up: Option<&FirstSetUp>, sources: &StatusSources) -> Option<MetadataCommand> {
     let metadata = Arc::clone(&sources.metadata.borrow());
-    let answers = |node: NodeId| sources.quorum.answers(node);
+    let answers = |node: NodeId| sources.health.is_active(node);
     let mut avoid = BTreeSet::new();
     if metadata.feature_level() >= FeatureLevel::MOVING_REPLICAS {
-        let unfit = metadata
-            .members()
-            .filter(|node| !answers(*node) || !sources.spaces.has_space(*node));
+        let unfit = metadata.members().filter(|node| !sources.health.takes_replicas(*node));
         avoid.extend(unfit.map(NodeId::get));
     }
-    let at = Some(sources.identity.node.get());
+    let me = sources.identity.node;
+    // The node that is named here gets a replica in any case.
+    let at = sources.health.verdict(me).is_dependable().then_some(me.get());
     let has_majority = || {
         let nodes = metadata.first_nodes(at, &avoid);
         nodes.iter().filter(|node| answers(NodeId::new(**node))).count() * 2 > nodes.len()

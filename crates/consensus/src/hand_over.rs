@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use nsquorum_ids::NodeId;
 
+use crate::health::HealthBoard;
 use crate::liveness::QuorumClock;
 use crate::registry::{GroupHandle, GroupRegistry};
 use crate::replica_id::ReplicaId;
@@ -18,15 +19,16 @@ const LOOK: Duration = Duration::from_millis(5);
 const AT_ONCE: usize = 32;
 
 /// Hands over all leaderships that another live replica can take. Bounded in time, whatever the peers do.
-pub(crate) async fn hand_over_all(registry: &GroupRegistry, quorum: &QuorumClock) {
+pub(crate) async fn hand_over_all(registry: &GroupRegistry, quorum: &QuorumClock, health: &HealthBoard) {
+    let troubled: Vec<NodeId> = health.troubled().into_keys().collect();
     let leading: Vec<_> = registry
         .all()
         .into_iter()
-        .filter(|handle| handle.replica.leadership().leading)
+        .filter(|handle| handle.replica.leadership().leading && !handle.liveness.is_withdrawn())
         .collect();
     let done = async {
         for some in leading.chunks(AT_ONCE) {
-            hand_over(some, quorum).await;
+            hand_over(some, quorum, &troubled).await;
         }
     };
     if tokio::time::timeout(TIME_MAX, done).await.is_err() {
@@ -50,7 +52,7 @@ pub(crate) fn heirs(handle: &GroupHandle, quorum: &QuorumClock, last: &[NodeId])
     heirs.into_iter().map(|(replica, _)| replica).collect()
 }
 
-async fn hand_over(registry: &[Arc<GroupHandle>], quorum: &QuorumClock) {
+async fn hand_over(registry: &[Arc<GroupHandle>], quorum: &QuorumClock, troubled: &[NodeId]) {
     for attempt in 0_usize.. {
         let left: Vec<_> = registry
             .iter()
@@ -62,7 +64,7 @@ async fn hand_over(registry: &[Arc<GroupHandle>], quorum: &QuorumClock) {
         let mut asked = false;
         for handle in left {
             // A hidden replica would hand it on.
-            let heirs = heirs(handle, quorum, &[]);
+            let heirs = heirs(handle, quorum, troubled);
             if let Some(to) = heirs.get(attempt % heirs.len().max(1)) {
                 asked = true;
                 handle.replica.hand_over(*to).await;

@@ -7,6 +7,7 @@ use nsquorum_ids::{GroupId, LogIndex, Term};
 use nsquorum_links::Frame;
 use nsquorum_storage::{Entry, EntryKind, SpaceState};
 
+use crate::health::HealthNews;
 use crate::peers::NodeFrame;
 use crate::raft::{NoReplica, RaftAnswer, RaftRequest, call_of, is_answer};
 use crate::reports::{Led, LedNews};
@@ -64,6 +65,7 @@ pub fn node_frame_seeds() -> Vec<Bytes> {
             clocks: Vec::new(),
             led: LedNews::All(vec![led, led]),
             space: SpaceState::RefusePublishes,
+            health: HealthNews::default(),
         },
         NodeFrame::Heartbeat {
             sent: Monotonic::from_nanos(12),
@@ -73,6 +75,7 @@ pub fn node_frame_seeds() -> Vec<Bytes> {
                 over: vec![GROUP],
             },
             space: SpaceState::Ok,
+            health: HealthNews::default(),
         },
         NodeFrame::Leads(led),
         NodeFrame::Ask { call: 5 },

@@ -26,6 +26,7 @@ use crate::elections::{Elections, Knowledge};
 use crate::error::ConsensusError;
 use crate::formation::{Addresses, Admission, ClusterDoor, Founded};
 use crate::group::{GroupContext, KeptLeases, PeerContext, TopicHost, open_metadata};
+use crate::health::{Echoes, Examiner, HealthBoard, Verdict};
 use crate::identity::NodeIdentity;
 use crate::leaderless::watch_leaderless;
 use crate::liveness::{HeardLeaders, QuorumClock};
@@ -41,6 +42,7 @@ use crate::readiness::Readiness;
 use crate::registry::{GroupHandle, GroupRegistry};
 use crate::reports::{Led, NodeReport};
 use crate::scrub::{Comparing, Scrub};
+use crate::serving::{self, ServedTopics};
 use crate::status::{ClusterStatus, StatusSources};
 use crate::topic_groups::TopicGroups;
 use crate::uploads::Uploads;
@@ -77,6 +79,8 @@ pub struct ClusterPeers {
     pub members: BTreeSet<NodeId>,
     /// How fast this node sends its topics to learners.
     pub copy_rate: CopyRate,
+    /// For how long this node keeps its consumers while it is cut off from the majority. Zero: for ever.
+    pub close_consumers_after: Duration,
     /// Called when another node has found out that this one's log lacks entries that it had confirmed. This node has
     /// lost data and must not go on.
     pub data_lost: Arc<dyn Fn(NodeId, GroupId) + Send + Sync>,
@@ -109,6 +113,7 @@ pub struct ClusterNode {
     cuts: Cuts,
     uploads: Uploads,
     is_leaderless: Arc<AtomicBool>,
+    close_consumers_after: Duration,
     stop: watch::Sender<bool>,
     stopped: watch::Receiver<bool>,
 }
@@ -166,13 +171,13 @@ impl ClusterNode {
         peers: Option<ClusterPeers>,
         host: Arc<dyn TopicHost>,
     ) -> Result<Self, ConsensusError> {
-        let environment = options.environment;
+        let environment = options.environment.clone();
         let me = options.identity.node;
         let founders = founders(me, peers.as_ref());
-        let clocks = WallClocks::new(Arc::clone(&environment.clock), me);
-        let quorum = QuorumClock::new(Arc::clone(&environment.clock), me, founders.iter().copied());
-        let spaces = DiskSpaces::with_store(me, Arc::clone(&options.store));
-        let (locations, channels) = (LeaderLocations::default(), ChannelNames::default());
+        let close_consumers_after = peers
+            .as_ref()
+            .map_or(Duration::ZERO, |peers| peers.close_consumers_after);
+
         let (published, metadata) = watch::channel(Arc::new(MetadataState::default()));
         let (applied_sender, applied) = watch::channel(LogIndex::default());
         let (here, asked) = mpsc::channel(COMMANDS_WAITING_MAX);
@@ -182,39 +187,35 @@ impl ClusterNode {
         let calls = peers.as_ref().map(|peers| Calls::new(Arc::clone(&peers.links)));
         let start = u64::from(options.identity.incarnation.start());
         let (command_calls, report_calls) = (Arc::new(NodeCalls::new(start)), Arc::new(NodeCalls::new(start)));
-        let context = GroupContext {
-            store: Arc::clone(&options.store),
-            environment: environment.clone(),
-            identity: options.identity,
-            locations: locations.clone(),
-            channels: channels.clone(),
-            checkpoints: CheckpointBudget::new(options.checkpoint_bytes, Arc::clone(&spaces)),
-            registry: GroupRegistry::default(),
-            leaders: HeardLeaders::new(Arc::clone(&environment.clock)),
-            quorum,
-            clocks,
-            spaces: Arc::clone(&spaces),
-            metadata: metadata.clone(),
-            placement: Arc::new(metadata.clone()),
-            peers: peers
-                .as_ref()
-                .zip(calls.as_ref())
-                .map(|(peers, calls)| peer_context(peers, calls, announcements_sender, &spaces, &environment.clock)),
-            activity: Activity::new(&environment.clock, options.busy_from_topics),
-            leases: KeptLeases::new(environment.clone()),
-            config: GroupContext::raft_config(),
-        };
+        let mut context = group_context(&options, &founders, &metadata);
+        if let (Some(peers), Some(calls)) = (&peers, &calls) {
+            context.peers = Some(peer_context(
+                peers,
+                calls,
+                announcements_sender,
+                &context.spaces,
+                &environment.clock,
+            ));
+        }
+        let locations = context.locations.clone();
+        let channels = context.channels.clone();
         let machine = MetadataMachine::new(published, applied_sender);
         let group = Arc::new(open_metadata(&context, founders, machine).await?);
         let proposals = propose_commands(Arc::clone(&group), metadata.clone(), asked);
         environment.spawn.spawn(Box::pin(proposals));
         let (elections_stop, cuts) = (watch::channel(false), Cuts::new(context.clone()));
+        let examiner = examiner(&context, &group.handle());
         if let (Some(peers), Some(calls)) = (&peers, &calls) {
             let node_calls = (Arc::clone(&command_calls), Arc::clone(&report_calls));
-            let node_receiver = node_receiver(&context, peers, node_calls, here.clone(), cuts.clone());
+            let echoes = echoes(&context, &peers.links);
+            let node_receiver = node_receiver(&context, peers, node_calls, here.clone(), cuts.clone(), &echoes);
             peers.links.register(Service::Node, Arc::new(node_receiver));
-            let elections = follow_groups(&context, &peers.links, calls, metadata.clone(), announcements);
+            let elections = follow_groups(&context, &peers.links, calls, examiner, echoes, announcements);
             environment.spawn.spawn(Box::pin(elections.run(elections_stop.1)));
+        } else {
+            environment
+                .spawn
+                .spawn(Box::pin(examiner.run_alone(stop_signal.clone())));
         }
         let reporters = peers.as_ref().map(|peers| Reporters::new(&peers.links, report_calls));
         let status = status_sources(&context, group.handle(), reporters);
@@ -255,6 +256,7 @@ impl ClusterNode {
             cuts,
             uploads,
             is_leaderless,
+            close_consumers_after,
             stop,
             stopped,
         })
@@ -463,7 +465,7 @@ impl ClusterNode {
 
     /// Hands every leadership over, for at most two seconds. The groups go on running.
     pub async fn hand_over(&self) {
-        crate::hand_over::hand_over_all(&self.status.registry, &self.status.quorum).await;
+        crate::hand_over::hand_over_all(&self.status.registry, &self.status.quorum, &self.status.health).await;
     }
 
     /// Hands every leadership over (for at most two seconds), then stops every group. What was acknowledged is on disk
@@ -658,8 +660,16 @@ impl Cluster for ClusterNode {
         self.status.replicas_of(topic)
     }
 
-    fn is_quorum(&self, counts: &dyn Fn(NodeId) -> bool) -> bool {
-        self.status.metadata_group.is_quorum(counts)
+    fn verdict(&self, node: NodeId) -> Verdict {
+        self.status.verdict(node)
+    }
+
+    fn is_listed_for(&self, node: NodeId, topic: &TopicRecord) -> bool {
+        serving::is_listed_for(&self.status, node, topic)
+    }
+
+    fn served_topics(&self) -> ServedTopics {
+        serving::served_topics(&self.status, self.close_consumers_after)
     }
 
     fn silent_for(&self, node: NodeId) -> Duration {
@@ -694,6 +704,9 @@ impl Cluster for ClusterNode {
         let (readiness, sources, commands) = (Arc::clone(&self.readiness), self.status.clone(), self.commands.clone());
         let clock = Arc::clone(&self.environment.clock);
         Box::pin(async move {
+            if let Some(why) = sources.verdict(sources.identity.node).why_not_ready() {
+                return Err(why.to_owned());
+            }
             if readiness.is_reached() {
                 return Ok(());
             }
@@ -714,6 +727,58 @@ impl Cluster for ClusterNode {
     }
 }
 
+/// What the groups of a node without peers share.
+fn group_context(
+    options: &ConsensusOptions,
+    founders: &[NodeId],
+    metadata: &watch::Receiver<Arc<MetadataState>>,
+) -> GroupContext {
+    let clock = &options.environment.clock;
+    let me = options.identity.node;
+    let clocks = WallClocks::new(Arc::clone(clock), me);
+    let quorum = QuorumClock::new(Arc::clone(clock), me, founders.iter().copied());
+    let spaces = DiskSpaces::with_store(me, Arc::clone(&options.store));
+    GroupContext {
+        store: Arc::clone(&options.store),
+        environment: options.environment.clone(),
+        identity: options.identity,
+        locations: LeaderLocations::default(),
+        channels: ChannelNames::default(),
+        checkpoints: CheckpointBudget::new(options.checkpoint_bytes, Arc::clone(&spaces)),
+        registry: GroupRegistry::default(),
+        leaders: HeardLeaders::new(Arc::clone(clock)),
+        health: HealthBoard::new(options.identity, Arc::clone(clock), &quorum, &spaces, &clocks),
+        quorum,
+        clocks,
+        spaces,
+        metadata: metadata.clone(),
+        placement: Arc::new(metadata.clone()),
+        peers: None,
+        activity: Activity::new(clock, options.busy_from_topics),
+        leases: KeptLeases::new(options.environment.clone()),
+        config: GroupContext::raft_config(),
+    }
+}
+
+fn examiner(context: &GroupContext, metadata_group: &GroupHandle) -> Examiner {
+    Examiner::new(
+        Arc::clone(&context.health),
+        context.store.disk_activity(),
+        context.metadata.clone(),
+        metadata_group.membership.clone(),
+    )
+}
+
+fn echoes(context: &GroupContext, links: &Arc<dyn Links>) -> Arc<Echoes> {
+    let encode = |sent| NodeFrame::Echo { sent }.encode();
+    Echoes::new(
+        Arc::clone(links),
+        Arc::clone(&context.quorum),
+        Arc::clone(&context.health),
+        encode,
+    )
+}
+
 fn status_sources(
     context: &GroupContext,
     metadata_group: Arc<GroupHandle>,
@@ -728,6 +793,7 @@ fn status_sources(
         quorum: Arc::clone(&context.quorum),
         clocks: Arc::clone(&context.clocks),
         spaces: Arc::clone(&context.spaces),
+        health: Arc::clone(&context.health),
         reporters,
     }
 }
@@ -781,8 +847,10 @@ fn node_receiver(
     (command_calls, report_calls): (Arc<NodeCalls<CommandOutcome>>, Arc<NodeCalls<NodeReport>>),
     commands: mpsc::Sender<PendingCommand>,
     cuts: Cuts,
+    echoes: &Arc<Echoes>,
 ) -> NodeReceiver {
     NodeReceiver {
+        echoes: Arc::clone(echoes),
         cut_calls: cuts.calls,
         cuts: Arc::new(move |step| Box::pin(Arc::clone(&cuts.here).answer(step))),
         links: Arc::clone(&peers.links),
@@ -805,7 +873,8 @@ fn follow_groups(
     context: &GroupContext,
     links: &Arc<dyn Links>,
     calls: &Arc<Calls>,
-    metadata: watch::Receiver<Arc<MetadataState>>,
+    examiner: Examiner,
+    echoes: Arc<Echoes>,
     announcements: mpsc::UnboundedReceiver<Led>,
 ) -> Elections {
     let raft_receiver = RaftReceiver {
@@ -825,7 +894,10 @@ fn follow_groups(
             quorum: Arc::clone(&context.quorum),
             clocks: Arc::clone(&context.clocks),
             spaces: Arc::clone(&context.spaces),
-            metadata,
+            health: Arc::clone(&context.health),
+            echoes,
+            examiner,
+            metadata: context.metadata.clone(),
         },
         announcements,
     )

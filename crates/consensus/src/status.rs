@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use crate::disk_space::DiskSpaces;
 use crate::elections::is_cut_off;
 use crate::faults::ReplicaFault;
-use crate::fitness::{Fitness, Unfit};
+use crate::health::{HealthBoard, NodeHealth, Unfit, Verdict};
 use crate::identity::NodeIdentity;
 use crate::liveness::QuorumClock;
 use crate::locations::LeaderLocation;
@@ -95,7 +95,7 @@ impl ClusterStatus {
         let intact = self
             .nodes
             .iter()
-            .filter(|node| node.liveness.is_alive() && !node.is_damaged);
+            .filter(|node| node.is_dependable() && !node.is_damaged);
         let intact: Vec<NodeId> = intact.map(|node| node.node).collect();
         let topics = self.topics_on(node, metadata).map(|(_, group)| group);
         topics
@@ -145,6 +145,15 @@ pub struct NodeStatus {
     pub is_leaving: bool,
     /// Why it leads only what no other node can.
     pub unfit: Option<Unfit>,
+    /// Whether its disk and its links get work done.
+    pub health: NodeHealth,
+}
+
+impl NodeStatus {
+    /// Whether it answers, works and stays.
+    pub fn is_dependable(&self) -> bool {
+        self.liveness.is_alive() && self.health.verdict.is_dependable()
+    }
 }
 
 /// Whether a node answers the one that was asked.
@@ -238,6 +247,7 @@ pub(crate) struct StatusSources {
     pub(crate) quorum: Arc<QuorumClock>,
     pub(crate) clocks: Arc<WallClocks>,
     pub(crate) spaces: Arc<DiskSpaces>,
+    pub(crate) health: Arc<HealthBoard>,
     /// `None` in a cluster of one.
     pub(crate) reporters: Option<Reporters>,
 }
@@ -255,6 +265,20 @@ impl StatusSources {
             .collect::<BTreeSet<_>>()
             .into_iter()
             .collect()
+    }
+
+    /// A node's verdict. Whether this node has a majority is looked up now: its report may be from before a pause.
+    pub(crate) fn verdict(&self, node: NodeId) -> Verdict {
+        let reported = self.health.verdict(node);
+        if node != self.identity.node {
+            reported
+        } else if !self.health.has_majority(&self.metadata_group.membership()) {
+            Verdict::NoMajority
+        } else if reported == Verdict::NoMajority {
+            Verdict::Fit
+        } else {
+            reported
+        }
     }
 
     /// The nodes of a topic's replicas, as far as this node can know: by its own replica, or as the metadata want it.
@@ -346,11 +370,7 @@ impl StatusSources {
         let answered = |node: NodeId| reports.iter().any(|(of, report)| *of == node && report.is_some());
         let state = Arc::clone(&self.metadata.borrow());
         let (leaders, faults) = (leaders(&reports), faults(&reports));
-        let fitness = Fitness {
-            spaces: &self.spaces,
-            clocks: &self.clocks,
-            metadata: &state,
-        };
+
         let nodes = members.iter().map(|node| {
             let (liveness, incarnation) = match links.get(node) {
                 _ if *node == me => (Liveness::Here, Some(self.identity.incarnation)),
@@ -374,7 +394,11 @@ impl StatusSources {
                 is_draining: state.is_draining(*node),
                 topics_left: state.is_draining(*node).then(|| state.topic_count_on(*node)),
                 is_leaving: state.is_leaving(*node),
-                unfit: fitness.unfit(*node, GroupId::METADATA, None),
+                unfit: self.health.unfit(*node, GroupId::METADATA, None, &state),
+                health: NodeHealth {
+                    verdict: self.verdict(*node),
+                    stuck_links: self.health.stuck_links_of(*node),
+                },
             }
         });
         let voting = self.metadata_group.voting_nodes();
@@ -557,6 +581,7 @@ mod tests {
             topics_left: None,
             is_leaving: false,
             unfit: None,
+            health: NodeHealth::default(),
         }
     }
 

@@ -14,6 +14,7 @@
 //! | 9 | searches and releases of keys; said only from feature level 11 on |
 //! | 10 | the steps of a backup's cut, and pages of an export; said only from feature level 12 on |
 //! | 11 | set-ups of topics, and forwarded requests; said only from feature level 13 on |
+//! | 12 | echoes that measure links, and turns to stop |
 
 use std::ops::RangeInclusive;
 
@@ -24,7 +25,7 @@ use crate::FeatureLevel;
 ///
 /// A new field needs no new version: a node that does not know it skips it. A new kind of message does, and so does
 /// another meaning of an old one. They are only said over links whose version has them.
-pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 2..=11;
+pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 2..=12;
 
 /// What each level adds to [`FeatureLevel::FIRST`].
 impl FeatureLevel {
@@ -52,6 +53,8 @@ impl FeatureLevel {
     pub const BACKUPS: Self = Self::new(12);
     /// Set-ups, key faults and forwarding; the key of receipts in the metadata; version 8 of the state.
     pub const MOVING_IN: Self = Self::new(13);
+    /// Sick nodes withdraw, and replicas move back into their zones; the metadata keep the highest number of nodes.
+    pub const HEALTH: Self = Self::new(14);
 }
 
 /// The highest feature level that this release can apply: what a node announces. Leaders write at the cluster's level,
@@ -60,4 +63,4 @@ impl FeatureLevel {
 /// A new kind of entry, event or metadata command needs a new level, and so do a new field of a metadata command and
 /// another meaning of anything old. So does another encoding of a topic's state: releases with the same level compare
 /// digests of it.
-pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::MOVING_IN;
+pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::HEALTH;

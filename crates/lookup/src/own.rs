@@ -87,8 +87,7 @@ impl OwnNode {
             return Vec::new();
         }
         let tombstoned = self.broker.tombstoned_nodes(topic);
-        // A node that is cut off can deliver nothing, and knows no node that can.
-        let here = self.broker.is_among_majority().then(|| self.here());
+        let here = self.broker.is_listed_for(topic).then(|| self.here());
         let others = self.broker.other_replicas(topic).into_iter().map(Member::from);
         let listed = here.into_iter().chain(others);
         listed

@@ -42,6 +42,7 @@ pub(crate) struct NodeSettings {
     copy_rate: CopyRate,
     scrub_interval: Duration,
     replace_after: Duration,
+    close_consumers_after: Duration,
     damage_notes: DamageNotes,
     new_topics_per_client: u32,
     replicas_max: memory_limit::ReplicasMax,
@@ -74,6 +75,7 @@ impl NodeSettings {
             copy_rate: args.copy_rate,
             scrub_interval: args.scrub_interval,
             replace_after: args.replace_after,
+            close_consumers_after: args.close_consumers_after,
             damage_notes: DamageNotes::of(args),
             new_topics_per_client: args.max_new_topics_per_client,
             replicas_max: memory_limit::replicas_max(args.memory_budget),
@@ -221,6 +223,7 @@ impl Node {
                     links: peering.links(),
                     members: peering.founders(),
                     copy_rate: settings.copy_rate,
+                    close_consumers_after: settings.close_consumers_after,
                     data_lost: Arc::new(move |by, group| {
                         let why = format!("it lacks entries of group {group} that it had confirmed to node {by}");
                         retire_now(&directory, why)

@@ -47,6 +47,7 @@ const COUNTERS: &[(&str, &str)] = &[
     ("nsquorum_log_lines_lost_total", "Log lines dropped because standard error was not read in time."),
     // Leaders and replicas
     ("nsquorum_campaigns_total", "Elections that this node started because a leader was gone or silent."),
+    ("nsquorum_node_outs_total", "Times that this node took itself out of service."),
     ("nsquorum_elections_won_total", "Elections that this node won."),
     ("nsquorum_leaderships_lost_total", "Leaderships that this node gave up."),
     ("nsquorum_membership_changes_total", "Changes of the replicas of groups that this node leads."),
@@ -145,12 +146,14 @@ const WATCHED_BY_LABEL: &[(&str, &str, &[&str])] = &[
     ("nsquorum_campaigns_total", "why", &["gone", "silent"]),
     ("nsquorum_topics_refused_total", "why", &["cluster", "client", "memory", "off"]),
     ("nsquorum_channels_refused_total", "limit", &["topic", "node", "client"]),
-    ("nsquorum_subscriptions_closed_total", "why", &["cut_off"]),
+    ("nsquorum_subscriptions_closed_total", "why", &["cut_off", "out"]),
+    ("nsquorum_node_outs_total", "cause", &["disk", "link", "no_majority"]),
     ("nsquorum_peer_frames_refused_total", "why", &[
         "unknown_group", "unreadable", "no_space", "other_replica", "lost_commits",
     ]),
     ("nsquorum_leaderships_lost_total", "why", &[
-        "silence", "slow_disk", "full_disk", "damaged_log", "tombstone", "wrong_clock", "removed", "spread",
+        "silence", "slow_disk", "full_disk", "damaged_log", "tombstone", "wrong_clock", "removed", "spread", "out",
+        "leaving",
     ]),
     ("nsquorum_redeliveries_total", "cause", &[
         "requeue", "timeout", "disconnect", "node_gone", "link_lost", "lost_frame",

@@ -13,7 +13,9 @@ mod topics;
 pub use access::{Me, Role, SignIn};
 pub use actions::{Action, ActionKind, ActionQuery, Outcome};
 pub use messages::{About, Audit, AuditRecord, Found, FoundBy, Hit, MessageDetail, Messages, Suggestion, Whereabouts};
-pub use nodes::{Event, Finding, History, Job, JobKind, Level, Node, NodeName, NodeState, Overview, Range, Totals};
+pub use nodes::{
+    Event, Finding, History, Job, JobKind, Level, Node, NodeName, NodeState, Overview, Range, Totals, health_trouble,
+};
 pub use openapi::openapi;
 pub use queries::{
     GetAudit, GetBody, GetChannel, GetChannels, GetChecks, GetClients, GetFound, GetHistory, GetJobs, GetMe,

@@ -47,8 +47,13 @@ pub struct Node {
     pub draining: bool,
     /// Whether it leaves the cluster when it has none.
     pub leaving: bool,
-    /// Why it leads only what no other node can: `damaged_log`, `full_disk`, `wrong_clock` or `draining`.
+    /// Why it leads only what no other node can: `damaged_log`, `full_disk`, `wrong_clock`, `draining`, `slow_disk`,
+    /// `sick`, `out` or `leaving`.
     pub unfit_to_lead: Option<String>,
+    /// `fit`, `slow_disk`, `sick`, `out`, `recovering`, `leaving`, `no_majority` or `silent`. Earlier releases do not
+    /// say.
+    #[serde(default)]
+    pub health: Option<String>,
     /// Why it must not be stopped now; `null` if it may be.
     pub must_stay: Option<String>,
     /// Where it says that clients reach it over HTTP.
@@ -83,6 +88,14 @@ pub struct Node {
     pub measured_at: Option<Timestamp>,
     /// False if the figures are old or unknown.
     pub current: bool,
+}
+
+/// The word for people for a node's `health`, unless the node is fit or silent.
+pub fn health_trouble(health: Option<&str>) -> Option<String> {
+    match health? {
+        "fit" | "silent" => None,
+        other => Some(nsquorum_display::visible(other).replace('_', " ")),
+    }
 }
 
 /// Sums over the topics and nodes whose figures are current.

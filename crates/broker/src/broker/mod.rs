@@ -324,6 +324,27 @@ impl Broker {
         channel: &ChannelName,
         options: SubscriptionOptions,
     ) -> Result<Subscription, SubscribeError> {
+        let attaching = self.attach(topic, channel, options);
+        let Some(peers) = self.inner.peers.get() else {
+            return attaching.await;
+        };
+        if peers.is_out_for(topic) {
+            return Err(SubscribeError::out_of_service());
+        }
+        tokio::select! {
+            // A subscription that was made must reach its consumer, which alone ends it.
+            biased;
+            attached = attaching => attached,
+            () = peers.out_for(topic) => Err(SubscribeError::out_of_service()),
+        }
+    }
+
+    async fn attach(
+        &self,
+        topic: &TopicName,
+        channel: &ChannelName,
+        options: SubscriptionOptions,
+    ) -> Result<Subscription, SubscribeError> {
         let id = SubscriptionId(self.inner.subscriptions.fetch_add(1, Ordering::Relaxed));
         let (deliveries, receiver) = mpsc::unbounded_channel();
         let (answer, answered) = oneshot::channel();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_consensus::{Cluster, ClusterStatus, NodeDescription};
+use nsquorum_consensus::{Cluster, ClusterStatus, NodeDescription, Verdict};
 use nsquorum_environment::WallTime;
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::{ChannelName, TopicName};
@@ -21,12 +21,6 @@ use crate::topic_input::{ClientRequest, TopicInput};
 /// How long a scrape of metrics waits for a topic whose leadership moves.
 const LED_STATS_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A node that has not answered for this long is not listed, and does not count for a majority. Consumers connect to
-/// every listed node and share their messages in flight among them. Longer than a restart takes.
-const UNLISTED_AFTER: Duration = Duration::from_secs(5);
-
-const NO_MAJORITY: &str = "no majority of the cluster's nodes answers";
-
 /// Another storage node that answers.
 #[derive(Clone, Debug)]
 pub struct OtherNode {
@@ -34,7 +28,7 @@ pub struct OtherNode {
     pub node: NodeId,
     /// How clients reach it.
     pub description: NodeDescription,
-    /// How long it has not answered; below five seconds.
+    /// How long it has not answered this node.
     pub silent_for: Duration,
 }
 
@@ -190,15 +184,18 @@ impl Broker {
         self.inner.cluster.get().map(|cluster| cluster.identity().node)
     }
 
-    /// How clients reach the other nodes that hold a topic's log, as far as those have said so and answer.
+    /// How clients reach the other nodes that hold a topic's log, as far as those serve its consumers.
     pub fn other_replicas(&self, topic: &TopicName) -> Vec<OtherNode> {
         self.others(|cluster| {
             let record = cluster.metadata().borrow().topic(topic);
-            record.map_or_else(Vec::new, |record| cluster.replicas(&record))
+            let Some(record) = record else { return Vec::new() };
+            let mut replicas = cluster.replicas(&record);
+            replicas.retain(|node| cluster.is_listed_for(*node, &record));
+            replicas
         })
     }
 
-    /// The same of all other storage nodes.
+    /// How clients reach all other storage nodes that are not silent.
     pub fn other_nodes(&self) -> Vec<OtherNode> {
         self.others(|cluster| cluster.metadata().borrow().members().collect())
     }
@@ -213,7 +210,7 @@ impl Broker {
         let state = metadata.borrow();
         let others = nodes
             .into_iter()
-            .filter(|node| *node != me && is_listed(&**cluster, *node));
+            .filter(|node| *node != me && cluster.verdict(*node) != Verdict::Silent);
         let other = |node| {
             Some(OtherNode {
                 node,
@@ -229,10 +226,18 @@ impl Broker {
         Some(self.inner.cluster.get()?.status().await)
     }
 
-    /// Whether this node can serve topics: it has heard of a majority of the storage nodes lately, itself included.
-    pub fn is_among_majority(&self) -> bool {
-        let cluster = self.inner.cluster.get();
-        cluster.is_some_and(|cluster| cluster.is_quorum(&|node| is_listed(&**cluster, node)))
+    /// How a node is; `None` while this node recovers.
+    pub fn verdict(&self, node: NodeId) -> Option<Verdict> {
+        Some(self.inner.cluster.get()?.verdict(node))
+    }
+
+    /// Whether lookups should send the topic's consumers to this node.
+    pub fn is_listed_for(&self, topic: &TopicName) -> bool {
+        let Some(cluster) = self.inner.cluster.get() else {
+            return false;
+        };
+        let record = cluster.metadata().borrow().topic(topic);
+        record.is_some_and(|record| cluster.is_listed_for(cluster.identity().node, &record))
     }
 
     /// Whether publishes can succeed at this moment. A node whose own disk is full passes them on to nodes that have
@@ -247,8 +252,8 @@ impl Broker {
             Health::NotOk("disk space is below the watermark".into())
         } else if !is_alone && cluster.space(GroupId::METADATA) != SpaceState::Ok {
             Health::NotOk("disk space is below the watermark on too many nodes".into())
-        } else if !self.is_among_majority() {
-            Health::NotOk(NO_MAJORITY.into())
+        } else if cluster.verdict(cluster.identity().node) == Verdict::NoMajority {
+            Health::NotOk(Verdict::NO_MAJORITY.into())
         } else if cluster.is_leaderless() {
             Health::NotOk("no topic has a leader".into())
         } else {
@@ -259,10 +264,7 @@ impl Broker {
     /// Whether this node carries its share of the replicas, so that the next node may be stopped.
     pub async fn readiness(&self) -> Health {
         match self.inner.cluster.get() {
-            Some(cluster) if self.is_among_majority() => {
-                cluster.readiness().await.map_or_else(Health::NotOk, |()| Health::Ok)
-            }
-            Some(_) => Health::NotOk(NO_MAJORITY.into()),
+            Some(cluster) => cluster.readiness().await.map_or_else(Health::NotOk, |()| Health::Ok),
             None => Health::NotOk("recovering".into()),
         }
     }
@@ -302,8 +304,4 @@ async fn stats_of(
         }
     }
     stats
-}
-
-fn is_listed(cluster: &dyn Cluster, node: NodeId) -> bool {
-    cluster.silent_for(node) < UNLISTED_AFTER
 }

@@ -285,6 +285,10 @@ impl LeaderProxy {
                 self.outputs.push(ProxyOutput::Closed { subscriptions, cut_off });
             }
         }
+        if self.context.is_out {
+            let closed = self.close_subscriptions();
+            metrics::counter!("nsquorum_subscriptions_closed_total", "why" => "out").increment(closed as u64);
+        }
         self.questions.retain(|_, question| !question.is_given_up());
         self.ask_for_leader(now);
         std::mem::take(&mut self.outputs)

@@ -71,6 +71,7 @@ impl TopicInbox {
             | TopicInput::Replica(_)
             | TopicInput::Peer { .. }
             | TopicInput::CutOff { .. }
+            | TopicInput::Out { .. }
             | TopicInput::Deleted => true,
         });
         !self.kept.is_empty()

@@ -183,6 +183,11 @@ impl TopicRoles {
                     context.cut_off(is_cut_off, now);
                 }
             }
+            TopicInput::Out { is_out } => {
+                if let Some(context) = self.context_mut() {
+                    context.is_out = is_out;
+                }
+            }
             // The shell answers it.
             TopicInput::Figures { .. } => {}
             TopicInput::Deleted => self.end(PublishError::TopicDeleted, now),

@@ -31,6 +31,11 @@ impl Elections {
         now: Monotonic,
     ) -> Option<Monotonic> {
         let handle = Arc::clone(&watched.handle);
+        if handle.liveness.is_withdrawn() {
+            // All groups are looked at when that changes.
+            watched.candidacy = Candidacy::waiting(now);
+            return None;
+        }
         if !leadership.may_lead {
             return self.wait_for_silence(&handle, now + LEADER_LEASE, now);
         }
@@ -96,7 +101,7 @@ impl Elections {
         let gone = self.gone_leader(&handle, leadership, peers);
         let view = self.view(&handle, leadership, gone, peers, now);
         // It may have got a leader while it waited.
-        let campaigns = !leadership.leading && !self.may_have_missed(&handle, now);
+        let campaigns = !leadership.leading && !handle.liveness.is_withdrawn() && !self.may_have_missed(&handle, now);
         if !campaigns || watched.candidacy.look(view) != CandidacyStep::Campaign {
             return now;
         }

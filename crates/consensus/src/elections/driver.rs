@@ -12,6 +12,7 @@ use super::candidacy::Candidacy;
 use super::new_links::Question;
 use super::slow_disk::SlowDiskDetector;
 use super::state::{Elections, WatchedGroup};
+use crate::health::Verdict;
 use crate::liveness::HEARTBEAT_INTERVAL;
 use crate::peers::{NodeFrame, RaftReceiver};
 use crate::reports::{Led, replicas_of};
@@ -60,11 +61,19 @@ impl Elections {
                     // This node may be hidden from those who look one of its topics up.
                     let hidden = metadata.borrow_and_update().hidden_on(self.me);
                     self.look_soon(hidden);
+                    if self.health.verdict(self.me).is_withdrawn() {
+                        // A replica that this node has left a group to may be damaged.
+                        self.look_at_all();
+                    }
                 }
                 () = attention.called() => {}
                 () = quorum.revived() => {
                     let unreachable = std::mem::take(&mut self.unreachable);
                     self.look_soon(unreachable);
+                    if self.health.verdict(self.me) == Verdict::NoMajority {
+                        // Peers should list this node again without delay.
+                        self.next_heartbeat = self.environment.clock.now();
+                    }
                 }
                 _ = stop.wait_for(|stop| *stop) => return,
             }
@@ -78,7 +87,7 @@ impl Elections {
         }
     }
 
-    fn look_at_all(&mut self) {
+    pub(super) fn look_at_all(&mut self) {
         let all: Vec<GroupId> = self.watched.keys().copied().collect();
         self.look_soon(all);
     }
@@ -198,6 +207,7 @@ impl Elections {
                 // more space.
                 self.look_at_all();
             }
+            self.follow_health(now);
             self.send_heartbeats(peers, now);
             self.registry.wanted().expire(now);
         }
@@ -212,6 +222,10 @@ impl Elections {
 
     /// Looks at one group. Returns when to look again; `None`: when something happens.
     fn attend(&mut self, watched: &mut WatchedGroup, peers: &Peers, now: Monotonic) -> Option<Monotonic> {
+        watched
+            .handle
+            .liveness
+            .set_withdrawn(self.withdraws_from(&watched.handle));
         let leadership = watched.handle.replica.leadership();
         let next = if leadership.leading {
             self.settled(watched.handle.group, now);
@@ -286,6 +300,7 @@ impl Elections {
                 clocks: self.clocks.all(),
                 led,
                 space,
+                health: self.echoes.news_for(*peer, self.environment.clock.now()),
             };
             // Without room it is not sent. Then the next one has its news as well.
             if self.links.try_send(*peer, Lane::NODE, Class::Control, frame.encode()) == Ok(epoch) {

@@ -10,8 +10,8 @@ use nsquorum_storage::SpaceState;
 use super::slow_disk::SlowDiskDetector;
 use super::spreading::JUDGED_AFTER;
 use super::state::{Elections, OwnLeadership, WatchedGroup};
-use crate::fitness::{Fitness, Unfit};
 use crate::hand_over::heirs;
+use crate::health::Unfit;
 use crate::liveness::{LEADER_LEASE, Progress};
 use crate::registry::GroupHandle;
 use crate::replica_id::ReplicaId;
@@ -30,7 +30,7 @@ const WRONG_CLOCK_MAX: Duration = Duration::from_secs(10);
 /// Between two leaderships that this node gives up because of its disk or its clock: each costs an election, and they
 /// all come at once.
 const GIVE_WAY_INTERVAL: Duration = Duration::from_millis(100);
-/// The same for a node that takes no more messages: clients wait.
+/// Between two leaderships of a node that takes no more messages, or is about to stop.
 const GIVE_WAY_INTERVAL_FULL: Duration = Duration::from_millis(10);
 
 /// Why this node gives a leadership up.
@@ -64,6 +64,22 @@ impl Reason {
     }
 }
 
+/// Ends the service of a leadership. Its term is never served again.
+fn give_up(handle: &GroupHandle, leading: &mut OwnLeadership, reason: Reason) {
+    leading.given_up = true;
+    let why = reason.name();
+    let topic = &handle.name;
+    let group = handle.group.get();
+    let term = leading.term.get();
+    match reason {
+        Reason::Spread => tracing::info!(%topic, group, term, "leadership handed to a node that leads fewer topics"),
+        Reason::Unfit(Unfit::Leaving) => tracing::info!(%topic, group, term, why, "leadership given up"),
+        _ => tracing::warn!(%topic, group, term, why, "leadership given up"),
+    }
+    metrics::counter!("nsquorum_leaderships_lost_total", "why" => why).increment(1);
+    (handle.depose)(leading.term);
+}
+
 impl Elections {
     /// Looks after a leadership of this node. Returns when to look again; `None`: when something happens.
     pub(super) fn lead(&mut self, watched: &mut WatchedGroup, term: Term, now: Monotonic) -> Option<Monotonic> {
@@ -87,6 +103,13 @@ impl Elections {
         let leading = watched.leading.as_mut()?;
         if std::mem::take(&mut leading.rests) {
             handle.followers.rested(now);
+        }
+        if handle.liveness.is_withdrawn() {
+            if !leading.given_up {
+                give_up(&handle, leading, Reason::Unfit(Unfit::Out));
+            }
+            handle.liveness.set_yielding(true);
+            return None;
         }
         if self.rest_until_its_turn(&handle, leading, now) {
             return None;
@@ -126,16 +149,7 @@ impl Elections {
             if reason == Reason::SlowDisk {
                 watched.slow_disk.gives_way(now);
             }
-            leading.given_up = true;
-            let why = reason.name();
-            let (topic, group) = (&handle.name, handle.group.get());
-            if reason == Reason::Spread {
-                tracing::info!(%topic, group, term = term.get(), "leadership handed to a node that leads fewer topics");
-            } else {
-                tracing::warn!(%topic, group, term = term.get(), why, "leadership given up");
-            }
-            metrics::counter!("nsquorum_leaderships_lost_total", "why" => why).increment(1);
-            (handle.depose)(term);
+            give_up(&handle, leading, reason);
         }
         if holds && leading.given_up {
             self.hand_over(&handle, leading, now);
@@ -175,6 +189,7 @@ impl Elections {
     fn is_its_turn(&mut self, group: GroupId, reason: Reason, now: Monotonic) -> bool {
         let pause = match reason {
             Reason::Unfit(Unfit::FullDisk) if self.spaces.own() == SpaceState::RefuseAll => GIVE_WAY_INTERVAL_FULL,
+            Reason::Unfit(Unfit::Leaving) => GIVE_WAY_INTERVAL_FULL,
             Reason::Silence | Reason::DamagedLog | Reason::Unfit(Unfit::Tombstone) | Reason::Removed => return true,
             Reason::SlowDisk | Reason::Unfit(_) | Reason::Spread => GIVE_WAY_INTERVAL,
         };
@@ -186,11 +201,15 @@ impl Elections {
     fn may_rest(&self, handle: &GroupHandle, leading: &OwnLeadership, progress: &Progress, now: Monotonic) -> bool {
         let is_settled = now.since(leading.since) >= LEADER_LEASE && handle.liveness.core_silent_for(now).is_zero();
         let is_level = |(replica, matched): &(ReplicaId, Option<u64>)| {
-            *matched >= progress.last || !self.quorum.answers(handle.nodes.node_of(*replica))
+            *matched >= progress.last || !self.health.is_active(handle.nodes.node_of(*replica))
         };
         let is_unwanted = || match self.unfit(handle, self.me) {
             // While all disks are full there is no heir to wait for.
             Some(Unfit::FullDisk) => handle.voting_nodes().iter().any(|node| self.spaces.has_space(*node)),
+            Some(Unfit::Out | Unfit::Leaving | Unfit::SlowDisk) => {
+                let mut voters = handle.voting_nodes().into_iter();
+                voters.any(|node| self.quorum.is_live(node) && self.may_inherit(handle, node))
+            }
             unfit => unfit.is_some_and(Unfit::gives_way),
         };
         is_settled && !leading.given_up && progress.matched.iter().all(is_level) && !is_unwanted()
@@ -214,7 +233,7 @@ impl Elections {
         now: Monotonic,
     ) -> bool {
         let heir = slow_disk.look(now, term, handle.me, &handle.membership(), progress);
-        heir.is_some_and(|heir| self.quorum.is_live(handle.nodes.node_of(heir)))
+        heir.is_some_and(|heir| self.health.is_active(handle.nodes.node_of(heir)))
     }
 
     fn reason_to_give_up(
@@ -256,11 +275,7 @@ impl Elections {
         let is_better = |heir: &ReplicaId| {
             let has_log = handle.followers.is_in_sync(now, leading.term, *heir);
             let is_wanted = reason != Reason::Spread || leading.heir == Some(*heir);
-            has_log
-                && is_wanted
-                && !self
-                    .unfit(handle, handle.nodes.node_of(*heir))
-                    .is_some_and(Unfit::gives_way)
+            has_log && is_wanted && self.may_inherit(handle, handle.nodes.node_of(*heir))
         };
         heirs.iter().any(is_better).then_some(reason)
     }
@@ -334,10 +349,7 @@ impl Elections {
         }
         let mut heirs = heirs(handle, &self.quorum, &self.last_to_lead(handle));
         // An heir that gives way itself would hand the leadership back.
-        heirs.sort_by_key(|heir| {
-            self.unfit(handle, handle.nodes.node_of(*heir))
-                .is_some_and(Unfit::gives_way)
-        });
+        heirs.sort_by_key(|heir| !self.may_inherit(handle, handle.nodes.node_of(*heir)));
         heirs.sort_by_key(|heir| leading.heir != Some(*heir));
         leading.handed_over = Some((now, tries + 1));
         if let Some(to) = heirs.into_iter().cycle().nth(tries) {
@@ -352,12 +364,13 @@ impl Elections {
     }
 
     fn unfit(&self, handle: &GroupHandle, node: NodeId) -> Option<Unfit> {
-        let fitness = Fitness {
-            spaces: &self.spaces,
-            clocks: &self.clocks,
-            metadata: &self.metadata.borrow(),
-        };
-        fitness.unfit(node, handle.group, handle.name.topic())
+        self.health
+            .unfit(node, handle.group, handle.name.topic(), &self.metadata.borrow())
+    }
+
+    /// Whether a leader that gives way has gained something when this node leads instead.
+    fn may_inherit(&self, handle: &GroupHandle, node: NodeId) -> bool {
+        matches!(self.unfit(handle, node), None | Some(Unfit::Draining))
     }
 
     /// What makes a node unfit for the metadata group makes it unfit for every topic.

@@ -30,6 +30,7 @@ mod slow_disk;
 mod spreading;
 mod state;
 mod turns;
+mod withdrawal;
 
 pub(crate) use cut_off::is_cut_off;
 pub(crate) use state::{Elections, Knowledge};

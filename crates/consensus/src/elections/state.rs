@@ -18,6 +18,7 @@ use super::slow_disk::SlowDiskDetector;
 use super::spreading::Spreading;
 use super::turns::Turns;
 use crate::disk_space::DiskSpaces;
+use crate::health::{Echoes, Examiner, HealthBoard, Verdict};
 use crate::liveness::{HeardLeaders, QuorumClock};
 use crate::metadata::MetadataState;
 use crate::raft::Calls;
@@ -58,6 +59,9 @@ pub(crate) struct Knowledge {
     pub(crate) quorum: Arc<QuorumClock>,
     pub(crate) clocks: Arc<WallClocks>,
     pub(crate) spaces: Arc<DiskSpaces>,
+    pub(crate) health: Arc<HealthBoard>,
+    pub(crate) echoes: Arc<Echoes>,
+    pub(crate) examiner: Examiner,
     pub(crate) metadata: watch::Receiver<Arc<MetadataState>>,
 }
 
@@ -71,6 +75,9 @@ pub(crate) struct Elections {
     pub(super) quorum: Arc<QuorumClock>,
     pub(super) clocks: Arc<WallClocks>,
     pub(super) spaces: Arc<DiskSpaces>,
+    pub(super) health: Arc<HealthBoard>,
+    pub(super) echoes: Arc<Echoes>,
+    pub(super) examiner: Examiner,
     pub(super) metadata: watch::Receiver<Arc<MetadataState>>,
     pub(super) me: NodeId,
     pub(super) announcements: mpsc::UnboundedReceiver<Led>,
@@ -85,6 +92,10 @@ pub(crate) struct Elections {
     pub(super) live: BTreeSet<NodeId>,
     /// The nodes whose disks were short of space then.
     pub(super) short_of_space: BTreeMap<NodeId, SpaceState>,
+    /// The nodes that were neither fit nor silent then.
+    pub(super) troubled: BTreeMap<NodeId, Verdict>,
+    /// The peers that a sick node could leave its groups to then; empty unless this node has withdrawn.
+    pub(super) dependable: BTreeSet<NodeId>,
     pub(super) epochs: BTreeMap<NodeId, LinkEpoch>,
     pub(super) new_links: NewLinks,
     pub(super) next_heartbeat: Monotonic,
@@ -112,6 +123,9 @@ impl Elections {
             quorum,
             clocks,
             spaces,
+            health,
+            echoes,
+            examiner,
             metadata,
         } = knowledge;
         Self {
@@ -130,6 +144,9 @@ impl Elections {
             quorum,
             clocks,
             spaces,
+            health,
+            echoes,
+            examiner,
             metadata,
             announcements,
             watched: BTreeMap::new(),
@@ -139,6 +156,8 @@ impl Elections {
             unreachable: BTreeSet::new(),
             live: BTreeSet::new(),
             short_of_space: BTreeMap::new(),
+            troubled: BTreeMap::new(),
+            dependable: BTreeSet::new(),
             epochs: BTreeMap::new(),
             new_links: NewLinks::default(),
         }

@@ -14,6 +14,7 @@ use super::proposing::LEASE_RENEWAL_MAX_MS;
 use crate::activity::Activity;
 use crate::channels::ChannelNames;
 use crate::disk_space::DiskSpaces;
+use crate::health::HealthBoard;
 use crate::identity::NodeIdentity;
 use crate::liveness::{HeardLeaders, LeaderLiveness, QuorumClock};
 use crate::locations::LeaderLocations;
@@ -46,6 +47,7 @@ pub(crate) struct GroupContext {
     pub(crate) quorum: Arc<QuorumClock>,
     pub(crate) clocks: Arc<WallClocks>,
     pub(crate) spaces: Arc<DiskSpaces>,
+    pub(crate) health: Arc<HealthBoard>,
     pub(crate) metadata: watch::Receiver<Arc<MetadataState>>,
     /// Which node holds which replica.
     pub(crate) placement: Arc<dyn ReplicaPlacement>,

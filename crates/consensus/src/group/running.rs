@@ -213,6 +213,7 @@ async fn start(
         peers,
         confirmations: confirmations.clone(),
         holds: purging.holds(),
+        liveness: Arc::clone(&liveness),
         applied_bytes: machine.applied_bytes(),
     };
     let stored = Arc::clone(&log);

@@ -30,6 +30,8 @@ pub(crate) struct LeaderLiveness {
     /// This node leads, but another may take over: no majority has answered within the lease, or the leadership was
     /// given up.
     yielding: AtomicBool,
+    /// This node is sick, and leaves the group to the other replicas.
+    withdrawn: AtomicBool,
     /// Since when the group's core has not answered; 0: it has.
     core_asked: AtomicU64,
     proposed: AtomicU64,
@@ -48,6 +50,7 @@ impl LeaderLiveness {
             elected: AtomicU64::new(0),
             clocks_read: AtomicU64::new(0),
             yielding: AtomicBool::new(false),
+            withdrawn: AtomicBool::new(false),
             core_asked: AtomicU64::new(0),
             proposed: AtomicU64::new(0),
             rests: AtomicBool::new(false),
@@ -136,6 +139,15 @@ impl LeaderLiveness {
     /// Whether another may take this leadership over.
     pub(crate) fn is_yielding(&self) -> bool {
         self.yielding.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn set_withdrawn(&self, withdrawn: bool) {
+        self.withdrawn.store(withdrawn, Ordering::SeqCst);
+    }
+
+    /// Whether this replica must neither campaign, nor take the leadership over, nor send appends.
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        self.withdrawn.load(Ordering::SeqCst)
     }
 
     /// The group's core is asked whether it goes on.

@@ -82,6 +82,11 @@ impl QuorumClock {
         shortest.copied().filter(|trip| *trip >= DISTANT_FROM)
     }
 
+    /// The shortest recent round trip to a peer; zero if it has never answered.
+    pub(crate) fn round_trip_to(&self, peer: NodeId) -> Duration {
+        self.round_trips.read().get(&peer).copied().unwrap_or_default()
+    }
+
     /// Resolves when a peer answers again.
     pub(crate) async fn revived(&self) {
         self.revived.notified().await;

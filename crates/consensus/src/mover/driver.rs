@@ -13,8 +13,8 @@ use tokio::sync::watch;
 use super::plan::{Wanted, metadata_replicas, next_step};
 use super::steps::{Step, Steps, is_settled};
 use crate::command_submission::Commands;
-use crate::disk_space::DiskSpaces;
 use crate::group::GroupContext;
+use crate::health::HealthBoard;
 use crate::leaderless::has_leader;
 use crate::liveness::{Chase, HeardLeaders, QuorumClock};
 use crate::metadata::{MetadataCommand, MetadataState, Moving};
@@ -33,6 +33,8 @@ const MOVING_MAX: usize = 8;
 const HEARD_WITHIN: Duration = Duration::from_secs(3);
 /// A node that is only being restarted is silent for less than this.
 const RESTART_MAX: Duration = Duration::from_secs(30);
+/// A node that is being removed fails `/ready` once it is empty, and serves for so long while load balancers notice.
+const LEAVING_FOR: Duration = Duration::from_secs(10);
 /// Looking at more takes milliseconds.
 const MANY_TOPICS: usize = 1_000;
 
@@ -71,7 +73,7 @@ pub(crate) struct Mover {
     registry: GroupRegistry,
     quorum: Arc<QuorumClock>,
     clocks: Arc<WallClocks>,
-    spaces: Arc<DiskSpaces>,
+    health: Arc<HealthBoard>,
     leaders: Arc<HeardLeaders>,
     clock: Arc<dyn Clock>,
     metadata: watch::Receiver<Arc<MetadataState>>,
@@ -88,6 +90,8 @@ pub(crate) struct Mover {
     silent: BTreeMap<NodeId, Monotonic>,
     /// When that was looked at last.
     looked: Monotonic,
+    /// Since when these members are empty and about to be removed.
+    leaving: BTreeMap<NodeId, Monotonic>,
 }
 
 impl Mover {
@@ -102,7 +106,7 @@ impl Mover {
             registry: context.registry.clone(),
             quorum: Arc::clone(&context.quorum),
             clocks: Arc::clone(&context.clocks),
-            spaces: Arc::clone(&context.spaces),
+            health: Arc::clone(&context.health),
             leaders: Arc::clone(&context.leaders),
             clock: Arc::clone(&context.environment.clock),
             steps: Steps {
@@ -117,6 +121,7 @@ impl Mover {
             replace_after,
             silent: BTreeMap::new(),
             looked: context.environment.clock.now(),
+            leaving: BTreeMap::new(),
         }
     }
 
@@ -139,6 +144,7 @@ impl Mover {
             return;
         }
         self.follow_silence(&metadata);
+        self.follow_leaving(&metadata);
         let leads_metadata = self.follow_metadata(&metadata);
         let moving: Vec<Moving> = metadata.moving_groups().collect();
         let is_moving = |group: &GroupId| moving.iter().any(|moving| moving.group == *group);
@@ -182,6 +188,20 @@ impl Mover {
         self.silent = silent.map(|node| (node, since(node))).collect();
     }
 
+    fn follow_leaving(&mut self, metadata: &MetadataState) {
+        let empty = metadata.removable_nodes();
+        self.leaving.retain(|node, _| empty.contains(node));
+        for node in empty {
+            self.leaving.entry(node).or_insert(self.clock.now());
+        }
+    }
+
+    /// Whether load balancers may still send clients to a node that could be forgotten.
+    fn may_have_clients(&self, node: NodeId) -> bool {
+        let since = self.leaving.get(&node);
+        self.quorum.answers(node) && since.is_some_and(|since| self.clock.now().since(*since) < LEAVING_FOR)
+    }
+
     /// The member that has been silent for `replace_after`, if enough of the `usable` ones can take its topics over. If
     /// several are silent the network or the power may have failed: then a person has to decide.
     fn lost_node(&self, metadata: &MetadataState, usable: &BTreeSet<NodeId>) -> Option<NodeId> {
@@ -204,7 +224,7 @@ impl Mover {
         let replicas = moving.replicas.iter();
         let mut nodes = replicas.map(|replica| metadata.node_of(moving.group, *replica));
         has_leader(&self.registry, &self.leaders, moving.group, self.clock.now())
-            && nodes.all(|node| self.quorum.answers(node) && self.spaces.has_space(node))
+            && nodes.all(|node| self.health.takes_replicas(node))
     }
 
     /// Takes the next step of the metadata group, if there is one. Returns whether this node leads it.
@@ -284,7 +304,7 @@ impl Mover {
         let now = self.clock.now();
         move |replica| {
             replica == handle.me
-                || self.quorum.is_live(handle.nodes.node_of(replica)) && watched.is_caught_up(replica, now)
+                || self.health.is_active(handle.nodes.node_of(replica)) && watched.is_caught_up(replica, now)
         }
     }
 
@@ -292,9 +312,7 @@ impl Mover {
     /// one has taken, or that have been silent for `replace_after`; and forgets nodes that are empty.
     fn place(&mut self, metadata: &Arc<MetadataState>, count: usize) {
         // Nothing is known of a node that has just begun.
-        let is_usable = |node: &NodeId| {
-            metadata.node(*node).is_some() && self.quorum.answers(*node) && self.spaces.has_space(*node)
-        };
+        let is_usable = |node: &NodeId| metadata.node(*node).is_some() && self.health.takes_replicas(*node);
         let usable: BTreeSet<NodeId> = metadata.members().filter(is_usable).collect();
         let is_done =
             |(state, nodes): &(Arc<MetadataState>, BTreeSet<NodeId>)| Arc::ptr_eq(state, metadata) && *nodes == usable;
@@ -305,11 +323,12 @@ impl Mover {
         let lost = self.lost_node(metadata, &usable);
         // A new node at an old node's address is the only sign that the old one has lost its disk. So a new node that
         // is leaving stays until the old one is leaving too, unless it is dead itself.
-        let must_stay = |node: NodeId| {
+        let awaits_predecessor = |node: NodeId| {
             metadata.is_leaving(node)
                 && metadata.has_silent_predecessor(node, answers)
                 && self.silent_for(node) < RESTART_MAX
         };
+        let must_stay = |node: NodeId| awaits_predecessor(node) || self.may_have_clients(node);
         let is_waiting = metadata.members().any(must_stay);
         let is_complete = displaced.is_empty() && lost.is_none();
         if self.busy.contains(&PLACING) || is_complete && self.placed.as_ref().is_some_and(is_done) {

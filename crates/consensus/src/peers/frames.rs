@@ -9,22 +9,12 @@ use nsquorum_links::Frame;
 use nsquorum_storage::SpaceState;
 use prost::Message as _;
 
-use self::generated::node_frame::Content;
+use super::generated::node_frame::Content;
+use super::{generated, health_wire};
 use crate::faults::ReplicaFault;
+use crate::health::{ECHO_BYTES, HealthNews};
 use crate::reports::{GroupReport, Led, LedNews, NodeReport, ReplicaReport};
 use crate::wall_clocks::NodeClock;
-
-#[allow(
-    missing_docs,
-    unreachable_pub,
-    unused_qualifications,
-    clippy::all,
-    clippy::unwrap_used,
-    reason = "generated"
-)]
-mod generated {
-    include!(concat!(env!("OUT_DIR"), "/nsquorum.node.v1.rs"));
-}
 
 /// What became of a metadata command at the node that was asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +36,11 @@ pub(crate) enum NodeFrame {
         led: LedNews,
         /// What the sender's disk has left.
         space: SpaceState,
+        health: HealthNews,
+    },
+    /// Measures the bulk connection. Heartbeats confirm it.
+    Echo {
+        sent: Monotonic,
     },
     HeartbeatAnswer {
         sent: Monotonic,
@@ -93,6 +88,7 @@ impl NodeFrame {
                 clocks,
                 led,
                 space,
+                health,
             } => {
                 let (has_changes_only, led, over): (_, _, &[GroupId]) = match led {
                     LedNews::All(led) => (false, led, &[]),
@@ -105,8 +101,15 @@ impl NodeFrame {
                     space: space_to_wire(*space) as i32,
                     has_changes_only,
                     over: over.iter().copied().map(GroupId::get).collect(),
+                    health: health.reports.iter().map(health_wire::report_to_wire).collect(),
+                    receipt: health.receipt.map(health_wire::receipt_to_wire),
+                    bulk_bytes: health.bulk_bytes,
                 })
             }
+            Self::Echo { sent } => Content::Echo(generated::Echo {
+                sent: sent.as_nanos(),
+                padding: Bytes::from_static(&[0; ECHO_BYTES]),
+            }),
             Self::HeartbeatAnswer { sent } => {
                 Content::HeartbeatAnswer(generated::HeartbeatAnswer { sent: sent.as_nanos() })
             }
@@ -142,6 +145,9 @@ impl NodeFrame {
             Content::Heartbeat(heartbeat) => heartbeat_from_wire(heartbeat),
             Content::HeartbeatAnswer(answer) => Self::HeartbeatAnswer {
                 sent: Monotonic::from_nanos(answer.sent),
+            },
+            Content::Echo(echo) => Self::Echo {
+                sent: Monotonic::from_nanos(echo.sent),
             },
             Content::Leads(led) => Self::Leads(led_from_wire(led)),
             Content::Command(generated::Command { call, command }) => Self::Command { call, command },
@@ -187,6 +193,15 @@ fn heartbeat_from_wire(heartbeat: generated::Heartbeat) -> NodeFrame {
             },
         },
         space: space_from_wire(heartbeat.space),
+        health: HealthNews {
+            reports: heartbeat
+                .health
+                .into_iter()
+                .filter_map(health_wire::report_from_wire)
+                .collect(),
+            receipt: heartbeat.receipt.map(health_wire::receipt_from_wire),
+            bulk_bytes: heartbeat.bulk_bytes,
+        },
     }
 }
 
@@ -338,12 +353,19 @@ mod tests {
                 clocks: vec![clock, clock],
                 led: LedNews::All(vec![led, led]),
                 space: SpaceState::RefuseAll,
+                health: HealthNews {
+                    reports: Vec::new(),
+                    receipt: Some(crate::health::EchoReceipt { sent, held: clock.age }),
+                    bulk_bytes: 15,
+                },
             },
+            NodeFrame::Echo { sent },
             NodeFrame::Heartbeat {
                 sent,
                 clocks: vec![],
                 led: LedNews::All(vec![]),
                 space: SpaceState::Ok,
+                health: HealthNews::default(),
             },
             NodeFrame::Heartbeat {
                 sent,
@@ -353,6 +375,7 @@ mod tests {
                     over: vec![GroupId::new(8), GroupId::new(9)],
                 },
                 space: SpaceState::RefusePublishes,
+                health: HealthNews::default(),
             },
             NodeFrame::DataLost { group: led.group },
             NodeFrame::HeartbeatAnswer { sent },

@@ -1,6 +1,8 @@
 //! What nodes say to each other, and where it goes.
 
 mod frames;
+mod generated;
+mod health_wire;
 mod node_calls;
 mod node_receiver;
 mod raft_receiver;

@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use super::frames::{CommandOutcome, NodeFrame};
 use super::node_calls::NodeCalls;
 use crate::disk_space::DiskSpaces;
+use crate::health::Echoes;
 use crate::liveness::{HeardLeaders, QuorumClock, Said};
 use crate::locations::{LeaderLocation, LeaderLocations};
 use crate::metadata::{MetadataCommand, PendingCommand};
@@ -37,6 +38,7 @@ pub(crate) struct NodeReceiver {
     pub(crate) cuts: Arc<dyn Fn(Bytes) -> BoxFuture<'static, Bytes> + Send + Sync>,
     pub(crate) clocks: Arc<WallClocks>,
     pub(crate) spaces: Arc<DiskSpaces>,
+    pub(crate) echoes: Arc<Echoes>,
     pub(crate) data_lost: Arc<dyn Fn(NodeId, GroupId) + Send + Sync>,
 }
 
@@ -134,7 +136,9 @@ impl Receiver for NodeReceiver {
                 clocks,
                 led,
                 space,
+                health,
             }) => {
+                self.echoes.hear_news(from.node, health, self.environment.clock.now());
                 self.spaces.hear(from.node, space);
                 self.clocks.hear_heartbeat(from, sent, &clocks);
                 match led {
@@ -146,6 +150,7 @@ impl Receiver for NodeReceiver {
                 _ = self.links.try_send(from.node, Lane::NODE, Class::Control, answer);
             }
             Some(NodeFrame::HeartbeatAnswer { sent }) => self.quorum.answered(from.node, sent),
+            Some(NodeFrame::Echo { sent }) => self.echoes.hear_echo(from.node, sent, self.environment.clock.now()),
             Some(NodeFrame::Leads(led)) => self.led(from, &[led], Said::Changes(&[])),
             Some(NodeFrame::Command { call, command }) => self.command(from, call, frame, &command),
             Some(NodeFrame::Outcome { call, outcome }) => self.command_calls.settle(call, outcome),

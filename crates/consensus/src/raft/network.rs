@@ -56,6 +56,7 @@ use super::types::RaftTypes;
 use super::wire::{AppendOutcome, NoReplica, RaftAnswer, RaftLogId, RaftRequest};
 use crate::activity::{Activity, BUSY_LINGER};
 use crate::disk_space::DiskSpaces;
+use crate::liveness::LeaderLiveness;
 use crate::membership::Membership;
 use crate::replica_id::{ReplicaId, ReplicaNodes};
 
@@ -105,6 +106,7 @@ pub(crate) struct PeerNetworkFactory {
     pub(crate) peers: Option<Peers>,
     pub(crate) confirmations: Confirmations,
     pub(crate) holds: LogHolds,
+    pub(crate) liveness: Arc<LeaderLiveness>,
     pub(crate) activity: Arc<Activity>,
     /// Bytes of entries that this replica has applied: how fast the log grows.
     pub(crate) applied_bytes: Arc<AtomicU64>,
@@ -124,6 +126,7 @@ impl PeerNetworkFactory {
             copying: Copying::default(),
             allowance: Allowance::default(),
             holds: self.holds.clone(),
+            liveness: Arc::clone(&self.liveness),
             activity: Arc::clone(&self.activity),
             applied_bytes: Arc::clone(&self.applied_bytes),
         }
@@ -157,6 +160,7 @@ pub(crate) struct PeerNetwork {
     copying: Copying,
     allowance: Allowance,
     holds: LogHolds,
+    liveness: Arc<LeaderLiveness>,
     activity: Arc<Activity>,
     applied_bytes: Arc<AtomicU64>,
 }
@@ -249,8 +253,12 @@ impl PeerNetwork {
         self.allowance.take(bytes, applied, &budget, now)
     }
 
-    /// Whether the peer is known to refuse the entries. They are not sent then: that would happen again and again.
+    /// Whether the request is not sent. A peer with a full disk would refuse it again and again. From a leader that has
+    /// withdrawn, it would renew the lease that keeps the peer from voting.
     fn is_refused(&self, request: &AppendEntriesRequest<RaftTypes>) -> bool {
+        if self.liveness.is_withdrawn() {
+            return true;
+        }
         let node = self.nodes.node_of(self.target);
         self.peers
             .as_ref()

@@ -174,6 +174,11 @@ async fn pair(group: GroupId) -> (Pair, PeerNetwork) {
         membership: membership.subscribe(),
         confirmations: super::Confirmations::new(Some(Arc::clone(&calls))),
         holds: super::LogHolds::default(),
+        liveness: crate::liveness::LeaderLiveness::new(
+            group,
+            Arc::clone(&still),
+            crate::liveness::HeardLeaders::new(Arc::clone(&still)),
+        ),
         applied_bytes: Arc::clone(&applied_bytes),
         peers: Some(Peers {
             calls,

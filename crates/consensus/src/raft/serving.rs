@@ -142,10 +142,8 @@ impl Serving {
                 }
                 answered(self.replica.pre_vote(request), RaftAnswer::Vote)
             }
-            // A replica that cannot be read never leads. It may be told that another one is to lead.
-            RaftRequest::Transfer(request)
-                if self.condition.fault().is_some() && *request.to_node_id() == self.me.get() =>
-            {
+            // A replica that must not lead may still be told that another one is to lead.
+            RaftRequest::Transfer(request) if self.must_not_lead() && *request.to_node_id() == self.me.get() => {
                 Box::pin(std::future::ready(RaftAnswer::Transfer { accepted: false }))
             }
             RaftRequest::Transfer(request) => answered(self.replica.transfer(request), |accepted| {
@@ -154,6 +152,10 @@ impl Serving {
             RaftRequest::Snapshot(part) => self.take_part(from, part, &mut arriving.snapshot),
             RaftRequest::Digest(request) => answered(self.replica.digest(request), RaftAnswer::Digest),
         }
+    }
+
+    fn must_not_lead(&self) -> bool {
+        self.condition.fault().is_some() || self.liveness.is_withdrawn()
     }
 
     /// The node that asks for a vote.

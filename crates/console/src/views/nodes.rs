@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use futures_util::future::join3;
 use nsquorum_api::v1::{
     ActionKind as Kind, Failure, Finding, GetChecks, GetJobs, GetTopics, Job, JobKind, Level, Node, NodeState, Sort,
-    Topic,
+    Topic, health_trouble,
 };
 use nsquorum_display::{bytes, counted, duration, number};
 
@@ -33,11 +33,15 @@ pub(super) fn last_backup(context: &Context<'_>) -> Line {
 }
 
 fn title(node: &Node) -> Line {
-    styled("dot", "").class(if node.state == NodeState::Up { "ok" } else { "bad" }) + bold(&node.node.name)
+    let is_well = node.state == NodeState::Up && health_trouble(node.health.as_deref()).is_none();
+    styled("dot", "").class(if is_well { "ok" } else { "bad" }) + bold(&node.node.name)
 }
 
 /// Nothing for a node that is up and stays.
 fn trouble(context: &Context<'_>, node: &Node) -> Option<Line> {
+    if let Some(trouble) = health_trouble(node.health.as_deref()) {
+        return Some(tag("warn", sentence(&trouble).trim_end_matches('.').to_owned()));
+    }
     let since = node
         .down_since
         .map(|time| format!(" for {}", context.age(time)))

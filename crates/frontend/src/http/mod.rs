@@ -256,7 +256,7 @@ impl HttpFrontend {
         }
     }
 
-    /// 200 once the node's replicas vote and are in sync, as long as it reaches a majority.
+    /// 200 once the node's replicas vote and are in sync, as long as it is neither out nor leaving.
     async fn ready(&self) -> Reply {
         match self.broker.readiness().await {
             Health::Ok => Reply::Plain(StatusCode::OK, "OK".to_owned()),

@@ -265,6 +265,16 @@ fn of_cluster(text: &mut String, snapshot: &Snapshot) {
         "Problems of the whole cluster, as this node sees them.",
         counts,
     );
+    let mut advice: BTreeMap<String, u64> = BTreeMap::new();
+    for given in &snapshot.advice {
+        *advice.entry(format!("code=\"{}\"", given.code)).or_default() += 1;
+    }
+    family(
+        text,
+        ("nsquorum_advice", "gauge"),
+        "Advice for the whole cluster, as this node sees it.",
+        advice,
+    );
     let backup = snapshot
         .last_backup()
         .map(|time| (String::new(), time.0 / 1_000_000_000));

@@ -266,7 +266,11 @@ impl Monitor {
     fn status_within(&self, age_max: Duration) -> Option<Arc<ClusterStatus>> {
         let (now, topics, cache) = (self.now().at, self.0.broker.topic_count(), self.0.cache.lock());
         let (asked, status) = cache.status.as_ref()?;
-        let is_outdated = Some(*asked) <= cache.changed_at || status.topics.len() != topics;
+        let has_new_verdict =
+            |node: &nsquorum_broker::NodeStatus| self.0.broker.verdict(node.node) != Some(node.health.verdict);
+        let is_outdated = Some(*asked) <= cache.changed_at
+            || status.nodes.iter().any(has_new_verdict)
+            || status.topics.len() != topics;
         (now.since(*asked) < age_max && !is_outdated).then(|| Arc::clone(status))
     }
 

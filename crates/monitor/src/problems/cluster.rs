@@ -88,12 +88,12 @@ pub(super) fn about(node: NodeId, problem: Problem) -> Problem {
 }
 
 /// The metadata and the topics, with their names.
-fn named_groups(status: &ClusterStatus) -> impl Iterator<Item = (&str, &GroupStatus)> {
+pub(super) fn named_groups(status: &ClusterStatus) -> impl Iterator<Item = (&str, &GroupStatus)> {
     let topics = status.topics.iter().map(|(name, group)| (name.as_str(), group));
     std::iter::once(("(metadata)", &status.metadata)).chain(topics)
 }
 
-fn topics(names: &[&str]) -> String {
+pub(super) fn topics(names: &[&str]) -> String {
     counted(names.len() as u64, "topic")
 }
 

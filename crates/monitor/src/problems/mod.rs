@@ -1,10 +1,12 @@
 //! The one list of problems, for the console, `status` and the metrics.
 
 mod cluster;
+mod health;
 mod queues;
 mod set_up;
 
 pub(crate) use cluster::{of_cluster, of_replacement};
+pub(crate) use health::{of_health, slow_disks};
 pub(crate) use queues::{of_late_finishes, of_refusals, of_topic};
 pub(crate) use set_up::of_set_up;
 

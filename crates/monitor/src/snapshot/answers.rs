@@ -64,6 +64,9 @@ impl Snapshot {
                 ),
                 "All nodes answer, and all replicas are in sync.",
             ),
+            State::Degraded if first.is_some_and(|first| first.code == nsquorum_api::ProblemCode::NodeSick) => {
+                ("A node is sick".to_owned(), first.map_or("", |first| &first.advice))
+            }
             State::Degraded if down > 0 => (
                 format!(
                     "Everything works, but {} {} down",

@@ -17,7 +17,10 @@ use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::ChannelName;
 
 pub use self::nodes::why_forwarding_node_must_stay;
-use crate::problems::{line, of_cluster, of_late_finishes, of_refusals, of_replacement, of_set_up, of_topic, problem};
+use crate::problems::{
+    line, of_cluster, of_health, of_late_finishes, of_refusals, of_replacement, of_set_up, of_topic, problem,
+    slow_disks,
+};
 use crate::rows::Known;
 use crate::settings::Settings;
 use crate::table::{Now, Table};
@@ -53,6 +56,8 @@ pub struct Snapshot {
     totals: OnceLock<Totals>,
     /// The worst first.
     pub problems: Vec<Problem>,
+    /// What should be improved, and changes neither the state nor an exit code.
+    pub advice: Vec<Problem>,
     /// By name.
     pub topics: Vec<Topic>,
     /// By topic and name.
@@ -150,6 +155,7 @@ impl Snapshot {
             totals: OnceLock::new(),
             is_narrowed: false,
             problems: Vec::new(),
+            advice: Vec::new(),
             topics,
             channels,
             nodes: Vec::new(),
@@ -158,7 +164,9 @@ impl Snapshot {
             NodeName { id, name } if id == name => format!("node {id}"),
             NodeName { name, .. } => name,
         };
+        let advice = slow_disks(snapshot.status(), &name);
         snapshot.problems = snapshot.problems_beside(of_queues, &name);
+        snapshot.advice = advice;
         snapshot.nodes = nodes::rows(&snapshot);
         snapshot
     }
@@ -204,7 +212,8 @@ impl Snapshot {
             own_warnings,
             ..
         } = &self.sources;
-        let mut problems = of_cluster(status, health, &table.down, name);
+        let mut problems = of_health(status, name);
+        problems.extend(of_cluster(status, health, &table.down, name));
         let replaced = table
             .nodes
             .iter()

@@ -19,7 +19,7 @@ impl Snapshot {
     /// A node that may get new replicas, and would refuse publishes after so many more bytes.
     pub fn node_without_room_for(&self, bytes: u64) -> Option<NodeName> {
         let nodes = self.status().nodes.iter();
-        let mut candidates = nodes.filter(|node| node.liveness.is_alive() && !node.is_draining);
+        let mut candidates = nodes.filter(|node| node.is_dependable() && !node.is_draining);
         let short = candidates.find(|node| usable_bytes(self, node.node).is_some_and(|usable| usable < bytes))?;
         Some(self.name_of(short.node))
     }
@@ -53,6 +53,7 @@ fn row(snapshot: &Snapshot, node: &NodeStatus) -> Node {
         draining: node.is_draining,
         leaving: node.is_leaving,
         unfit_to_lead: node.unfit.map(|why| why.name().to_owned()),
+        health: Some(node.health.verdict.name().to_owned()),
         must_stay: if sources.settings.forwards() {
             why_forwarding_node_must_stay(unforwarded_of(snapshot))
         } else if let Some(cause) = vitals.and_then(|vitals| vitals.start_failure.as_ref())

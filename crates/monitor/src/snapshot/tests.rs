@@ -47,6 +47,7 @@ fn status(liveness: [Liveness; 3], metadata: GroupStatus, topics: Vec<(&str, Gro
         topics_left: None,
         is_leaving: false,
         unfit: None,
+        health: nsquorum_broker::NodeHealth::default(),
     };
     ClusterStatus {
         asked: NodeIdentity {

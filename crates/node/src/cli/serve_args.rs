@@ -99,6 +99,11 @@ pub struct ServeArgs {
     #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = duration::parse,
         help_heading = heading::CLUSTER)]
     pub replace_after: Duration,
+    /// A node that is cut off from the majority for so long, and for 5s at least, disconnects its consumers, so that a
+    /// load balancer sends them to another node. With 0s they stay and wait.
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::parse,
+        help_heading = heading::CLUSTER)]
+    pub close_consumers_after: Duration,
     /// Pause between two passes of the scrub, which slowly reads all data to find damage.
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = duration::parse,
         help_heading = heading::DATA)]

@@ -79,6 +79,9 @@ pub(super) fn clients(clients: &[Client]) -> String {
 }
 
 pub(super) fn node_state(node: &Node) -> String {
+    if let Some(trouble) = nsquorum_api::v1::health_trouble(node.health.as_deref()) {
+        return format!("{}, {trouble}", node.state);
+    }
     match (node.leaving, node.draining) {
         (true, _) => format!("{}, leaving", node.state),
         (false, true) => format!("{}, draining", node.state),

@@ -120,6 +120,7 @@ impl TestCluster {
                 busy_from_topics: nsquorum_consensus::BUSY_FROM_TOPICS,
             };
             let peers = ClusterPeers {
+                close_consumers_after: Duration::ZERO,
                 links: shared,
                 members: NODES.into_iter().collect(),
                 copy_rate: CopyRate::UNLIMITED,

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use nsquorum_api::cluster::{Group, Node, Replica, Report};
+use nsquorum_api::v1::health_trouble;
 use nsquorum_api::{Problem, State};
 use nsquorum_display::visible;
 
@@ -43,6 +44,12 @@ pub(super) fn text(report: &Report, all: bool) -> String {
     }
     for problem in &report.problems {
         wrap(&mut text, &visible(&names.in_sentence(problem)));
+    }
+    for advice in &report.advice {
+        wrap(
+            &mut text,
+            &visible(&format!("advice: {}. {}", advice.text, advice.advice)),
+        );
     }
     _ = writeln!(
         text,
@@ -141,6 +148,7 @@ fn line_of(node: &Node, names: &Names, leads: usize) -> String {
         "not_reached" => "not reached".to_owned(),
         other => other.to_owned(),
     };
+    let state = health_trouble(node.health.as_deref()).unwrap_or(state);
     format!(
         "{:<width$}  {address:<22}  {:<11}  {leads:>5}  {:<7}  {}\n",
         names.of_node(node.id),
@@ -234,6 +242,7 @@ mod tests {
         Report {
             time: None,
             forward_to: Vec::new(),
+            advice: Vec::new(),
             last_restore_point: None,
             state: State::Degraded,
             details: Vec::new(),

@@ -1,0 +1,134 @@
+//! The echoes between this node and its peers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nsquorum_environment::Monotonic;
+use nsquorum_ids::{GroupId, NodeId, NodeIncarnation};
+use nsquorum_links::{Class, Frame, Lane, Links, PeerState, Service};
+use parking_lot::Mutex;
+
+use super::board::{Contact, HealthBoard};
+use super::link::{LinkState, LinkWatch};
+use super::report::{EchoReceipt, HealthNews};
+use crate::liveness::QuorumClock;
+
+/// More than the largest packet of any usual network.
+pub(crate) const ECHO_BYTES: usize = 16 << 10;
+/// The first version of the protocol between nodes that has echoes.
+const ECHOES_SINCE_VERSION: u32 = 12;
+/// Used for nothing else, so an echo never waits for credit. The number means no group.
+const ECHO_LANE: Lane = Lane::new(Service::Node, GroupId::new(1));
+
+#[derive(Clone, Copy)]
+struct ArrivedEcho {
+    sent: Monotonic,
+    arrived: Monotonic,
+}
+
+#[derive(Default)]
+struct Peer {
+    incarnation: Option<NodeIncarnation>,
+    link: LinkWatch,
+    last_echo: Option<ArrivedEcho>,
+}
+
+pub(crate) struct Echoes {
+    links: Arc<dyn Links>,
+    quorum: Arc<QuorumClock>,
+    board: Arc<HealthBoard>,
+    encode: fn(Monotonic) -> Frame,
+    peers: Mutex<BTreeMap<NodeId, Peer>>,
+}
+
+impl Echoes {
+    /// `encode` makes the frame of an echo that is sent at the given time.
+    pub(crate) fn new(
+        links: Arc<dyn Links>,
+        quorum: Arc<QuorumClock>,
+        board: Arc<HealthBoard>,
+        encode: fn(Monotonic) -> Frame,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            links,
+            quorum,
+            board,
+            encode,
+            peers: Mutex::default(),
+        })
+    }
+
+    /// A peer's echo has arrived. Every following heartbeat confirms it.
+    pub(crate) fn hear_echo(&self, from: NodeId, sent: Monotonic, now: Monotonic) {
+        self.peers.lock().entry(from).or_default().last_echo = Some(ArrivedEcho { sent, arrived: now });
+    }
+
+    /// Takes what a peer's heartbeat says.
+    pub(crate) fn hear_news(&self, from: NodeId, news: HealthNews, now: Monotonic) {
+        for report in news.reports {
+            self.board.hear(from, report);
+        }
+        let bytes_here = self.links.bulk_bytes_from(from);
+        let mut peers = self.peers.lock();
+        let Some(peer) = peers.get_mut(&from) else { return };
+        peer.link.count_traffic(now, news.bulk_bytes, bytes_here);
+        if let Some(receipt) = news.receipt {
+            peer.link.confirm(now, receipt, self.quorum.round_trip_to(from));
+        }
+    }
+
+    /// What the next heartbeat tells a peer.
+    pub(crate) fn news_for(&self, to: NodeId, now: Monotonic) -> HealthNews {
+        let last_echo = self.peers.lock().get(&to).and_then(|peer| peer.last_echo);
+        HealthNews {
+            reports: self.board.reports_for(to),
+            receipt: last_echo.map(|echo| EchoReceipt {
+                sent: echo.sent,
+                held: now.since(echo.arrived),
+            }),
+            bulk_bytes: self.links.bulk_bytes_from(to),
+        }
+    }
+
+    /// Sends the echoes that are due, and returns how the link to each of the `others` is.
+    pub(super) fn look(&self, others: &[NodeId], now: Monotonic, elapsed: Duration) -> BTreeMap<NodeId, LinkState> {
+        let links = Arc::clone(&self.links.peers().borrow());
+        let mut peers = self.peers.lock();
+        // A node that has just joined may send an echo before the metadata here name it.
+        peers.retain(|node, _| others.contains(node) || self.board.incarnation_of(*node).is_some());
+        let mut states = BTreeMap::new();
+        for &node in others {
+            let peer = peers.entry(node).or_default();
+            let incarnation = self.board.incarnation_of(node);
+            let contact = self.board.contact_with(node);
+            // A link is not to blame while one of its ends is stopped, paused or cut off from the majority.
+            if peer.incarnation != incarnation || contact == Contact::Lost {
+                peer.link.forgive();
+            }
+            peer.incarnation = incarnation;
+            let blamed = if contact == Contact::Fresh {
+                elapsed
+            } else {
+                Duration::ZERO
+            };
+            let mut state = peer.link.look(now, blamed);
+            if state == LinkState::Fast && !self.quorum.is_live(node) {
+                state = LinkState::Doubtful;
+            }
+            states.insert(node, state);
+
+            let epoch = match links.get(&node) {
+                Some(PeerState::Up { epoch, version, .. }) if *version >= ECHOES_SINCE_VERSION => Some(*epoch),
+                _ => None,
+            };
+            let send = |sent| {
+                self.links
+                    .try_send(node, ECHO_LANE, Class::Bulk, (self.encode)(sent))
+                    .ok()
+            };
+            peer.link.send_echo(now, epoch, send);
+        }
+        states
+    }
+}

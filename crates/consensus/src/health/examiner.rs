@@ -1,0 +1,140 @@
+//! Measures this node, judges it, and publishes its report.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nsquorum_environment::Monotonic;
+use nsquorum_ids::{FeatureLevel, NodeId};
+use nsquorum_storage::DiskActivity;
+use tokio::sync::watch;
+
+use super::board::HealthBoard;
+use super::disk::DiskWatch;
+use super::echoes::Echoes;
+use super::judge::Judge;
+use super::link::LinkState;
+use super::report::HealthReport;
+use super::survey::Survey;
+use super::verdict::{Sickness, Verdict};
+use crate::liveness::{HEARTBEAT_INTERVAL, LEADER_LEASE};
+use crate::membership::Membership;
+use crate::metadata::MetadataState;
+
+/// Of a longer gap between two looks only this much counts: the rest was a pause of this process.
+const ELAPSED_MAX: Duration = HEARTBEAT_INTERVAL.saturating_mul(3);
+/// A node without links looks only to name a hanging disk in its status.
+const ALONE_INTERVAL: Duration = Duration::from_secs(2);
+
+pub(crate) struct Examiner {
+    board: Arc<HealthBoard>,
+    activity: DiskActivity,
+    metadata: watch::Receiver<Arc<MetadataState>>,
+    /// Of the metadata group.
+    membership: watch::Receiver<Arc<Membership>>,
+    disk: DiskWatch,
+    judge: Judge,
+    /// What the judge said last.
+    judged: Verdict,
+    looked: Option<Monotonic>,
+}
+
+impl Examiner {
+    pub(crate) fn new(
+        board: Arc<HealthBoard>,
+        activity: DiskActivity,
+        metadata: watch::Receiver<Arc<MetadataState>>,
+        membership: watch::Receiver<Arc<Membership>>,
+    ) -> Self {
+        Self {
+            judge: Judge::new(board.me()),
+            board,
+            activity,
+            metadata,
+            membership,
+            disk: DiskWatch::default(),
+            judged: Verdict::Fit,
+            looked: None,
+        }
+    }
+
+    /// Examines a node without links, until `stop`.
+    pub(crate) async fn run_alone(mut self, mut stop: watch::Receiver<bool>) {
+        while tokio::time::timeout(ALONE_INTERVAL, stop.changed()).await.is_err() {
+            self.conclude(HealthReport::default(), &[], ALONE_INTERVAL);
+        }
+    }
+
+    /// Examines a node with links. To be called before each round of heartbeats.
+    pub(crate) fn look(&mut self, now: Monotonic, echoes: &Echoes) {
+        let before = self.looked.replace(now).unwrap_or(now);
+        let elapsed = now.since(before).min(ELAPSED_MAX);
+        let mut others: Vec<NodeId> = self.metadata.borrow().members().collect();
+        others.retain(|node| *node != self.board.me());
+        self.activity.set_probing(!others.is_empty());
+        let mut report = HealthReport::default();
+        for (node, link) in echoes.look(&others, now, elapsed) {
+            if link != LinkState::Fast {
+                report.doubtful_links.push(node);
+            }
+            if link == LinkState::Stuck {
+                report.stuck_links.push(node);
+            }
+        }
+        self.conclude(report, &others, elapsed);
+    }
+
+    /// Completes a report that has the links, and publishes it.
+    fn conclude(&mut self, mut report: HealthReport, others: &[NodeId], elapsed: Duration) {
+        let me = self.board.me();
+        let metadata = Arc::clone(&self.metadata.borrow());
+        let membership = Arc::clone(&self.membership.borrow());
+        report.disk = self.disk.look(elapsed, &self.activity.under_way());
+        report.reaches_majority = self.board.has_majority_within(&membership, LEADER_LEASE);
+        // Without a majority this node knows too little of the others to change its mind.
+        if report.reaches_majority && metadata.feature_level() >= FeatureLevel::HEALTH {
+            let mut reports = self.board.reports_of(others);
+            reports.insert(
+                me,
+                HealthReport {
+                    verdict: self.judged,
+                    ..report.clone()
+                },
+            );
+            self.judged = self.judge.look(elapsed, &Survey::new(reports), &membership);
+        }
+        let is_leaving = metadata.is_leaving(me) && metadata.removable_nodes().contains(&me);
+        report.verdict = if self.judged.is_withdrawn() {
+            self.judged
+        } else if !self.board.has_majority(&membership) {
+            Verdict::NoMajority
+        } else if is_leaving {
+            Verdict::Leaving
+        } else {
+            self.judged
+        };
+        let before = self.board.verdict(me);
+        // A node that has just joined has not copied the membership yet.
+        if report.verdict != before && !membership.voters().is_empty() {
+            log_change(before, &report);
+        }
+        self.board.publish(report);
+    }
+}
+
+fn log_change(before: Verdict, report: &HealthReport) {
+    let verdict = report.verdict.name();
+    if matches!(report.verdict, Verdict::SlowDisk | Verdict::Sick(_) | Verdict::Out(_)) {
+        tracing::warn!(verdict, disk = ?report.disk, stuck_links = ?report.stuck_links, "this node is not well");
+    } else {
+        tracing::info!(verdict, "this node's health has changed");
+    }
+    let cause = match report.verdict {
+        Verdict::Out(Sickness::Disk) => "disk",
+        Verdict::Out(Sickness::Link) => "link",
+        Verdict::NoMajority => "no_majority",
+        _ => return,
+    };
+    if !before.is_withdrawn() {
+        metrics::counter!("nsquorum_node_outs_total", "cause" => cause).increment(1);
+    }
+}

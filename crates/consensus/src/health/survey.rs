@@ -1,0 +1,94 @@
+//! Which nodes can work together, by their reports: functions without state, network or clock.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use nsquorum_ids::NodeId;
+
+use super::report::{DiskState, HealthReport};
+use super::verdict::{Sickness, Verdict};
+
+/// The reports of the members that are not silent.
+pub(super) struct Survey {
+    reports: BTreeMap<NodeId, HealthReport>,
+}
+
+impl Survey {
+    pub(super) const fn new(reports: BTreeMap<NodeId, HealthReport>) -> Self {
+        Self { reports }
+    }
+
+    /// The nodes that have not withdrawn, whose disks work, and between which no link is stuck.
+    ///
+    /// Disks are judged first, because a node whose disk hangs cannot link with a peer that has restarted.
+    pub(super) fn core(&self) -> BTreeSet<NodeId> {
+        let mut nodes = BTreeSet::new();
+        for (node, report) in &self.reports {
+            if report.disk != DiskState::Stuck && !report.verdict.is_withdrawn() {
+                nodes.insert(*node);
+            }
+        }
+        self.without_links(nodes, Self::is_stuck)
+    }
+
+    /// Those of the nodes whose disks and mutual links are fast.
+    pub(super) fn fast_among(&self, mut nodes: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+        nodes.retain(|node| self.disk_of(*node) == DiskState::Fast);
+        self.without_links(nodes, Self::is_doubtful)
+    }
+
+    /// What keeps a node from working with the core.
+    pub(super) fn sickness_of(&self, node: NodeId, core: &BTreeSet<NodeId>) -> Option<Sickness> {
+        if self.disk_of(node) == DiskState::Stuck {
+            Some(Sickness::Disk)
+        } else if core.iter().any(|other| self.is_stuck(node, *other)) {
+            Some(Sickness::Link)
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn disk_of(&self, node: NodeId) -> DiskState {
+        self.reports
+            .get(&node)
+            .map_or(DiskState::Doubtful, |report| report.disk)
+    }
+
+    pub(super) fn verdict_of(&self, node: NodeId) -> Verdict {
+        self.reports.get(&node).map_or(Verdict::Silent, |report| report.verdict)
+    }
+
+    fn is_stuck(&self, one: NodeId, other: NodeId) -> bool {
+        let says_so = |from, to| {
+            self.reports
+                .get(&from)
+                .is_some_and(|report| report.stuck_links.contains(&to))
+        };
+        says_so(one, other) || says_so(other, one)
+    }
+
+    fn is_doubtful(&self, one: NodeId, other: NodeId) -> bool {
+        let says_so = |from, to| {
+            self.reports
+                .get(&from)
+                .is_some_and(|report| report.doubtful_links.contains(&to))
+        };
+        says_so(one, other) || says_so(other, one)
+    }
+
+    /// Drops the node with the most bad links until no such link is left. Of two equal ends it drops the one with the
+    /// worse disk, then the one with more doubtful links, then the one with the higher id.
+    fn without_links(
+        &self,
+        mut nodes: BTreeSet<NodeId>,
+        is_bad: fn(&Self, NodeId, NodeId) -> bool,
+    ) -> BTreeSet<NodeId> {
+        loop {
+            let bad_links = |node| nodes.iter().filter(|other| is_bad(self, node, **other)).count();
+            let doubtful_links = |node| nodes.iter().filter(|other| self.is_doubtful(node, **other)).count();
+            let suspects = nodes.iter().copied().filter(|node| bad_links(*node) > 0);
+            let worst = suspects.max_by_key(|&node| (bad_links(node), self.disk_of(node), doubtful_links(node), node));
+            let Some(worst) = worst else { return nodes };
+            nodes.remove(&worst);
+        }
+    }
+}
