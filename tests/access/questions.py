@@ -115,6 +115,7 @@ CLUSTER_CHANGES = [
     *ask("POST /api/v1/restore", body=b'{"topic":"ours","dry_run":true}'),
     *ask("POST /api/v1/restore/part?upload=999999&offset=0", body=b"hello"),
     *ask("POST /api/v1/restore/finish", body=b'{"topic":"ours","upload":999999}'),
+    *ask("POST /api/v1/node/check", body=b'{"node":"no-such-node"}'),
     *ask("PUT /config/log_level", body=b"info"),
     *ask("PUT /debug/setblockrate?rate=1, POST /debug/freememory"),
     *ask(f"POST /cluster/node/drain?node={NODE}, POST /cluster/node/undrain?node={NODE}"),

@@ -19,6 +19,7 @@ use crate::health::Verdict;
 use crate::identity::NodeIdentity;
 use crate::locations::LeaderLocation;
 use crate::metadata::{FirstSetUp, MetadataState, TopicRecord};
+use crate::reports::StopTurn;
 use crate::serving::ServedTopics;
 use crate::status::ClusterStatus;
 use crate::uploads::Uploads;
@@ -162,6 +163,10 @@ pub trait Cluster: Send + Sync {
     /// Whether the replicas that this node had at its start, or replaces, vote and are in sync; else what it waits for.
     /// Asks the other nodes until that was so once. From then on only the node's [`Verdict`] counts.
     fn readiness(&self) -> BoxFuture<'static, Result<(), String>>;
+
+    /// Asks once whether a node may stop, and marks it as waiting for some seconds. A node that gets its turn is
+    /// [leaving](Verdict::Leaving). Without `may_claim` it only waits.
+    fn ask_to_stop(&self, node: NodeId, may_claim: bool) -> BoxFuture<'static, StopTurn>;
 
     /// Whether there are topics, and none of them has had a leader for some seconds.
     fn is_leaderless(&self) -> bool;

@@ -40,10 +40,11 @@ use crate::peers::{CommandOutcome, NodeCalls, NodeFrame, NodeReceiver, RaftRecei
 use crate::raft::{Calls, CheckpointBudget, CopyBudget, CopyRate, Peers};
 use crate::readiness::Readiness;
 use crate::registry::{GroupHandle, GroupRegistry};
-use crate::reports::{Led, NodeReport};
+use crate::reports::{Led, NodeReport, StopTurn};
 use crate::scrub::{Comparing, Scrub};
 use crate::serving::{self, ServedTopics};
 use crate::status::{ClusterStatus, StatusSources};
+use crate::stops::Stops;
 use crate::topic_groups::TopicGroups;
 use crate::uploads::Uploads;
 use crate::wall_clocks::WallClocks;
@@ -112,6 +113,7 @@ pub struct ClusterNode {
     readiness: Arc<Readiness>,
     cuts: Cuts,
     uploads: Uploads,
+    stops: Arc<Stops>,
     is_leaderless: Arc<AtomicBool>,
     close_consumers_after: Duration,
     stop: watch::Sender<bool>,
@@ -204,11 +206,24 @@ impl ClusterNode {
         let proposals = propose_commands(Arc::clone(&group), metadata.clone(), asked);
         environment.spawn.spawn(Box::pin(proposals));
         let (elections_stop, cuts) = (watch::channel(false), Cuts::new(context.clone()));
+        let reporters = peers
+            .as_ref()
+            .map(|peers| Reporters::new(&peers.links, Arc::clone(&report_calls)));
+        let status = status_sources(&context, group.handle(), reporters);
+        let stops = Stops::new(status.clone());
         let examiner = examiner(&context, &group.handle());
         if let (Some(peers), Some(calls)) = (&peers, &calls) {
             let node_calls = (Arc::clone(&command_calls), Arc::clone(&report_calls));
             let echoes = echoes(&context, &peers.links);
-            let node_receiver = node_receiver(&context, peers, node_calls, here.clone(), cuts.clone(), &echoes);
+            let node_receiver = node_receiver(
+                &context,
+                peers,
+                node_calls,
+                here.clone(),
+                cuts.clone(),
+                &echoes,
+                Arc::clone(&stops),
+            );
             peers.links.register(Service::Node, Arc::new(node_receiver));
             let elections = follow_groups(&context, &peers.links, calls, examiner, echoes, announcements);
             environment.spawn.spawn(Box::pin(elections.run(elections_stop.1)));
@@ -217,8 +232,7 @@ impl ClusterNode {
                 .spawn
                 .spawn(Box::pin(examiner.run_alone(stop_signal.clone())));
         }
-        let reporters = peers.as_ref().map(|peers| Reporters::new(&peers.links, report_calls));
-        let status = status_sources(&context, group.handle(), reporters);
+
         let commands = Commands {
             me,
             here,
@@ -255,6 +269,7 @@ impl ClusterNode {
             readiness: Arc::default(),
             cuts,
             uploads,
+            stops,
             is_leaderless,
             close_consumers_after,
             stop,
@@ -721,6 +736,10 @@ impl Cluster for ClusterNode {
         })
     }
 
+    fn ask_to_stop(&self, node: NodeId, may_claim: bool) -> BoxFuture<'static, StopTurn> {
+        Box::pin(Arc::clone(&self.stops).ask(node, may_claim))
+    }
+
     fn is_leaderless(&self) -> bool {
         // A node that is alone says what is wrong with each topic, and a restart by a probe would mend nothing.
         self.is_leaderless.load(Ordering::Relaxed) && !self.metadata.borrow().is_alone(self.identity.node)
@@ -848,9 +867,13 @@ fn node_receiver(
     commands: mpsc::Sender<PendingCommand>,
     cuts: Cuts,
     echoes: &Arc<Echoes>,
+    stops: Arc<Stops>,
 ) -> NodeReceiver {
     NodeReceiver {
         echoes: Arc::clone(echoes),
+        health: Arc::clone(&context.health),
+        stop_calls: stops.calls(),
+        ask_to_stop: Box::new(move |may_claim| Box::pin(Arc::clone(&stops).ask_here(may_claim))),
         cut_calls: cuts.calls,
         cuts: Arc::new(move |step| Box::pin(Arc::clone(&cuts.here).answer(step))),
         links: Arc::clone(&peers.links),

@@ -5,6 +5,7 @@ use nsquorum_environment::Monotonic;
 use nsquorum_ids::{GroupId, LogIndex, NodeId, Term};
 
 use crate::faults::ReplicaFault;
+use crate::health::StopStage;
 use crate::liveness::QuorumClock;
 use crate::registry::{GroupHandle, GroupRegistry};
 use crate::replica_id::ReplicaId;
@@ -54,6 +55,17 @@ pub(crate) struct GroupReport {
     pub(crate) learners: Vec<ReplicaReport>,
 }
 
+/// The answer to a node that asks to stop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StopTurn {
+    /// It may stop.
+    Granted,
+    /// It must stay, and may ask again.
+    NotYet,
+    /// It must stay, and waiting cannot help.
+    Refused,
+}
+
 /// What a node says of itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct NodeReport {
@@ -63,6 +75,7 @@ pub(crate) struct NodeReport {
     pub(crate) faults: Vec<(GroupId, ReplicaFault)>,
     /// Itself and the nodes that answer it. Earlier releases name none.
     pub(crate) heard: Vec<NodeId>,
+    pub(crate) stop: StopStage,
 }
 
 /// The voting replicas of a group that this node leads.
@@ -103,7 +116,12 @@ fn report(handle: &GroupHandle, term: Term, quorum: &QuorumClock, now: Monotonic
 }
 
 /// What this node says of itself.
-pub(crate) fn report_of_this_node(registry: &GroupRegistry, quorum: &QuorumClock, now: Monotonic) -> NodeReport {
+pub(crate) fn report_of_this_node(
+    registry: &GroupRegistry,
+    quorum: &QuorumClock,
+    stop: StopStage,
+    now: Monotonic,
+) -> NodeReport {
     let running = registry.all();
     let led = running.iter().filter_map(|handle| {
         let leadership = handle.replica.leadership();
@@ -113,5 +131,6 @@ pub(crate) fn report_of_this_node(registry: &GroupRegistry, quorum: &QuorumClock
         led: led.collect(),
         faults: registry.faults().for_report(),
         heard: quorum.answering(),
+        stop,
     }
 }

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use crate::disk_space::DiskSpaces;
 use crate::elections::is_cut_off;
 use crate::faults::ReplicaFault;
-use crate::health::{HealthBoard, NodeHealth, Unfit, Verdict};
+use crate::health::{HealthBoard, NodeHealth, StopStage, Unfit, Verdict};
 use crate::identity::NodeIdentity;
 use crate::liveness::QuorumClock;
 use crate::locations::LeaderLocation;
@@ -74,7 +74,7 @@ pub struct ClusterStatus {
 }
 
 impl ClusterStatus {
-    fn groups(&self) -> impl Iterator<Item = &GroupStatus> {
+    pub(crate) fn groups(&self) -> impl Iterator<Item = &GroupStatus> {
         self.topics.iter().map(|(_, group)| group).chain([&self.metadata])
     }
 
@@ -101,6 +101,19 @@ impl ClusterStatus {
         topics
             .chain([&self.metadata])
             .all(|group| group.has_majority_on(&intact))
+    }
+
+    /// Whether a group has no majority in sync on dependable nodes without this node. Full disks do not count, unless
+    /// the node's own disk is full too: then its stop takes no space away.
+    pub fn needs_node(&self, group: &GroupStatus, node: NodeId) -> bool {
+        let is_full = self
+            .nodes
+            .iter()
+            .any(|known| known.node == node && known.is_short_of_space);
+        let counts =
+            |other: &&NodeStatus| other.node != node && other.is_dependable() && (is_full || !other.is_short_of_space);
+        let others: Vec<NodeId> = self.nodes.iter().filter(counts).map(|other| other.node).collect();
+        group.replicas.iter().any(|replica| replica.node == node) && !group.has_majority_on(&others)
     }
 
     /// A topic of `node` that has no intact replica in sync on another node.
@@ -152,7 +165,7 @@ pub struct NodeStatus {
 impl NodeStatus {
     /// Whether it answers, works and stays.
     pub fn is_dependable(&self) -> bool {
-        self.liveness.is_alive() && self.health.verdict.is_dependable()
+        self.liveness.is_alive() && self.health.verdict.is_dependable() && self.health.stop < StopStage::Claimed
     }
 }
 
@@ -359,7 +372,7 @@ impl StatusSources {
 
     async fn ask(&self) -> ClusterStatus {
         let (me, members) = (self.identity.node, self.nodes());
-        let own = report_of_this_node(&self.registry, &self.quorum, self.clock.now());
+        let own = report_of_this_node(&self.registry, &self.quorum, self.health.stop_stage(), self.clock.now());
         let mut reports = vec![(me, Some(own))];
         let mut links = Arc::new(Peers::new());
         if let Some(reporters) = &self.reporters {
@@ -398,6 +411,7 @@ impl StatusSources {
                 health: NodeHealth {
                     verdict: self.verdict(*node),
                     stuck_links: self.health.stuck_links_of(*node),
+                    stop: stop_stage(&reports, *node),
                 },
             }
         });
@@ -449,6 +463,14 @@ fn leaders(reports: &[(NodeId, Option<NodeReport>)]) -> BTreeMap<GroupId, (NodeI
         }
     }
     leaders
+}
+
+fn stop_stage(reports: &[(NodeId, Option<NodeReport>)], node: NodeId) -> StopStage {
+    let report = reports
+        .iter()
+        .find(|(of, _)| *of == node)
+        .and_then(|(_, report)| report.as_ref());
+    report.map_or(StopStage::Staying, |report| report.stop)
 }
 
 /// What is wrong with replicas, by group and node.
@@ -538,6 +560,7 @@ mod tests {
     fn led(report: GroupReport) -> Option<NodeReport> {
         Some(NodeReport {
             heard: Vec::new(),
+            stop: StopStage::Staying,
             led: vec![report],
             faults: Vec::new(),
         })
@@ -551,6 +574,7 @@ mod tests {
     fn a_damaged_replica_is_named_and_is_not_in_sync() {
         let damaged = NodeReport {
             heard: Vec::new(),
+            stop: StopStage::Staying,
             led: Vec::new(),
             faults: vec![
                 (GROUP, ReplicaFault::Unreadable),
@@ -650,11 +674,13 @@ mod tests {
         for (of_third, is_needed) in [(Vec::new(), false), (damage.clone(), true)] {
             let of_leader = NodeReport {
                 heard: Vec::new(),
+                stop: StopStage::Staying,
                 led: vec![report(6, true, [None, Some(20), Some(20)])],
                 faults: damage.clone(),
             };
             let of_third = NodeReport {
                 heard: Vec::new(),
+                stop: StopStage::Staying,
                 led: Vec::new(),
                 faults: of_third,
             };

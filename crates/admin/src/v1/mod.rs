@@ -7,6 +7,7 @@ mod figures;
 mod find;
 mod messages;
 mod needs;
+mod node_check;
 mod previews;
 mod restore;
 mod sessions;
@@ -131,6 +132,7 @@ impl Admin {
             Route::BeginRestore => Box::pin(self.begin_restore(request)).await?,
             Route::RestorePart => Box::pin(self.take_restore_part(request)).await?,
             Route::FinishRestore => Box::pin(self.finish_restore(request)).await?,
+            Route::CheckNode => Box::pin(self.check_node(request)).await?,
             _ => return Ok(None),
         };
         Ok(Some(answer))

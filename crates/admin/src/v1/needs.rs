@@ -33,7 +33,9 @@ const fn need_of<'a>(route: Route, names: Target<'a>, audit_topic: Option<&'a st
             channel: None,
         }),
         // A change says what it needs, and never comes here.
-        Route::Actions | Route::BeginRestore | Route::RestorePart | Route::FinishRestore => Need::Cluster,
+        Route::Actions | Route::BeginRestore | Route::RestorePart | Route::FinishRestore | Route::CheckNode => {
+            Need::Cluster
+        }
     }
 }
 

@@ -37,7 +37,7 @@ fn described(restore: &BeginRestore) -> String {
 }
 
 /// `dry_run` in the query must not be ignored: that would turn a preview into its change.
-fn refuse_query(request: &Request) -> Result<(), Error> {
+pub(super) fn refuse_query(request: &Request) -> Result<(), Error> {
     if request.uri().query().is_some_and(|query| !query.is_empty()) {
         return Err(invalid("all parameters of this route belong in the body"));
     }

@@ -14,7 +14,8 @@ pub use access::{Me, Role, SignIn};
 pub use actions::{Action, ActionKind, ActionQuery, Outcome};
 pub use messages::{About, Audit, AuditRecord, Found, FoundBy, Hit, MessageDetail, Messages, Suggestion, Whereabouts};
 pub use nodes::{
-    Event, Finding, History, Job, JobKind, Level, Node, NodeName, NodeState, Overview, Range, Totals, health_trouble,
+    CheckNode, Event, Finding, History, Job, JobKind, Level, Node, NodeChecked, NodeName, NodeState, Overview, Range,
+    Totals, health_trouble,
 };
 pub use openapi::openapi;
 pub use queries::{

@@ -90,6 +90,25 @@ pub struct Node {
     pub current: bool,
 }
 
+/// The body of `POST /api/v1/node/check`, which asks once for a node's turn to stop. Repeat it each second.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CheckNode {
+    /// The node's id or name.
+    pub node: String,
+}
+
+/// Whether a node has its turn to stop. A node that has is leaving for 30 s.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct NodeChecked {
+    /// Which.
+    pub node: NodeName,
+    /// Why it must not be stopped now; `null` if it may be.
+    pub must_stay: Option<String>,
+    /// Whether asking again may change the answer.
+    pub waiting_helps: bool,
+}
+
 /// The word for people for a node's `health`, unless the node is fit or silent.
 pub fn health_trouble(health: Option<&str>) -> Option<String> {
     match health? {

@@ -10,7 +10,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::access::{Me, SignIn};
 use super::actions::{Action, ActionQuery, Outcome};
 use super::messages::{Audit, Found, MessageDetail, Messages};
-use super::nodes::{Finding, History, Job, Node, Overview, Range};
+use super::nodes::{CheckNode, Finding, History, Job, Node, NodeChecked, Overview, Range};
 use super::queries::{self, Sort};
 use super::restore::{BeginRestore, FinishRestore, RestoreBegun, RestorePart, Restored};
 use super::routes::{Failure, List, Origin, Route, with_queries};
@@ -188,6 +188,8 @@ pub fn openapi() -> String {
     api.post::<SignIn>(Route::SignIn, &json!({}));
     api.add(Route::SignOut, json!({}), &json!({}));
     api.of_restores();
+    let checked = api.answer::<NodeChecked>();
+    api.post::<CheckNode>(Route::CheckNode, &checked);
     api.of_producers();
     api.of_consumers();
     let whole = json!({

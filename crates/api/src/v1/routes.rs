@@ -88,6 +88,8 @@ macro_rules! routes {
             RestorePart,
             /// Takes a [`FinishRestore`](super::FinishRestore).
             FinishRestore,
+            /// Takes a [`CheckNode`](super::CheckNode).
+            CheckNode,
         }
 
         impl Route {
@@ -102,6 +104,7 @@ macro_rules! routes {
                 Self::BeginRestore,
                 Self::RestorePart,
                 Self::FinishRestore,
+                Self::CheckNode,
             ];
 
             /// Its path.
@@ -116,6 +119,7 @@ macro_rules! routes {
                     Self::BeginRestore => "/api/v1/restore",
                     Self::RestorePart => "/api/v1/restore/part",
                     Self::FinishRestore => "/api/v1/restore/finish",
+                    Self::CheckNode => "/api/v1/node/check",
                 }
             }
 
@@ -126,6 +130,7 @@ macro_rules! routes {
                     Self::OpenApi | Self::SignIn | Self::SignOut => Role::Viewer,
                     Self::Body => Role::Reader,
                     Self::Actions | Self::BeginRestore | Self::RestorePart | Self::FinishRestore => Role::Operator,
+                    Self::CheckNode => Role::Operator,
                 }
             }
 

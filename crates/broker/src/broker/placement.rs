@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode};
-use nsquorum_consensus::{MetadataState, NodeChange, PlacementChange};
+use nsquorum_consensus::{MetadataState, NodeChange, PlacementChange, StopTurn};
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::TopicName;
 
@@ -33,6 +33,11 @@ fn naming(nodes: &[(&str, NodeId)]) -> Effect {
 }
 
 impl Broker {
+    /// Asks once for a node's turn to stop. Without `may_claim` the node only waits.
+    pub async fn ask_to_stop(&self, node: NodeId, may_claim: bool) -> Result<StopTurn, Error> {
+        Ok(self.started_cluster()?.ask_to_stop(node, may_claim).await)
+    }
+
     pub(super) async fn change_node(&self, change: NodeChange, options: ChangeOptions) -> Result<Effect, Error> {
         let (NodeChange::Drain(node) | NodeChange::Undrain(node) | NodeChange::Remove(node)) = change;
         let noted = self.note(options, |metadata| {

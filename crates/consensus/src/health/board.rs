@@ -10,6 +10,7 @@ use nsquorum_protocol::TopicName;
 use parking_lot::RwLock;
 
 use super::report::{AgedReport, HealthReport};
+use super::stop_mark::{StopMark, StopStage};
 use super::verdict::{Unfit, Verdict};
 use crate::disk_space::DiskSpaces;
 use crate::identity::NodeIdentity;
@@ -62,6 +63,7 @@ pub(crate) struct HealthBoard {
     clocks: Arc<WallClocks>,
     /// With this node's own report.
     heard: RwLock<BTreeMap<NodeId, Heard>>,
+    stop_mark: StopMark,
 }
 
 // === reports ===
@@ -81,11 +83,21 @@ impl HealthBoard {
             spaces: Arc::clone(spaces),
             clocks: Arc::clone(clocks),
             heard: RwLock::default(),
+            stop_mark: StopMark::default(),
         })
     }
 
     pub(super) const fn me(&self) -> NodeId {
         self.identity.node
+    }
+
+    pub(crate) const fn stop_mark(&self) -> &StopMark {
+        &self.stop_mark
+    }
+
+    /// How far this node has got in asking to stop.
+    pub(crate) fn stop_stage(&self) -> StopStage {
+        self.stop_mark.stage(self.clock.now())
     }
 
     /// Notes this node's own report, and forgets the reports of silent nodes.

@@ -14,6 +14,7 @@ use super::echoes::Echoes;
 use super::judge::Judge;
 use super::link::LinkState;
 use super::report::HealthReport;
+use super::stop_mark::StopStage;
 use super::survey::Survey;
 use super::verdict::{Sickness, Verdict};
 use crate::liveness::{HEARTBEAT_INTERVAL, LEADER_LEASE};
@@ -102,12 +103,12 @@ impl Examiner {
             );
             self.judged = self.judge.look(elapsed, &Survey::new(reports), &membership);
         }
-        let is_leaving = metadata.is_leaving(me) && metadata.removable_nodes().contains(&me);
+        let is_being_removed = metadata.is_leaving(me) && metadata.removable_nodes().contains(&me);
         report.verdict = if self.judged.is_withdrawn() {
             self.judged
         } else if !self.board.has_majority(&membership) {
             Verdict::NoMajority
-        } else if is_leaving {
+        } else if is_being_removed || self.board.stop_stage() == StopStage::Leaving {
             Verdict::Leaving
         } else {
             self.judged

@@ -15,6 +15,7 @@ mod judge;
 mod link;
 mod probation;
 mod report;
+mod stop_mark;
 mod survey;
 mod verdict;
 
@@ -22,4 +23,5 @@ pub(crate) use board::HealthBoard;
 pub(crate) use echoes::{ECHO_BYTES, Echoes};
 pub(crate) use examiner::Examiner;
 pub(crate) use report::{AgedReport, DiskState, EchoReceipt, HealthNews, HealthReport};
+pub use stop_mark::StopStage;
 pub use verdict::{NodeHealth, Sickness, Unfit, Verdict};

@@ -2,6 +2,8 @@
 
 use nsquorum_ids::NodeId;
 
+use super::stop_mark::StopStage;
+
 /// The part of a node that gets no work done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sickness {
@@ -84,6 +86,8 @@ pub struct NodeHealth {
     pub verdict: Verdict,
     /// The nodes with which it has a link that is stuck in either direction.
     pub stuck_links: Vec<NodeId>,
+    /// How far it has got in asking to stop.
+    pub stop: StopStage,
 }
 
 /// Why a node leads only what no other can.

@@ -13,7 +13,7 @@ use super::generated::node_frame::Content;
 use super::{generated, health_wire};
 use crate::faults::ReplicaFault;
 use crate::health::{ECHO_BYTES, HealthNews};
-use crate::reports::{GroupReport, Led, LedNews, NodeReport, ReplicaReport};
+use crate::reports::{GroupReport, Led, LedNews, NodeReport, ReplicaReport, StopTurn};
 use crate::wall_clocks::NodeClock;
 
 /// What became of a metadata command at the node that was asked.
@@ -69,6 +69,15 @@ pub(crate) enum NodeFrame {
     CutAnswer {
         call: u64,
         json: Bytes,
+    },
+    /// The other node is to ask for its turn to stop.
+    AskToStop {
+        call: u64,
+        may_claim: bool,
+    },
+    StopAnswer {
+        call: u64,
+        turn: StopTurn,
     },
     /// Somebody waits at the sender for the group's leader.
     Wanted {
@@ -132,6 +141,14 @@ impl NodeFrame {
             }),
             Self::Ask { call } => Content::ReportRequest(generated::ReportRequest { call: *call }),
             Self::Report { call, report } => Content::Report(report_to_wire(*call, report)),
+            Self::AskToStop { call, may_claim } => Content::StopRequest(generated::StopRequest {
+                call: *call,
+                may_claim: *may_claim,
+            }),
+            Self::StopAnswer { call, turn } => Content::StopAnswer(generated::StopAnswer {
+                call: *call,
+                turn: health_wire::turn_to_wire(*turn) as i32,
+            }),
             Self::Wanted { group } => Content::Wanted(generated::GroupNumber { group: group.get() }),
             Self::DataLost { group } => Content::DataLost(generated::GroupNumber { group: group.get() }),
         };
@@ -158,18 +175,15 @@ impl NodeFrame {
             Content::CutStep(generated::Cut { call, json }) => Self::CutStep { call, json },
             Content::CutAnswer(generated::Cut { call, json }) => Self::CutAnswer { call, json },
             Content::ReportRequest(request) => Self::Ask { call: request.call },
-            Content::Report(generated::Report {
-                call,
-                led,
-                faults,
-                heard,
-            }) => {
-                let led = led.into_iter().map(group_from_wire).collect::<Option<_>>()?;
-                let faults = faults.into_iter().map(fault_from_wire).collect::<Option<_>>()?;
-                let heard = heard.into_iter().map(NodeId::new).collect();
-                let report = NodeReport { led, faults, heard };
-                Self::Report { call, report }
-            }
+            Content::Report(report) => Self::Report {
+                call: report.call,
+                report: report_from_wire(report)?,
+            },
+            Content::StopRequest(generated::StopRequest { call, may_claim }) => Self::AskToStop { call, may_claim },
+            Content::StopAnswer(answer) => Self::StopAnswer {
+                call: answer.call,
+                turn: health_wire::turn_from_wire(answer.turn()),
+            },
             Content::Wanted(wanted) => Self::Wanted {
                 group: GroupId::new(wanted.group),
             },
@@ -289,8 +303,18 @@ fn report_to_wire(call: u64, report: &NodeReport) -> generated::Report {
         call,
         led: report.led.iter().map(group_to_wire).collect(),
         faults: faults.collect(),
+        stop: health_wire::stage_to_wire(report.stop) as i32,
         heard: report.heard.iter().map(|node| node.get()).collect(),
     }
+}
+
+fn report_from_wire(report: generated::Report) -> Option<NodeReport> {
+    Some(NodeReport {
+        stop: health_wire::stage_from_wire(report.stop()),
+        led: report.led.into_iter().map(group_from_wire).collect::<Option<_>>()?,
+        faults: report.faults.into_iter().map(fault_from_wire).collect::<Option<_>>()?,
+        heard: report.heard.into_iter().map(NodeId::new).collect(),
+    })
 }
 
 fn fault_from_wire(faulty: generated::FaultyReplica) -> Option<(GroupId, ReplicaFault)> {
@@ -360,6 +384,14 @@ mod tests {
                 },
             },
             NodeFrame::Echo { sent },
+            NodeFrame::AskToStop {
+                call: 5,
+                may_claim: true,
+            },
+            NodeFrame::StopAnswer {
+                call: 5,
+                turn: StopTurn::Refused,
+            },
             NodeFrame::Heartbeat {
                 sent,
                 clocks: vec![],
@@ -418,6 +450,7 @@ mod tests {
             report: NodeReport {
                 led: vec![group.clone(), group],
                 heard: vec![NodeId::new(2)],
+                stop: crate::health::StopStage::Claimed,
                 faults: vec![
                     (GroupId::new(3), ReplicaFault::Unreadable),
                     (GroupId::new(4), ReplicaFault::Stopped),

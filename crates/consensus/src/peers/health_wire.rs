@@ -6,7 +6,8 @@ use nsquorum_environment::Monotonic;
 use nsquorum_ids::{NodeId, NodeIncarnation};
 
 use super::generated;
-use crate::health::{AgedReport, DiskState, EchoReceipt, HealthReport, Sickness, Verdict};
+use crate::health::{AgedReport, DiskState, EchoReceipt, HealthReport, Sickness, StopStage, Verdict};
+use crate::reports::StopTurn;
 
 fn nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
@@ -95,6 +96,40 @@ pub(super) fn report_from_wire(wire: generated::HealthReport) -> Option<AgedRepo
             stuck_links: wire.stuck_links.into_iter().map(NodeId::new).collect(),
         },
     })
+}
+
+pub(super) const fn stage_to_wire(stage: StopStage) -> generated::StopStage {
+    match stage {
+        StopStage::Staying => generated::StopStage::Unspecified,
+        StopStage::Waiting => generated::StopStage::Waiting,
+        StopStage::Claimed => generated::StopStage::Claimed,
+        StopStage::Leaving => generated::StopStage::Leaving,
+    }
+}
+
+pub(super) const fn stage_from_wire(stage: generated::StopStage) -> StopStage {
+    match stage {
+        generated::StopStage::Unspecified => StopStage::Staying,
+        generated::StopStage::Waiting => StopStage::Waiting,
+        generated::StopStage::Claimed => StopStage::Claimed,
+        generated::StopStage::Leaving => StopStage::Leaving,
+    }
+}
+
+pub(super) const fn turn_to_wire(turn: StopTurn) -> generated::StopTurn {
+    match turn {
+        StopTurn::Granted => generated::StopTurn::Granted,
+        StopTurn::NotYet => generated::StopTurn::NotYet,
+        StopTurn::Refused => generated::StopTurn::Refused,
+    }
+}
+
+pub(super) const fn turn_from_wire(turn: generated::StopTurn) -> StopTurn {
+    match turn {
+        generated::StopTurn::Granted => StopTurn::Granted,
+        generated::StopTurn::NotYet | generated::StopTurn::Unspecified => StopTurn::NotYet,
+        generated::StopTurn::Refused => StopTurn::Refused,
+    }
 }
 
 #[cfg(test)]

@@ -14,13 +14,13 @@ use tokio::sync::mpsc;
 use super::frames::{CommandOutcome, NodeFrame};
 use super::node_calls::NodeCalls;
 use crate::disk_space::DiskSpaces;
-use crate::health::Echoes;
+use crate::health::{Echoes, HealthBoard};
 use crate::liveness::{HeardLeaders, QuorumClock, Said};
 use crate::locations::{LeaderLocation, LeaderLocations};
 use crate::metadata::{MetadataCommand, PendingCommand};
 use crate::raft::is_possible_term;
 use crate::registry::GroupRegistry;
-use crate::reports::{Led, LedNews, NodeReport, report_of_this_node};
+use crate::reports::{Led, LedNews, NodeReport, StopTurn, report_of_this_node};
 use crate::wall_clocks::WallClocks;
 
 /// Frames about nodes.
@@ -39,6 +39,10 @@ pub(crate) struct NodeReceiver {
     pub(crate) clocks: Arc<WallClocks>,
     pub(crate) spaces: Arc<DiskSpaces>,
     pub(crate) echoes: Arc<Echoes>,
+    pub(crate) health: Arc<HealthBoard>,
+    pub(crate) stop_calls: Arc<NodeCalls<StopTurn>>,
+    /// Asks for this node's turn to stop, and is told whether the node may claim it.
+    pub(crate) ask_to_stop: Box<dyn Fn(bool) -> BoxFuture<'static, StopTurn> + Send + Sync>,
     pub(crate) data_lost: Arc<dyn Fn(NodeId, GroupId) + Send + Sync>,
 }
 
@@ -110,8 +114,9 @@ impl NodeReceiver {
     fn report(&self, from: PeerIdentity, call: u64, frame: Received) {
         let (links, registry, quorum) = (Arc::clone(&self.links), self.registry.clone(), Arc::clone(&self.quorum));
         let now = self.environment.clock.now();
+        let stop = self.health.stop_stage();
         self.environment.spawn.spawn(Box::pin(async move {
-            let report = report_of_this_node(&registry, &quorum, now);
+            let report = report_of_this_node(&registry, &quorum, stop, now);
             let report = NodeFrame::Report { call, report }.encode();
             // Whoever asked says that this node did not answer. Bulk, so that heartbeats never wait behind it.
             _ = links.try_send(from.node, Lane::NODE, Class::Bulk, report);
@@ -170,6 +175,21 @@ impl Receiver for NodeReceiver {
                 }));
             }
             Some(NodeFrame::CutAnswer { call, json }) => self.cut_calls.settle(call, json),
+            Some(NodeFrame::AskToStop { call, may_claim }) => {
+                let links = Arc::clone(&self.links);
+                let asking = (self.ask_to_stop)(may_claim);
+                self.environment.spawn.spawn(Box::pin(async move {
+                    let answer = NodeFrame::StopAnswer {
+                        call,
+                        turn: asking.await,
+                    };
+                    // Without an answer the other node asks again.
+                    _ = links.try_send(from.node, Lane::NODE, Class::Control, answer.encode());
+                    // Held until here, so that the sender's credit bounds these tasks.
+                    drop(frame);
+                }));
+            }
+            Some(NodeFrame::StopAnswer { call, turn }) => self.stop_calls.settle(call, turn),
             Some(NodeFrame::Wanted { group }) => _ = self.registry.want(group, self.environment.clock.now()),
             Some(NodeFrame::DataLost { group }) => (self.data_lost)(from.node, group),
             None => tracing::error!(%from, "a peer's frame cannot be read"),

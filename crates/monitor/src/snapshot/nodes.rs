@@ -1,7 +1,7 @@
 //! The rows of nodes, and whether each may be stopped.
 
 use nsquorum_api::v1::{Node, NodeName, NodeState};
-use nsquorum_broker::{ClusterStatus, GroupStatus, Liveness, NodeStatus, Unforwarded};
+use nsquorum_broker::{GroupStatus, Liveness, NodeStatus, StopStage, Unforwarded, Verdict};
 use nsquorum_display::counted;
 use nsquorum_ids::NodeId;
 use nsquorum_protocol::join_host_port;
@@ -61,7 +61,7 @@ fn row(snapshot: &Snapshot, node: &NodeStatus) -> Node {
         {
             Some(format!("it could not start again: {cause}"))
         } else {
-            must_stay(&sources.status, id)
+            must_stay(snapshot, id)
         },
         http_address: description.map(|node| join_host_port(&node.broadcast_address, node.http_port)),
         zone: description
@@ -117,30 +117,44 @@ pub fn why_forwarding_node_must_stay(unforwarded: Option<Unforwarded>) -> Option
     })
 }
 
-/// A node may stop if each of its groups has a majority of replicas in sync on other nodes that answer.
-fn must_stay(status: &ClusterStatus, node: NodeId) -> Option<String> {
-    let answers = |id: NodeId| {
-        status
-            .nodes
-            .iter()
-            .any(|known| known.node == id && known.liveness.is_alive())
-    };
-    let needs_it = |group: &GroupStatus| {
-        let others = group
-            .replicas
-            .iter()
-            .filter(|replica| replica.node != node && answers(replica.node));
-        let in_sync = others.filter(|replica| replica.progress.is_some_and(|progress| progress.in_sync));
-        group.replicas.iter().any(|replica| replica.node == node) && in_sync.count() * 2 <= group.replicas.len()
-    };
+/// A node may stop if each of its groups has a majority of replicas in sync on other nodes that work and stay.
+fn must_stay(snapshot: &Snapshot, node: NodeId) -> Option<String> {
+    let status = snapshot.status();
+    let needs_it = |group: &GroupStatus| status.needs_node(group, node);
+    let uncounted = uncounted_nodes(snapshot, node);
     let needing = status.topics.iter().filter(|(_, group)| needs_it(group));
     let names: Vec<&str> = needing.map(|(name, _)| name.as_str()).collect();
     if !names.is_empty() {
         let count = counted(names.len() as u64, "topic");
         return Some(format!(
-            "without it {count} would have no majority in sync: {}",
+            "without it {count} would have no majority in sync{uncounted}: {}",
             listed(&names)
         ));
     }
-    needs_it(&status.metadata).then(|| "without it the metadata would have no majority in sync".to_owned())
+    needs_it(&status.metadata).then(|| format!("without it the metadata would have no majority in sync{uncounted}"))
+}
+
+/// Names the other nodes that answer and still do not count, in brackets; empty if there are none.
+fn uncounted_nodes(snapshot: &Snapshot, node: NodeId) -> String {
+    let mut remarks = Vec::new();
+    for other in snapshot
+        .status()
+        .nodes
+        .iter()
+        .filter(|other| other.node != node && other.liveness.is_alive())
+    {
+        let name = snapshot.name_of(other.node).name;
+        if other.health.stop >= StopStage::Claimed || other.health.verdict == Verdict::Leaving {
+            remarks.push(format!("{name} is leaving"));
+        } else if !other.is_dependable() {
+            remarks.push(format!("{name} is sick"));
+        } else if other.is_short_of_space {
+            remarks.push(format!("the disk of {name} is full"));
+        }
+    }
+    if remarks.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", listed(&remarks))
+    }
 }

@@ -22,6 +22,7 @@ mod jobs;
 mod keys;
 mod lines;
 mod new_directory;
+mod node_check;
 mod nodes;
 mod nsqd;
 mod nsqlookupd;

@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 use nsquorum_api::cluster::{self, Node, Report, Topic};
 use nsquorum_api::v1::{self, Action, ActionKind, GetNode};
 use nsquorum_display::{bytes, duration, number, visible};
+use nsquorum_node::cli::parse_duration;
 use nsquorum_node::exit::Exit;
 
 use super::changing::Changing;
@@ -14,7 +15,7 @@ use super::copy_progress::CopyProgress;
 use super::output::{Common, facts, figure, or_dash, table, time};
 use super::reaching::Nodes;
 use super::status::{Names, Polling};
-use super::views;
+use super::{node_check, views};
 
 /// Flags of `node`.
 #[derive(Debug, Args)]
@@ -40,6 +41,10 @@ enum NodeCommand {
     Check {
         /// The node's id or name.
         node: String,
+        /// Wait at most so long for the node's turn, so that nodes stop one after the other. This needs an operator,
+        /// and takes 3s at least. A node that gets its turn hands over and fails /ready for 30s.
+        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+        wait: Option<Duration>,
         #[command(flatten)]
         common: Common,
     },
@@ -99,7 +104,10 @@ pub(crate) async fn run(commands: NodeCommands) -> anyhow::Result<Exit> {
             let node = figures_of(&common, &node).await?;
             common.say(&page(&node), &node)?;
         }
-        NodeCommand::Check { node, common } => return check(&common, &node).await,
+        NodeCommand::Check { node, wait, common } => {
+            let find_id = |report: &Report| Ok(find(report, &node)?.id);
+            return node_check::run(&common, find_id, wait).await;
+        }
         NodeCommand::Drain { node, undo, changing } => match undo {
             true => change(&changing, &node, ActionKind::UndrainNode, cluster::UNDRAIN).await?,
             false => change(&changing, &node, ActionKind::DrainNode, cluster::DRAIN).await?,
@@ -186,52 +194,6 @@ fn page(node: &v1::Node) -> String {
         views::node_state(node),
         facts(figures)
     )
-}
-
-/// A node looks at its files for each report. Only its next report can know of a file that was just changed.
-async fn after_next_report(nodes: &Nodes, asking: &GetNode) -> anyhow::Result<v1::Node> {
-    /// From looking at the files until the report has arrived.
-    const REPORT_TAKES: Duration = Duration::from_millis(500);
-    const WAIT_MAX: Duration = Duration::from_secs(5);
-    const ASK_EVERY: Duration = Duration::from_millis(100);
-    let began = Instant::now();
-    tokio::time::sleep(REPORT_TAKES).await;
-    let mut node = nodes.answer(asking).await?.content;
-    let measured_at = node.measured_at;
-    while node.current && node.measured_at == measured_at && began.elapsed() < WAIT_MAX {
-        tokio::time::sleep(ASK_EVERY).await;
-        node = nodes.answer(asking).await?.content;
-    }
-    Ok(node)
-}
-
-async fn check(common: &Common, wanted: &str) -> anyhow::Result<Exit> {
-    let nodes = common.nodes()?;
-    let report = nodes.report().await?;
-    let node = find(&report, wanted)?.id.to_string();
-    let asking = GetNode { node };
-    let mut found = nodes.answer(&asking).await?.content;
-    if found.must_stay.is_none() && report.forward_to.is_empty() {
-        found = after_next_report(&nodes, &asking).await?;
-    }
-    let v1::Node { node, must_stay, .. } = found;
-    // A forwarding node may restart at any time.
-    let stopped = if report.forward_to.is_empty() {
-        "stopped"
-    } else {
-        "retired"
-    };
-    let (text, exit) = match &must_stay {
-        None => (format!("{} may be {stopped}", node.name), Exit::Ok),
-        Some(why) => (
-            format!("{} must not be {stopped} now: {why}", node.name),
-            Exit::Degraded,
-        ),
-    };
-    let json = serde_json::json!({
-        "id": node.id, "name": node.name, "may_stop": must_stay.is_none(), "must_stay": must_stay,
-    });
-    common.say(&visible(&text), &json).map(|()| exit)
 }
 
 /// Drains or removes a node, or takes that back.

@@ -112,6 +112,7 @@ fn use_route(node: &Node, route: Route, headers: &str) -> Answer {
         Route::BeginRestore => (String::new(), json!({"topic": "copy", "dry_run": true})),
         Route::RestorePart => ("upload=99&offset=0".to_owned(), json!(null)),
         Route::FinishRestore => (String::new(), json!({"topic": "copy", "upload": 99})),
+        Route::CheckNode => (String::new(), json!({"node": me()})),
         Route::SignIn => (String::new(), json!({"token": "viewer"})),
         _ => (String::new(), json!(null)),
     };

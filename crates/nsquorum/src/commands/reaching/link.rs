@@ -178,7 +178,12 @@ impl Link {
         if let Some(token) = self.token().filter(|_| is_tls || self.0.https_port.is_none()) {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
         }
-        let json_routes = [v1::Route::Actions, v1::Route::BeginRestore, v1::Route::FinishRestore];
+        let json_routes = [
+            v1::Route::Actions,
+            v1::Route::BeginRestore,
+            v1::Route::FinishRestore,
+            v1::Route::CheckNode,
+        ];
         if json_routes.iter().any(|route| route.path() == path) {
             request = request.header(CONTENT_TYPE, "application/json");
         }

@@ -1,0 +1,150 @@
+//! `nsquorum node check`: whether a node may be stopped, now or when its turn comes.
+
+use std::time::{Duration, Instant};
+
+use nsquorum_api::cluster::Report;
+use nsquorum_api::v1::{self, Answer, CheckNode, GetNode, NodeChecked, Route};
+use nsquorum_display::visible;
+use nsquorum_http::Method;
+use nsquorum_node::complaint::complain;
+use nsquorum_node::exit::Exit;
+
+use super::output::Common;
+use super::reaching::{Nodes, Refusal, Repeat, lacks_route, parse};
+
+/// With `--wait` the command takes at least so long. As a `preStop` hook, it gives Services the time to drop the pod.
+const WAIT_MIN: Duration = Duration::from_secs(3);
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(500);
+
+/// `find_id` picks the node from the cluster's status.
+pub(super) async fn run(
+    common: &Common,
+    find_id: impl FnOnce(&Report) -> anyhow::Result<u64>,
+    wait: Option<Duration>,
+) -> anyhow::Result<Exit> {
+    let began = Instant::now();
+    let outcome = check(common, find_id, wait).await;
+    if wait.is_some() {
+        tokio::time::sleep(WAIT_MIN.saturating_sub(began.elapsed())).await;
+    }
+    outcome
+}
+
+async fn check(
+    common: &Common,
+    find_id: impl FnOnce(&Report) -> anyhow::Result<u64>,
+    wait: Option<Duration>,
+) -> anyhow::Result<Exit> {
+    let began = Instant::now();
+    let nodes = common.nodes()?;
+    let report = nodes.report().await?;
+    let question = Question {
+        nodes,
+        node: find_id(&report)?.to_string(),
+        is_forwarding: !report.forward_to.is_empty(),
+    };
+    // Also before waiting: this makes sure that the node has looked at its files since the command began.
+    let mut checked = question.look().await?;
+    if let Some(wait) = wait {
+        checked = question.wait_for_turn(wait.saturating_sub(began.elapsed())).await?;
+    }
+    let NodeChecked { node, must_stay, .. } = checked;
+    // A forwarding node may restart at any time.
+    let stopped = if question.is_forwarding { "retired" } else { "stopped" };
+    let text = match &must_stay {
+        None => format!("{} may be {stopped}", node.name),
+        Some(why) => format!("{} must not be {stopped} now: {why}", node.name),
+    };
+    let json = serde_json::json!({
+        "id": node.id, "name": node.name, "may_stop": must_stay.is_none(), "must_stay": must_stay,
+    });
+    common.say(&visible(&text), &json)?;
+    Ok(if must_stay.is_none() { Exit::Ok } else { Exit::Degraded })
+}
+
+/// Whether one node may stop.
+struct Question {
+    nodes: Nodes,
+    /// Its id.
+    node: String,
+    is_forwarding: bool,
+}
+
+impl Question {
+    /// The answer at this moment. It reserves nothing.
+    async fn look(&self) -> anyhow::Result<NodeChecked> {
+        let asking = GetNode {
+            node: self.node.clone(),
+        };
+        let mut found = self.nodes.answer(&asking).await?.content;
+        if found.must_stay.is_none() && !self.is_forwarding {
+            found = after_next_report(&self.nodes, &asking).await?;
+        }
+        Ok(NodeChecked {
+            node: found.node,
+            waiting_helps: found.must_stay.is_some(),
+            must_stay: found.must_stay,
+        })
+    }
+
+    async fn ask_for_turn(&self) -> anyhow::Result<NodeChecked> {
+        let body = serde_json::to_vec(&CheckNode {
+            node: self.node.clone(),
+        })?;
+        match self
+            .nodes
+            .ask(Method::POST, Route::CheckNode.path(), body.into(), Repeat::Harmless)
+            .await
+        {
+            Ok((_, answer)) => Ok(parse::<Answer<NodeChecked>>(answer.body)?.content),
+            // Earlier releases know no turns.
+            Err(error) if lacks_route(&error) => self.look().await,
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn wait_for_turn(&self, wait: Duration) -> anyhow::Result<NodeChecked> {
+        let began = Instant::now();
+        let mut said = String::new();
+        loop {
+            let answer = self.ask_for_turn().await;
+            let why = match &answer {
+                Ok(checked) if checked.waiting_helps => checked.must_stay.clone().unwrap_or_default(),
+                Err(error) if !is_final(error) => error.to_string(),
+                Ok(_) | Err(_) => return answer,
+            };
+            if began.elapsed() >= wait {
+                return answer;
+            }
+            if why != said {
+                complain(&format!("waiting: {}", visible(&why)));
+                said = why;
+            }
+            tokio::time::sleep(ASK_AGAIN_AFTER).await;
+        }
+    }
+}
+
+/// Whether the node has refused the request itself, for example for a missing right.
+fn is_final(error: &anyhow::Error) -> bool {
+    error
+        .downcast_ref::<Refusal>()
+        .is_some_and(|refusal| refusal.status.is_client_error())
+}
+
+/// A node looks at its files for each report. Only its next report can know of a file that was just changed.
+async fn after_next_report(nodes: &Nodes, asking: &GetNode) -> anyhow::Result<v1::Node> {
+    /// From looking at the files until the report has arrived.
+    const REPORT_TAKES: Duration = Duration::from_millis(500);
+    const WAIT_MAX: Duration = Duration::from_secs(5);
+    const ASK_EVERY: Duration = Duration::from_millis(100);
+    let began = Instant::now();
+    tokio::time::sleep(REPORT_TAKES).await;
+    let mut node = nodes.answer(asking).await?.content;
+    let measured_at = node.measured_at;
+    while node.current && node.measured_at == measured_at && began.elapsed() < WAIT_MAX {
+        tokio::time::sleep(ASK_EVERY).await;
+        node = nodes.answer(asking).await?.content;
+    }
+    Ok(node)
+}
