@@ -104,6 +104,10 @@ pub enum ProblemCode {
     NodeSick,
     /// A node's disk is much slower than those of the other nodes. This is advice.
     SlowDisk,
+    /// Topics have fewer replicas than configured. This is advice, unless drains have left one copy of three or more.
+    FewCopies,
+    /// One of several zones holds a majority of the replicas. This is advice.
+    ZoneMajority,
     /// A kind of a later release.
     #[serde(other)]
     Other,

@@ -68,9 +68,9 @@ pub use leases::{
 };
 pub use nsquorum_api::{Error, ErrorCode, TopicChange};
 pub use nsquorum_consensus::{
-    ClockError, ClusterStatus, GroupStatus, LeaderLocation, Liveness, NodeDescription, NodeHealth, NodeIdentity,
-    NodeStatus, ReceiptKey, ReplicaFault, ReplicaProgress, ReplicaStatus, Sickness, StopStage, StopTurn, Unfit,
-    UploadSource, Verdict,
+    ClockError, ClusterStatus, FewCopies, GroupStatus, LeaderLocation, Liveness, NodeDescription, NodeHealth,
+    NodeIdentity, NodeStatus, ReceiptKey, ReplicaFault, ReplicaProgress, ReplicaStatus, Sickness, StopStage, StopTurn,
+    Unfit, UploadSource, Verdict,
 };
 
 #[cfg(any(test, fuzzing))]

@@ -159,6 +159,7 @@ mod tests {
             pending_voters: Vec::new(),
             incomplete: 0,
             restoring: Vec::new(),
+            few_copies: Vec::new(),
             usual_replicas: 3,
             refused_leaders: Vec::new(),
             is_partial: false,

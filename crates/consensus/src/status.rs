@@ -24,7 +24,7 @@ use crate::health::{HealthBoard, NodeHealth, StopStage, Unfit, Verdict};
 use crate::identity::NodeIdentity;
 use crate::liveness::QuorumClock;
 use crate::locations::LeaderLocation;
-use crate::metadata::{MetadataState, NodeDescription, TopicRecord};
+use crate::metadata::{FewCopies, MetadataState, NodeDescription, TopicRecord};
 use crate::mover::pending_metadata_voters;
 use crate::peers::Reporters;
 use crate::registry::{GroupHandle, GroupRegistry};
@@ -64,6 +64,8 @@ pub struct ClusterStatus {
     pub incomplete: usize,
     /// Restored topics that refuse publishes until they have their replicas.
     pub restoring: Vec<TopicName>,
+    /// Topics that will not get their configured replicas without an operator.
+    pub few_copies: Vec<FewCopies>,
     /// How many replicas a topic has, unless somebody has said otherwise.
     pub usual_replicas: usize,
     /// The groups whose leader the asked node refuses, because it lacks entries that this node knows to be committed.
@@ -438,6 +440,7 @@ impl StatusSources {
                 .filter(|(_, record)| state.is_restoring(record.group))
                 .map(|(name, _)| name)
                 .collect(),
+            few_copies: state.few_copies(),
             usual_replicas: state.usual_replicas(),
             refused_leaders: self.refused_leaders(),
             is_partial: reports.iter().filter_map(|(_, report)| report.as_ref()).any(|report| {
@@ -623,6 +626,7 @@ mod tests {
             pending_voters: Vec::new(),
             incomplete: 0,
             restoring: Vec::new(),
+            few_copies: Vec::new(),
             usual_replicas: 3,
             refused_leaders: Vec::new(),
             is_partial: false,

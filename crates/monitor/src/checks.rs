@@ -73,6 +73,7 @@ impl Snapshot {
             self.cluster_checks()
         };
         findings.extend(self.use_checks());
+        findings.extend(self.status_checks());
         findings.push(self.tokens_check());
         findings.extend(self.sole_seed().map(|node| {
             let value = format!("{} is the only seed", self.name_of(node).name);
@@ -93,6 +94,26 @@ impl Snapshot {
         }
         findings.sort_by_key(|finding| std::cmp::Reverse(finding.level));
         findings
+    }
+
+    /// What the status says of sick nodes, copies and zones.
+    fn status_checks(&self) -> impl Iterator<Item = Finding> {
+        self.problems.iter().chain(&self.advice).filter_map(|found| {
+            let limit = match found.code {
+                ProblemCode::NodeSick => "disks and links that get work done",
+                ProblemCode::SlowDisk => "reads and writes within a second",
+                ProblemCode::FewCopies => "as many replicas as configured",
+                ProblemCode::ZoneMajority => "no majority in one zone",
+                _ => return None,
+            };
+            Some(advice(
+                &found.code.to_string(),
+                false,
+                found.text.clone(),
+                limit,
+                &found.advice,
+            ))
+        })
     }
 
     /// What each member has last said of itself, however long ago.

@@ -50,6 +50,10 @@ impl MetadataState {
             }
         }
         if misplaced.is_empty() && self.moving_groups().next().is_none() {
+            let swaps = self.crowded_topics(&usable, count, replicas.clone());
+            if !swaps.is_empty() {
+                return swaps;
+            }
             return self.unbalanced_topics((possible, &usable), count, replicas);
         }
         misplaced
@@ -81,7 +85,16 @@ impl MetadataState {
         let damaged = self.nodes_with_damage(group);
         while nodes.len() > wanted {
             let load = |node: &u64| replicas.get(node).copied().unwrap_or(0);
-            let rank = |node: &u64| (damaged.contains(node), !usable.contains(node), load(node), *node);
+            let in_zone = |node: &u64| self.count_in_zone_of(*node, &nodes);
+            let rank = |node: &u64| {
+                (
+                    damaged.contains(node),
+                    !usable.contains(node),
+                    in_zone(node),
+                    load(node),
+                    *node,
+                )
+            };
             let worst = nodes.iter().copied().max_by_key(rank)?;
             nodes.remove(&worst);
         }
@@ -97,7 +110,7 @@ impl MetadataState {
 
     /// How many replicas the topic should have. `possible` counts nodes that are down as well, so that a topic does not
     /// lose replicas while they are.
-    fn replicas_wanted(&self, group: u64, possible: usize) -> usize {
+    pub(super) fn replicas_wanted(&self, group: u64, possible: usize) -> usize {
         let asked = self.placements.factors.get(&group).map(|factor| usize::from(*factor));
         self.replicas_possible(possible, asked.unwrap_or_else(|| self.replication_factor()))
     }
@@ -105,6 +118,39 @@ impl MetadataState {
     /// How many replicas the topic should have with the nodes that there are.
     pub(super) fn replica_target(&self, group: u64) -> usize {
         self.replicas_wanted(group, self.nodes_for_replicas())
+    }
+
+    /// Topics of which one replica should be in another zone. `replicas`: how many each node has.
+    fn crowded_topics(
+        &self,
+        usable: &BTreeSet<u64>,
+        count: usize,
+        mut replicas: BTreeMap<u64, usize>,
+    ) -> Vec<BetterPlace> {
+        let mut moves = Vec::new();
+        if !self.may_swap_for_zones(|node| usable.contains(&node.get())) {
+            return moves;
+        }
+        for (name, record) in self.topics() {
+            if moves.len() >= count {
+                break;
+            }
+            let group = record.group.get();
+            let first: Vec<u64> = record.replicas.iter().map(|node| node.get()).collect();
+            let present = self.wanted_node_ids(group, &first);
+            let is_intact = present.is_subset(usable) && self.nodes_with_damage(group).is_empty();
+            if !is_intact || self.was_moved_by_hand(group) {
+                continue;
+            }
+            // A node deletes what it had of the topic before it gets it back.
+            let free = usable - &self.holders(group, &first);
+            if let Some(swap) = self.zone_swap(&present, &free, |node| replicas.get(&node).copied().unwrap_or(0)) {
+                *replicas.entry(swap.from).or_insert(1) -= 1;
+                *replicas.entry(swap.to).or_insert(0) += 1;
+                moves.push((name, record.group, swap.applied_to(&present)));
+            }
+        }
+        moves
     }
 
     /// Topics of which one replica should be on a node with fewer: each moves from the node with the most to the one
@@ -127,14 +173,10 @@ impl MetadataState {
             let present = self.wanted_node_ids(group, &first);
             // An only replica is not put at more risk by a move. It gets company when there are nodes for that.
             let lacks_some = present.len() < self.replicas_wanted(group, possible) || present.len() == 1;
-            let was_moved_by_hand = self
-                .placements
-                .groups
-                .get(&group)
-                .is_some_and(|placement| placement.is_by_hand);
+
             // A move would give up a living replica and keep one that may be dead.
             let has_unusable_node = !present.is_subset(usable);
-            if lacks_some || was_moved_by_hand || has_unusable_node {
+            if lacks_some || self.was_moved_by_hand(group) || has_unusable_node {
                 continue;
             }
             let Some(from) = present.iter().copied().max_by_key(load) else {
@@ -144,7 +186,8 @@ impl MetadataState {
             nodes.remove(&from);
             // It deletes what it had of the topic first.
             let is_free = nodes.insert(to) && !present.contains(&to) && !self.holders(group, &first).contains(&to);
-            if is_free && is_worth_moving(load(&from).0, load(&to).0) && self.zones(&nodes) >= self.zones(&present) {
+            let stays_spread = self.most_in_one_zone(&nodes) <= self.most_in_one_zone(&present);
+            if is_free && is_worth_moving(load(&from).0, load(&to).0) && stays_spread {
                 *replicas.entry(from).or_insert(1) -= 1;
                 *replicas.entry(to).or_insert(0) += 1;
                 moves.push((name, record.group, nodes));
@@ -216,11 +259,11 @@ impl MetadataState {
         nodes.filter(|node| !self.is_unwanted(*node)).count()
     }
 
-    /// In how many zones the nodes are.
-    fn zones(&self, nodes: &BTreeSet<u64>) -> usize {
-        let nodes = nodes.iter().map(|node| self.node(NodeId::new(*node)));
-        let zones = nodes.map(|node| node.map_or("", |node| node.topology_zone.as_str()));
-        zones.collect::<BTreeSet<&str>>().len()
+    fn was_moved_by_hand(&self, group: u64) -> bool {
+        self.placements
+            .groups
+            .get(&group)
+            .is_some_and(|placement| placement.is_by_hand)
     }
 }
 
@@ -453,5 +496,114 @@ mod tests {
         state.replace_damaged(name.as_str(), record.group.get(), 2);
         state.apply(&MetadataCommand::RemoveNode { node: 1 }).expect("valid");
         assert_eq!(state.misplaced_topics(&ids(&[2, 3, 4]), 8), []);
+    }
+
+    /// Adds a node of the present release.
+    fn admit_in_zone(state: &mut MetadataState, node: u64, zone: char) {
+        let admit = MetadataCommand::admit(node, format!("node{node}:4170"), nsquorum_ids::FEATURE_LEVEL.get());
+        state.apply(&admit).unwrap();
+        let description = crate::NodeDescription {
+            topology_zone: zone.to_string(),
+            ..crate::NodeDescription::default()
+        };
+        state
+            .apply(&MetadataCommand::AnnounceNode { node, description })
+            .unwrap();
+    }
+
+    /// One node for each letter, in the zone of that name.
+    fn in_zones(zones: &str) -> MetadataState {
+        let mut state = MetadataState::default();
+        state.set_members(BTreeSet::from([1]));
+        for (node, zone) in (1..).zip(zones.chars()) {
+            admit_in_zone(&mut state, node, zone);
+        }
+        state
+    }
+
+    fn crowded(state: &MetadataState) -> Vec<String> {
+        let mut names = Vec::new();
+        for (name, record) in state.topics() {
+            if state.most_in_one_zone(&state.wanted_nodes_of(name.as_str(), record.group.get())) > 1 {
+                names.push(name.to_string());
+            }
+        }
+        names
+    }
+
+    #[test]
+    fn replicas_move_into_a_zone_that_returns_unless_placed_by_hand() {
+        let mut state = in_zones("xyxy");
+        create(&mut state, 10);
+        let (name, record) = state.topics().next().unwrap();
+        let by_hand = MetadataCommand::PlaceTopic {
+            name: name.to_string(),
+            group: record.group.get(),
+            nodes: BTreeSet::from([1, 3, 4]),
+            is_by_hand: true,
+        };
+        state.apply(&by_hand).unwrap();
+        end_moves(&mut state, 4);
+        admit_in_zone(&mut state, 5, 'z');
+        assert!(!state.may_swap_for_zones(|node| node.get() != 4), "a node is away");
+        settle(&mut state, 5);
+        assert_eq!(crowded(&state), [name.to_string()]);
+    }
+
+    #[test]
+    fn a_topic_that_shrinks_keeps_its_zones_and_needs_no_further_move() {
+        let mut state = in_zones("xyxyz");
+        create(&mut state, 1);
+        for replicas in [5, 3] {
+            let set = MetadataCommand::SetReplicas {
+                name: "topic0".to_owned(),
+                group: 1,
+                replicas,
+            };
+            state.apply(&set).unwrap();
+            assert_eq!(settle(&mut state, 5), 1);
+        }
+        assert!(crowded(&state).is_empty());
+    }
+
+    #[test]
+    fn swapping_and_balancing_end_in_any_zones() {
+        for layout in 0..3_u32.pow(6) {
+            let zone = |node: u32| ['x', 'y', 'z'][(layout / 3_u32.pow(node - 1) % 3) as usize];
+            let mut state = in_zones(&(1..=3).map(zone).collect::<String>());
+            create(&mut state, 7);
+            for node in 4..=6 {
+                admit_in_zone(&mut state, node.into(), zone(node));
+            }
+            settle(&mut state, 6);
+            let zones: BTreeSet<char> = (1..=6).map(zone).collect();
+            assert_eq!(crowded(&state).is_empty(), zones.len() == 3, "layout {layout}");
+        }
+    }
+
+    #[test]
+    fn copies_are_missed_only_in_a_cluster_that_had_the_nodes() {
+        let mut state = in_zones("x");
+        create(&mut state, 1);
+        assert_eq!(state.few_copies(), []);
+        for node in [2, 3] {
+            admit_in_zone(&mut state, node, 'x');
+        }
+        assert_eq!(state.few_copies(), [], "the copies are on their way");
+        settle(&mut state, 3);
+        for node in [3, 2] {
+            state.apply(&MetadataCommand::RemoveNode { node }).unwrap();
+            settle(&mut state, 3);
+            state.apply(&MetadataCommand::ForgetNode { node }).unwrap();
+        }
+        let restarted = MetadataState::decode(&state.encode()).unwrap();
+        let missed = crate::FewCopies {
+            topic: "topic0".parse().unwrap(),
+            copies: 1,
+            configured: 3,
+            is_chosen: false,
+        };
+        assert_eq!(restarted.members().count(), 1);
+        assert_eq!(restarted.few_copies(), [missed]);
     }
 }

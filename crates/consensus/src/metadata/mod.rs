@@ -5,6 +5,7 @@
 
 mod choosing;
 mod command;
+mod copies;
 mod first_set_up;
 mod machine;
 mod moving;
@@ -16,8 +17,10 @@ mod receipt_key;
 mod repairing;
 mod replay;
 mod state;
+mod zones;
 
 pub(crate) use command::{MetadataBatch, MetadataCommand, UploadedTopic};
+pub use copies::FewCopies;
 pub use first_set_up::FirstSetUp;
 pub(crate) use machine::MetadataMachine;
 pub(crate) use moving::Moving;

@@ -139,6 +139,9 @@ pub struct MetadataState {
     /// The names of restored topics that have not had all their replicas yet, by group.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     restoring: BTreeMap<u64, String>,
+    /// The most storage nodes that the cluster has had at once since it reached [`FeatureLevel::HEALTH`].
+    #[serde(default, skip_serializing_if = "is_zero")]
+    nodes_peak: u64,
 }
 
 const fn is_zero(number: &u64) -> bool {
@@ -177,6 +180,7 @@ impl Default for MetadataState {
             receipt_key: None,
             reserved: BTreeMap::new(),
             restoring: BTreeMap::new(),
+            nodes_peak: 0,
         }
     }
 }
@@ -469,7 +473,7 @@ impl MetadataState {
         self.raise_feature_level();
     }
 
-    /// Part of apply, so that all nodes raise the level with the same entry.
+    /// Part of apply, so that all nodes raise the level, and the peak of nodes, with the same entry.
     fn raise_feature_level(&mut self) {
         let known = |node| self.levels.get(node).copied().unwrap_or(first_level());
         let Some(lowest) = self.storage_nodes().iter().map(known).min() else {
@@ -480,6 +484,16 @@ impl MetadataState {
             self.ids_forgotten = self.ids_used;
         }
         self.feature_level = self.feature_level.max(lowest);
+        if self.feature_level() >= FeatureLevel::HEALTH {
+            // A node and the one that replaces it at its address count once.
+            let addresses: BTreeSet<&str> = self.addresses().map(|(_, address)| address).collect();
+            self.nodes_peak = self.nodes_peak.max(addresses.len() as u64);
+        }
+    }
+
+    /// The most storage nodes that the cluster is known to have had at once.
+    pub(super) fn nodes_peak(&self) -> usize {
+        usize::try_from(self.nodes_peak).unwrap_or(usize::MAX)
     }
 
     /// Folds one command into the state.
@@ -765,9 +779,8 @@ impl MetadataState {
         count: usize,
         replicas: &BTreeMap<u64, usize>,
     ) -> BTreeSet<u64> {
-        let zone = |node: &u64| self.nodes.get(node).map_or("", |node| node.topology_zone.as_str());
         while chosen.len() < count {
-            let in_zone = |node: &u64| chosen.iter().filter(|other| zone(other) == zone(node)).count();
+            let in_zone = |node: &u64| self.count_in_zone_of(*node, &chosen);
             let rank = |node: &u64| (in_zone(node), replicas.get(node).copied().unwrap_or(0), *node);
             let Some(next) = nodes.difference(&chosen).copied().min_by_key(rank) else {
                 break;

@@ -17,6 +17,7 @@ use crate::group::GroupContext;
 use crate::health::HealthBoard;
 use crate::leaderless::has_leader;
 use crate::liveness::{Chase, HeardLeaders, QuorumClock};
+use crate::membership::{Membership, MembershipChange};
 use crate::metadata::{MetadataCommand, MetadataState, Moving};
 use crate::registry::{GroupHandle, GroupRegistry};
 use crate::replica_id::ReplicaId;
@@ -242,6 +243,7 @@ impl Mover {
                 let unwanted = unwanted.map(replica).collect();
                 let wanted = metadata_replicas(&membership.voters(), &all, &unwanted, &is_caught_up);
                 next_step(&membership, &wanted, &is_caught_up)
+                    .or_else(|| self.voter_swap(metadata, &membership, &is_caught_up))
             };
             if let Some(change) = change {
                 let step = self.steps.change(&handle, None, change);
@@ -250,6 +252,33 @@ impl Mover {
         }
         self.watched.insert(GroupId::METADATA, watched);
         true
+    }
+
+    /// The change that spreads the metadata's voters better over the zones, while nothing else is to change.
+    fn voter_swap(
+        &self,
+        metadata: &MetadataState,
+        membership: &Membership,
+        is_caught_up: impl Fn(ReplicaId) -> bool,
+    ) -> Option<MembershipChange> {
+        let is_usable = |node: NodeId| self.health.takes_replicas(node) && is_caught_up(ReplicaId::new(node.get()));
+        if membership.learners.is_empty() || !metadata.may_swap_for_zones(is_usable) {
+            return None;
+        }
+        let voters: BTreeSet<u64> = membership.voters().iter().map(|voter| voter.get()).collect();
+        let staying: BTreeSet<u64> = metadata
+            .members()
+            .filter(|node| !metadata.is_draining(*node))
+            .map(NodeId::get)
+            .collect();
+        if !voters.is_subset(&staying) {
+            return None;
+        }
+        // The leader keeps its vote, so that the swap costs no election.
+        let swap = metadata.zone_swap(&voters, &staying, |node| usize::from(node != self.me.get()))?;
+        Some(MembershipChange::To(
+            swap.applied_to(&voters).into_iter().map(ReplicaId::new).collect(),
+        ))
     }
 
     /// Takes the next step of a topic's group, if this node leads it and there is one.

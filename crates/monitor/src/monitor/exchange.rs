@@ -303,6 +303,7 @@ impl Monitor {
             status = self.gather().await?;
         }
         let one = nsquorum_broker::ClusterStatus {
+            few_copies: Vec::new(),
             topics: place(&status)
                 .map(|place| status.topics[place].clone())
                 .into_iter()

@@ -18,8 +18,8 @@ use nsquorum_protocol::ChannelName;
 
 pub use self::nodes::why_forwarding_node_must_stay;
 use crate::problems::{
-    line, of_cluster, of_health, of_late_finishes, of_refusals, of_replacement, of_set_up, of_topic, problem,
-    slow_disks,
+    line, of_cluster, of_drains, of_health, of_late_finishes, of_refusals, of_replacement, of_set_up, of_topic,
+    placement_advice, problem, slow_disks,
 };
 use crate::rows::Known;
 use crate::settings::Settings;
@@ -164,7 +164,8 @@ impl Snapshot {
             NodeName { id, name } if id == name => format!("node {id}"),
             NodeName { name, .. } => name,
         };
-        let advice = slow_disks(snapshot.status(), &name);
+        let mut advice = slow_disks(snapshot.status(), &name);
+        advice.extend(placement_advice(snapshot.status(), &snapshot.topics));
         snapshot.problems = snapshot.problems_beside(of_queues, &name);
         snapshot.advice = advice;
         snapshot.nodes = nodes::rows(&snapshot);
@@ -177,6 +178,9 @@ impl Snapshot {
         Arc::make_mut(&mut sources.status)
             .topics
             .retain(|(name, _)| team.sees(name.as_str()));
+        Arc::make_mut(&mut sources.status)
+            .few_copies
+            .retain(|few| team.sees(few.topic.as_str()));
         sources.late.retain(|late| team.sees(late.topic.as_str()));
         let mut own = Self {
             is_narrowed: true,
@@ -221,6 +225,7 @@ impl Snapshot {
         let replaced = replaced.filter(|(_, at)| self.sources.now.age_of(*at) < REPLACEMENT_SHOWN_SECONDS);
         problems.extend(replaced.map(|(node, at)| of_replacement(node, at, name)));
         problems.extend(of_set_up(table, self.sources.now, name));
+        problems.extend(of_drains(status));
         problems.extend(of_late_finishes(late));
         problems.extend(own_warnings.iter().map(|(text, advice)| {
             let text = format!("{} {text}", name(status.asked.node));

@@ -64,6 +64,7 @@ fn status(liveness: [Liveness; 3], metadata: GroupStatus, topics: Vec<(&str, Gro
         pending_voters: Vec::new(),
         incomplete: 0,
         restoring: Vec::new(),
+        few_copies: Vec::new(),
         usual_replicas: 3,
         refused_leaders: Vec::new(),
         is_partial: false,

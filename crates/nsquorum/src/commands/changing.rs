@@ -10,6 +10,7 @@ use nsquorum_api::{Count, Request};
 use nsquorum_display::visible;
 use nsquorum_environment::Environment;
 use nsquorum_http::Method;
+use nsquorum_node::complaint::complain;
 use nsquorum_node::log_output;
 use nsquorum_protocol::{ChannelName, TopicName};
 
@@ -72,7 +73,14 @@ impl Changing {
             Err(error) if lacks_route(&error) && !self.dry_run => {
                 self.common.nodes()?.change(path).await.map(|()| true)
             }
-            outcome => Ok(outcome?.is_some()),
+            Err(error) => Err(error),
+            Ok(None) => Ok(false),
+            Ok(Some(outcome)) => {
+                if outcome.details.thinned_topics > 0 {
+                    complain(&preview(&outcome));
+                }
+                Ok(true)
+            }
         }
     }
 

@@ -26,6 +26,7 @@ impl MetadataState {
         self.levels.retain(|known, _| *known == node);
         self.replication_factors.retain(|known, _| *known == node);
         self.addresses.clear();
+        self.nodes_peak = 0;
         for nodes in [&mut self.draining, &mut self.leaving, &mut self.removed] {
             nodes.clear();
         }

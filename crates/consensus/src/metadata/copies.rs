@@ -1,0 +1,46 @@
+//! Topics that have fewer replicas than they are configured to have, in a cluster that once had enough nodes.
+
+use nsquorum_protocol::TopicName;
+
+use super::state::MetadataState;
+
+/// A topic that will not get its configured replicas without an operator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FewCopies {
+    /// Its name.
+    pub topic: TopicName,
+    /// The replicas that it has, or is to get.
+    pub copies: usize,
+    /// Its own number of replicas if it lacks some of those, otherwise the cluster's replication factor.
+    pub configured: usize,
+    /// Whether an operator has set this topic to so few replicas.
+    pub is_chosen: bool,
+}
+
+impl MetadataState {
+    pub(crate) fn few_copies(&self) -> Vec<FewCopies> {
+        let factor = self.replication_factor();
+        let nodes = self.nodes_for_replicas();
+        let mut found = Vec::new();
+        for (topic, record) in self.topics() {
+            let group = record.group.get();
+            let copies = self.wanted_nodes(&record).len().max(self.replicas_wanted(group, nodes));
+            let own = self
+                .placements
+                .factors
+                .get(&group)
+                .map_or(factor, |own| usize::from(*own));
+            let is_chosen = copies >= own;
+            let configured = if is_chosen { factor } else { own };
+            if copies < self.replicas_possible(self.nodes_peak(), configured) {
+                found.push(FewCopies {
+                    topic,
+                    copies,
+                    configured,
+                    is_chosen,
+                });
+            }
+        }
+        found
+    }
+}
