@@ -14,6 +14,7 @@ class Lossy:
 
     def __init__(self, addresses, request=b""):
         self.request, self.requested = request, False
+        self.published_at = []  # the node's address, for each publish of a client that waits for its answers
         self.first = threading.Lock()
         self.listeners = {address: socket.create_server(("127.0.0.1", 0)) for address in addresses}
         for address, listener in self.listeners.items():
@@ -41,14 +42,16 @@ class Lossy:
 
     def serve(self, client, address):
         with client, socket.create_connection(address.split(":")) as node:
-            requests = threading.Thread(target=self.forward, args=(client, node), daemon=True)
+            requests = threading.Thread(target=self.forward, args=(client, node, address), daemon=True)
             requests.start()
-            self.forward(node, client)
+            self.forward(node, client, address)
             requests.join()
 
-    def forward(self, source, target):
+    def forward(self, source, target, address):
         with contextlib.suppress(OSError):
             while data := source.recv(65536):
+                if data.startswith((b"PUB ", b"POST /pub")):
+                    self.published_at.append(address)
                 if data.startswith(self.request):
                     self.requested = True
                 if self.requested and data.startswith((TCP_OK, HTTP_OK)) and self.first.acquire(blocking=False):

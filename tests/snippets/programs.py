@@ -10,7 +10,7 @@ import tempfile
 
 GO_MODULE = pathlib.Path(__file__).resolve().parents[1] / "interop" / "go"
 # The page leaves imports out, and Go refuses unused ones.
-GO_PACKAGES = ["bytes", "context", "errors", "fmt", "log", "net/url", "os", "strings", "time"]
+GO_PACKAGES = ["bytes", "context", "errors", "fmt", "log", "net/url", "os", "strings", "sync/atomic", "time"]
 LAUNCHERS = {
     "python": [sys.executable, "-u"],
     "js": ["node"],

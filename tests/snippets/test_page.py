@@ -20,7 +20,7 @@ PDF = b"%PDF-1.7\n\xff\x00"
 # Each of these characters has a meaning in a query or in NSQ's command line.
 AWKWARD_NUMBER, AWKWARD_CUSTOMER = "A&B 17/ü+%", "K=1?#"
 
-# What calls the page's `publish`, and what calls its function for documents. Python's snippet has a call of its own.
+# What calls the page's `publish`, and what calls its function for documents. Python and curl have calls of their own.
 GO_MAIN = """
 func main() {
     var nodes []*nsq.Producer
@@ -45,12 +45,38 @@ DOCUMENT_CALLS = {
     "go": GO_MAIN % f"publishDocument(context.Background(), nodes, {KEY_ARGUMENTS}, []byte{{{str(list(PDF))[1:-1]}}})",
     "python": f"""
 async def main():
-    writer = nsq.Writer(["127.0.0.1:4150", "127.0.0.1:4250", "127.0.0.1:4350"], reconnect_interval=1)
-    await publish_document(writer, {KEY_ARGUMENTS}, {PDF!r})
+    writers = [nsq.Writer(f"127.0.0.1:{{port}}", reconnect_interval=1) for port in (4150, 4250, 4350)]
+    await publish_document(writers, {KEY_ARGUMENTS}, {PDF!r})
 
 asyncio.run(main())
 """,
     "js": JS_MAIN % f"publishDocument({KEY_ARGUMENTS}, Buffer.from({list(PDF)}))",
+}
+
+# These publish ten messages, each after the answer to the one before.
+SERIAL_CALLS = {
+    "go": GO_MAIN
+    % """func() (err error) {
+    for count := 0; count < 10 && err == nil; count++ {
+        err = publish(context.Background(), nodes, "invoices", []byte("body"))
+    }
+    return err
+}()""",
+    "python": """
+async def main():
+    writers = [nsq.Writer(f"127.0.0.1:{port}", reconnect_interval=1) for port in (4150, 4250, 4350)]
+    for _ in range(10):
+        await publish(writers, "invoices", b"body")
+
+asyncio.run(main())
+""",
+    "js": """
+async function main() {
+  for (let count = 0; count < 10; count++) await publish('invoices', 'body')
+}
+main().then(() => process.exit(0))
+""",
+    "sh": "for _ in $(seq 10); do publish topic=invoices --data-binary body; done",
 }
 
 # These publish all lines of the file `bodies` at once, print each line's index and outcome, and keep their connections.
@@ -72,8 +98,8 @@ CONCURRENT_CALLS = {
 }()""",
     "python": """
 async def main():
-    writer = nsq.Writer(["127.0.0.1:4150", "127.0.0.1:4250", "127.0.0.1:4350"], reconnect_interval=1)
-    calls = [publish(writer, "invoices", body) for body in open("bodies", "rb").read().split(b"\\n")]
+    writers = [nsq.Writer(f"127.0.0.1:{port}", reconnect_interval=1) for port in (4150, 4250, 4350)]
+    calls = [publish(writers, "invoices", body) for body in open("bodies", "rb").read().split(b"\\n")]
     for index, error in enumerate(await asyncio.gather(*calls, return_exceptions=True)):
         print(index, error or "OK")
     await asyncio.sleep(3600)
@@ -89,7 +115,11 @@ sleep(3600_000)
     "sh": """
 index=0
 while read -r body || [ -n "$body" ]; do
-    (if said=$(publish "$body" 2>&1); then echo "$index OK"; else echo "$index ${said##*curl: }" | head -n 1; fi) &
+    if said=$(publish topic=invoices --data-binary "$body" 2>&1); then
+        echo "$index OK"
+    else
+        echo "$index ${said##*refused: }" | head -n 1
+    fi &
     index=$((index + 1))
 done <bodies
 exec sleep 3600
@@ -179,6 +209,11 @@ class Ledger {{
 }
 
 
+def publish_function(language):
+    """The page's producer, without the last line if that line publishes."""
+    return re.sub(r"(?m)^(asyncio\.run|publish topic=).*\n\Z", "", page.snippet(PRODUCERS[language], language))
+
+
 class Page(ClusterTest):
     def adapted(self, source, proxies=None):
         def port(match):
@@ -236,6 +271,27 @@ class Page(ClusterTest):
         self.execute("js", source)
         self.assertEqual(len(self.messages()), 1)
 
+    def stays_with_the_node_that_answers(self, language):
+        self.nsquorum(f"topic create {self.topic}")
+        proxies = Lossy(self.cluster.every("tcp") + self.cluster.every("http"))
+        self.addCleanup(proxies.close)
+        self.execute(language, self.adapted(publish_function(language) + SERIAL_CALLS[language], proxies))
+        failed, *answered = proxies.published_at
+        self.assertNotIn(failed, answered)
+        self.assertEqual(answered, [answered[0]] * 10)
+
+    def test_go_stays_with_the_node_that_answers(self):
+        self.stays_with_the_node_that_answers("go")
+
+    def test_python_stays_with_the_node_that_answers(self):
+        self.stays_with_the_node_that_answers("python")
+
+    def test_js_stays_with_the_node_that_answers(self):
+        self.stays_with_the_node_that_answers("js")
+
+    def test_curl_stays_with_the_node_that_answers(self):
+        self.stays_with_the_node_that_answers("sh")
+
     def fails_only_the_bad_calls(self, language):
         self.shell(SETUP)
         self.cluster.publish(self.topic, INVOICE)
@@ -244,10 +300,7 @@ class Page(ClusterTest):
         reused = INVOICE.replace("4711", "4712")
         bad = {20: reused, 21: "{}", 199: reused, 120: ""}
         (self.folder / "bodies").write_text("\n".join((bodies | bad).values()))
-        publish = page.snippet(PRODUCERS[language], language).removesuffix("asyncio.run(main())\n")
-        if language == "sh":
-            publish = "publish() {\n" + publish.replace(f"'{INVOICE}'", '"$1"') + "}"
-        lines = self.start(language, self.adapted(publish + CONCURRENT_CALLS[language]))
+        lines = self.start(language, self.adapted(publish_function(language) + CONCURRENT_CALLS[language]))
         self.until_equal(lambda: len(lines()), len(bodies))
 
         outcomes = (line.split(" ", 1) for line in lines())
@@ -279,8 +332,7 @@ class Page(ClusterTest):
         self.assertEqual(found, [(*keys, PDF)])
 
     def gives_awkward_keys(self, language):
-        publish = page.snippet(PRODUCERS[language], language).removesuffix("asyncio.run(main())\n")
-        source = publish + page.snippet(KEYS, language) + DOCUMENT_CALLS[language]
+        source = publish_function(language) + page.snippet(KEYS, language) + DOCUMENT_CALLS[language]
         self.stores_a_document_once(language, source, (AWKWARD_NUMBER, AWKWARD_CUSTOMER))
 
     def test_go_gives_keys(self):
@@ -294,7 +346,7 @@ class Page(ClusterTest):
 
     def test_curl_gives_keys(self):
         (self.folder / "invoice.pdf").write_bytes(PDF)
-        self.stores_a_document_once("sh", page.snippet(KEYS, "sh", 1), ("RE-17", "4711"))
+        self.stores_a_document_once("sh", publish_function("sh") + page.snippet(KEYS, "sh", 1), ("RE-17", "4711"))
 
     def consumes_in_order(self, language, over_http=False):
         self.shell(SETUP, int(over_http))
