@@ -35,29 +35,33 @@ async def send(writer: nsq.Writer, topic: str, body: bytes) -> object:
     return await answers.get()
 
 
-async def publish(writer: nsq.Writer, topic: str, body: bytes) -> None:
+async def publish(writers: list[nsq.Writer], topic: str, body: bytes) -> None:
+    """Stays with the first writer until it fails, so that a sick node does not delay every row."""
     deadline = time.monotonic() + PATIENCE_S
     while time.monotonic() < deadline:
+        writer = writers[0]
         try:
             answer = await asyncio.wait_for(send(writer, topic, body), ANSWER_S)
         except asyncio.TimeoutError:
-            continue
+            answer = None
         if answer == b"OK":
             return
         if "E_BAD_" in str(answer):
             raise RefusedError(f"{topic} is refused: {answer}")
+        if writers[0] is writer:  # Publishes that fail together move on by one node.
+            writers.append(writers.pop(0))
         await asyncio.sleep(0.1)
     raise TimeoutError(f"{topic} got no OK within {PATIENCE_S} s; its row stays in the outbox")
 
 
-async def publish_in_order(writer: nsq.Writer, order_key: int, rows: list[tuple[int, str, str]]) -> list[int]:
+async def publish_in_order(writers: list[nsq.Writer], order_key: int, rows: list[tuple[int, str, str]]) -> list[int]:
     """Returns the ids of the stored rows: all, or those before a refused row."""
     sent = []
     # Each waits for the OK of the one before: the topic's order is the order of storing.
     for row_id, dedup_key, body in rows:
         keys = urlencode({"dedup_key": dedup_key, "order_key": order_key})
         try:
-            await publish(writer, f"invoices?{keys}", body.encode())
+            await publish(writers, f"invoices?{keys}", body.encode())
         except RefusedError as error:
             print(f"error: {error}; correct outbox row {row_id} and restart the relay", file=sys.stderr)
             break
@@ -65,7 +69,7 @@ async def publish_in_order(writer: nsq.Writer, order_key: int, rows: list[tuple[
     return sent
 
 
-async def relay(db: psycopg.Connection, writer: nsq.Writer, share: int = 0, shares: int = 1) -> None:
+async def relay(db: psycopg.Connection, writers: list[nsq.Writer], share: int = 0, shares: int = 1) -> None:
     """Several relays divide the customers among them: each has one share, from 0 to `shares` - 1."""
     blocked: list[int] = []
     while True:
@@ -80,13 +84,15 @@ async def relay(db: psycopg.Connection, writer: nsq.Writer, share: int = 0, shar
         by_customer = defaultdict(list)
         for row_id, dedup_key, order_key, body in rows:
             by_customer[order_key].append((row_id, dedup_key, body))
-        sent = set().union(*await asyncio.gather(*(publish_in_order(writer, *one) for one in by_customer.items())))
+        sent = set().union(*await asyncio.gather(*(publish_in_order(writers, *one) for one in by_customer.items())))
         db.execute("UPDATE billing.outbox SET sent = true, sent_at = now() WHERE id = ANY(%s)", [list(sent)])
         blocked += {order_key for row_id, _, order_key, _ in rows if row_id not in sent}
 
 
 async def main(database: str, *nodes: str) -> None:
-    await relay(psycopg.connect(database, autocommit=True), nsq.Writer(list(nodes), reconnect_interval=1))
+    # A Writer with several addresses would pick one at random for each publish.
+    writers = [nsq.Writer(node, reconnect_interval=1) for node in nodes]
+    await relay(psycopg.connect(database, autocommit=True), writers)
 
 
 if __name__ == "__main__":

@@ -20,15 +20,16 @@ db = psycopg.connect(plan["database"], autocommit=True)
 publish_once = relay.publish
 
 
-async def publish(writer, topic, body):
+async def publish(writers, topic, body):
     for _ in range(2 if random.random() < plan["repeat"] else 1):
-        await publish_once(writer, topic, body)
+        await publish_once(writers, topic, body)
         journal.note("acknowledged", json.loads(body)["number"])
 
 
 async def run_relay():
     relay.publish = publish
-    await relay.relay(db, nsq.Writer(plan["nodes"], reconnect_interval=0.5), plan["share"], plan["shares"])
+    writers = [nsq.Writer(node, reconnect_interval=0.5) for node in plan["nodes"]]
+    await relay.relay(db, writers, plan["share"], plan["shares"])
 
 
 def crash():
