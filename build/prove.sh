@@ -69,7 +69,7 @@ place() {
 }
 
 # Names of the lines, in the order in which they run: cheap ones first.
-lines=(check topic-histories leader-histories simulation simulated-growth storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions leader-kills leader-pauses rolling-restarts upgrade disasters membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install release docker kubernetes helm fuzz invoices ledger bench cluster-bench fresh-debian)
+lines=(check topic-histories leader-histories simulation simulated-growth storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade disasters false-verdicts membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install release docker kubernetes helm fuzz invoices ledger bench cluster-bench fresh-debian)
 
 line_check() { ./dev check; }
 line_nsqjs_suite() { tests/interop/nsqjs_suite/run; }
@@ -125,6 +125,10 @@ line_quorum_loss() { cluster_test quorum_loss; }
 line_many_topics() { NSQUORUM_TOPICS=5000 cluster_test many_topics; }
 line_power_loss() { NSQUORUM_KILLS=50 NSQUORUM_ROUNDS=30 cluster_test power_loss; }
 line_partitions() { NSQUORUM_ROUNDS=10 cluster_test partitions; }
+line_sick_nodes() { tests/sick/run sick-nodes; }
+line_false_verdicts() { # also with the last release, to compare the numbers of elections
+    other=${NSQUORUM_OTHER_BINARY:-$(previous_release)} && NSQUORUM_OTHER_BINARY=$other tests/sick/run false-verdicts
+}
 line_leader_kills() { NSQUORUM_LEADER_KILLS=100 cluster_test leader_death killed; }
 line_leader_pauses() { NSQUORUM_LEADER_PAUSES=20 cluster_test leader_death paused; }
 line_rolling_restarts() { NSQUORUM_ROLLING_RESTARTS=20 cluster_test rolling; }
