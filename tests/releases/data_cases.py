@@ -29,7 +29,7 @@ class Case:
     ending: Literal["stop", "kill", "backup"]
     first_port: int  # stored in the directories, so it never changes
     compared_at_start: int = 1  # 2 reads what a migration has written, not what the migration has left in memory
-    holds: Literal["topics", "points", "export", "accounts"] = "topics"
+    holds: Literal["topics", "points", "export", "accounts", "forwarding", "moving"] = "topics"
     is_encrypted: bool = False
 
 
@@ -46,6 +46,8 @@ CASES = {
     "nsqd-killed": Case("nsqd", 1, "kill", 27060),
     "backup": Case("serve", 1, "backup", 27090),
     "encrypted-one-stopped": Case("serve", 1, "stop", 27140, compared_at_start=2, is_encrypted=True),
+    "forwarding": Case("serve", 1, "kill", 27170, holds="forwarding"),
+    "moving": Case("serve", 1, "kill", 27190, holds="moving"),
     "export": Case("serve", 1, "stop", 27150, holds="export"),
     "accounts": Case("serve", 1, "stop", 27160, holds="accounts"),
 }

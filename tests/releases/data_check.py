@@ -15,7 +15,9 @@ import data_accounts
 import data_archive
 import data_export
 import data_failures
+import data_forwarding
 import data_keys
+import data_moving
 import data_points
 import data_settings
 import fact_list
@@ -98,6 +100,13 @@ def check_case(programs: Programs, release: Path, case: Case, folder: Path, expe
             return data_export.compare(programs, case, folder, expected)
         case "accounts":
             return data_accounts.compare(programs, case, folder, expected)
+        case "forwarding":
+            verify(programs, folder / "node-1")
+            verify(programs, folder / "host" / "node-1")
+            return data_forwarding.compare(programs, case, folder, expected)
+        case "moving":
+            verify(programs, folder / "node-1")
+            return data_moving.compare(programs, case, folder, expected)
 
 
 def report_case(release: Path, folder: Path, expected: Any, scratch: Path) -> bool:

@@ -13,7 +13,9 @@ import data_accounts
 import data_archive
 import data_export
 import data_failures
+import data_forwarding
 import data_keys
+import data_moving
 import data_points
 import data_settings
 from client import metric
@@ -21,6 +23,9 @@ from data_archive import Contents
 from data_cases import CASES, Case, Nodes, add_key, key_flags
 from data_writer import LONG_DELAY_MS, SHORT_DELAY_MS, TopicWriter, mixed
 from programs import SMALL_BUDGET, Programs, side_by_side
+
+# Each case of each release lengthens the quick tier, and `up-stopped` already has the directories of stopped nodes.
+RECORDED = [name for name in CASES if name not in ("one-stopped", "three-stopped")]
 
 
 def busy_topic(nodes: Nodes, name: str, bulk: int) -> TopicWriter:
@@ -128,6 +133,8 @@ def record_case(name: str, data: Path, scratch: Path) -> object:
         "points": data_points.record,
         "export": data_export.record,
         "accounts": data_accounts.record,
+        "forwarding": data_forwarding.record,
+        "moving": data_moving.record,
     }
     folder.mkdir()
     if case.is_encrypted:
@@ -146,7 +153,7 @@ def record_case(name: str, data: Path, scratch: Path) -> object:
 def record(release: Path, scratch: Path) -> None:
     data = scratch / "recorded"
     data.mkdir()
-    expected = side_by_side(partial(record_case, data=data, scratch=scratch), list(CASES))
-    cases = dict(zip(CASES, expected, strict=True))
+    expected = side_by_side(partial(record_case, data=data, scratch=scratch), RECORDED)
+    cases = dict(zip(RECORDED, expected, strict=True))
     (data / "expected.json").write_text(json.dumps({"cases": cases}, separators=(",", ":")))
     data_archive.pack(data, release)

@@ -16,6 +16,7 @@ import survey_cluster
 import survey_commands
 import survey_export
 import survey_failures
+import survey_moving
 import survey_node
 from programs import BINARY, side_by_side
 from survey import PORTS, Survey
@@ -26,6 +27,7 @@ Part = Callable[[Survey], None]
 GROUPS: dict[str, list[Part]] = {
     "node": [survey_node.running_node, survey_node.directory_commands, survey_node.nsq_names],
     "backups": [survey_backups.encrypted_points],
+    "moving": [survey_moving.moving, survey_moving.forwarding],
     "admin": [survey_admin.administration],
     "failures": [survey_failures.failures],
     "commands": [

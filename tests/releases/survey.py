@@ -83,7 +83,7 @@ class Survey(Programs):
                 for document in [answer] if is_json else answer.splitlines():
                     self.json_fields(f"{server} {path.partition('?')[0]}", json.loads(document))
 
-    def tcp_answer(self, what: str, client: Connection, line: str, body: bytes) -> None:
+    def tcp_answer(self, what: str, client: Connection, line: str, body: bytes | None) -> None:
         """Notes the answer to a command, or the code of its refusal."""
         try:
             self.add(f"tcp {what}: {client.request(line, body).decode()}")

@@ -125,3 +125,29 @@ GUARDED = [
     *each("POST", "/pub?topic=t /pub?topic=missing", b"x"),
     *each("POST", "/receive?topic=t&channel=c&wait=250ms /channel/unpause?topic=t&channel=c /topic/unpause?topic=t"),
 ]
+
+# For survey_moving.py.
+MOVING_ACTIONS: dict[str, dict[str, object]] = {
+    "configure_topic": {
+        "topic": "m",
+        "settings": {"dedup_key": "json:/key", "dedup_conflict": "store", "missing_key": "store"},
+        "channels": {"web": {"http_receive": "on"}},
+    },
+}
+MOVING_PUBLISH = [
+    *each("POST", "/pub?topic=m", b'{"key":"A-1"}'),
+    *each("POST", "/pub?topic=m&reused", b'{"key":"A-1","version":2}'),
+    *each("POST", "/pub?topic=m&keyless /forward?topic=m&malformed", b"{}"),
+]
+MOVING_ADMIN = [
+    *each("GET", "/api/v1/find?q=a1"),
+    *each("POST", "/api/v1/restore", b'{"topic":"other","dry_run":true}'),
+    *each("POST", "/api/v1/restore/part?upload=1000&offset=0", b"x"),
+    *each("POST", "/api/v1/restore/finish", b'{"topic":"other","upload":1000}'),
+]
+HOST = [
+    *each("GET", "/ping /ready /cluster/status"),
+    *each("POST", "/pub?topic=keyed&dedup_key=1 /mpub?topic=keyed /forward?topic=keyed", b"x"),
+    *each("POST", "/channel/create?topic=keyed&channel=c /topic/configure?topic=keyed&keep=1h"),
+    *each("POST", "/receive?topic=keyed&channel=forward"),
+]
