@@ -88,6 +88,15 @@ groups:
           summary: "{{ or $labels.instance $labels.job }} has found damaged data, or replicas that disagree"
           manual: docs/operating/monitoring.md#nsquorumdatadamaged
 
+      # A node that recovers from a single stall is back before this fires.
+      - alert: NsquorumNodeSick
+        expr: max by (job) (nsquorum_problems{code="node_sick"}) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "A node of {{ $labels.job }} has a hanging disk or a stuck link"
+          manual: docs/operating/monitoring.md#nsquorumnodesick
+
       - alert: NsquorumDegraded
         expr: |
           max by (job) (nsquorum_problems{code=~"node_down|under_replicated"}) > 0
@@ -97,6 +106,15 @@ groups:
         annotations:
           summary: "A node or a replica of {{ $labels.job }} is missing"
           manual: docs/operating/monitoring.md#nsquorumdegraded
+
+      # One rule for both metrics, so that `for` keeps counting when a second drain turns the advice into a problem.
+      - alert: NsquorumFewCopies
+        expr: max by (job) (nsquorum_problems{code="few_copies"} or nsquorum_advice{code="few_copies"}) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Topics of {{ $labels.job }} have fewer replicas than configured"
+          manual: docs/operating/monitoring.md#nsquorumfewcopies
 
       # Only a topic's leader reports it. The range bridges a change of leader.
       - alert: NsquorumDeadLetters

@@ -623,3 +623,50 @@ tests:
           - {labels: '{job="nsquorum",instance="13d-of-90d",severity="ticket"}', value: 1}
           - {labels: '{job="nsquorum",instance="5h-of-24h",severity="ticket"}', value: 1}
           - {labels: '{job="nsquorum",instance="expired",severity="ticket"}', value: 1}
+
+  - name: a node that stays sick pages once, and a single stall does not
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="node_sick",severity="degraded"}'
+        values: '1 1 stale _x2 1x4 stale'
+      - series: 'nsquorum_problems{job="nsquorum",instance="b",code="node_sick",severity="degraded"}'
+        values: '1 1 stale _x2 1x4 stale'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumNodeSick",alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumNodeSick",alertstate="firing"})
+        eval_time: 6m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumNodeSick",alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="page"}', value: 1}
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumNodeSick",alertstate="firing"})
+        eval_time: 11m
+        exp_samples: []
+
+  - name: missing copies count as advice and as a problem, and other advice does not
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_advice{job="nsquorum",instance="a",code="few_copies"}'
+        values: '1x19 stale'
+      - series: 'nsquorum_problems{job="nsquorum",instance="a",code="few_copies",severity="warning"}'
+        values: '_x20 1x9 stale'
+      - series: 'nsquorum_advice{job="nsquorum",instance="a",code="zone_majority"}'
+        values: '1x40'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumFewCopies",alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumFewCopies",alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumFewCopies",alertstate="firing"})
+        eval_time: 21m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumFewCopies",alertstate="firing"})
+        eval_time: 31m
+        exp_samples: []

@@ -93,7 +93,8 @@ class Scraped(unittest.TestCase):
     def test_each_series_that_an_alert_reads_exists_before_anything_is_wrong(self):
         queries = " ".join(rule["query"] for rule in self.prometheus.rules().values())
         selectors = set(re.findall(r"\b(?:nsquorum|process)_\w+(?:\{.*?\})?", queries))
-        self.assert_all_give_data(selector for selector in selectors if not selector.startswith("nsquorum_problems"))
+        absent_while_healthy = ("nsquorum_problems", "nsquorum_advice")
+        self.assert_all_give_data(selector for selector in selectors if not selector.startswith(absent_while_healthy))
 
     def test_alerts_name_only_problems_that_nodes_know(self):
         schemas = json.loads(ask(self.addresses[0], "GET", "/api/v1/openapi.json"))["components"]["schemas"]
@@ -106,12 +107,13 @@ class Scraped(unittest.TestCase):
         schemas = json.loads(ask(self.addresses[0], "GET", "/api/v1/openapi.json"))["components"]["schemas"]
         named = "|".join(re.findall(r'code=~?"(.*?)"', (DEPLOY / "alerts.yaml").read_text())).split("|")
         by_severity = {"no_leader", "no_metadata_leader", "restoring"}
-        by_metric = {"disk_full", "clock_wrong", "dead_letters"}
+        by_metric = {"disk_full", "clock_wrong", "dead_letters", "slow_disk"}
         chosen_by_operators = {"moving", "ignored_conflicts", "key_faults", "two_nodes", "node_setup", "sole_seed"}
         usual_while_a_change_is_rolled_out = {"nodes_differ"}
+        usual_with_two_zones = {"zone_majority"}
         self.assertEqual(
             set(schemas["ProblemCode"]["enum"]) - {*named, "other"},
-            by_severity | by_metric | chosen_by_operators | usual_while_a_change_is_rolled_out,
+            by_severity | by_metric | chosen_by_operators | usual_while_a_change_is_rolled_out | usual_with_two_zones,
         )
 
     def test_each_alert_evaluates_and_a_dead_letter_raises_its_own(self):

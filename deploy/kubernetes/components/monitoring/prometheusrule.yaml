@@ -79,6 +79,13 @@ spec:
           annotations:
             summary: "{{ or $labels.instance $labels.job }} has found damaged data, or replicas that disagree"
             manual: docs/operating/monitoring.md#nsquorumdatadamaged
+        - alert: NsquorumNodeSick
+          expr: max by (job) (nsquorum_problems{code="node_sick"}) > 0
+          for: 2m
+          labels: {severity: page}
+          annotations:
+            summary: "A node of {{ $labels.job }} has a hanging disk or a stuck link"
+            manual: docs/operating/monitoring.md#nsquorumnodesick
         - alert: NsquorumDegraded
           expr: |
             max by (job) (nsquorum_problems{code=~"node_down|under_replicated"}) > 0
@@ -88,6 +95,13 @@ spec:
           annotations:
             summary: "A node or a replica of {{ $labels.job }} is missing"
             manual: docs/operating/monitoring.md#nsquorumdegraded
+        - alert: NsquorumFewCopies
+          expr: max by (job) (nsquorum_problems{code="few_copies"} or nsquorum_advice{code="few_copies"}) > 0
+          for: 15m
+          labels: {severity: ticket}
+          annotations:
+            summary: "Topics of {{ $labels.job }} have fewer replicas than configured"
+            manual: docs/operating/monitoring.md#nsquorumfewcopies
         - alert: NsquorumDeadLetters
           expr: max by (job, topic, channel) (max_over_time(nsquorum_channel_dead[2m])) > 0
           for: 5m
