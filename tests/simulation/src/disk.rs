@@ -1,8 +1,10 @@
 //! A node's disk: it syncs what waits all at once, after a while, and loses the rest when the power goes.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use nsquorum_storage::{Durability, MemoryStore, StorageError};
+use nsquorum_storage::{DiskOperation, Durability, MemoryStore, NodeStore as _, StorageError};
 
 use crate::dice::Dice;
 use crate::unseen_starts;
@@ -14,11 +16,35 @@ pub(crate) struct Directory {
     starts: u32,
 }
 
+/// As often as a server's idle store syncs a probe.
+const PROBE_EVERY: Duration = Duration::from_secs(1);
+
+/// How much longer than usual each read takes. The disk and the node's runtime share it.
+#[derive(Clone, Default)]
+pub(crate) struct ReadDelay(Arc<AtomicU64>);
+
+impl ReadDelay {
+    pub(crate) fn get(&self) -> Duration {
+        Duration::from_millis(self.0.load(Ordering::Relaxed))
+    }
+}
+
+struct Syncing {
+    /// How many operations of the store it covers.
+    count: usize,
+    /// When it is over on a healthy disk.
+    end: Duration,
+    _operation: DiskOperation,
+}
+
 pub(crate) struct Disk {
     directory: Directory,
     dice: Dice,
-    /// How many operations the present sync covers, and when it is over.
-    syncing: Option<(usize, Duration)>,
+    syncing: Option<Syncing>,
+    synced_at: Duration,
+    /// How much longer than usual each sync takes.
+    sync_delay: Duration,
+    read_delay: ReadDelay,
     stalled_until: Duration,
 }
 
@@ -31,6 +57,9 @@ impl Disk {
             },
             dice,
             syncing: None,
+            synced_at: Duration::ZERO,
+            sync_delay: Duration::ZERO,
+            read_delay: ReadDelay::default(),
             stalled_until: Duration::ZERO,
         }
     }
@@ -74,23 +103,42 @@ impl Disk {
 
     /// Ends a sync and begins the next. Calls completions: to be called as the node.
     pub(crate) fn work(&mut self, now: Duration) {
-        if now < self.stalled_until {
-            return;
-        }
-        if let Some((count, end)) = self.syncing {
-            if now < end {
+        if let Some(Syncing { count, end, .. }) = self.syncing {
+            if now < self.stalled_until.max(end + self.sync_delay) {
                 return;
             }
             self.syncing = None;
+            self.synced_at = now;
             for _ in 0..count {
                 self.directory.store.step();
             }
         }
-        let waiting = self.directory.store.waiting();
-        if waiting > 0 {
+        let store = &self.directory.store;
+        let count = store.waiting();
+        if count > 0 || now >= self.synced_at + PROBE_EVERY && store.disk_activity().is_probing() {
             let longest = if self.dice.percent(1) { 100 } else { 4 };
-            self.syncing = Some((waiting, now + self.dice.millis(0, longest)));
+            self.syncing = Some(Syncing {
+                count,
+                end: now + self.dice.millis(0, longest),
+                _operation: store.disk_activity().begin(),
+            });
         }
+    }
+
+    pub(crate) const fn delay_syncs(&mut self, by: Duration) {
+        self.sync_delay = by;
+    }
+
+    /// Delays reads, which all entries that are stored by now need.
+    pub(crate) fn delay_reads(&self, by: Duration) {
+        self.directory.store.evict_cache();
+        self.read_delay
+            .0
+            .store(u64::try_from(by.as_millis()).expect("a short run"), Ordering::Relaxed);
+    }
+
+    pub(crate) fn read_delay(&self) -> ReadDelay {
+        self.read_delay.clone()
     }
 
     pub(crate) fn stall(&mut self, until: Duration) {

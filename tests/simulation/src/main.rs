@@ -31,6 +31,7 @@ mod replicated;
 mod restoring;
 mod run;
 mod seeds;
+mod sickness;
 mod trace;
 mod traffic;
 mod tuning;
@@ -91,6 +92,12 @@ struct Arguments {
     /// One topic is backed up and restored into the running cluster, again and again.
     #[arg(long, conflicts_with_all = ["joining", "moving", "racing"])]
     restoring: bool,
+    /// After the random faults one node stays sick, and the others must serve. Without a value the seed chooses how.
+    #[arg(long, value_name = "KIND", conflicts_with_all = ["joining", "moving", "racing", "restoring"])]
+    sick: Option<Option<sickness::Kind>>,
+    /// Nodes announce the feature level before verdicts, at which most runs with --sick must fail.
+    #[arg(long, requires = "sick")]
+    without_verdicts: bool,
     /// Virtual seconds with faults.
     #[arg(long, default_value_t = 20)]
     seconds: u64,
@@ -126,6 +133,9 @@ impl Arguments {
             line.push("--racing".to_owned());
         } else if self.restoring {
             line.push("--restoring".to_owned());
+        } else if let Some(kind) = self.sick {
+            line.push(kind.map_or_else(|| "--sick".to_owned(), |kind| format!("--sick={kind}")));
+            line.extend(self.without_verdicts.then(|| "--without-verdicts".to_owned()));
         } else {
             line.push(format!("--joining={}", self.joining));
         }
@@ -162,6 +172,10 @@ fn main() -> ExitCode {
         cuts: arguments.cuts,
         moving: arguments.moving,
         racing: arguments.racing,
+        sick: arguments
+            .sick
+            .map(|kind| kind.unwrap_or_else(|| sickness::Kind::of_seed(arguments.seed))),
+        without_verdicts: arguments.without_verdicts,
         length: Duration::from_secs(arguments.seconds),
         faults: arguments.faults.map(|faults| faults.into_iter().flatten().collect()),
     };

@@ -15,14 +15,15 @@ use nsquorum_consensus::{
     join_cluster,
 };
 use nsquorum_environment::{Environment, SeededRandom, Spawn, Task, TokioClock, WallTime};
-use nsquorum_ids::{ClusterId, FEATURE_LEVEL, GroupId, NodeId, NodeIncarnation};
+use nsquorum_ids::{ClusterId, FEATURE_LEVEL, FeatureLevel, GroupId, NodeId, NodeIncarnation};
 use nsquorum_links::{Links, MemoryMesh, PeerIdentity};
 use nsquorum_monitor::{Monitor, Settings, Vitals};
-use nsquorum_storage::{MemoryStore, NodeStore as _};
+use nsquorum_storage::{DiskActivity, MemoryStore, NodeStore as _};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinHandle;
 
 use crate::dice::Dice;
+use crate::disk::ReadDelay;
 use crate::links::NodeLinks;
 use crate::trace;
 use crate::traffic::TrafficMeter;
@@ -34,6 +35,7 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
 const CLUSTER: ClusterId = ClusterId::new([7; 16]);
 /// As the server's default.
 const REPLICATION_FACTOR: u8 = 3;
+const READ_STEP: Duration = Duration::from_millis(100);
 
 /// How a node comes to be in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +62,11 @@ pub(crate) struct Start<'a> {
     pub(crate) is_set_back: bool,
     pub(crate) mesh: &'a MemoryMesh,
     pub(crate) store: MemoryStore,
+    pub(crate) read_delay: ReadDelay,
+    /// The feature level that it announces.
+    pub(crate) level: FeatureLevel,
+    /// Empty for none.
+    pub(crate) zone: String,
     pub(crate) wall: WallTime,
     pub(crate) dice: Dice,
     pub(crate) tuning: Tuning,
@@ -83,6 +90,8 @@ pub(crate) struct RunningNode {
 struct NodeSpawn {
     runtime: Handle,
     dice: Dice,
+    read_delay: ReadDelay,
+    activity: DiskActivity,
 }
 
 impl Spawn for NodeSpawn {
@@ -92,10 +101,27 @@ impl Spawn for NodeSpawn {
 
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
         let delay = self.dice.millis(0, 4);
+        let read_delay = self.read_delay.clone();
+        let reading = self.activity.begin();
         drop(self.runtime.spawn(async move {
             tokio::time::sleep(delay).await;
+            // In steps, because a hanging read ends when the disk recovers.
+            let mut waited = Duration::ZERO;
+            while waited < read_delay.get() {
+                tokio::time::sleep(READ_STEP).await;
+                waited += READ_STEP;
+            }
+            drop(reading);
             work();
         }));
+    }
+}
+
+fn environment(clock: &Arc<TokioClock>, spawn: NodeSpawn) -> Environment {
+    Environment {
+        clock: Arc::clone(clock) as Arc<dyn nsquorum_environment::Clock>,
+        random: Arc::new(SeededRandom::new(spawn.dice.next())),
+        spawn: Arc::new(spawn),
     }
 }
 
@@ -141,14 +167,13 @@ impl RunningNode {
         let handle = runtime.handle().clone();
         let entered = runtime.enter();
         let clock = Arc::new(TokioClock::new(start.wall));
-        let environment = Environment {
-            clock: Arc::clone(&clock) as Arc<dyn nsquorum_environment::Clock>,
-            random: Arc::new(SeededRandom::new(start.dice.next())),
-            spawn: Arc::new(NodeSpawn {
-                runtime: handle.clone(),
-                dice: start.dice,
-            }),
+        let spawn = NodeSpawn {
+            runtime: handle.clone(),
+            dice: start.dice,
+            read_delay: start.read_delay,
+            activity: start.store.disk_activity(),
         };
+        let environment = environment(&clock, spawn);
         let broker = broker(environment.clone(), start.store.clone(), start.tuning);
         let links = start.mesh.join(PeerIdentity {
             cluster: (start.part != Part::Asks).then_some(CLUSTER),
@@ -210,11 +235,11 @@ impl RunningNode {
                     trace::line(format_args!("runs"));
                     _ = serving.0.set(broker);
                     _ = serving.1.set(Arc::clone(&cluster));
-                    if let Err(error) = cluster.announce_level(FEATURE_LEVEL).await {
+                    if let Err(error) = cluster.announce_level(start.level).await {
                         trace::line(format_args!("does not announce its feature level: {error}"));
                     }
                     if grows {
-                        announce(&cluster, node, address).await;
+                        announce(&cluster, node, address, start.zone).await;
                     }
                 }
                 Err(error) => trace::line(format_args!("does not start: {error}")),
@@ -299,14 +324,14 @@ impl RunningNode {
 }
 
 /// Says what other nodes need to know of this one before topics can be put there, as the server does.
-async fn announce(cluster: &ClusterNode, node: NodeId, address: String) {
+async fn announce(cluster: &ClusterNode, node: NodeId, address: String, zone: String) {
     let description = NodeDescription {
         hostname: format!("node{node}"),
         broadcast_address: format!("node{node}"),
         tcp_port: 4150,
         http_port: 4151,
         version: "1.3.0".into(),
-        topology_zone: String::new(),
+        topology_zone: zone,
         topology_region: String::new(),
         release: String::new(),
     };

@@ -9,7 +9,7 @@ use std::time::Duration;
 use nsquorum_broker::Broker;
 use nsquorum_consensus::ClusterNode;
 use nsquorum_environment::WallTime;
-use nsquorum_ids::{GroupId, LogIndex, NodeId};
+use nsquorum_ids::{FEATURE_LEVEL, FeatureLevel, GroupId, LogIndex, NodeId};
 use nsquorum_links::{MemoryMesh, MeshOptions, MeshOrder};
 use nsquorum_storage::{GroupLog as _, NodeStore as _};
 
@@ -57,6 +57,8 @@ pub(crate) struct World {
     seed: u64,
     now: Duration,
     pub(crate) mesh: MemoryMesh,
+    /// The feature level that nodes announce when they start.
+    pub(crate) level: FeatureLevel,
     machines: BTreeMap<NodeId, Machine>,
     /// With which the cluster begins.
     founders: BTreeSet<NodeId>,
@@ -126,6 +128,7 @@ impl World {
         Self {
             seed,
             now: Duration::ZERO,
+            level: FEATURE_LEVEL,
             mesh: MemoryMesh::new(MeshOptions {
                 order,
                 ..MeshOptions::default()
@@ -266,6 +269,9 @@ impl World {
             is_set_back: machine.is_set_back,
             mesh: &self.mesh,
             store: machine.disk.store(),
+            read_delay: machine.disk.read_delay(),
+            level: self.level,
+            zone: zone(self.seed, node),
             wall: WallTime::from_nanos(wall.saturating_add_signed(machine.wall_error)),
             dice,
         }));
@@ -448,5 +454,14 @@ impl World {
         let (answer, answered) = channel();
         drop(running.spawn(async move { drop(answer.send(asked.await)) }));
         Some(answered)
+    }
+}
+
+/// In half of the runs each node is in one of three zones, so replicas also move to spread over those.
+fn zone(seed: u64, node: NodeId) -> String {
+    if Dice::new(seed, "zones").percent(50) {
+        format!("zone{}", Dice::new(seed, &format!("zone of {node}")).below(3))
+    } else {
+        String::new()
     }
 }

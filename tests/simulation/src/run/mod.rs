@@ -1,7 +1,9 @@
 //! One run: a cluster, clients and faults; then peace, and the reckoning.
 
 mod invoices;
+mod liveness;
 mod operator;
+mod stops;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -29,6 +31,7 @@ use crate::racing::Racing;
 use crate::relaying::{self, Freezing, Relaying};
 use crate::replicated::ReplicatedLog;
 use crate::restoring::Restoring;
+use crate::sickness::{Kind, LastingFault};
 use crate::trace;
 use crate::world::World;
 
@@ -53,6 +56,9 @@ pub(crate) struct Plan {
     pub(crate) moving: bool,
     pub(crate) racing: bool,
     pub(crate) restoring: bool,
+    /// The fault that follows the random ones, and stays.
+    pub(crate) sick: Option<Kind>,
+    pub(crate) without_verdicts: bool,
     pub(crate) length: Duration,
     pub(crate) faults: Option<Vec<Fault>>,
 }
@@ -83,6 +89,7 @@ struct Run {
     logs: BTreeMap<TopicName, ReplicatedLog>,
     /// How often each node had started when its logs were compared last.
     starts: BTreeMap<NodeId, u32>,
+    lasting_fault: Option<LastingFault>,
 }
 
 pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
@@ -92,6 +99,9 @@ pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
         (true, 0) => 5,
         (true, _) => 1,
     });
+    if let Some(kind) = plan.sick {
+        return liveness::run(Run::new(seed, (nodes, 0), None, &dice), seed, kind, plan);
+    }
     let has_settings = plan.settings.unwrap_or(Dice::new(seed, "settings").percent(50));
     let invoicing = has_settings.then(|| Invoicing::new(seed));
     let mut run = Run::new(seed, (nodes, plan.joining), invoicing, &dice);
@@ -214,6 +224,7 @@ impl Run {
             channels,
             logs: BTreeMap::new(),
             starts: BTreeMap::new(),
+            lasting_fault: None,
         }
     }
 
@@ -320,6 +331,9 @@ impl Run {
     }
 
     fn tick(&mut self) {
+        if let Some(fault) = &mut self.lasting_fault {
+            fault.act(&self.world);
+        }
         self.clients.act(&self.world);
         self.world.tick();
         if !self.world.knows_the_time() {

@@ -72,3 +72,26 @@ fn a_cut_loses_no_order_and_files_frozen_without_the_hold_do() {
         "{printed}"
     );
 }
+
+#[test]
+fn a_sick_node_stops_the_service_without_verdicts_and_not_with_them() {
+    for kind in [
+        "hung-syncs",
+        "hung-reads",
+        "large-frames-lost",
+        "narrow-links",
+        "partial-partition",
+    ] {
+        let run = |more: &[&str]| {
+            let mut command = Command::new(env!("CARGO_BIN_EXE_nsquorum-simulation"));
+            command
+                .args(["--sick", kind, "--nodes=3", "--seconds=1", "--faults=none"])
+                .args(more);
+            String::from_utf8_lossy(&command.output().expect("the simulation runs").stdout).into_owned()
+        };
+        let without = run(&["--without-verdicts"]);
+        assert!(without.contains(&format!("no service beside {kind}")), "{without}");
+        let with = run(&[]);
+        assert!(with.contains(" ok: "), "{with}");
+    }
+}
