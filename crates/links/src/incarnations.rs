@@ -48,7 +48,7 @@ struct Inner {
     begun: OnceCell<()>,
     /// One at a time: what is written later must know all that was written before.
     writing: Mutex<()>,
-    /// Held while a blocking thread writes. Peers dial again and again, and a hanging disk would keep a thread for each.
+    /// Held while a blocking thread writes. Otherwise a hanging disk would keep a thread for each time a peer dials.
     thread: Arc<tokio::sync::Mutex<()>>,
 }
 

@@ -103,7 +103,8 @@ impl Examiner {
             );
             self.judged = self.judge.look(elapsed, &Survey::new(reports), &membership);
         }
-        let is_being_removed = metadata.is_leaving(me) && metadata.removable_nodes().contains(&me);
+        let is_being_removed =
+            metadata.is_removed(me) || metadata.is_leaving(me) && metadata.removable_nodes().contains(&me);
         report.verdict = if self.judged.is_withdrawn() {
             self.judged
         } else if !self.board.has_majority(&membership) {

@@ -12,6 +12,7 @@ mod damage;
 mod disk;
 mod divergence;
 mod full_disks;
+mod health;
 mod histories;
 mod joining;
 mod ledger;
