@@ -5,6 +5,7 @@
 //! possible; and another replica is silent whose process is not known to be gone. That one may lead. If all others
 //! answer or are gone, there is no leader, and an election is just under way.
 
+use nsquorum_ids::NodeId;
 use nsquorum_links::{Evidence, PeerState, Peers};
 
 use crate::liveness::QuorumClock;
@@ -24,7 +25,16 @@ enum Standing {
 }
 
 /// Whether this node may be cut off from the leader of a group whose replica it holds.
-pub(crate) fn is_cut_off(handle: &GroupHandle, quorum: &QuorumClock, links: Option<&Peers>) -> bool {
+/// It is not while a replica's node `awaits_verdict`: the leader may be the end of the cut that has to withdraw.
+pub(crate) fn is_cut_off(
+    handle: &GroupHandle,
+    quorum: &QuorumClock,
+    links: Option<&Peers>,
+    awaits_verdict: impl Fn(NodeId) -> bool,
+) -> bool {
+    if handle.voting_nodes().into_iter().any(awaits_verdict) {
+        return false;
+    }
     let standing = |replica: ReplicaId| {
         let node = handle.nodes.node_of(replica);
         match links.and_then(|links| links.get(&node)) {

@@ -247,6 +247,13 @@ impl HealthBoard {
         self.quorum.answers(node) && !self.verdict(node).is_withdrawn()
     }
 
+    /// Whether a node that still reaches a majority has stopped answering this one too recently for a verdict.
+    pub(crate) fn is_newly_cut_off(&self, node: NodeId) -> bool {
+        !self.quorum.answers(node)
+            && self.quorum.silent_for(node) < SILENT_AFTER
+            && self.contact_with(node) == Contact::Fresh
+    }
+
     /// Whether a node can take new replicas now.
     pub(crate) fn takes_replicas(&self, node: NodeId) -> bool {
         self.quorum.answers(node) && self.spaces.has_space(node) && self.verdict(node).is_dependable()

@@ -72,7 +72,8 @@ pub(super) fn run(mut run: Run, seed: u64, kind: Kind, plan: Plan) -> Outcome {
     if matches!(kind, Kind::AllDisksSlow | Kind::AllLinksSlow) {
         check_that_none_gives_way(&mut run);
     } else {
-        if dice.percent(40) {
+        let restarts = dice.percent(40);
+        if restarts {
             run.pass(dice.millis(0, 20_000));
             if let Some(fault) = &run.lasting_fault {
                 fault.restart_peer(&mut run.world);
@@ -80,6 +81,12 @@ pub(super) fn run(mut run: Run, seed: u64, kind: Kind, plan: Plan) -> Outcome {
         }
         check_service(&mut run, kind);
         check_verdict(&mut run, kind, sick, &consumers);
+        let closed = consumers
+            .values()
+            .filter(|consumer| consumer.try_recv() != Err(TryRecvError::Empty));
+        if !restarts && closed.count() > 1 {
+            trace::fail(format_args!("beside {kind}, a healthy node has closed its consumer"));
+        }
     }
     if let Some(fault) = run.lasting_fault.take() {
         fault.heal(&mut run.world);
