@@ -226,6 +226,12 @@ impl LeaderProxy {
         if self.consumers.remove(&subscription).is_none() {
             return;
         }
+        // A node that is out has closed the consumer itself. Its messages return at once, like a dead node's.
+        let leases = if self.context.is_out {
+            OrphanedLeases::default()
+        } else {
+            leases
+        };
         // Deliveries that were never written to the socket return. The others stay in flight until their deadline.
         let unwritten: Vec<LeaseEvent> = self
             .held

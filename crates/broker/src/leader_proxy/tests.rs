@@ -709,3 +709,23 @@ fn no_leader_gets_what_a_connection_has_sent_behind_a_refusal() {
     Leader::begin(&mut proxy, B, 5, at(0));
     assert_eq!(numbers(&mut proxy), [first[0], first[3]]);
 }
+
+#[test]
+fn a_node_that_is_out_closes_its_consumers_and_returns_their_messages_at_once() {
+    let (mut proxy, mut consumer, token) = with_consumer();
+    assert!(consumer.take(at(100)));
+    proxy.context_mut().is_out = true;
+    proxy.step(at(100));
+    assert!(!consumer.take(at(100)));
+    consumer.leave(&mut proxy, at(100));
+    let returned = LeaseEvent {
+        token,
+        outcome: LeaseOutcome::Returned,
+    };
+    let told = sent(&mut proxy, at(100));
+    assert!(
+        told.iter()
+            .any(|(_, content)| matches!(content, ToLeader::Events { events, .. } if *events == [returned])),
+        "{told:?}"
+    );
+}

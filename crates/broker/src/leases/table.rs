@@ -148,7 +148,7 @@ impl LeaseTable {
 }
 
 /// Leases of a consumer whose connection has ended. They can only time out.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct OrphanedLeases {
     table: LeaseTable,
 }
