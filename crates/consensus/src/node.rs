@@ -873,7 +873,7 @@ fn node_receiver(
         echoes: Arc::clone(echoes),
         health: Arc::clone(&context.health),
         stop_calls: stops.calls(),
-        ask_to_stop: Box::new(move |may_claim| Box::pin(Arc::clone(&stops).ask_here(may_claim))),
+        answer_stop: Box::new(move |from, question| Box::pin(Arc::clone(&stops).answer(from, question))),
         cut_calls: cuts.calls,
         cuts: Arc::new(move |step| Box::pin(Arc::clone(&cuts.here).answer(step))),
         links: Arc::clone(&peers.links),

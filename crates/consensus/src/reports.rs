@@ -55,6 +55,17 @@ pub(crate) struct GroupReport {
     pub(crate) learners: Vec<ReplicaReport>,
 }
 
+/// What one node asks of another about stopping.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StopQuestion {
+    /// The receiver is to wait, and must not stop yet.
+    Wait,
+    /// The receiver is to take its turn if it can.
+    Claim,
+    /// Whether every group can do without the sender.
+    SpareSender,
+}
+
 /// The answer to a node that asks to stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StopTurn {

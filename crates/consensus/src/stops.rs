@@ -11,8 +11,7 @@ use nsquorum_links::{Class, Lane, PeerState};
 
 use crate::health::{Sickness, StopStage, Verdict};
 use crate::peers::{NodeCalls, NodeFrame};
-use crate::reports::StopTurn;
-use crate::serving::{ServedTopics, served_topics};
+use crate::reports::{StopQuestion, StopTurn};
 use crate::status::{ClusterStatus, StatusSources};
 
 /// The first version of the protocol between nodes that has turns to stop.
@@ -62,17 +61,45 @@ impl Stops {
             _ => false,
         };
         if !can_be_marked {
-            let status = self.sources.clone().gather().await;
-            return if may_claim && can_do_without(&status, node) {
-                StopTurn::Granted
-            } else {
-                refusal(&status, node)
-            };
+            return self.check_without_mark(node, may_claim).await;
         }
+        self.ask_peer(
+            node,
+            if may_claim {
+                StopQuestion::Claim
+            } else {
+                StopQuestion::Wait
+            },
+        )
+        .await
+    }
+
+    /// Answers a peer.
+    pub(crate) async fn answer(self: Arc<Self>, from: NodeId, question: StopQuestion) -> StopTurn {
+        match question {
+            StopQuestion::Wait => self.ask_here(false).await,
+            StopQuestion::Claim => self.ask_here(true).await,
+            StopQuestion::SpareSender => self.check_without_mark(from, true).await,
+        }
+    }
+
+    async fn check_without_mark(&self, node: NodeId, may_claim: bool) -> StopTurn {
+        let status = self.sources.clone().gather().await;
+        if may_claim && can_do_without(&status, node) {
+            StopTurn::Granted
+        } else {
+            refusal(&status, node)
+        }
+    }
+
+    async fn ask_peer(&self, node: NodeId, question: StopQuestion) -> StopTurn {
+        let Some(reporters) = &self.sources.reporters else {
+            return StopTurn::Refused;
+        };
         let (call, answer) = self.calls.begin();
         let frame = NodeFrame::AskToStop {
             call: call.number,
-            may_claim,
+            question,
         };
         if reporters
             .links
@@ -88,21 +115,24 @@ impl Stops {
     }
 
     /// Asks once for this node's turn.
-    pub(crate) async fn ask_here(self: Arc<Self>, may_claim: bool) -> StopTurn {
+    async fn ask_here(&self, may_claim: bool) -> StopTurn {
         let Ok(_checking) = self.checking.try_lock() else {
             return StopTurn::NotYet;
         };
         let me = self.sources.identity.node;
         let health = &self.sources.health;
+        if may_claim && self.sources.verdict(me) == Verdict::Out(Sickness::Link) {
+            return self.let_peer_check().await;
+        }
         self.mark(
             health.stop_stage().clamp(StopStage::Waiting, StopStage::Claimed),
             CHECK_MAX,
         );
         let mut status = self.sources.clone().gather().await;
-        if may_claim && self.may_stop(&status) {
+        if may_claim && can_do_without(&status, me) {
             self.mark(StopStage::Claimed, CHECK_MAX);
             status = self.sources.clone().gather().await;
-            if self.may_stop(&status) && health.stop_mark().leave(self.sources.clock.now()) {
+            if can_do_without(&status, me) && health.stop_mark().leave(self.sources.clock.now()) {
                 tracing::info!("it is this node's turn to stop");
                 return StopTurn::Granted;
             }
@@ -131,16 +161,20 @@ impl Stops {
             .set(stage, self.sources.clock.now(), time);
     }
 
-    fn may_stop(&self, status: &ClusterStatus) -> bool {
-        let me = self.sources.identity.node;
-        // Reports do not pass a stuck link, but verdicts do. They show that every group does without this node already.
-        let is_replaced = || {
-            let is_dependable = |node| self.sources.verdict(node).is_dependable();
-            self.sources.verdict(me) == Verdict::Out(Sickness::Link)
-                && self.sources.metadata_group.is_quorum(&is_dependable)
-                && matches!(served_topics(&self.sources, Duration::ZERO), ServedTopics::Only(kept) if kept.is_empty())
+    /// Reports do not pass a stuck link, so a healthy peer checks for this node. No node counts on one that is out.
+    async fn let_peer_check(&self) -> StopTurn {
+        let mut answering = self.sources.quorum.answering().into_iter();
+        let Some(peer) = answering.find(|node| self.sources.verdict(*node).is_dependable()) else {
+            return StopTurn::NotYet;
         };
-        can_do_without(status, me) || is_replaced()
+        self.mark(StopStage::Waiting, CHECK_MAX);
+        let turn = self.ask_peer(peer, StopQuestion::SpareSender).await;
+        if turn == StopTurn::Granted {
+            // In case its link recovers before it stops.
+            self.mark(StopStage::Claimed, CHECK_MAX);
+            self.sources.health.stop_mark().leave(self.sources.clock.now());
+        }
+        turn
     }
 }
 

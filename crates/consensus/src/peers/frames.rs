@@ -13,7 +13,7 @@ use super::generated::node_frame::Content;
 use super::{generated, health_wire};
 use crate::faults::ReplicaFault;
 use crate::health::{ECHO_BYTES, HealthNews};
-use crate::reports::{GroupReport, Led, LedNews, NodeReport, ReplicaReport, StopTurn};
+use crate::reports::{GroupReport, Led, LedNews, NodeReport, ReplicaReport, StopQuestion, StopTurn};
 use crate::wall_clocks::NodeClock;
 
 /// What became of a metadata command at the node that was asked.
@@ -70,10 +70,9 @@ pub(crate) enum NodeFrame {
         call: u64,
         json: Bytes,
     },
-    /// The other node is to ask for its turn to stop.
     AskToStop {
         call: u64,
-        may_claim: bool,
+        question: StopQuestion,
     },
     StopAnswer {
         call: u64,
@@ -141,9 +140,9 @@ impl NodeFrame {
             }),
             Self::Ask { call } => Content::ReportRequest(generated::ReportRequest { call: *call }),
             Self::Report { call, report } => Content::Report(report_to_wire(*call, report)),
-            Self::AskToStop { call, may_claim } => Content::StopRequest(generated::StopRequest {
+            Self::AskToStop { call, question } => Content::StopRequest(generated::StopRequest {
                 call: *call,
-                may_claim: *may_claim,
+                question: health_wire::question_to_wire(*question) as i32,
             }),
             Self::StopAnswer { call, turn } => Content::StopAnswer(generated::StopAnswer {
                 call: *call,
@@ -179,7 +178,10 @@ impl NodeFrame {
                 call: report.call,
                 report: report_from_wire(report)?,
             },
-            Content::StopRequest(generated::StopRequest { call, may_claim }) => Self::AskToStop { call, may_claim },
+            Content::StopRequest(request) => Self::AskToStop {
+                call: request.call,
+                question: health_wire::question_from_wire(request.question()),
+            },
             Content::StopAnswer(answer) => Self::StopAnswer {
                 call: answer.call,
                 turn: health_wire::turn_from_wire(answer.turn()),
@@ -386,7 +388,7 @@ mod tests {
             NodeFrame::Echo { sent },
             NodeFrame::AskToStop {
                 call: 5,
-                may_claim: true,
+                question: StopQuestion::SpareSender,
             },
             NodeFrame::StopAnswer {
                 call: 5,

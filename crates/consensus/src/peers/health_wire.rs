@@ -7,7 +7,7 @@ use nsquorum_ids::{NodeId, NodeIncarnation};
 
 use super::generated;
 use crate::health::{AgedReport, DiskState, EchoReceipt, HealthReport, Sickness, StopStage, Verdict};
-use crate::reports::StopTurn;
+use crate::reports::{StopQuestion, StopTurn};
 
 fn nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
@@ -129,6 +129,22 @@ pub(super) const fn turn_from_wire(turn: generated::StopTurn) -> StopTurn {
         generated::StopTurn::Granted => StopTurn::Granted,
         generated::StopTurn::NotYet | generated::StopTurn::Unspecified => StopTurn::NotYet,
         generated::StopTurn::Refused => StopTurn::Refused,
+    }
+}
+
+pub(super) const fn question_to_wire(question: StopQuestion) -> generated::StopQuestion {
+    match question {
+        StopQuestion::Wait => generated::StopQuestion::Wait,
+        StopQuestion::Claim => generated::StopQuestion::Claim,
+        StopQuestion::SpareSender => generated::StopQuestion::SpareSender,
+    }
+}
+
+pub(super) const fn question_from_wire(question: generated::StopQuestion) -> StopQuestion {
+    match question {
+        generated::StopQuestion::Wait | generated::StopQuestion::Unspecified => StopQuestion::Wait,
+        generated::StopQuestion::Claim => StopQuestion::Claim,
+        generated::StopQuestion::SpareSender => StopQuestion::SpareSender,
     }
 }
 

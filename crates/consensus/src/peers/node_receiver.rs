@@ -20,7 +20,7 @@ use crate::locations::{LeaderLocation, LeaderLocations};
 use crate::metadata::{MetadataCommand, PendingCommand};
 use crate::raft::is_possible_term;
 use crate::registry::GroupRegistry;
-use crate::reports::{Led, LedNews, NodeReport, StopTurn, report_of_this_node};
+use crate::reports::{Led, LedNews, NodeReport, StopQuestion, StopTurn, report_of_this_node};
 use crate::wall_clocks::WallClocks;
 
 /// Frames about nodes.
@@ -41,8 +41,8 @@ pub(crate) struct NodeReceiver {
     pub(crate) echoes: Arc<Echoes>,
     pub(crate) health: Arc<HealthBoard>,
     pub(crate) stop_calls: Arc<NodeCalls<StopTurn>>,
-    /// Asks for this node's turn to stop, and is told whether the node may claim it.
-    pub(crate) ask_to_stop: Box<dyn Fn(bool) -> BoxFuture<'static, StopTurn> + Send + Sync>,
+    /// Answers a peer's question about stopping.
+    pub(crate) answer_stop: Box<dyn Fn(NodeId, StopQuestion) -> BoxFuture<'static, StopTurn> + Send + Sync>,
     pub(crate) data_lost: Arc<dyn Fn(NodeId, GroupId) + Send + Sync>,
 }
 
@@ -175,9 +175,9 @@ impl Receiver for NodeReceiver {
                 }));
             }
             Some(NodeFrame::CutAnswer { call, json }) => self.cut_calls.settle(call, json),
-            Some(NodeFrame::AskToStop { call, may_claim }) => {
+            Some(NodeFrame::AskToStop { call, question }) => {
                 let links = Arc::clone(&self.links);
-                let asking = (self.ask_to_stop)(may_claim);
+                let asking = (self.answer_stop)(from.node, question);
                 self.environment.spawn.spawn(Box::pin(async move {
                     let answer = NodeFrame::StopAnswer {
                         call,
