@@ -41,6 +41,8 @@ const LOOK_AGAIN: [Duration; 4] = [
     Duration::from_millis(500),
 ];
 
+/// While a living node does not report, no further round begins after this time.
+const LOOK_AGAIN_WITHIN: Duration = Duration::from_millis(1500);
 /// So many of these pauses are also made for a replica that is not in sync although its node answers: the first entries
 /// of a term may be on their way to it.
 const LOOKS_FOR_REPLICAS: usize = 3;
@@ -362,10 +364,15 @@ impl StatusSources {
 
     /// Asks the other nodes; takes two seconds at most.
     pub(crate) async fn gather(self) -> ClusterStatus {
+        let began = self.clock.now();
         let mut status = self.ask().await;
         for (asked, pause) in LOOK_AGAIN.into_iter().enumerate() {
             let has_leaders = status.groups().all(|group| group.leader.is_some());
             if has_leaders && (asked >= LOOKS_FOR_REPLICAS || !status.waits_for_replica()) {
+                break;
+            }
+            // A node that answers heartbeats and sends no report makes each round take a second.
+            if status.is_partial && self.clock.now().since(began) >= LOOK_AGAIN_WITHIN {
                 break;
             }
             tokio::time::sleep(pause).await;

@@ -123,6 +123,12 @@ fn without_leader(status: &ClusterStatus, name: Naming<'_>) -> Vec<Problem> {
             "Start the nodes that have the replicas.",
         ));
     }
+    if status.is_partial {
+        for problem in &mut problems {
+            problem.advice =
+                "The node that was asked does not reach all running nodes, so ask another one too.".to_owned();
+        }
+    }
     let refused = named_groups(status).filter(|(_, group)| status.refused_leaders.contains(&group.group));
     let names: Vec<&str> = refused.map(|(name, _)| name).collect();
     if !status.refused_leaders.is_empty() {
@@ -155,6 +161,8 @@ fn restoring(status: &ClusterStatus) -> Option<Problem> {
 fn of_node(node: &NodeStatus, since: Option<Timestamp>, name: &str) -> impl Iterator<Item = Problem> {
     let absence = match &node.liveness {
         Liveness::Here | Liveness::Up => None,
+        // It runs, and another problem names its sickness.
+        _ if node.health.verdict.is_withdrawn() => None,
         Liveness::Down(cause) => Some(format!("is down: {cause}")),
         Liveness::Silent => Some("does not answer, though it is connected".to_owned()),
         Liveness::NotReached => Some("was not reached yet".to_owned()),

@@ -3,8 +3,8 @@ use std::time::Duration;
 use nsquorum_api::v1::ChannelState;
 use nsquorum_api::{Id, Timestamp};
 use nsquorum_broker::{
-    ChannelFigures, ClockError, GroupStatus, LeaderLocation, Liveness, NodeIdentity, NodeStatus, Oldest, ReplicaFault,
-    ReplicaProgress, ReplicaStatus, TopicFigures,
+    ChannelFigures, ClockError, FewCopies, GroupStatus, LeaderLocation, Liveness, NodeIdentity, NodeStatus, Oldest,
+    ReplicaFault, ReplicaProgress, ReplicaStatus, Sickness, StopStage, TopicFigures, Verdict,
 };
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{FeatureLevel, LogIndex, NodeIncarnation, Term};
@@ -507,4 +507,78 @@ fn a_node_that_could_not_start_again_must_stay() {
     assert_eq!(codes(&snapshot), [ProblemCode::NextStartFails]);
     let staying = snapshot.nodes.iter().filter(|node| node.must_stay.is_some());
     assert_eq!(staying.map(|node| node.node.id.as_str()).collect::<Vec<_>>(), ["3"]);
+}
+
+fn staying(status: ClusterStatus) -> Vec<Option<String>> {
+    let nodes = snapshot(status, Table::default(), Settings::default(), 0).nodes;
+    nodes.into_iter().map(|node| node.must_stay).collect()
+}
+
+#[test]
+fn a_sick_node_is_named_with_its_link_and_is_not_called_down() {
+    let mut status = healthy();
+    status.nodes[2].liveness = Liveness::Silent;
+    status.nodes[2].health.verdict = Verdict::Out(Sickness::Link);
+    status.nodes[2].health.stuck_links = vec![NodeId::new(1)];
+    let (state, lines) = lines(status);
+    assert_eq!(state, State::Degraded);
+    assert!(
+        matches!(&lines[..], [only] if only.starts_with("node 3 is out of service, because its link to node 1")),
+        "{lines:?}"
+    );
+}
+
+#[test]
+fn a_hanging_disk_beside_a_dead_node_is_an_outage() {
+    let mut status = healthy();
+    status.nodes[0].health.verdict = Verdict::Sick(Sickness::Disk);
+    assert_eq!(lines(status.clone()).0, State::Degraded);
+    status.nodes[2].liveness = Liveness::NotReached;
+    assert_eq!(lines(status).0, State::Unavailable);
+}
+
+#[test]
+fn no_stop_counts_on_a_node_that_is_sick_leaving_or_full() {
+    for remark in ["(3 is sick)", "(3 is leaving)", "(the disk of 3 is full)"] {
+        let mut status = healthy();
+        let third = &mut status.nodes[2];
+        match remark {
+            "(3 is sick)" => third.health.verdict = Verdict::Out(Sickness::Disk),
+            "(3 is leaving)" => third.health.stop = StopStage::Claimed,
+            _ => third.is_short_of_space = true,
+        }
+        let why = Some(format!(
+            "without it 1 topic would have no majority in sync {remark}: orders"
+        ));
+        assert_eq!(staying(status), [why.clone(), why, None]);
+    }
+}
+
+#[test]
+fn few_copies_are_advice_until_drains_leave_one() {
+    for (copies, is_draining, is_problem) in [(2, true, false), (1, false, false), (1, true, true)] {
+        let mut status = healthy();
+        status.nodes[2].is_draining = is_draining;
+        status.few_copies = vec![FewCopies {
+            topic: "orders".parse().unwrap(),
+            copies,
+            configured: 3,
+            is_chosen: false,
+        }];
+        let seen = snapshot(status, Table::default(), Settings::default(), 0);
+        let is_in = |list: &[Problem]| list.iter().any(|problem| problem.code == ProblemCode::FewCopies);
+        assert_eq!([is_in(&seen.problems), is_in(&seen.advice)], [is_problem, !is_problem]);
+    }
+}
+
+#[test]
+fn a_majority_in_one_of_several_zones_is_advice() {
+    for (zones, expected) in [("xxx", 0), ("xxy", 1), ("xyz", 0)] {
+        let mut status = healthy();
+        for (node, zone) in status.nodes.iter_mut().zip(zones.chars()) {
+            node.description.get_or_insert_default().topology_zone = zone.to_string();
+        }
+        let seen = snapshot(status, Table::default(), Settings::default(), 0);
+        assert_eq!([seen.advice.len(), seen.problems.len()], [expected, 0], "{zones}");
+    }
 }
