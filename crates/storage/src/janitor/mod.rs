@@ -69,6 +69,8 @@ impl Watched {
         let mut dead = Swept::Clean;
         let mut told_since = 0;
         let mut writes_before = 0;
+        // A probe that fails stays unfinished, like one that hangs, until a later probe or a write takes its place.
+        let mut failed_probe = None;
         loop {
             match stopped.recv_timeout(self.pause(dead)) {
                 Err(RecvTimeoutError::Timeout) => {}
@@ -92,8 +94,12 @@ impl Watched {
                 probe
                     .activity()
                     .track(|| self.synced.look(writes, || probe.writes_begun(), probe.writes_synced()));
+                let earlier = failed_probe.take();
                 if writes == writes_before && probe.activity().is_probing() {
-                    probe.activity().track(|| self.synced.write_again());
+                    let operation = earlier.unwrap_or_else(|| probe.activity().begin());
+                    if !self.synced.probe() {
+                        failed_probe = Some(operation);
+                    }
                 }
                 writes_before = writes;
                 told_since = probe.check_background(told_since, self.space.get());

@@ -130,29 +130,36 @@ impl SyncedWriter {
         }
     }
 
-    /// Syncs the present mark once more. That tests the disk, and changes nothing that is stored.
-    pub(super) fn write_again(&mut self) {
-        if self.written != SyncedMark::default() {
-            self.write(self.written);
+    /// Syncs the present mark once more, which changes nothing that is stored. Returns whether the disk works; a full
+    /// one does.
+    pub(super) fn probe(&mut self) -> bool {
+        if self.written == SyncedMark::default() {
+            return true;
+        }
+        match self.try_write(self.written) {
+            Ok(()) => true,
+            Err(error) if error.kind() == std::io::ErrorKind::StorageFull => true,
+            Err(error) => {
+                tracing::warn!(%error, path = %self.path.display(), "the probe of the disk has failed");
+                false
+            }
         }
     }
 
     fn write(&mut self, mark: SyncedMark) {
-        let at = self.slot * RECORD_BYTES as u64;
-        let result = self
-            .file
-            .write_all_at(&mark.encode(), at)
-            .and_then(|()| self.file.sync_data());
-        match result {
-            Ok(()) => {
-                self.slot = 1 - self.slot;
-                self.written = mark;
-            }
-            // Nothing depends on it but how sure a later repair can be.
-            Err(error) => {
-                tracing::warn!(%error, path = %self.path.display(), "could not move the mark of what is synced")
-            }
+        // Nothing depends on it but how sure a later repair can be.
+        if let Err(error) = self.try_write(mark) {
+            tracing::warn!(%error, path = %self.path.display(), "could not move the mark of what is synced");
         }
+    }
+
+    fn try_write(&mut self, mark: SyncedMark) -> std::io::Result<()> {
+        self.file
+            .write_all_at(&mark.encode(), self.slot * RECORD_BYTES as u64)?;
+        self.file.sync_data()?;
+        self.slot = 1 - self.slot;
+        self.written = mark;
+        Ok(())
     }
 }
 
@@ -247,5 +254,21 @@ mod tests {
         }
         std::fs::write(&path, &good[..40]).unwrap();
         assert_eq!(read(&directory), Some(SyncedMark { log_file: 1, bytes: 10 }));
+    }
+
+    #[test]
+    fn a_probe_keeps_the_mark_and_reports_a_disk_that_takes_no_write() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(SYNCED_FILE);
+        let mut writer = SyncedWriter::open(&path, directory.path().into()).unwrap();
+        let mark = SyncedMark {
+            log_file: 3,
+            bytes: 100,
+        };
+        writer.write(mark);
+        assert!(writer.probe());
+        assert_eq!(SyncedMark::read(directory.path()).unwrap(), Some(mark));
+        writer.file = File::open(&path).unwrap();
+        assert!(!writer.probe());
     }
 }

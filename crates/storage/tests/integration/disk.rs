@@ -511,3 +511,35 @@ fn the_mark_of_what_is_synced_follows_the_log() {
     assert!(before <= SyncedMark { log_file, bytes }, "a mark beyond the log");
     eventually("the mark moves on", || read() == Some(SyncedMark { log_file, bytes }));
 }
+
+#[test]
+fn reads_writes_and_the_probes_of_an_idle_store_count_as_disk_operations() {
+    let directory = stopped();
+    let store = RocksStore::open(options(directory.path())).unwrap();
+    let log = open(&store, 7);
+    let activity = store.disk_activity();
+    let next_number = || {
+        let _operation = activity.begin();
+        activity.under_way().into_iter().max().unwrap()
+    };
+    let before = next_number();
+    assert_eq!(log.read(at(0), at(20), usize::MAX).unwrap().len(), 20);
+    assert!(next_number() > before + 20, "each entry is a read of its own");
+    let before = next_number();
+    done(|done| log.append(entries(7, 1, 20..21), done));
+    assert!(next_number() > before + 1);
+
+    // One write moves the mark once or twice. Only probes write its file more often.
+    activity.set_probing(true);
+    let mark = directory.path().join(nsquorum_storage::directory::SYNCED_FILE);
+    let mut written = std::collections::BTreeSet::new();
+    let step = std::time::Duration::from_millis(50);
+    for _ in 0..DEADLINE.as_millis() / step.as_millis() {
+        written.insert(std::fs::metadata(&mark).unwrap().modified().unwrap());
+        if written.len() > 4 {
+            return;
+        }
+        std::thread::sleep(step);
+    }
+    panic!("an idle store syncs no probe");
+}
