@@ -324,30 +324,12 @@ impl Broker {
         channel: &ChannelName,
         options: SubscriptionOptions,
     ) -> Result<Subscription, SubscribeError> {
-        let attaching = self.attach(topic, channel, options);
-        let Some(peers) = self.inner.peers.get() else {
-            return attaching.await;
-        };
-        if peers.is_out_for(topic) {
+        if self.inner.peers.get().is_some_and(|peers| peers.is_out_for(topic)) {
             return Err(SubscribeError::out_of_service());
         }
-        tokio::select! {
-            // A subscription that was made must reach its consumer, which alone ends it.
-            biased;
-            attached = attaching => attached,
-            () = peers.out_for(topic) => Err(SubscribeError::out_of_service()),
-        }
-    }
-
-    async fn attach(
-        &self,
-        topic: &TopicName,
-        channel: &ChannelName,
-        options: SubscriptionOptions,
-    ) -> Result<Subscription, SubscribeError> {
         let id = SubscriptionId(self.inner.subscriptions.fetch_add(1, Ordering::Relaxed));
         let (deliveries, receiver) = mpsc::unbounded_channel();
-        let (answer, answered) = oneshot::channel();
+        let (answer, mut answered) = oneshot::channel();
         let is_poll = options.client.is_poll;
         let subscribe = Subscribe {
             id,
@@ -365,7 +347,16 @@ impl Broker {
         } else {
             self.send(topic, request)
         };
-        match answered.await {
+        let answer = tokio::select! {
+            biased;
+            answer = &mut answered => answer,
+            () = self.out_for(topic) => {
+                // A subscription that was just made must reach its consumer, which alone ends it.
+                answered.close();
+                Ok(answered.try_recv().unwrap_or_else(|_| Err(SubscribeError::out_of_service())))
+            }
+        };
+        match answer {
             Ok(Ok(())) => Ok(Subscription {
                 deliveries: DeliveryReceiver(receiver),
                 handle: SubscriptionHandle { id, task },
@@ -374,6 +365,14 @@ impl Broker {
             Ok(Err(error)) => Err(error),
             // The topic ended before it came to this request.
             Err(_) => Err(SubscribeError::Deleted),
+        }
+    }
+
+    /// Resolves when the topic's consumers must leave this node.
+    async fn out_for(&self, topic: &TopicName) {
+        match self.inner.peers.get() {
+            Some(peers) => peers.out_for(topic).await,
+            None => std::future::pending().await,
         }
     }
 
