@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use nsquorum_api::Severity::{Degraded, Unavailable, Warning};
 use nsquorum_api::{Problem, ProblemCode as Code, Subject, Timestamp};
-use nsquorum_broker::{ClockError, ClusterStatus, GroupStatus, Health, Liveness, NodeStatus, ReplicaFault};
+use nsquorum_broker::{ClockError, ClusterStatus, GroupStatus, Health, Liveness, NodeStatus, ReplicaFault, Verdict};
 use nsquorum_display::counted;
 use nsquorum_ids::NodeId;
 use nsquorum_protocol::{TopicName, join_host_port};
@@ -162,7 +162,7 @@ fn of_node(node: &NodeStatus, since: Option<Timestamp>, name: &str) -> impl Iter
     let absence = match &node.liveness {
         Liveness::Here | Liveness::Up => None,
         // It runs, and another problem names its sickness.
-        _ if node.health.verdict.is_withdrawn() => None,
+        _ if node.health.verdict.is_withdrawn() || matches!(node.health.verdict, Verdict::Sick(_)) => None,
         Liveness::Down(cause) => Some(format!("is down: {cause}")),
         Liveness::Silent => Some("does not answer, though it is connected".to_owned()),
         Liveness::NotReached => Some("was not reached yet".to_owned()),

@@ -65,10 +65,7 @@ fn of_node(status: &ClusterStatus, node: &NodeStatus, name: Naming<'_>) -> Optio
 }
 
 /// The groups that have a leader, and no majority without the nodes that have a fault.
-fn groups_that_need(status: &ClusterStatus, has_fault: impl Fn(&NodeStatus) -> bool) -> Vec<&str> {
-    if !status.nodes.iter().any(&has_fault) {
-        return Vec::new();
-    }
+fn groups_that_need(status: &ClusterStatus, has_fault: impl Fn(&NodeStatus, &GroupStatus) -> bool) -> Vec<&str> {
     // Other nodes may hear a node that the asked one does not.
     let runs = |node: &NodeStatus| node.liveness.is_alive() || status.is_partial && node.health.verdict.is_dependable();
     let is_in_need = |group: &GroupStatus| {
@@ -78,8 +75,10 @@ fn groups_that_need(status: &ClusterStatus, has_fault: impl Fn(&NodeStatus) -> b
                 .iter()
                 .filter(|node| group.replicas.iter().any(|replica| replica.node == node.node))
         };
-        let working = nodes().filter(|node| runs(node) && !has_fault(node));
-        group.leader.is_some() && nodes().any(&has_fault) && working.count() * 2 <= group.replicas.len()
+        let working = nodes().filter(|node| runs(node) && !has_fault(node, group));
+        group.leader.is_some()
+            && nodes().any(|node| has_fault(node, group))
+            && working.count() * 2 <= group.replicas.len()
     };
     named_groups(status)
         .filter(|(_, group)| is_in_need(group))
@@ -88,8 +87,13 @@ fn groups_that_need(status: &ClusterStatus, has_fault: impl Fn(&NodeStatus) -> b
 }
 
 fn stalled_topics(status: &ClusterStatus) -> Option<Problem> {
-    let names = groups_that_need(status, |node| {
-        matches!(node.health.verdict, Verdict::Sick(_) | Verdict::Out(_))
+    let names = groups_that_need(status, |node, group| match node.health.verdict {
+        Verdict::Sick(Sickness::Disk) | Verdict::Out(Sickness::Disk) => true,
+        Verdict::Sick(Sickness::Link) | Verdict::Out(Sickness::Link) => {
+            let mut replicas = group.replicas.iter();
+            replicas.any(|replica| node.health.stuck_links.contains(&replica.node))
+        }
+        _ => false,
     });
     if names.is_empty() {
         return None;
@@ -108,7 +112,7 @@ fn stalled_topics(status: &ClusterStatus) -> Option<Problem> {
 }
 
 fn topics_without_space(status: &ClusterStatus) -> Option<Problem> {
-    let names = groups_that_need(status, |node| node.is_short_of_space);
+    let names = groups_that_need(status, |node, _| node.is_short_of_space);
     // A node that is alone reports this as its own refusal.
     if names.is_empty() || status.nodes.len() == 1 {
         return None;

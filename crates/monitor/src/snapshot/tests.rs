@@ -582,3 +582,12 @@ fn a_majority_in_one_of_several_zones_is_advice() {
         assert_eq!([seen.advice.len(), seen.problems.len()], [expected, 0], "{zones}");
     }
 }
+
+#[test]
+fn a_stuck_link_stalls_no_topic_that_does_not_use_it() {
+    let mut status = healthy();
+    status.topics[0].1.replicas.retain(|replica| replica.node.get() == 2);
+    status.nodes[1].health.verdict = Verdict::Out(Sickness::Link);
+    status.nodes[1].health.stuck_links = vec![NodeId::new(3)];
+    assert_eq!(lines(status).0, State::Degraded);
+}
