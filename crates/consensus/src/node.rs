@@ -746,7 +746,7 @@ impl Cluster for ClusterNode {
     }
 }
 
-/// What the groups of a node without peers share.
+/// What a node's groups share. The caller adds the peers.
 fn group_context(
     options: &ConsensusOptions,
     founders: &[NodeId],

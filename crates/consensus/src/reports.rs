@@ -63,7 +63,7 @@ pub(crate) enum StopQuestion {
     /// The receiver is to take its turn if it can.
     Claim,
     /// Whether every group can do without the sender.
-    SpareSender,
+    MaySenderStop,
 }
 
 /// The answer to a node that asks to stop.

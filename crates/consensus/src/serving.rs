@@ -47,7 +47,7 @@ fn is_needed_for(sources: &StatusSources, node: NodeId, topic: &TopicRecord) -> 
     let metadata = sources.metadata.borrow();
     let carrying = replicas
         .iter()
-        .filter(|other| sources.health.can_carry(**other, topic.group, &metadata));
+        .filter(|other| sources.health.has_dependable_replica(**other, topic.group, &metadata));
     replicas.contains(&node) && carrying.count() * 2 <= replicas.len()
 }
 

@@ -79,7 +79,7 @@ impl Stops {
         match question {
             StopQuestion::Wait => self.ask_here(false).await,
             StopQuestion::Claim => self.ask_here(true).await,
-            StopQuestion::SpareSender => self.check_without_mark(from, true).await,
+            StopQuestion::MaySenderStop => self.check_without_mark(from, true).await,
         }
     }
 
@@ -168,7 +168,7 @@ impl Stops {
             return StopTurn::NotYet;
         };
         self.mark(StopStage::Waiting, CHECK_MAX);
-        let turn = self.ask_peer(peer, StopQuestion::SpareSender).await;
+        let turn = self.ask_peer(peer, StopQuestion::MaySenderStop).await;
         if turn == StopTurn::Granted {
             // In case its link recovers before it stops.
             self.mark(StopStage::Claimed, CHECK_MAX);

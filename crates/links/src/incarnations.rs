@@ -49,7 +49,7 @@ struct Inner {
     /// One at a time: what is written later must know all that was written before.
     writing: Mutex<()>,
     /// Held while a blocking thread writes. Otherwise a hanging disk would keep a thread for each time a peer dials.
-    thread: Arc<tokio::sync::Mutex<()>>,
+    write_slot: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl fmt::Debug for KnownIncarnations {
@@ -67,7 +67,7 @@ impl KnownIncarnations {
             record: Some(Box::new(record)),
             begun: OnceCell::new(),
             writing: Mutex::default(),
-            thread: Arc::default(),
+            write_slot: Arc::default(),
         }))
     }
 
@@ -104,9 +104,9 @@ impl KnownIncarnations {
             return self.learn(peer);
         }
         let known = self.clone();
-        let thread = Arc::clone(&self.0.thread).lock_owned().await;
+        let slot = Arc::clone(&self.0.write_slot).lock_owned().await;
         let learn = move || {
-            let _thread = thread;
+            let _slot = slot;
             known.learn(peer)
         };
         let learned = tokio::task::spawn_blocking(learn).await;

@@ -101,7 +101,7 @@ pub struct CheckNode {
 /// Whether a node has its turn to stop. A node that has is leaving for 30 s.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct NodeChecked {
-    /// Which.
+    /// The node that was checked.
     pub node: NodeName,
     /// Why it must not be stopped now; `null` if it may be.
     pub must_stay: Option<String>,

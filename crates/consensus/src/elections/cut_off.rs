@@ -25,7 +25,7 @@ enum Standing {
 }
 
 /// Whether this node may be cut off from the leader of a group whose replica it holds.
-/// It is not while a replica's node `awaits_verdict`: the leader may be the end of the cut that has to withdraw.
+/// False while a replica's node awaits its verdict: if the leader withdraws, the consumers here can stay.
 pub(crate) fn is_cut_off(
     handle: &GroupHandle,
     quorum: &QuorumClock,

@@ -62,7 +62,7 @@ impl Elections {
                     let hidden = metadata.borrow_and_update().hidden_on(self.me);
                     self.look_soon(hidden);
                     if self.health.verdict(self.me).is_withdrawn() {
-                        // A replica that this node has left a group to may be damaged.
+                        // If another replica is now damaged, its group may need this node again.
                         self.look_at_all();
                     }
                 }

@@ -31,7 +31,7 @@ const WRONG_CLOCK_MAX: Duration = Duration::from_secs(10);
 /// all come at once.
 const GIVE_WAY_INTERVAL: Duration = Duration::from_millis(100);
 /// Between two leaderships of a node that takes no more messages, or is about to stop.
-const GIVE_WAY_INTERVAL_FULL: Duration = Duration::from_millis(10);
+const GIVE_WAY_INTERVAL_URGENT: Duration = Duration::from_millis(10);
 
 /// Why this node gives a leadership up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -188,8 +188,8 @@ impl Elections {
     /// Whether the group may be given up now. If not, it is looked at again when it may.
     fn is_its_turn(&mut self, group: GroupId, reason: Reason, now: Monotonic) -> bool {
         let pause = match reason {
-            Reason::Unfit(Unfit::FullDisk) if self.spaces.own() == SpaceState::RefuseAll => GIVE_WAY_INTERVAL_FULL,
-            Reason::Unfit(Unfit::Leaving) => GIVE_WAY_INTERVAL_FULL,
+            Reason::Unfit(Unfit::FullDisk) if self.spaces.own() == SpaceState::RefuseAll => GIVE_WAY_INTERVAL_URGENT,
+            Reason::Unfit(Unfit::Leaving) => GIVE_WAY_INTERVAL_URGENT,
             Reason::Silence | Reason::DamagedLog | Reason::Unfit(Unfit::Tombstone) | Reason::Removed => return true,
             Reason::SlowDisk | Reason::Unfit(_) | Reason::Spread => GIVE_WAY_INTERVAL,
         };
@@ -368,7 +368,7 @@ impl Elections {
             .unfit(node, handle.group, handle.name.topic(), &self.metadata.borrow())
     }
 
-    /// Whether a leader that gives way has gained something when this node leads instead.
+    /// Whether `node` is fit to take over from a leader that gives way.
     fn may_inherit(&self, handle: &GroupHandle, node: NodeId) -> bool {
         matches!(self.unfit(handle, node), None | Some(Unfit::Draining))
     }

@@ -35,11 +35,11 @@ impl Elections {
             return false;
         }
         let metadata = Arc::clone(&self.metadata.borrow());
-        let can_carry = |replica| {
+        let is_dependable = |replica| {
             self.health
-                .can_carry(handle.nodes.node_of(replica), handle.group, &metadata)
+                .has_dependable_replica(handle.nodes.node_of(replica), handle.group, &metadata)
         };
         // The other replicas may know only the committed membership.
-        handle.membership().has_quorum(can_carry) && handle.replica.committed_membership().has_quorum(can_carry)
+        handle.membership().has_quorum(is_dependable) && handle.replica.committed_membership().has_quorum(is_dependable)
     }
 }

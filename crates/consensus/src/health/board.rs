@@ -61,7 +61,7 @@ pub(crate) struct HealthBoard {
     quorum: Arc<QuorumClock>,
     spaces: Arc<DiskSpaces>,
     clocks: Arc<WallClocks>,
-    /// With this node's own report.
+    /// The latest report of each node, this node included.
     heard: RwLock<BTreeMap<NodeId, Heard>>,
     stop_mark: StopMark,
 }
@@ -114,7 +114,7 @@ impl HealthBoard {
         self.hear(self.me(), aged);
     }
 
-    /// Notes a report that `from` has made, or has relayed and that is newer than the known one.
+    /// Stores a report if it is newer than the known one. `from` is its author or a relay.
     pub(super) fn hear(&self, from: NodeId, aged: AgedReport) {
         let now = self.clock.now();
         let mut heard = self.heard.write();
@@ -199,13 +199,13 @@ impl HealthBoard {
 impl HealthBoard {
     /// Whether a majority of the metadata group has answered this node within the time. Its replicas have the numbers
     /// of their nodes.
-    pub(crate) fn has_majority_within(&self, metadata: &Membership, time: Duration) -> bool {
-        metadata.has_quorum(|replica| self.quorum.silent_for(NodeId::new(replica.get())) < time)
+    pub(crate) fn has_majority_within(&self, membership: &Membership, time: Duration) -> bool {
+        membership.has_quorum(|replica| self.quorum.silent_for(NodeId::new(replica.get())) < time)
     }
 
     /// Whether a majority of the metadata group is not silent.
-    pub(crate) fn has_majority(&self, metadata: &Membership) -> bool {
-        self.has_majority_within(metadata, SILENT_AFTER)
+    pub(crate) fn has_majority(&self, membership: &Membership) -> bool {
+        self.has_majority_within(membership, SILENT_AFTER)
     }
 
     /// What a node says of itself. A node of an earlier release says nothing, and is fit while it answers.
@@ -260,7 +260,7 @@ impl HealthBoard {
     }
 
     /// Whether a group can rely on a node's replica while another node withdraws.
-    pub(crate) fn can_carry(&self, node: NodeId, group: GroupId, metadata: &MetadataState) -> bool {
+    pub(crate) fn has_dependable_replica(&self, node: NodeId, group: GroupId, metadata: &MetadataState) -> bool {
         self.verdict(node).is_dependable() && !metadata.is_damaged_on(group, node)
     }
 

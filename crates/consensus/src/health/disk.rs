@@ -21,7 +21,7 @@ struct Sample {
 
 #[derive(Debug, Default)]
 pub(super) struct DiskWatch {
-    /// For how long the disk was watched. The other times here are readings of this one.
+    /// For how long the disk was watched. It is the clock for `first_seen` and `samples`.
     watched: Duration,
     first_seen: BTreeMap<u64, Duration>,
     samples: VecDeque<Sample>,

@@ -18,7 +18,7 @@ use crate::liveness::QuorumClock;
 pub(crate) const ECHO_BYTES: usize = 16 << 10;
 /// The first version of the protocol between nodes that has echoes.
 const ECHOES_SINCE_VERSION: u32 = 12;
-/// Used for nothing else, so an echo never waits for credit. The number means no group.
+/// Used for nothing else, so an echo never waits for credit. The group id only tells it from [`Lane::NODE`].
 const ECHO_LANE: Lane = Lane::new(Service::Node, GroupId::new(1));
 
 #[derive(Clone, Copy)]

@@ -84,7 +84,7 @@ impl Examiner {
         self.conclude(report, &others, elapsed);
     }
 
-    /// Completes a report that has the links, and publishes it.
+    /// Adds the disk's state and the verdict to a report, and publishes it.
     fn conclude(&mut self, mut report: HealthReport, others: &[NodeId], elapsed: Duration) {
         let me = self.board.me();
         let metadata = Arc::clone(&self.metadata.borrow());

@@ -40,17 +40,17 @@ impl Judge {
         }
     }
 
-    /// `metadata` is the membership of the metadata group, whose replicas have the numbers of their nodes.
-    pub(super) fn look(&mut self, elapsed: Duration, survey: &Survey, metadata: &Membership) -> Verdict {
+    /// `membership` is that of the metadata group, whose replicas have the numbers of their nodes.
+    pub(super) fn look(&mut self, elapsed: Duration, survey: &Survey, membership: &Membership) -> Verdict {
         let is_majority =
-            |nodes: &BTreeSet<NodeId>| metadata.has_quorum(|replica| nodes.contains(&NodeId::new(replica.get())));
-        let core = survey.core();
-        let sickness = survey.sickness_of(self.me, &core);
+            |nodes: &BTreeSet<NodeId>| membership.has_quorum(|replica| nodes.contains(&NodeId::new(replica.get())));
+        let working = survey.working_nodes();
+        let sickness = survey.sickness_of(self.me, &working);
         let has_slow_disk = survey.disk_of(self.me) >= DiskState::Slow;
         self.last_sickness = sickness.or(self.last_sickness);
 
-        let mut others = core;
-        others.retain(|node| *node != self.me && metadata.is_voter(ReplicaId::new(node.get())));
+        let mut others = working;
+        others.retain(|node| *node != self.me && membership.is_voter(ReplicaId::new(node.get())));
         if is_majority(&survey.fast_among(others.clone())) {
             self.others_fast_for += elapsed;
         } else {
@@ -58,16 +58,16 @@ impl Judge {
         }
         let are_others_fast = self.others_fast_for >= OTHERS_FAST_FOR;
 
-        self.withdrawal.pass(elapsed, sickness.is_none() && !has_slow_disk);
+        self.withdrawal.advance(elapsed, sickness.is_none() && !has_slow_disk);
         if sickness.is_some() && are_others_fast {
             self.withdrawal.begin();
         } else if !is_majority(&others) {
             self.withdrawal.cancel();
         }
 
-        // Reads may be slow at whichever node leads. So a node that has given way for that reason is no better.
+        // Reads may be slow at whichever node leads. So a peer with that verdict does not count as faster.
         others.retain(|node| survey.verdict_of(*node) == Verdict::Fit);
-        self.slow_disk.pass(elapsed, !has_slow_disk);
+        self.slow_disk.advance(elapsed, !has_slow_disk);
         if has_slow_disk && are_others_fast && is_majority(&others) {
             self.slow_disk.begin();
         }

@@ -16,9 +16,9 @@ const ECHO_EVERY: Duration = Duration::from_secs(1);
 const LATE_FROM: Duration = Duration::from_millis(500);
 /// For how long echoes are late before a link is stuck. Rates are measured over this time as well.
 const STUCK_AFTER: Duration = Duration::from_secs(5);
-/// Bytes a second that explain late echoes.
+/// From this many bytes a second, late echoes mean a busy link, not a stuck one.
 const BUSY_RATE: u64 = 256 << 10;
-/// Bytes a second that explain even an echo that takes [`STUCK_AFTER`].
+/// From this many bytes a second, a link is not stuck even if one echo takes [`STUCK_AFTER`].
 const FULL_RATE: u64 = 1 << 20;
 /// A link that can carry [`BUSY_RATE`] takes about this long for an echo, beside its round trips.
 const ECHO_TRANSFER: Duration = Duration::from_millis(50);
@@ -38,7 +38,7 @@ struct Echo {
     sent: Monotonic,
     /// The connection that it was queued for.
     epoch: Option<LinkEpoch>,
-    /// Goes on when the echo is sent again over a new connection.
+    /// How long the echo has been unanswered. Resending does not reset this.
     waited: Duration,
 }
 

@@ -38,7 +38,7 @@ impl Probation {
         }
     }
 
-    pub(super) fn pass(&mut self, elapsed: Duration, is_well: bool) {
+    pub(super) fn advance(&mut self, elapsed: Duration, is_well: bool) {
         if is_well || !self.is_running {
             self.well_for += elapsed;
         } else {
@@ -61,7 +61,7 @@ mod tests {
         probation.begin();
         let mut seconds = 0;
         while probation.is_running() {
-            probation.pass(Duration::from_secs(1), true);
+            probation.advance(Duration::from_secs(1), true);
             seconds += 1;
         }
         seconds
@@ -72,7 +72,7 @@ mod tests {
         let mut probation = Probation::default();
         let lengths: Vec<u64> = (0..7).map(|_| seconds_of_next(&mut probation)).collect();
         assert_eq!(lengths, [30, 60, 120, 240, 480, 600, 600]);
-        probation.pass(LONGEST, true);
+        probation.advance(LONGEST, true);
         assert_eq!(seconds_of_next(&mut probation), 30);
     }
 

@@ -20,27 +20,27 @@ impl Survey {
     /// The nodes that have not withdrawn, whose disks work, and between which no link is stuck.
     ///
     /// Disks are judged first, because a node whose disk hangs cannot link with a peer that has restarted.
-    pub(super) fn core(&self) -> BTreeSet<NodeId> {
+    pub(super) fn working_nodes(&self) -> BTreeSet<NodeId> {
         let mut nodes = BTreeSet::new();
         for (node, report) in &self.reports {
             if report.disk != DiskState::Stuck && !report.verdict.is_withdrawn() {
                 nodes.insert(*node);
             }
         }
-        self.without_links(nodes, Self::is_stuck)
+        self.drop_ends_of_bad_links(nodes, Self::is_stuck)
     }
 
     /// Those of the nodes whose disks and mutual links are fast.
     pub(super) fn fast_among(&self, mut nodes: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
         nodes.retain(|node| self.disk_of(*node) == DiskState::Fast);
-        self.without_links(nodes, Self::is_doubtful)
+        self.drop_ends_of_bad_links(nodes, Self::is_doubtful)
     }
 
-    /// What keeps a node from working with the core.
-    pub(super) fn sickness_of(&self, node: NodeId, core: &BTreeSet<NodeId>) -> Option<Sickness> {
+    /// What keeps a node from joining the `working` nodes.
+    pub(super) fn sickness_of(&self, node: NodeId, working: &BTreeSet<NodeId>) -> Option<Sickness> {
         if self.disk_of(node) == DiskState::Stuck {
             Some(Sickness::Disk)
-        } else if core.iter().any(|other| self.is_stuck(node, *other)) {
+        } else if working.iter().any(|other| self.is_stuck(node, *other)) {
             Some(Sickness::Link)
         } else {
             None
@@ -77,7 +77,7 @@ impl Survey {
 
     /// Drops the node with the most bad links until no such link is left. Of two equal ends it drops the one with the
     /// worse disk, then the one with more doubtful links, then the one with the higher id.
-    fn without_links(
+    fn drop_ends_of_bad_links(
         &self,
         mut nodes: BTreeSet<NodeId>,
         is_bad: fn(&Self, NodeId, NodeId) -> bool,

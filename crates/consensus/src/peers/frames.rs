@@ -388,7 +388,7 @@ mod tests {
             NodeFrame::Echo { sent },
             NodeFrame::AskToStop {
                 call: 5,
-                question: StopQuestion::SpareSender,
+                question: StopQuestion::MaySenderStop,
             },
             NodeFrame::StopAnswer {
                 call: 5,

@@ -136,7 +136,7 @@ pub(super) const fn question_to_wire(question: StopQuestion) -> generated::StopQ
     match question {
         StopQuestion::Wait => generated::StopQuestion::Wait,
         StopQuestion::Claim => generated::StopQuestion::Claim,
-        StopQuestion::SpareSender => generated::StopQuestion::SpareSender,
+        StopQuestion::MaySenderStop => generated::StopQuestion::MaySenderStop,
     }
 }
 
@@ -144,7 +144,7 @@ pub(super) const fn question_from_wire(question: generated::StopQuestion) -> Sto
     match question {
         generated::StopQuestion::Wait | generated::StopQuestion::Unspecified => StopQuestion::Wait,
         generated::StopQuestion::Claim => StopQuestion::Claim,
-        generated::StopQuestion::SpareSender => StopQuestion::SpareSender,
+        generated::StopQuestion::MaySenderStop => StopQuestion::MaySenderStop,
     }
 }
 
