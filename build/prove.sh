@@ -69,7 +69,7 @@ place() {
 }
 
 # Names of the lines, in the order in which they run: cheap ones first.
-lines=(check topic-histories leader-histories simulation simulated-growth storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade disasters false-verdicts membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install release docker kubernetes helm fuzz invoices ledger bench cluster-bench fresh-debian)
+lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade disasters false-verdicts membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install release docker kubernetes helm fuzz invoices ledger bench cluster-bench fresh-debian)
 
 line_check() { ./dev check; }
 line_nsqjs_suite() { tests/interop/nsqjs_suite/run; }
@@ -105,6 +105,10 @@ line_simulation() { # other seeds each time; the log names the first
 line_simulated_growth() { # nodes join, leave, are replaced and recovered
     "$CARGO_TARGET_DIR/release/nsquorum-simulation" \
         --seeds 10000 --seconds 10 --joining 2 --jobs "$(nproc)" --seed "$((NSQUORUM_SEED * 100000))"
+}
+line_simulated_sickness() { # one node stays sick, and the others must serve
+    "$CARGO_TARGET_DIR/release/nsquorum-simulation" \
+        --seeds 10000 --seconds 10 --sick --jobs "$(nproc)" --seed "$((NSQUORUM_SEED * 100000))"
 }
 line_storage() { NSQUORUM_CASES=2000 NSQUORUM_FLIPS=1000 cargo test --locked --release -p nsquorum-storage -p nsquorum-verify -- --nocapture; }
 line_power_steps() { NSQUORUM_FAILURES=100 module_test nsquorum-broker one_node power_cut --release; }

@@ -254,6 +254,7 @@ simulate_tier() {
     seeds "$1" 20 200 --moving
     seeds "$1" 20 100 --racing --faults pause
     seeds "$1" 5 50 --racing
+    seeds "$1" 12 60 --sick
     seeds "$1" 15 100 --restoring
     seeds "$1" 10 50 --restoring --faults kill,powercut
     # Among all other faults, a deposed leader is seldom asked at the right moment.

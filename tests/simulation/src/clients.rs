@@ -40,6 +40,8 @@ pub(crate) struct Clients {
     history: History,
     clients: Vec<Client>,
     connections: u64,
+    /// The longest pause of a producer.
+    pause_ms: u64,
     /// Consumers finish whatever they get, at once.
     are_diligent: Arc<AtomicBool>,
 }
@@ -51,6 +53,7 @@ struct Connection {
     history: History,
     dice: Dice,
     length: Duration,
+    pause_ms: u64,
     are_diligent: Arc<AtomicBool>,
 }
 
@@ -72,6 +75,7 @@ impl Clients {
             history,
             clients: roles.into_iter().map(Client::new).collect(),
             connections: 0,
+            pause_ms: 50,
             are_diligent: Arc::default(),
         }
     }
@@ -106,6 +110,7 @@ impl Clients {
                 history: self.history.clone(),
                 dice: Dice::new(self.seed, &format!("connection {}", self.connections)),
                 length: self.dice.millis(100, 5000),
+                pause_ms: self.pause_ms,
                 are_diligent: Arc::clone(&self.are_diligent),
             };
             client.connection = Some(match client.role.clone() {
@@ -116,6 +121,11 @@ impl Clients {
                 }
             });
         }
+    }
+
+    /// Producers that connect from now on publish less than the consumers finish, so a long run piles up no backlog.
+    pub(crate) const fn slow_down(&mut self) {
+        self.pause_ms = 1000;
     }
 
     /// From now on nobody publishes, and consumers finish what they get.
@@ -149,7 +159,7 @@ impl Connection {
                 ));
                 self.history.answered(topic, place, meaning(&answer));
             }
-            tokio::time::sleep(self.dice.millis(0, 50)).await;
+            tokio::time::sleep(self.dice.millis(0, self.pause_ms)).await;
         }
     }
 
@@ -196,7 +206,10 @@ impl Connection {
                         self.take(&mut in_flight, &delivery);
                     }
                     Some(other) => trace::fail(format_args!("nobody empties {topic}/{channel}: {other:?}")),
-                    None => return trace::line(format_args!("connection {} is closed", self.number)),
+                    None => {
+                        trace::line(format_args!("connection {} is closed", self.number));
+                        break;
+                    }
                 },
                 () = tokio::time::sleep(wake_at.since(self.now())) => {}
             }

@@ -88,7 +88,10 @@ async fn subscribe(connection: &Connection, channel: &ChannelName, decide: impl 
                     held.intents.extend(intent.map(|intent| (at, intent)));
                 }
                 Some(other) => trace::fail(format_args!("nobody may empty {topic}/{channel}: {other:?}")),
-                None => return trace::line(format_args!("{topic}/{channel} closes a connection")),
+                None => {
+                    trace::line(format_args!("{topic}/{channel} closes a connection"));
+                    break;
+                }
             },
             () = tokio::time::sleep(wait.unwrap_or(LOOK_EVERY).min(LOOK_EVERY)) => {}
         }

@@ -1,12 +1,14 @@
 //! Liveness: after random faults one node stays sick, and the other nodes must serve.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use nsquorum_broker::{
-    Broker, ClusterStatus, Health, Sickness, Subscription, SubscriptionEvent, SubscriptionOptions, TopicChange, Verdict,
+    Broker, ClusterStatus, Health, OrphanedLeases, Sickness, Subscription, SubscriptionEvent, SubscriptionOptions,
+    TopicChange, Verdict,
 };
 use nsquorum_consensus::Cluster as _;
 use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
@@ -41,6 +43,7 @@ pub(super) fn run(mut run: Run, seed: u64, kind: Kind, plan: Plan) -> Outcome {
     if plan.without_verdicts {
         run.world.level = FeatureLevel::MOVING_IN;
     }
+    run.clients.slow_down();
     run.found();
     // Damage, for one, would be a second lasting fault.
     let mut faults = Faults::new(seed, plan.faults, &Growth::TOO_MUCH);
@@ -50,6 +53,8 @@ pub(super) fn run(mut run: Run, seed: u64, kind: Kind, plan: Plan) -> Outcome {
         run.tick();
     }
     faults.stop(&mut run.world);
+    // A disk may stall for some seconds more, and its verdict follows later still.
+    run.pass(Duration::from_secs(7));
     until_all_are_ready(&mut run);
 
     let mut sick = *dice.pick(&run.world.nodes());
@@ -171,7 +176,9 @@ fn service(run: &mut Run, round: u32) -> Result<(), String> {
         let deliver = async move |broker| {
             let mut subscription = subscribe(&broker, QUIET, node).await?;
             subscription.handle.ready(1);
-            subscription.deliveries.next().await
+            let event = subscription.deliveries.next().await;
+            subscription.handle.disconnect(OrphanedLeases::default());
+            event
         };
         if !matches!(run.ask(node, deliver).flatten(), Some(SubscriptionEvent::Deliver(_))) {
             return Err(format!("{node} delivers no backlog"));
@@ -235,8 +242,7 @@ fn check_that_none_gives_way(run: &mut Run) {
 fn until_all_are_ready(run: &mut Run) {
     let deadline = run.world.now() + RETURN_MAX;
     while !trace::has_failed() {
-        // Long enough for the faults that have just ended to show in a verdict.
-        run.pass(Duration::from_secs(3));
+        run.pass(Duration::from_secs(1));
         let are_fit = own_verdicts(run).all(|verdict| verdict == Verdict::Fit);
         if are_fit && run.world.nodes().into_iter().all(|node| is_ready(run, node)) {
             return;
@@ -283,7 +289,7 @@ fn status_at(run: &mut Run, node: NodeId) -> Option<ClusterStatus> {
 
 async fn subscribe(broker: &Broker, topic: &str, node: NodeId) -> Option<Subscription> {
     let options = SubscriptionOptions {
-        client: std::sync::Arc::default(),
+        client: Arc::default(),
         msg_timeout: MSG_TIMEOUT,
         nearness: None,
     };
