@@ -23,5 +23,6 @@ mod repair;
 mod retained;
 mod rolling;
 mod status;
+mod stops;
 mod three_nodes;
 mod upgrade;

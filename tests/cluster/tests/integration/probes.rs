@@ -11,7 +11,7 @@ use crate::incomplete_backup::keep_one_replica;
 /// For hanging, not for slowness.
 const DEADLINE: Duration = Duration::from_secs(120);
 
-async fn until_answers(node: &Replica, path: &str, status: u16) {
+pub(crate) async fn until_answers(node: &Replica, path: &str, status: u16) {
     let answers = async || {
         Ok(get(&node.place().http(), path)
             .await
