@@ -6,7 +6,7 @@ use bytes::Bytes;
 use nsquorum_access::Need;
 use nsquorum_api::Error;
 use nsquorum_api::v1::{CheckNode, Node, NodeChecked, Route};
-use nsquorum_broker::StopTurn;
+use nsquorum_broker::{StopTurn, Verdict};
 use nsquorum_http::{AuditEntry, Recording, Request, StatusCode};
 use nsquorum_ids::NodeId;
 use nsquorum_monitor::{Snapshot, why_forwarding_node_must_stay};
@@ -39,8 +39,9 @@ impl Admin {
             };
             return Ok(answer(snapshot.origin(), checked));
         }
+        let had_turn = node.health.as_deref() == Some(Verdict::Leaving.name());
         let checked = self.ask_for_turn(&snapshot, node).await?;
-        if checked.must_stay.is_none() {
+        if checked.must_stay.is_none() && !had_turn {
             entry.what = Some(format!("give {} its turn to stop", node.node.name));
             entry.unaudited = true;
             let recording = async {

@@ -1,5 +1,5 @@
-//! How far this node has got in asking to stop. The mark is in memory and expires, so an interrupted command leaves
-//! nothing behind.
+//! How far this node has got in asking to stop. The mark is in memory and expires, so after an interrupted command
+//! the node serves on by itself.
 
 use std::time::Duration;
 

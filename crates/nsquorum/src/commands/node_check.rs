@@ -10,7 +10,7 @@ use nsquorum_node::complaint::complain;
 use nsquorum_node::exit::Exit;
 
 use super::output::Common;
-use super::reaching::{Nodes, Refusal, Repeat, lacks_route, parse};
+use super::reaching::{Nodes, Repeat, lacks_route, parse};
 
 /// With `--wait` the command takes at least so long. As a `preStop` hook, it gives Services the time to drop the pod.
 const WAIT_MIN: Duration = Duration::from_secs(3);
@@ -46,7 +46,7 @@ async fn check(
     // Also before waiting: this makes sure that the node has looked at its files since the command began.
     let mut checked = question.look().await?;
     if let Some(wait) = wait {
-        checked = question.wait_for_turn(wait.saturating_sub(began.elapsed())).await?;
+        checked = question.wait_for_turn(began, wait).await?;
     }
     let NodeChecked { node, must_stay, .. } = checked;
     // A forwarding node may restart at any time.
@@ -103,15 +103,26 @@ impl Question {
         }
     }
 
-    async fn wait_for_turn(&self, wait: Duration) -> anyhow::Result<NodeChecked> {
-        let began = Instant::now();
+    async fn wait_for_turn(&self, began: Instant, wait: Duration) -> anyhow::Result<NodeChecked> {
+        // The node has just answered, so this error would not pass: a missing right, for example.
+        self.ask_for_turn().await?;
+        // The answer that counts is given afterwards, so that it is still true when the command ends.
+        tokio::time::sleep(WAIT_MIN.saturating_sub(began.elapsed())).await;
         let mut said = String::new();
         loop {
             let answer = self.ask_for_turn().await;
             let why = match &answer {
-                Ok(checked) if checked.waiting_helps => checked.must_stay.clone().unwrap_or_default(),
-                Err(error) if !is_final(error) => error.to_string(),
-                Ok(_) | Err(_) => return answer,
+                Ok(NodeChecked { must_stay: None, .. }) => return answer,
+                Ok(NodeChecked {
+                    waiting_helps: false, ..
+                }) => {
+                    complain("waiting cannot help: no other node answers and stays, or there are too few replicas");
+                    return answer;
+                }
+                Ok(NodeChecked {
+                    must_stay: Some(why), ..
+                }) => why.clone(),
+                Err(error) => error.to_string(),
             };
             if began.elapsed() >= wait {
                 return answer;
@@ -123,13 +134,6 @@ impl Question {
             tokio::time::sleep(ASK_AGAIN_AFTER).await;
         }
     }
-}
-
-/// Whether the node has refused the request itself, for example for a missing right.
-fn is_final(error: &anyhow::Error) -> bool {
-    error
-        .downcast_ref::<Refusal>()
-        .is_some_and(|refusal| refusal.status.is_client_error())
 }
 
 /// A node looks at its files for each report. Only its next report can know of a file that was just changed.
