@@ -328,12 +328,13 @@ impl Mover {
         Some((handle, watched))
     }
 
-    /// Whether a replica answers, and has the leader's log but for what is on its way.
+    /// Whether a replica has the leader's log but for what is on its way, on a node that works and stays.
     fn caught_up<'a>(&'a self, handle: &'a GroupHandle, watched: &'a Watched) -> impl Fn(ReplicaId) -> bool + 'a {
         let now = self.clock.now();
         move |replica| {
-            replica == handle.me
-                || self.health.is_active(handle.nodes.node_of(replica)) && watched.is_caught_up(replica, now)
+            let node = handle.nodes.node_of(replica);
+            let is_level = replica == handle.me || self.quorum.is_live(node) && watched.is_caught_up(replica, now);
+            is_level && self.health.verdict(node).is_dependable()
         }
     }
 

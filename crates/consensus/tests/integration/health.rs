@@ -75,3 +75,26 @@ async fn the_voters_of_the_metadata_spread_into_a_new_zone() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drain_does_not_make_a_group_depend_on_a_node_that_has_its_turn_to_stop() {
+    let cluster = TestCluster::<MemoryDisk>::open(3).await;
+    cluster.announce_addresses().await;
+    let asked = cluster.cluster(node(1));
+    within(async { while asked.ask_to_stop(node(2), true).await != StopTurn::Granted {} }).await;
+    for id in 1..=3 {
+        until_judged(&cluster, id, 2, Verdict::Leaving).await;
+    }
+    within(asked.change_node(NodeChange::Drain(node(3)), None))
+        .await
+        .unwrap();
+    let mut membership = asked.membership(GroupId::METADATA).unwrap();
+    within(membership.wait_for(|membership| membership.voters().len() == 2))
+        .await
+        .unwrap();
+    assert_eq!(
+        cluster.cluster(node(2)).verdict(node(2)),
+        Verdict::Fit,
+        "its turn has expired"
+    );
+}
