@@ -120,7 +120,14 @@ impl Peers {
     }
 
     /// Whether the topic's consumers must leave this node.
-    pub(crate) fn is_out_for(&self, topic: &TopicName) -> bool {
+    pub(crate) fn is_out_for(&self, topic: &TopicName, cluster: &dyn Cluster) -> bool {
+        if self.served.borrow().contains(topic) {
+            return false;
+        }
+        // A node that passes `/ready` again must take consumers at once, and not only after the next look.
+        if cluster.verdict(cluster.identity().node).why_not_ready().is_none() {
+            self.follow_served(cluster);
+        }
         !self.served.borrow().contains(topic)
     }
 

@@ -324,7 +324,10 @@ impl Broker {
         channel: &ChannelName,
         options: SubscriptionOptions,
     ) -> Result<Subscription, SubscribeError> {
-        if self.inner.peers.get().is_some_and(|peers| peers.is_out_for(topic)) {
+        if let Some(peers) = self.inner.peers.get()
+            && let Some(cluster) = self.inner.cluster.get()
+            && peers.is_out_for(topic, &**cluster)
+        {
             return Err(SubscribeError::out_of_service());
         }
         let id = SubscriptionId(self.inner.subscriptions.fetch_add(1, Ordering::Relaxed));
