@@ -39,8 +39,11 @@ fn title(node: &Node) -> Line {
 
 /// Nothing for a node that is up and stays.
 fn trouble(context: &Context<'_>, node: &Node) -> Option<Line> {
-    if let Some(trouble) = health_trouble(node.health.as_deref()) {
-        return Some(tag("warn", sentence(&trouble).trim_end_matches('.').to_owned()));
+    if let Some(mut trouble) = health_trouble(node.health.as_deref()) {
+        if let Some(first_letter) = trouble.get_mut(..1) {
+            first_letter.make_ascii_uppercase();
+        }
+        return Some(tag("warn", trouble));
     }
     let since = node
         .down_since

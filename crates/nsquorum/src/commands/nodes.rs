@@ -137,7 +137,11 @@ async fn list(common: &Common) -> anyhow::Result<()> {
         let state = match (node.leaving, node.draining) {
             (true, _) => "leaving",
             (false, true) => "draining",
-            (false, false) => &node.state,
+            // Scripts split these rows at spaces, and take `up` for a node that serves.
+            (false, false) => match node.health.as_deref() {
+                Some(health @ ("sick" | "out" | "recovering" | "leaving")) => health,
+                _ => &node.state,
+            },
         };
         let topics = topics_on(&report, node.id);
         [
