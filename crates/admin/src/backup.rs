@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use nsquorum_api::Timestamp;
 use nsquorum_api::cluster::{Cut, ListedFile, Listing};
-use nsquorum_broker::{Broker, NodeId};
+use nsquorum_broker::{Broker, NodeId, Sickness, Verdict};
 use nsquorum_environment::{Environment, Monotonic};
 use nsquorum_http::{HttpError, Query, Reply};
 use nsquorum_storage::{FrozenFile, FrozenFiles, RocksStore, StorageError};
@@ -63,6 +63,14 @@ fn text<'a>(query: &'a Query, name: &str) -> Option<&'a str> {
     std::str::from_utf8(query.get(name)?).ok()
 }
 
+/// Freezing would wait for the disk for minutes, while another node may have the same topics.
+fn refuse_hanging_disk(broker: &Broker) -> Result<(), HttpError> {
+    match broker.node_id().and_then(|node| broker.verdict(node)) {
+        Some(Verdict::Out(Sickness::Disk) | Verdict::Sick(Sickness::Disk)) => Err(HttpError::unavailable("DISK_HANGS")),
+        _ => Ok(()),
+    }
+}
+
 impl Backups {
     /// There is none yet. The broker must have its cluster.
     pub fn new(store: RocksStore, broker: &Broker) -> Self {
@@ -109,10 +117,11 @@ impl Backups {
     }
 
     /// Freezes the files, and lists them, unless the query names another node.
-    pub async fn begin(&self, query: &Query) -> Result<Reply, HttpError> {
+    pub async fn begin(&self, query: &Query, broker: &Broker) -> Result<Reply, HttpError> {
         if text(query, "node").is_some_and(|node| node.parse() != Ok(self.store.identity().node.get())) {
             return Err(NO_BACKUP);
         }
+        refuse_hanging_disk(broker)?;
         self.list(self.freeze(true).1)
             .await
             .inspect(|_| tracing::info!("a backup is being made"))
@@ -146,6 +155,7 @@ impl Backups {
 
     /// Makes a cut, or goes on with later files.
     pub async fn renew(&self, id: &str, query: &Query, broker: &Broker) -> Result<Reply, HttpError> {
+        refuse_hanging_disk(broker)?;
         let next = self.with(number_of(id)?, |running| running.next.take()).await?;
         let freezing = match (text(query, "sources"), text(query, "cut")) {
             (Some(sources), _) => return cut(sources, broker).await,

@@ -127,6 +127,11 @@ pub struct Node {
 }
 
 impl Node {
+    /// Whether it is sick, and has left its work to the other nodes.
+    pub fn is_out(&self) -> bool {
+        self.health.as_deref() == Some("out")
+    }
+
     /// Where it says that clients reach it over HTTP.
     pub fn http_address(&self) -> Option<String> {
         Some(join_host_port(self.address.as_ref()?, self.http_port?))

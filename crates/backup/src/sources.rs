@@ -97,7 +97,12 @@ impl Sources {
         let mut latest = asked.clone();
         let mut coverage = Coverage::new(&asked.report);
         let mut firsts = Vec::new();
-        if !self.preferred.is_empty() {
+        let is_asked_out = asked
+            .report
+            .nodes
+            .iter()
+            .any(|node| node.id == asked.report.asked.node && node.is_out());
+        if !self.preferred.is_empty() || is_asked_out {
             firsts = first_sources(&asked.report, &self.preferred, &self.avoided);
             firsts.reverse();
         }

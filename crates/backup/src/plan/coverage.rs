@@ -45,13 +45,14 @@ impl Coverage {
         }
     }
 
-    /// The node that has the most of what is missing; a preferred one if that has any.
+    /// The node that has the most of what is missing; a preferred one if that has any. A node that is out comes last.
     pub(crate) fn next(&mut self, report: &Report, preferred: &[u64]) -> Option<u64> {
         let others = report.nodes.iter().filter(|node| !self.considered.contains(&node.id));
         let useful = others.filter_map(|node| {
             let topics = in_sync_on(report, node.id).into_iter();
             let count = topics.filter(|topic| self.missing.contains(*topic)).count();
-            (count > 0 && node.alive).then_some(((preferred.contains(&node.id), count), node.id))
+            let rank = (!node.is_out(), preferred.contains(&node.id), count);
+            (count > 0 && node.alive).then_some((rank, node.id))
         });
         let (_, node) = useful.max()?;
         self.considered.insert(node);

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use nsquorum_api::cluster::Report;
 
 /// The nodes that answer, the best first: the `preferred` ones in their order, then encrypted ones, then the one that
-/// was asked.
+/// was asked. Nodes that are out come last.
 pub(crate) fn first_sources(report: &Report, preferred: &[u64], avoided: &[u64]) -> Vec<u64> {
     let usable = report
         .nodes
@@ -15,7 +15,12 @@ pub(crate) fn first_sources(report: &Report, preferred: &[u64], avoided: &[u64])
     nodes.sort_by_key(|node| {
         let preference = preferred.iter().position(|id| *id == node.id).unwrap_or(usize::MAX);
         let is_asked = node.id == report.asked.node;
-        (preference, Reverse(node.encryption_key.is_some()), Reverse(is_asked))
+        (
+            node.is_out(),
+            preference,
+            Reverse(node.encryption_key.is_some()),
+            Reverse(is_asked),
+        )
     });
     nodes.into_iter().map(|node| node.id).collect()
 }
@@ -38,5 +43,7 @@ mod tests {
         report.nodes[3].encryption_key = Some("key".to_owned());
         assert_eq!(first_sources(&report, &[5, 3], &[]), [3, 4, 1, 2]);
         assert_eq!(first_sources(&report, &[3], &[3, 4]), [1, 2]);
+        report.nodes[2].health = Some("out".to_owned());
+        assert_eq!(first_sources(&report, &[3], &[]), [4, 1, 2, 3]);
     }
 }

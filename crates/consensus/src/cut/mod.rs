@@ -17,6 +17,7 @@ use nsquorum_ids::NodeId;
 use nsquorum_links::{Class, Lane};
 
 use crate::group::GroupContext;
+use crate::health::Verdict;
 use crate::peers::{NodeCalls, NodeFrame};
 use hold::HOLD_MAX;
 pub use hold::Hold;
@@ -59,10 +60,11 @@ impl Cuts {
     /// # Errors
     /// Why what the sources have frozen is no cut. Another attempt may succeed.
     pub async fn make(&self, sources: &BTreeMap<NodeId, u64>) -> Result<u64, String> {
-        let (cut, nodes) = (
-            self.here.context.environment.random.next(),
-            self.here.context.quorum.answering(),
-        );
+        let context = &self.here.context;
+        let cut = context.environment.random.next();
+        let mut nodes = context.quorum.answering();
+        // A sick node may answer only heartbeats. As with a dead one, the marks show whether the others suffice.
+        nodes.retain(|node| sources.contains_key(node) || !matches!(context.health.verdict(*node), Verdict::Out(_)));
         let frozen = self.hold_and_freeze(cut, &nodes, sources).await;
         let released = self
             .ask_all(nodes.iter().map(|node| (*node, Step::Release { cut })))

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use nsquorum_consensus::{Cluster as _, NodeChange, NodeDescription, ServedTopics, Sickness, StopTurn, Verdict};
 use nsquorum_ids::GroupId;
+use nsquorum_links::{Lane, Service};
 
 use crate::cluster::{TestCluster, node, until, within};
 use crate::disk::MemoryDisk;
@@ -97,4 +98,27 @@ async fn a_drain_does_not_make_a_group_depend_on_a_node_that_has_its_turn_to_sto
         Verdict::Fit,
         "its turn has expired"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cut_is_made_beside_a_node_that_is_out_and_still_answers_heartbeats() {
+    let cluster = TestCluster::<MemoryDisk>::open(3).await;
+    // Its echoes to node 1 never arrive.
+    let echoes = Lane::new(Service::Node, GroupId::new(1));
+    cluster.mesh.hold(node(3), node(1), Some(echoes));
+    until_judged(&cluster, 1, 3, Verdict::Out(Sickness::Link)).await;
+    let source = cluster.cluster(node(1));
+    let sick = cluster.cluster(node(3));
+    // A cut fails if a node that takes part in it ends its hold early.
+    source.cuts().freeze_with(Box::new(move |_, _| {
+        sick.cuts().hold().break_off();
+        Box::pin(std::future::ready(true))
+    }));
+    let sources = [(node(1), 1)].into();
+    within(async {
+        while source.cuts().make(&sources).await.is_err() {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
 }

@@ -231,7 +231,7 @@ impl HttpFrontend {
     async fn back_up(&self, action: BackupAction, id: &str, request: &Request) -> HttpResult {
         let backups = self.backups.as_ref().ok_or(HttpError::not_found("NOT_FOUND"))?;
         match action {
-            BackupAction::Begin => backups.begin(&query(request).unwrap_or_default()).await,
+            BackupAction::Begin => backups.begin(&query(request).unwrap_or_default(), &self.broker).await,
             BackupAction::Read => backups.read(id, &query(request)?).await,
             BackupAction::Renew => backups.renew(id, &query(request)?, &self.broker).await,
             BackupAction::End => backups.end(id).await,
