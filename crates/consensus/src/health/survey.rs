@@ -38,9 +38,12 @@ impl Survey {
 
     /// What keeps a node from joining the `working` nodes.
     pub(super) fn sickness_of(&self, node: NodeId, working: &BTreeSet<NodeId>) -> Option<Sickness> {
-        if self.disk_of(node) == DiskState::Stuck {
+        let has_stuck_link = working.iter().any(|other| self.is_stuck(node, *other));
+        let disk = self.disk_of(node);
+        // A slow disk misses the deadline of the handshake with a peer that has restarted.
+        if disk == DiskState::Stuck || disk == DiskState::Slow && has_stuck_link {
             Some(Sickness::Disk)
-        } else if working.iter().any(|other| self.is_stuck(node, *other)) {
+        } else if has_stuck_link {
             Some(Sickness::Link)
         } else {
             None

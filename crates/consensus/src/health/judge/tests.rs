@@ -73,7 +73,7 @@ fn a_restarted_peer_that_a_hanging_disk_cannot_admit_is_not_blamed() {
     let mut nodes = Nodes::new(3);
     nodes.report(1).disk = DiskState::Slow;
     nodes.block(3, 1);
-    assert_eq!(nodes.after(1), [Out(Link), Fit, Fit]);
+    assert_eq!(nodes.after(1), [Out(Disk), Fit, Fit]);
     nodes.report(1).disk = DiskState::Stuck;
     assert_eq!(nodes.after(1), [Out(Disk), Fit, Fit]);
 }
