@@ -64,10 +64,13 @@ fn of_node(status: &ClusterStatus, node: &NodeStatus, name: Naming<'_>) -> Optio
     Some(about(node.node, found))
 }
 
+/// Whether a node answers the asked node, or is heard by another one.
+fn runs(status: &ClusterStatus, node: &NodeStatus) -> bool {
+    node.liveness.is_alive() || status.is_partial && node.health.verdict.is_dependable()
+}
+
 /// The groups that have a leader, and no majority without the nodes that have a fault.
 fn groups_that_need(status: &ClusterStatus, has_fault: impl Fn(&NodeStatus, &GroupStatus) -> bool) -> Vec<&str> {
-    // Other nodes may hear a node that the asked one does not.
-    let runs = |node: &NodeStatus| node.liveness.is_alive() || status.is_partial && node.health.verdict.is_dependable();
     let is_in_need = |group: &GroupStatus| {
         let nodes = || {
             status
@@ -75,7 +78,7 @@ fn groups_that_need(status: &ClusterStatus, has_fault: impl Fn(&NodeStatus, &Gro
                 .iter()
                 .filter(|node| group.replicas.iter().any(|replica| replica.node == node.node))
         };
-        let working = nodes().filter(|node| runs(node) && !has_fault(node, group));
+        let working = nodes().filter(|node| runs(status, node) && !has_fault(node, group));
         group.leader.is_some()
             && nodes().any(|node| has_fault(node, group))
             && working.count() * 2 <= group.replicas.len()
@@ -90,7 +93,13 @@ fn stalled_topics(status: &ClusterStatus) -> Option<Problem> {
     let names = groups_that_need(status, |node, group| match node.health.verdict {
         Verdict::Sick(Sickness::Disk) | Verdict::Out(Sickness::Disk) => true,
         Verdict::Sick(Sickness::Link) | Verdict::Out(Sickness::Link) => {
-            let mut replicas = group.replicas.iter();
+            // A link to a node that has just died is no obstacle of its own.
+            let mut replicas = group.replicas.iter().filter(|replica| {
+                status
+                    .nodes
+                    .iter()
+                    .any(|peer| peer.node == replica.node && runs(status, peer))
+            });
             replicas.any(|replica| node.health.stuck_links.contains(&replica.node))
         }
         _ => false,

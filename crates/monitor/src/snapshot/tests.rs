@@ -591,3 +591,12 @@ fn a_stuck_link_stalls_no_topic_that_does_not_use_it() {
     status.nodes[1].health.stuck_links = vec![NodeId::new(3)];
     assert_eq!(lines(status).0, State::Degraded);
 }
+
+#[test]
+fn a_stuck_link_to_a_node_that_has_died_stalls_nothing() {
+    let mut status = healthy();
+    status.nodes[1].health.verdict = Verdict::Out(Sickness::Link);
+    status.nodes[1].health.stuck_links = vec![NodeId::new(3)];
+    status.nodes[2].liveness = Liveness::NotReached;
+    assert_eq!(lines(status).0, State::Degraded);
+}
