@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use nsquorum_environment::{Clock, Environment, WallTime};
+use nsquorum_environment::{Environment, WallTime};
 use nsquorum_ids::{FeatureLevel, GroupId, LogIndex, NodeId};
 use nsquorum_links::{Class, Lane, Links, Service};
 use nsquorum_protocol::TopicName;
@@ -191,13 +191,7 @@ impl ClusterNode {
         let (command_calls, report_calls) = (Arc::new(NodeCalls::new(start)), Arc::new(NodeCalls::new(start)));
         let mut context = group_context(&options, &founders, &metadata);
         if let (Some(peers), Some(calls)) = (&peers, &calls) {
-            context.peers = Some(peer_context(
-                peers,
-                calls,
-                announcements_sender,
-                &context.spaces,
-                &environment.clock,
-            ));
+            context.peers = Some(peer_context(&context, peers, calls, announcements_sender));
         }
         let locations = context.locations.clone();
         let channels = context.channels.clone();
@@ -215,16 +209,8 @@ impl ClusterNode {
         if let (Some(peers), Some(calls)) = (&peers, &calls) {
             let node_calls = (Arc::clone(&command_calls), Arc::clone(&report_calls));
             let echoes = echoes(&context, &peers.links);
-            let node_receiver = node_receiver(
-                &context,
-                peers,
-                node_calls,
-                here.clone(),
-                cuts.clone(),
-                &echoes,
-                Arc::clone(&stops),
-            );
-            peers.links.register(Service::Node, Arc::new(node_receiver));
+            let receiver = node_receiver(&context, peers, node_calls, here.clone(), cuts.clone(), &echoes, &stops);
+            peers.links.register(Service::Node, Arc::new(receiver));
             let elections = follow_groups(&context, &peers.links, calls, examiner, echoes, announcements);
             environment.spawn.spawn(Box::pin(elections.run(elections_stop.1)));
         } else {
@@ -838,11 +824,10 @@ fn founders(me: NodeId, peers: Option<&ClusterPeers>) -> Vec<NodeId> {
 }
 
 fn peer_context(
+    context: &GroupContext,
     peers: &ClusterPeers,
     calls: &Arc<Calls>,
     announcements: mpsc::UnboundedSender<Led>,
-    spaces: &Arc<DiskSpaces>,
-    clock: &Arc<dyn Clock>,
 ) -> PeerContext {
     let links = &peers.links;
     PeerContext {
@@ -852,8 +837,8 @@ fn peer_context(
             snapshots: Arc::new(Semaphore::new(SNAPSHOTS_UNDER_WAY_MAX)),
             copy_budget: CopyBudget::new(peers.copy_rate),
             data_lost: tell_of_lost_data(Arc::clone(links)),
-            spaces: Arc::clone(spaces),
-            clock: Arc::clone(clock),
+            spaces: Arc::clone(&context.spaces),
+            clock: Arc::clone(&context.environment.clock),
         },
         announcements,
     }
@@ -867,8 +852,9 @@ fn node_receiver(
     commands: mpsc::Sender<PendingCommand>,
     cuts: Cuts,
     echoes: &Arc<Echoes>,
-    stops: Arc<Stops>,
+    stops: &Arc<Stops>,
 ) -> NodeReceiver {
+    let stops = Arc::clone(stops);
     NodeReceiver {
         echoes: Arc::clone(echoes),
         health: Arc::clone(&context.health),

@@ -119,6 +119,20 @@ impl NodeSettings {
         });
         options
     }
+
+    fn cluster_peers(&self, peering: &Peering, store: &RocksStore) -> ClusterPeers {
+        let directory = store.path().to_owned();
+        ClusterPeers {
+            links: peering.links(),
+            members: peering.founders(),
+            copy_rate: self.copy_rate,
+            close_consumers_after: self.close_consumers_after,
+            data_lost: Arc::new(move |by, group| {
+                let why = format!("it lacks entries of group {group} that it had confirmed to node {by}");
+                retire_now(&directory, why)
+            }),
+        }
+    }
 }
 
 /// Log that a restart may have to replay, in bytes, at most.
@@ -216,19 +230,9 @@ impl Node {
             }
             Some(setup) => {
                 let peering = setup.peering(store.path(), store.identity())?;
-                let directory = store.path().to_owned();
                 broker.link(peering.links(), settings.publish_timeout);
                 monitor.link(peering.links());
-                let peers = ClusterPeers {
-                    links: peering.links(),
-                    members: peering.founders(),
-                    copy_rate: settings.copy_rate,
-                    close_consumers_after: settings.close_consumers_after,
-                    data_lost: Arc::new(move |by, group| {
-                        let why = format!("it lacks entries of group {group} that it had confirmed to node {by}");
-                        retire_now(&directory, why)
-                    }),
-                };
+                let peers = settings.cluster_peers(&peering, &store);
                 let cluster = ClusterNode::join(consensus, peers, host).await?;
                 setup.retire_if_copy(&peering, &cluster).await;
                 cluster.meet_peers(peering.place());

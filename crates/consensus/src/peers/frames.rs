@@ -225,7 +225,7 @@ fn clock_to_wire(clock: &NodeClock) -> generated::NodeClock {
     generated::NodeClock {
         node: clock.node.get(),
         wall: clock.wall.as_nanos(),
-        age: u64::try_from(clock.age.as_nanos()).unwrap_or(u64::MAX),
+        age: health_wire::nanos(clock.age),
     }
 }
 
@@ -429,13 +429,24 @@ mod tests {
                 outcome: CommandOutcome::Failed,
             },
         ];
-        for frame in frames {
-            let bytes = frame.encode().slice(0, usize::MAX);
-            assert_eq!(NodeFrame::decode(bytes.clone()), Some(frame.clone()));
-            for cut in 0..bytes.len() {
-                assert_eq!(NodeFrame::decode(bytes.slice(..cut)), None, "{frame:?} cut at {cut}");
-            }
+        frames.iter().for_each(assert_round_trip);
+    }
+
+    fn assert_round_trip(frame: &NodeFrame) {
+        let bytes = frame.encode().slice(0, usize::MAX);
+        assert_eq!(NodeFrame::decode(bytes.clone()).as_ref(), Some(frame));
+        for cut in 0..bytes.len() {
+            assert_eq!(NodeFrame::decode(bytes.slice(..cut)), None, "{frame:?} cut at {cut}");
         }
+    }
+
+    #[test]
+    fn reports_and_commands_survive_the_round_trip() {
+        let led = Led {
+            group: GroupId::new(7),
+            term: Term::new(3),
+            serves: true,
+        };
         let replica = |node, matched, in_sync| ReplicaReport {
             node: NodeId::new(node),
             matched,
@@ -459,11 +470,7 @@ mod tests {
                 ],
             },
         };
-        let bytes = report.encode().slice(0, usize::MAX);
-        assert_eq!(NodeFrame::decode(bytes.clone()), Some(report));
-        for cut in 0..bytes.len() {
-            assert_eq!(NodeFrame::decode(bytes.slice(..cut)), None, "cut at {cut}");
-        }
+        assert_round_trip(&report);
         let command = NodeFrame::Command {
             call: 5,
             command: Bytes::from_static(b"{}"),

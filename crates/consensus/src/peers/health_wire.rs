@@ -9,7 +9,7 @@ use super::generated;
 use crate::health::{AgedReport, DiskState, EchoReceipt, HealthReport, Sickness, StopStage, Verdict};
 use crate::reports::{StopQuestion, StopTurn};
 
-fn nanos(time: Duration) -> u64 {
+pub(super) fn nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 

@@ -94,11 +94,7 @@ struct Run {
 
 pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
     let dice = Dice::new(seed, "run");
-    let nodes = plan.nodes.unwrap_or(match (dice.percent(25), plan.joining) {
-        (false, _) => 3,
-        (true, 0) => 5,
-        (true, _) => 1,
-    });
+    let nodes = plan.nodes.unwrap_or(draw_node_count(&dice, &plan));
     if let Some(kind) = plan.sick {
         return liveness::run(Run::new(seed, (nodes, 0), None, &dice), seed, kind, plan);
     }
@@ -191,6 +187,16 @@ pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
         finishes_in_cuts: relaying.map(|relaying| relaying.finishes),
         paying: run.paying.check(),
         ..Outcome::default()
+    }
+}
+
+fn draw_node_count(dice: &Dice, plan: &Plan) -> u64 {
+    if !dice.percent(25) {
+        3
+    } else if plan.joining == 0 {
+        5
+    } else {
+        1
     }
 }
 
