@@ -63,7 +63,6 @@ async fn hand_over(registry: &[Arc<GroupHandle>], quorum: &QuorumClock, troubled
         }
         let mut asked = false;
         for handle in left {
-            // A hidden replica would hand it on.
             let heirs = heirs(handle, quorum, troubled);
             if let Some(to) = heirs.get(attempt % heirs.len().max(1)) {
                 asked = true;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_ids::NodeId;
-use nsquorum_links::{Evidence, PeerState};
+use nsquorum_links::PeerState;
 use nsquorum_protocol::TopicName;
 
 use crate::health::Verdict;
@@ -45,10 +45,10 @@ pub(crate) fn is_listed_for(sources: &StatusSources, node: NodeId, topic: &Topic
 fn is_needed_for(sources: &StatusSources, node: NodeId, topic: &TopicRecord) -> bool {
     let replicas = sources.replicas_of(topic);
     let metadata = sources.metadata.borrow();
-    let carrying = replicas
+    let dependable = replicas
         .iter()
         .filter(|other| sources.health.has_dependable_replica(**other, topic.group, &metadata));
-    replicas.contains(&node) && carrying.count() * 2 <= replicas.len()
+    replicas.contains(&node) && dependable.count() * 2 <= replicas.len()
 }
 
 /// `close_after` is for how long a node without a majority keeps its consumers; zero means for ever.
@@ -81,13 +81,7 @@ fn is_cut_off_for(sources: &StatusSources, time: Duration) -> bool {
     };
     let links = Arc::clone(&reporters.links.peers().borrow());
     let may_run_elsewhere = |node: NodeId| {
-        let is_gone = matches!(
-            links.get(&node),
-            Some(PeerState::Down {
-                evidence: Evidence::Refused,
-                ..
-            })
-        );
+        let is_gone = links.get(&node).is_some_and(PeerState::is_gone);
         node != sources.identity.node && !is_gone
     };
     let group = &sources.metadata_group;

@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn more_clocks_than_a_heartbeat_is_dependable_are_not_remembered() {
+    fn more_clocks_than_a_heartbeat_can_carry_are_not_remembered() {
         let (_, clocks) = clocks(1_000);
         for node in 2..1_000 {
             hear(&clocks, NODES[1], shown(NodeId::new(node), 1_000));

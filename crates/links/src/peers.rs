@@ -63,6 +63,17 @@ impl PeerState {
         matches!(self, Self::Up { identity, .. } if identity.cluster.is_some())
     }
 
+    /// Whether the peer's address refuses connections, which shows that its process is gone.
+    pub const fn is_gone(&self) -> bool {
+        matches!(
+            self,
+            Self::Down {
+                evidence: Evidence::Refused,
+                ..
+            }
+        )
+    }
+
     /// The connection, if frames can be sent.
     pub const fn epoch(&self) -> Option<LinkEpoch> {
         match self {

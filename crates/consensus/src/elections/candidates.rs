@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{GroupId, NodeId};
-use nsquorum_links::{Evidence, PeerState, Peers};
+use nsquorum_links::{PeerState, Peers};
 
 use super::campaigns::Urgency;
 use super::candidacy::{Candidacy, CandidacyStep, CandidateView};
@@ -150,10 +150,7 @@ impl Elections {
     fn gone_leader(&self, handle: &GroupHandle, leadership: Leadership, peers: &Peers) -> Option<NodeId> {
         let leader = leadership.leader.filter(|leader| *leader != self.me)?;
         let is_gone = match peers.get(&leader) {
-            Some(PeerState::Down {
-                evidence: Evidence::Refused,
-                ..
-            }) => true,
+            Some(peer) if peer.is_gone() => true,
             Some(PeerState::Up { identity, .. }) => handle
                 .liveness
                 .heard()

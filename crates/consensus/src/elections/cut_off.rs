@@ -6,7 +6,7 @@
 //! answer or are gone, there is no leader, and an election is just under way.
 
 use nsquorum_ids::NodeId;
-use nsquorum_links::{Evidence, PeerState, Peers};
+use nsquorum_links::{PeerState, Peers};
 
 use crate::liveness::QuorumClock;
 use crate::membership::Membership;
@@ -39,10 +39,7 @@ pub(crate) fn is_cut_off(
         let node = handle.nodes.node_of(replica);
         match links.and_then(|links| links.get(&node)) {
             _ if quorum.answers(node) => Standing::Answers,
-            Some(PeerState::Down {
-                evidence: Evidence::Refused,
-                ..
-            }) => Standing::Gone,
+            Some(peer) if peer.is_gone() => Standing::Gone,
             _ => Standing::Silent,
         }
     };

@@ -35,7 +35,7 @@ const HEARD_WITHIN: Duration = Duration::from_secs(3);
 /// A node that is only being restarted is silent for less than this.
 const RESTART_MAX: Duration = Duration::from_secs(30);
 /// A node that is being removed fails `/ready` once it is empty, and serves for so long while load balancers notice.
-const LEAVING_FOR: Duration = Duration::from_secs(10);
+const REMOVAL_GRACE: Duration = Duration::from_secs(10);
 /// Looking at more takes milliseconds.
 const MANY_TOPICS: usize = 1_000;
 
@@ -200,7 +200,7 @@ impl Mover {
     /// Whether load balancers may still send clients to a node that could be forgotten.
     fn may_have_clients(&self, node: NodeId) -> bool {
         let since = self.leaving.get(&node);
-        self.quorum.answers(node) && since.is_some_and(|since| self.clock.now().since(*since) < LEAVING_FOR)
+        self.quorum.answers(node) && since.is_some_and(|since| self.clock.now().since(*since) < REMOVAL_GRACE)
     }
 
     /// The member that has been silent for `replace_after`, if enough of the `usable` ones can take its topics over. If
