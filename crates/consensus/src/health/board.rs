@@ -24,7 +24,7 @@ const SILENT_AFTER: Duration = Duration::from_secs(5);
 /// After a link is cut, other nodes begin to relay its reports within this time.
 const FRESH_FOR: Duration = Duration::from_millis(1500);
 /// Nodes that are remembered; a cluster has far fewer.
-const NODES_MAX: usize = 256;
+pub(super) const NODES_MAX: usize = 256;
 
 /// How long ago a node was last known to reach a majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

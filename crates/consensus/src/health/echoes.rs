@@ -9,7 +9,7 @@ use nsquorum_ids::{GroupId, NodeId, NodeIncarnation};
 use nsquorum_links::{Class, Frame, Lane, Links, PeerState, Service};
 use parking_lot::Mutex;
 
-use super::board::{Contact, HealthBoard};
+use super::board::{Contact, HealthBoard, NODES_MAX};
 use super::link::{LinkState, LinkWatch};
 use super::report::{EchoReceipt, HealthNews};
 use crate::liveness::QuorumClock;
@@ -95,8 +95,10 @@ impl Echoes {
     pub(super) fn look(&self, others: &[NodeId], now: Monotonic, elapsed: Duration) -> BTreeMap<NodeId, LinkState> {
         let links = Arc::clone(&self.links.peers().borrow());
         let mut peers = self.peers.lock();
-        // A node that has just joined may send an echo before the metadata here name it.
-        peers.retain(|node, _| others.contains(node) || self.board.incarnation_of(*node).is_some());
+        // An echo is sent only once on a connection, and may arrive before this node knows anything of its sender.
+        if peers.len() > NODES_MAX {
+            peers.retain(|node, _| others.contains(node));
+        }
         let mut states = BTreeMap::new();
         for &node in others {
             let peer = peers.entry(node).or_default();
