@@ -48,7 +48,7 @@ pub enum TopicState {
     Paused,
     /// Messages wait for its first channel.
     NoChannel,
-    /// One of its channels has a problem.
+    /// It or one of its channels has a problem.
     Attention,
     /// None of the above.
     Ok,

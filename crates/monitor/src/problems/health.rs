@@ -1,5 +1,7 @@
 //! Problems of nodes that answer and get no work done.
 
+use std::collections::BTreeSet;
+
 use nsquorum_api::Severity::{Degraded, Unavailable, Warning};
 use nsquorum_api::{Problem, ProblemCode};
 use nsquorum_broker::{ClusterStatus, GroupStatus, NodeStatus, Sickness, Verdict};
@@ -89,8 +91,8 @@ fn groups_that_need(status: &ClusterStatus, has_fault: impl Fn(&NodeStatus, &Gro
         .collect()
 }
 
-fn stalled_topics(status: &ClusterStatus) -> Option<Problem> {
-    let names = groups_that_need(status, |node, group| match node.health.verdict {
+fn groups_that_need_sick_nodes(status: &ClusterStatus) -> Vec<&str> {
+    groups_that_need(status, |node, group| match node.health.verdict {
         Verdict::Sick(Sickness::Disk) | Verdict::Out(Sickness::Disk) => true,
         Verdict::Sick(Sickness::Link) | Verdict::Out(Sickness::Link) => {
             // A link to a node that has just died is no obstacle of its own.
@@ -103,7 +105,22 @@ fn stalled_topics(status: &ClusterStatus) -> Option<Problem> {
             replicas.any(|replica| node.health.stuck_links.contains(&replica.node))
         }
         _ => false,
-    });
+    })
+}
+
+fn groups_that_need_full_nodes(status: &ClusterStatus) -> Vec<&str> {
+    groups_that_need(status, |node, _| node.is_short_of_space)
+}
+
+/// The topics that have a leader and can store no message.
+pub(crate) fn blocked_topics(status: &ClusterStatus) -> BTreeSet<&str> {
+    let mut names = BTreeSet::from_iter(groups_that_need_sick_nodes(status));
+    names.extend(groups_that_need_full_nodes(status));
+    names
+}
+
+fn stalled_topics(status: &ClusterStatus) -> Option<Problem> {
+    let names = groups_that_need_sick_nodes(status);
     if names.is_empty() {
         return None;
     }
@@ -121,7 +138,7 @@ fn stalled_topics(status: &ClusterStatus) -> Option<Problem> {
 }
 
 fn topics_without_space(status: &ClusterStatus) -> Option<Problem> {
-    let names = groups_that_need(status, |node, _| node.is_short_of_space);
+    let names = groups_that_need_full_nodes(status);
     // A node that is alone reports this as its own refusal.
     if names.is_empty() || status.nodes.len() == 1 {
         return None;

@@ -18,8 +18,8 @@ use nsquorum_protocol::ChannelName;
 
 pub use self::nodes::why_forwarding_node_must_stay;
 use crate::problems::{
-    line, of_cluster, of_drains, of_health, of_late_finishes, of_refusals, of_replacement, of_set_up, of_topic,
-    placement_advice, problem, slow_disks,
+    blocked_topics, line, of_cluster, of_drains, of_health, of_late_finishes, of_refusals, of_replacement, of_set_up,
+    of_topic, placement_advice, problem, slow_disks,
 };
 use crate::rows::Known;
 use crate::settings::Settings;
@@ -106,6 +106,7 @@ impl Snapshot {
         let (mut topics, mut channels, mut of_queues) = (Vec::new(), Vec::new(), Vec::new());
         let reports = table.nodes.keys().filter_map(|node| table.current_node(*node, *now));
         let mut refusals = of_refusals(reports.flat_map(|report| &report.refused));
+        let blocked = blocked_topics(status);
         for (name, group) in &status.topics {
             let entry = table
                 .topics
@@ -137,7 +138,8 @@ impl Snapshot {
             let refuses = refusals
                 .iter()
                 .any(|refusal| refusal.subject.topic.as_deref() == Some(known.name));
-            topics.push(known.topic(&channels[first..], leader, refuses || !problems.is_empty()));
+            let has_problem = refuses || blocked.contains(known.name) || !problems.is_empty();
+            topics.push(known.topic(&channels[first..], leader, has_problem));
             of_queues.extend(problems);
         }
         of_queues.sort_by_key(|problem| (problem.since.is_none(), problem.since));

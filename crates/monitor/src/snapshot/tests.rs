@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use nsquorum_api::v1::ChannelState;
+use nsquorum_api::v1::{ChannelState, TopicState};
 use nsquorum_api::{Id, Timestamp};
 use nsquorum_broker::{
     ChannelFigures, ClockError, FewCopies, GroupStatus, LeaderLocation, Liveness, NodeIdentity, NodeStatus, Oldest,
@@ -535,6 +535,26 @@ fn a_hanging_disk_beside_a_dead_node_is_an_outage() {
     assert_eq!(lines(status.clone()).0, State::Degraded);
     status.nodes[2].liveness = Liveness::NotReached;
     assert_eq!(lines(status).0, State::Unavailable);
+}
+
+#[test]
+fn a_topic_that_sick_nodes_block_needs_attention() {
+    let mut status = healthy();
+    for (sick, state) in [(0, TopicState::Ok), (1, TopicState::Attention)] {
+        status.nodes[sick].health.verdict = Verdict::Sick(Sickness::Disk);
+        let mut table = Table::default();
+        let figures = TopicFigures {
+            term: 4,
+            ..TopicFigures::default()
+        };
+        let row = table.own_row("orders".into(), 1, figures, at(0));
+        table.take_row(NodeId::new(2), row, at(0));
+        table.take_report(NodeId::new(2), Report::default(), at(0));
+        assert_eq!(
+            snapshot(status.clone(), table, Settings::default(), 0).topics[0].state,
+            state
+        );
+    }
 }
 
 #[test]
