@@ -713,6 +713,7 @@ fn no_leader_gets_what_a_connection_has_sent_behind_a_refusal() {
 #[test]
 fn a_node_that_is_out_closes_its_consumers_and_returns_their_messages_at_once() {
     let (mut proxy, mut consumer, token) = with_consumer();
+    Leader::begin(&mut proxy, B, 4, at(100));
     assert!(consumer.take(at(100)));
     proxy.context_mut().is_out = true;
     proxy.step(at(100));

@@ -6,7 +6,7 @@
 //! answer or are gone, there is no leader, and an election is just under way.
 
 use nsquorum_ids::NodeId;
-use nsquorum_links::{PeerState, Peers};
+use nsquorum_links::Peers;
 
 use crate::liveness::QuorumClock;
 use crate::membership::Membership;

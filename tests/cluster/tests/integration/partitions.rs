@@ -12,11 +12,12 @@ use nsquorum_client::{ClientError, Connection, Consumer, Event, IdentifyOptions}
 use nsquorum_cluster_tests::{CHANNELS, Clients, Fleet, Network, Plan, Replica, TOPIC, TOPIC_GROUP, in_own_network};
 use nsquorum_faults::MountOptions;
 use nsquorum_node_tests::{Disk, count, get, post, seed, until};
+use nsquorum_protocol::MessageId;
 
 /// For hanging, not for slowness.
 const DEADLINE: Duration = Duration::from_secs(120);
-/// How long a node is cut off before its consumers' connections close.
-const CUT_OFF_MAX: Duration = Duration::from_secs(5);
+/// A link is stuck when an echo has waited for 5 s, and the echo may have been sent shortly before the cut.
+const CUT_OFF_MIN: Duration = Duration::from_secs(4);
 
 /// What breaks. Nodes are numbers from 0; the letters are places in a random order of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -261,17 +262,46 @@ async fn end_of(consumer: &mut Consumer) -> Option<ClientError> {
     }
 }
 
-/// Nothing passes between the leader and one follower, who holds a message. The third reaches both.
+/// A consumer at one end of a link, with a message in flight.
+struct LinkEnd {
+    node: usize,
+    channel: &'static str,
+    consumer: Consumer,
+    held: MessageId,
+}
+
+async fn hold_message(fleet: &Fleet, node: usize, channel: &'static str) -> LinkEnd {
+    let mut consumer = subscribe(&fleet.nodes[node], channel).await;
+    loop {
+        if let Event::Message(message) = consumer.next().await.unwrap().expect("the connection stays") {
+            return LinkEnd {
+                node,
+                channel,
+                consumer,
+                held: message.id,
+            };
+        }
+    }
+}
+
+async fn is_ready(node: &Replica) -> bool {
+    get(&node.place().http(), "/ready").await.unwrap().status == 200
+}
+
+/// Nothing passes between the leader and one follower, who both hold a message. The third reaches both.
 async fn cut_off() {
     let network = Network::new(3).unwrap();
     let mut fleet = Fleet::found(network.places(), Disk::plain, &[]).await.unwrap();
     fleet.create(TOPIC, &CHANNELS).await.unwrap();
     let leader = fleet.leader(TOPIC_GROUP);
     let (follower, third) = ((leader + 1) % 3, (leader + 2) % 3);
-    let mut cut = subscribe(&fleet.nodes[follower], CHANNELS[0]).await;
-    let mut other = subscribe(&fleet.nodes[third], CHANNELS[1]).await;
     publish(&fleet.nodes[leader], "held").await;
-    while !matches!(cut.next().await.unwrap(), Some(Event::Message(_))) {}
+    let mut out = hold_message(&fleet, follower, CHANNELS[0]).await;
+    let mut staying = hold_message(&fleet, leader, CHANNELS[1]).await;
+    let are_both_ready = async || is_ready(&fleet.nodes[leader]).await && is_ready(&fleet.nodes[follower]).await;
+    until("both ends are ready", DEADLINE, async || Ok(are_both_ready().await))
+        .await
+        .unwrap();
 
     let began = Instant::now();
     network.cut(leader, follower).unwrap();
@@ -280,42 +310,48 @@ async fn cut_off() {
     for body in &bodies {
         publish(&fleet.nodes[third], body).await;
     }
-    bodies.insert("held".to_owned());
-    take(&mut other, &bodies).await;
-    let end = tokio::time::timeout(DEADLINE, end_of(&mut cut)).await;
+    until("one end is out", DEADLINE, async || Ok(!are_both_ready().await))
+        .await
+        .unwrap();
+    // The nodes' random ids decide which end goes out.
+    if is_ready(&fleet.nodes[follower]).await {
+        std::mem::swap(&mut out, &mut staying);
+    }
+    let end = tokio::time::timeout(DEADLINE, end_of(&mut out.consumer)).await;
     let end = end.unwrap_or_else(|_| panic!("the connection stays\n{}", fleet.logs()));
     assert!(
         !matches!(end, Some(ClientError::Server(_))),
         "nsqd closes without an error frame, not with {end:?}"
     );
     let elapsed = began.elapsed();
-    assert!(elapsed >= CUT_OFF_MAX, "closed after {elapsed:?}");
-    println!("figure: a consumer of a node that is cut off from the leader was let go after {elapsed:?}");
-    let metrics = get(&fleet.nodes[follower].place().http(), "/metrics")
+    assert!(elapsed >= CUT_OFF_MIN, "closed after {elapsed:?}");
+    println!("figure: a consumer at a cut link was let go after {elapsed:?}");
+    let metrics = get(&fleet.nodes[out.node].place().http(), "/metrics")
         .await
         .unwrap()
         .text;
-    assert!(
-        metrics.contains("nsquorum_subscriptions_closed_total{why=\"cut_off\"} 1"),
-        "{metrics}"
-    );
+    let is_counted = |why| metrics.contains(&format!("nsquorum_subscriptions_closed_total{{why=\"{why}\"}} 1"));
+    assert!(is_counted("out") || is_counted("cut_off"), "{metrics}");
+    staying.consumer.fin(staying.held).unwrap();
+    take(&mut staying.consumer, &bodies).await;
 
     // Elsewhere there is everything, also what it held.
-    let mut cut = subscribe(&fleet.nodes[third], CHANNELS[0]).await;
+    bodies.insert("held".to_owned());
+    let mut cut = subscribe(&fleet.nodes[third], out.channel).await;
     take(&mut cut, &bodies).await;
     network.mend(leader, follower).unwrap();
     network.mend(follower, leader).unwrap();
     publish(&fleet.nodes[follower], "after").await;
     let after = BTreeSet::from(["after".to_owned()]);
     take(&mut cut, &after).await;
-    take(&mut other, &after).await;
+    take(&mut staying.consumer, &after).await;
     fleet.end_equal(&[TOPIC]).await.unwrap();
 }
 
 #[test]
-fn a_node_that_is_cut_off_from_the_leader_closes_its_consumers_connections() {
+fn one_end_of_a_cut_link_closes_its_consumers_connections() {
     in_own_network(
-        "partitions::a_node_that_is_cut_off_from_the_leader_closes_its_consumers_connections",
+        "partitions::one_end_of_a_cut_link_closes_its_consumers_connections",
         cut_off(),
     );
 }
