@@ -68,6 +68,9 @@ def large_packets(scene):
     sickness = set_up(scene)
     network.drop_large_packets(sickness.node.link)
     sickness.watch("node_sick", "link")
+    sickness.node.process.stop()
+    sickness.node.start()
+    sickness.expect_no_client_is_held()
     network.drop_nothing()
     sickness.expect_recovery()
 

@@ -1,5 +1,6 @@
 """What must hold while one node is sick, and after it is healed."""
 
+import socket
 import time
 
 from harness.checks import check
@@ -62,6 +63,20 @@ class Sickness:
             self.scene.expect(after_s <= SERVICE_LIMIT_S, f"service was not back within {SERVICE_LIMIT_S} s")
         share = service.share_of_usual_rate(since=service.begin + SERVICE_LIMIT_S)
         self.scene.expect(share >= LEAST_SHARE_OF_RATE, f"a producer has only {share:.0%} of its usual rate")
+
+    def expect_no_client_is_held(self):
+        """The sick node is starting, and may never finish."""
+        for _ in attempts(SERVICE_LIMIT_S):
+            try:
+                with socket.create_connection((self.node.link.address, 4150), timeout=1) as connection:
+                    connection.sendall(b"  V2SUB\n")
+                    connection.recv(1)
+            except ConnectionResetError:
+                return
+            except OSError:
+                continue
+            return
+        self.scene.expect(False, f"the starting {self.node.name} neither answers nor closes TCP clients")
 
     def expect_recovery(self):
         healed = time.monotonic()

@@ -9,6 +9,7 @@ use nsquorum_broker::{Broker, BrokerConfig, ChannelSource, LatencySettings, Node
 use nsquorum_consensus::{Cluster as _, ClusterNode, ClusterPeers, ConsensusOptions, CopyRate, NodeIdentity};
 use nsquorum_environment::Environment;
 use nsquorum_frontend::Backups;
+use nsquorum_http::Listener;
 use nsquorum_ids::FEATURE_LEVEL;
 use nsquorum_monitor::Monitor;
 use nsquorum_storage::{
@@ -24,6 +25,7 @@ use crate::receipt_key;
 use crate::rejoining::{DamageNotes, delete_former_nodes, rejoin_as_new_node};
 use crate::retiring::retire_now;
 use crate::stopped::Stopped;
+use crate::turning_away::turn_clients_away_while_out;
 
 /// What a node is made from.
 pub(crate) struct NodeSettings {
@@ -191,6 +193,7 @@ impl Node {
     pub(crate) async fn open(
         settings: NodeSettings,
         peers: Option<PeerSetup>,
+        clients: &Listener,
         description: NodeDescription,
         environment: Environment,
     ) -> Result<Self, Stopped> {
@@ -246,6 +249,7 @@ impl Node {
                 announced = cluster.announce(description) => announced?,
                 () = removed(&cluster, peering) => return Err(was_removed()),
                 never = peering.say_who_is_awaited(&cluster, &setup) => match never {},
+                never = turn_clients_away_while_out(&cluster, clients) => match never {},
             }
             peering.confirm(&cluster, environment.spawn.as_ref()).await;
         }

@@ -30,4 +30,5 @@ pub mod serve;
 mod stopped;
 mod systemd;
 mod threads;
+mod turning_away;
 mod vitals;

@@ -187,7 +187,7 @@ async fn serve(
     }
     let next_start = NextStart::new(Arc::clone(configuration), reread, secret.as_ref(), keys.fingerprints());
     let settings = NodeSettings::of(args, shares.database_files, known_channels, keys);
-    let recovering = Node::open(settings, peers, description.clone(), environment);
+    let recovering = Node::open(settings, peers, &tcp.listener, description.clone(), environment);
     let node = tokio::select! {
         node = Box::pin(recovering) => node?,
         () = signals.received() => return Ok(()),

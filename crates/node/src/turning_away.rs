@@ -1,0 +1,23 @@
+//! A node behind a stuck link cannot finish its start. Its TCP clients must not wait for that.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use nsquorum_consensus::{Cluster as _, ClusterNode};
+use nsquorum_http::Listener;
+
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// Closes the connections that wait at the listener while this node is out of service, so that they try another node.
+pub(crate) async fn turn_clients_away_while_out(cluster: &ClusterNode, clients: &Listener) -> Infallible {
+    let me = cluster.identity().node;
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        while cluster.verdict(me).is_withdrawn() {
+            let Ok(Ok(connection)) = tokio::time::timeout(LOOK_EVERY, clients.accept()).await else {
+                break;
+            };
+            drop(connection);
+        }
+    }
+}
