@@ -54,8 +54,7 @@ class Strain:
             self.totals.update(read_counters(node))
         self.scene.figure(f"{self.totals[ELECTIONS]} elections")
         if not all(series in self.totals for series in OUTS.values()):
-            if not self.scene.is_comparison:
-                print(f"NOT RUN: the verdicts of {self.scene.title}: the binary lacks nsquorum_node_outs_total")
+            self.scene.expect(self.scene.is_comparison, "the binary lacks nsquorum_node_outs_total")
             return
         outs = {cause: self.totals[series] for cause, series in OUTS.items()}
         self.scene.figure("nodes went out for " + ", ".join(f"{cause}: {count}" for cause, count in outs.items()))
