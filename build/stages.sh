@@ -246,15 +246,16 @@ seeds() {
 }
 
 simulate_tier() {
-    seeds "$1" 85 500
+    # `./dev prove` runs thousands of seeds of the plain kind, with joining nodes and with sick ones.
+    seeds "$1" 85 150
     # Most seeds that have ever failed have joining nodes.
-    seeds "$1" 105 600 --joining 2
+    seeds "$1" 105 200 --joining 2
     seeds "$1" 15 100 --cuts held --nodes 6 --joining 1
     seeds "$1" 10 50 --cuts held
     seeds "$1" 20 200 --moving
     seeds "$1" 20 100 --racing --faults pause
     seeds "$1" 5 50 --racing
-    seeds "$1" 12 60 --sick
+    seeds "$1" 12 24 --sick
     seeds "$1" 15 100 --restoring
     seeds "$1" 10 50 --restoring --faults kill,powercut
     # Among all other faults, a deposed leader is seldom asked at the right moment.
