@@ -265,6 +265,20 @@ impl Effect {
             format!("{gets}, and begins behind {earlier}.")
         })
     }
+
+    /// What a change from one `order_key` to another means for stored messages. `None` for any other change.
+    pub fn order_key_caution(&self) -> Option<&'static str> {
+        let old_rule = self.previous.get("order_key")?.as_ref()?;
+        let new_rule = self.values.get("order_key")?.as_ref()?;
+        if old_rule == new_rule {
+            return None;
+        }
+        Some(
+            "Stored messages keep their order with later ones only if both rules give them the same key. Where the \
+             new rule finds none, they keep the key that they were published with, not one that a rule in between \
+             has found.",
+        )
+    }
 }
 
 impl Change {

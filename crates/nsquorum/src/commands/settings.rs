@@ -65,6 +65,9 @@ pub(super) async fn set(
     if let (true, Some(topic)) = (outcome.details.created, &action.topic) {
         complain(&format!("there was no topic {topic}; it was created"));
     }
+    if let Some(caution) = outcome.details.order_key_caution() {
+        complain(caution);
+    }
     let all = match outcome.settings {
         Some(all) => all,
         // Earlier releases do not send them along.

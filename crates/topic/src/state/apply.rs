@@ -119,9 +119,12 @@ impl TopicState {
             self.move_to_failures_version();
         }
         if header.feature_level >= FeatureLevel::MOVING_IN {
-            self.version = VERSION_MOVING_IN;
+            self.version = self.version.max(VERSION_MOVING_IN);
         }
         let mut effects = Vec::new();
+        if header.feature_level >= FeatureLevel::HEALTH {
+            self.move_to_stored_order_keys(&mut effects);
+        }
         let mut contradictions = 0;
         let mut next_mark = None;
         for event in batch.events() {

@@ -211,8 +211,7 @@ impl TopicState {
         } else {
             self.next_seq()
         };
-        let ordered = self.channels.iter().filter(|channel| channel.rules().is_ordered);
-        effects.extend(ordered.map(|channel| Effect::OrderSwitched(channel.incarnation())));
+        self.report_order_switch(effects);
     }
 
     /// The settings of a channel, which may be missing, with these changes, unless they are refused.

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! u32  magic "NSQt"
-//! u16  version = 8 from the first batch of feature level 13 on;
+//! u16  version = 9 from the first batch of feature level 14 on; else 8 from the first batch of feature level 13 on;
 //!      else 7 from the first released key on; else 6 from the first batch of feature level 10 on;
 //!      else 5 from the first request on; else 4 from the first settings on;
 //!      else 3 as soon as a batch of feature level 3 was accepted; else 2
@@ -30,6 +30,7 @@
 //!      version 7: all of version 6, and the number set of messages whose keys are released
 //!      version 8: all of version 7, u8 1 if it was set up, u64 first number under the present order rule,
 //!      key faults (`key_faults`), its own runs (`runs`), and the runs that were forwarded to it (`forwarded`)
+//!      version 9: as version 8
 //! ```
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
@@ -74,6 +75,8 @@ pub(super) const VERSION_FAILURES: u16 = 6;
 pub(super) const VERSION_RELEASED: u16 = 7;
 /// With set-ups, key faults and forwarded messages.
 pub(super) const VERSION_MOVING_IN: u16 = 8;
+/// A message keeps its stored order key if a later rule finds none.
+pub(super) const VERSION_STORED_ORDER_KEYS: u16 = 9;
 /// Of releases with directory format 1.
 const VERSION_FIRST: u16 = 1;
 
@@ -257,7 +260,7 @@ impl TopicState {
             return Err(FormatError::Value { what: "state magic" });
         }
         let version = reader.u16("state version")?;
-        if !(VERSION_FIRST..=VERSION_MOVING_IN).contains(&version) {
+        if !(VERSION_FIRST..=VERSION_STORED_ORDER_KEYS).contains(&version) {
             return Err(FormatError::Version { what: "state", version });
         }
         let mut state = Self::new(Seq::default());

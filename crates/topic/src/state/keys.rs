@@ -2,7 +2,8 @@
 
 use nsquorum_keys::Key;
 
-use super::TopicState;
+use super::encoding::VERSION_STORED_ORDER_KEYS;
+use super::{Effect, TopicState};
 use crate::{DedupConflict, KeyFaults, MessageView, Seq};
 
 impl TopicState {
@@ -21,12 +22,33 @@ impl TopicState {
         seq < self.order_rule_from
     }
 
-    /// The key by which channels order a message now.
+    /// The key by which channels order a message now. A message from before the present rule keeps its stored key if
+    /// that rule finds none.
     pub fn order_key_of(&self, message: &MessageView) -> Option<Key> {
-        if self.predates_order_rule(message.seq) {
-            self.settings.order_key()?.key_of(&message.body).ok()
-        } else {
-            message.keys.order.clone()
+        if !self.predates_order_rule(message.seq) {
+            return message.keys.order.clone();
         }
+        match self.settings.order_key()?.key_of(&message.body) {
+            Ok(key) => Some(key),
+            Err(_) if self.version >= VERSION_STORED_ORDER_KEYS => message.keys.order.clone(),
+            Err(_) => None,
+        }
+    }
+
+    /// Stored keys count again from this version on, so a running leader must queue the messages as a new one would.
+    pub(super) fn move_to_stored_order_keys(&mut self, effects: &mut Vec<Effect>) {
+        if self.version >= VERSION_STORED_ORDER_KEYS {
+            return;
+        }
+        self.version = VERSION_STORED_ORDER_KEYS;
+        if self.order_rule_from > Seq::default() {
+            self.report_order_switch(effects);
+        }
+    }
+
+    /// Tells the leader that the messages of all ordered channels may have other keys.
+    pub(super) fn report_order_switch(&self, effects: &mut Vec<Effect>) {
+        let ordered = self.channels.iter().filter(|channel| channel.rules().is_ordered);
+        effects.extend(ordered.map(|channel| Effect::OrderSwitched(channel.incarnation())));
     }
 }

@@ -18,7 +18,7 @@ use nsquorum_node::exit::Exit;
 use nsquorum_protocol::TopicName;
 
 use self::plan::Plan;
-use self::previewing::{Previewed, Previewer, tell_of_new_channels};
+use self::previewing::{Previewed, Previewer, tell_of_stored_messages};
 use super::changing::Changing;
 use super::output::{paragraphs, print};
 use super::reaching::{Nodes, Refusal, code_of, parse};
@@ -148,7 +148,7 @@ pub(crate) async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
             outcome = Some(changing.post(&nodes, action.clone(), false).await.context(stopped)?);
         }
         if let Some(outcome) = &outcome {
-            tell_of_new_channels(&action, outcome);
+            tell_of_stored_messages(&action, outcome);
         }
     }
     let summary = match differences.len() {

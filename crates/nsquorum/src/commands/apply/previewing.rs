@@ -150,9 +150,13 @@ fn judge(mut action: Action, answer: DryRun, line: usize, mistakes: &mut Mistake
     None
 }
 
-/// Says which stored messages the channels get that an action creates.
-pub(super) fn tell_of_new_channels(action: &Action, outcome: &Outcome) {
-    if let Some((topic, sentence)) = action.topic.as_ref().zip(outcome.details.start_of_new_channels()) {
+/// Says what an action means for stored messages: which of them its new channels get, and which order keys they have.
+pub(super) fn tell_of_stored_messages(action: &Action, outcome: &Outcome) {
+    let topic = action.topic.as_deref().unwrap_or_default();
+    if let Some(sentence) = outcome.details.start_of_new_channels() {
         complain(&visible(&format!("{topic}: {sentence}")));
+    }
+    if let Some(caution) = outcome.details.order_key_caution() {
+        complain(&visible(&format!("{topic}: {caution}")));
     }
 }

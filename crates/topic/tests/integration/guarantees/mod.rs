@@ -8,5 +8,6 @@ mod failures;
 mod format;
 mod forwarding;
 mod kept_log;
+mod order_keys;
 mod set_ups;
 mod topic;

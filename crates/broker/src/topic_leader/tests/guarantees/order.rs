@@ -271,3 +271,15 @@ fn a_fin_lingers_until_a_message_is_behind_its_key_or_an_operator_asks() {
     rig.start_end(worker, 3, LeaseOutcome::Finished);
     rig.set("order_key=body");
 }
+
+#[test]
+fn a_waiting_message_keeps_its_key_if_the_new_rule_finds_none() {
+    let mut rig = ordered("");
+    rig.publish("a/x b/y");
+    rig.set("order_key=json:/rest");
+    rig.publish("c/other/x d/other/y");
+    let worker = rig.subscribe("billing", 10);
+    assert_eq!(rig.held(worker), [1, 2]);
+    rig.finish(worker, 2);
+    assert_eq!(rig.held(worker), [1, 4]);
+}
