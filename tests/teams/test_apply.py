@@ -1,6 +1,9 @@
 """`nsquorum apply` and `nsquorum topic export`."""
 
+import concurrent.futures
 import re
+
+from harness import nsq_tcp
 
 from fixture import ACCOUNTS, NODES, NodesTest
 from load import Load, body
@@ -91,3 +94,27 @@ class Apply(NodesTest):
             self.apply(TOPICS)
         for first in (body(f"{node}-0") for node in NODES):
             self.assertTrue(self.rows(f"pub invoices '{first}'")[0]["duplicate"], first)
+
+    def test_a_producer_that_may_not_create_its_topic_waits_for_the_rest_of_a_script(self):
+        self.account("shop", "--publish invoices --publish orders")
+        self.start_alone("--admin-tokens-file tokens --require-accounts")
+        client = self.connect("shop")
+
+        def over_tcp():
+            client.command(b"PUB orders", b"first")
+            return client.frame()[0] == nsq_tcp.RESPONSE
+
+        def over_http():
+            return self.request("POST /pub?topic=invoices", "shop", "first").status == 200
+
+        for topic, publish in (("orders", over_tcp), ("invoices", over_http)):
+            with self.subTest(topic), concurrent.futures.ThreadPoolExecutor(1) as producer:
+                self.assertEqual(self.request(f"POST /topic/create?topic={topic}", "ops").status, 200)
+                create_channel = f"POST /channel/create?topic={topic}&channel="
+                self.assertEqual(self.request(create_channel + "archive", "ops").status, 200)
+                published = producer.submit(publish)
+                # Without the hold, the publish is stored within this time.
+                concurrent.futures.wait([published], timeout=0.2)
+                self.assertEqual(self.request(create_channel + "billing", "ops").status, 200)
+                self.assertTrue(published.result())
+                self.assertEqual(len(self.rows(f"peek {topic} billing")), 1)

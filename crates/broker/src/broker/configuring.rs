@@ -59,7 +59,7 @@ impl Broker {
                 ..Effect::default()
             });
         }
-        let answer = match self.create_with_set_up(topic, &set_up, options).await? {
+        let answer = match self.create_with_set_up(topic, &change, &set_up, options).await? {
             Created::WithSetUp => self.await_first_set_up(topic, &change, options).await,
             Created::WithoutSetUp => self.configure_existing(topic, &change, options).await,
         };
@@ -138,6 +138,7 @@ impl Broker {
     async fn create_with_set_up(
         &self,
         topic: &TopicName,
+        change: &TopicChange,
         set_up: &SetUp,
         options: ChangeOptions,
     ) -> Result<Created, Error> {
@@ -150,7 +151,8 @@ impl Broker {
                 return Ok(Created::WithoutSetUp);
             }
         };
-        let first = FirstSetUp::new(set_up, request, cluster.identity().node);
+        let mut first = FirstSetUp::new(set_up, request, cluster.identity().node);
+        first.is_whole = matches!(change, TopicChange::SetUp(_)) && self.has_level(FeatureLevel::HEALTH);
         let creation = cluster.create_with_set_up(topic.clone(), first);
         creation.await.map_err(unavailable)?;
         if cluster.metadata().borrow().has_executed(request) {

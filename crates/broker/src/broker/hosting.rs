@@ -27,6 +27,8 @@ impl TopicHost for Broker {
         let Some(topic) = self.hand_to_task(topic) else {
             return;
         };
+        let now = self.environment().clock.now();
+        self.inner.routes.write().new_groups.note_start(group, now);
         let inbox = self.inner.routes.write().claim(&name, group);
         if let (Some(peers), Some(task)) = (self.inner.peers.get(), self.task(&name)) {
             peers.add(group, task);

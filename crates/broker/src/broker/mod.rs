@@ -10,6 +10,7 @@ mod configuring;
 mod deletion;
 mod forwarding;
 mod hosting;
+mod new_topics;
 mod overview;
 mod placement;
 mod receiving;

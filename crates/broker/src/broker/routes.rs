@@ -10,6 +10,7 @@ use nsquorum_protocol::{ChannelName, TopicName};
 use tokio::sync::mpsc;
 
 use super::Broker;
+use super::new_topics::NewGroups;
 use crate::allowances::share_of_rest;
 use crate::publish::PublishError;
 use crate::topic_input::{ClientRequest, TopicInput};
@@ -40,6 +41,7 @@ pub(super) struct Routes {
     pub(super) unclaimed: BTreeMap<TopicName, TopicInbox>,
     /// Topics that are being created without a request for them.
     creating: BTreeSet<TopicName>,
+    pub(super) new_groups: NewGroups,
 }
 
 /// A topic's place in [`Routes::creating`].

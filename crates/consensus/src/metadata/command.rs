@@ -207,6 +207,7 @@ impl MetadataCommand {
             Self::BeginAnew { .. } => FeatureLevel::FIRST,
             Self::AnnounceTopicLimit { .. } => FeatureLevel::TOPIC_LIMIT,
             Self::Once { command, .. } => command.feature_level().max(FeatureLevel::REQUESTS),
+            Self::CreateWithSetUp { set_up, .. } if set_up.is_whole => FeatureLevel::HEALTH,
             Self::CreateWithSetUp { .. }
             | Self::ForgetSetUp { .. }
             | Self::MoveReplicas { .. }

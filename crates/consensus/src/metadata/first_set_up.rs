@@ -15,6 +15,9 @@ pub struct FirstSetUp {
     node: u64,
     settings: Values,
     channels: BTreeMap<String, Values>,
+    /// Whether it has the topic with all its channels, as from `apply`, so that no further requests are expected.
+    #[serde(default, rename = "whole", skip_serializing_if = "std::ops::Not::not")]
+    pub is_whole: bool,
 }
 
 impl FirstSetUp {
@@ -28,6 +31,7 @@ impl FirstSetUp {
             channels: channels
                 .map(|channel| (channel.name.to_string(), values_of(&channel.changes)))
                 .collect(),
+            is_whole: false,
         }
     }
 

@@ -53,6 +53,9 @@ struct StoredTopic {
     set_up: Option<Box<FirstSetUp>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restored_in: Option<u64>,
+    /// See [`FirstSetUp::is_whole`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    created_whole: bool,
 }
 
 /// A group number under which a node stores an upload.
@@ -229,6 +232,11 @@ impl MetadataState {
         } else {
             None
         }
+    }
+
+    /// Whether the topic was created with its settings and all its channels in one step.
+    pub fn was_created_whole(&self, name: &TopicName) -> bool {
+        self.topics.get(name.as_str()).is_some_and(|topic| topic.created_whole)
     }
 
     pub(super) fn record_of(&self, name: &str) -> Option<TopicRecord> {
@@ -648,6 +656,7 @@ impl MetadataState {
             first_leader,
             set_up: set_up.cloned().map(Box::new),
             restored_in: None,
+            created_whole: set_up.is_some_and(|set_up| set_up.is_whole),
         };
         self.topics.insert(name.to_owned(), topic);
         Ok(())

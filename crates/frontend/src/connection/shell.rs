@@ -508,16 +508,25 @@ impl Shell {
 
     fn admit(&mut self, publish: PublishRequest, cx: &mut Context<'_>, now: Now) {
         let bytes = publish.admission_bytes;
-        let admitted: Waiting<Admitted> = match self.room.take() {
+        let set_up_time_left = self.broker.set_up_time_left(&publish.topic);
+        let mut admitted: Waiting<Admitted> = match self.room.take() {
             Some(room) => Box::pin(room.arrived(bytes)),
             None => {
-                if let Some(admitted) = self.broker.admission().try_admit(bytes) {
+                if set_up_time_left.is_none()
+                    && let Some(admitted) = self.broker.admission().try_admit(bytes)
+                {
                     return self.submit(publish, admitted, now);
                 }
                 let admission = self.broker.admission().clone();
                 Box::pin(async move { admission.admit(bytes).await })
             }
         };
+        if let Some(time_left) = set_up_time_left {
+            admitted = Box::pin(async move {
+                tokio::time::sleep(time_left).await;
+                admitted.await
+            });
+        }
         self.admitting = Some(Admitting { publish, admitted });
         self.poll_admission(cx, now);
     }

@@ -47,7 +47,7 @@ impl HttpFrontend {
             let body_bytes: usize = forwarded.messages.iter().map(|message| message.body.len()).sum();
             self.metrics.published_bytes.increment(body_bytes as u64);
             let account = account_of(request).map_or(0, |account| crc32c::crc32c(account.name.as_bytes()));
-            let broker = self.broker_for(request);
+            let broker = self.broker_after_set_up(request, &topic).await;
             let ticket = broker.accept_forwarded(&topic, forwarded, account.into(), Some(admitted));
             match self.await_receipt(request, &topic, ticket, published).await {
                 Ok(Receipt::Forwarded(refusals)) => refused.extend(refusals.iter().map(|refusal| RefusedMessage {

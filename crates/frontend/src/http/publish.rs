@@ -10,7 +10,7 @@ use nsquorum_api::{
     DUPLICATE_HEADER, DUPLICATES_HEADER, Error, ErrorCode, IDEMPOTENCY_KEY_HEADER, IGNORED_HEADER, MESSAGE_ID_HEADER,
 };
 use nsquorum_broker::{
-    Admitted, Arriving, CreateError, MANY_MESSAGES, PublishError, PublishTicket, Receipt, publish_bytes,
+    Admitted, Arriving, Broker, CreateError, MANY_MESSAGES, PublishError, PublishTicket, Receipt, publish_bytes,
 };
 use nsquorum_environment::run_long;
 use nsquorum_http::{AuditEntry, BodyError, HttpError, Query, Reply, Request, StatusCode};
@@ -246,13 +246,22 @@ impl HttpFrontend {
         };
         let is_long = bodies.len() >= MANY_MESSAGES;
         let messages = run_long(is_long, || bodies.into_iter().map(message).collect());
-        let broker = self.broker_for(request);
+        let broker = self.broker_after_set_up(request, topic).await;
         let ticket = match only {
             None => broker.publish_with_keys(topic, keys, messages, Some(admitted), None),
             Some(channel) => broker.publish_to_channel(topic, channel, messages, Some(admitted)),
         };
         self.metrics.published_bytes.increment(bytes as u64);
         self.await_receipt(request, topic, ticket, count).await
+    }
+
+    /// The caller's broker, once the creator of a new topic has had its time for settings and channels.
+    pub(super) async fn broker_after_set_up(&self, request: &Request, topic: &TopicName) -> Broker {
+        let broker = self.broker_for(request);
+        if let Some(time_left) = broker.set_up_time_left(topic) {
+            tokio::time::sleep(time_left).await;
+        }
+        broker
     }
 
     /// Waits for the outcome of a publish of `count` messages, and counts and reports it.

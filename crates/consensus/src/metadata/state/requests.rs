@@ -81,6 +81,28 @@ mod tests {
     }
 
     #[test]
+    fn that_a_topic_was_created_whole_outlasts_its_set_up() {
+        for is_whole in [true, false] {
+            let mut state = MetadataState::default();
+            state.set_members([1].into());
+            let mut set_up = FirstSetUp::new(&SetUp::default(), 7, NodeId::new(1));
+            set_up.is_whole = is_whole;
+            let name = "invoices".to_owned();
+            let group = state.next_group().get();
+            let create = MetadataCommand::CreateWithSetUp {
+                name: name.clone(),
+                at: None,
+                avoid: BTreeSet::new(),
+                set_up,
+            };
+            state.apply(&create).unwrap();
+            state.apply(&MetadataCommand::ForgetSetUp { name, group }).unwrap();
+            let state = MetadataState::decode(&state.encode()).unwrap();
+            assert_eq!(state.was_created_whole(&"invoices".parse().unwrap()), is_whole);
+        }
+    }
+
+    #[test]
     fn a_repeated_drain_undoes_no_later_undrain_and_the_last_node_stays() {
         let mut state = MetadataState::default();
         state.set_members([1, 2].into());

@@ -107,6 +107,7 @@ impl MetadataState {
             first_leader: reservation.node,
             set_up: None,
             restored_in: Some(uploaded.first_term),
+            created_whole: false,
         };
         self.topics.insert(name.clone(), topic);
         if let Some(replicas) = uploaded.replicas {

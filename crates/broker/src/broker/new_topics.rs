@@ -1,0 +1,84 @@
+//! The short hold of publishes to a new topic.
+//!
+//! A script creates a topic, its settings and its channels in several requests. A producer that may not create the
+//! topic retries until it exists, and would otherwise store messages between those requests.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use nsquorum_environment::Monotonic;
+use nsquorum_ids::GroupId;
+use nsquorum_protocol::TopicName;
+
+use super::Broker;
+
+/// How long the creator of a topic has for its settings and channels.
+const SET_UP_TIME: Duration = Duration::from_secs(2);
+
+/// Until when the groups that have started lately may be being set up.
+#[derive(Default)]
+pub(super) struct NewGroups {
+    /// Group numbers only rise. The highest one stays after its time, so that a higher one is known to be new.
+    held_until: BTreeMap<GroupId, Monotonic>,
+}
+
+impl NewGroups {
+    /// Notes that the group has started on this node.
+    pub(super) fn note_start(&mut self, group: GroupId, now: Monotonic) {
+        if self.is_unseen(group) {
+            self.held_until.retain(|_, until| *until > now);
+            self.held_until.insert(group, now + SET_UP_TIME);
+        }
+    }
+
+    fn is_unseen(&self, group: GroupId) -> bool {
+        self.held_until.range(group..).next().is_none()
+    }
+
+    fn time_left(&self, group: GroupId, now: Monotonic) -> Option<Duration> {
+        if self.is_unseen(group) {
+            return Some(SET_UP_TIME);
+        }
+        let until = *self.held_until.get(&group)?;
+        (until > now).then(|| until.since(now))
+    }
+}
+
+impl Broker {
+    /// How long a publish has to wait, because the topic is new and another account may still be setting it up.
+    pub fn set_up_time_left(&self, topic: &TopicName) -> Option<Duration> {
+        self.account.as_ref()?;
+        let group = self.routed_group(topic).or_else(|| self.group_of(topic))?;
+        let now = self.environment().clock.now();
+        let time_left = self.inner.routes.read().new_groups.time_left(group, now)?;
+        let is_complete = self.inner.cluster.get()?.metadata().borrow().was_created_whole(topic);
+        let may_create = self.missing_right(topic, None).is_none();
+        if is_complete || may_create {
+            None
+        } else {
+            Some(time_left)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_is_new_until_two_seconds_after_its_first_start() {
+        let start = Monotonic::START;
+        let group = GroupId::new(5);
+        let mut groups = NewGroups::default();
+        assert_eq!(groups.time_left(group, start), Some(SET_UP_TIME));
+        groups.note_start(group, start);
+        let later = start + Duration::from_millis(1500);
+        groups.note_start(group, later);
+        assert_eq!(groups.time_left(group, later), Some(Duration::from_millis(500)));
+        assert_eq!(groups.time_left(GroupId::new(4), later), None);
+        assert_eq!(groups.time_left(group, start + SET_UP_TIME), None);
+
+        groups.note_start(GroupId::new(6), start + SET_UP_TIME);
+        assert_eq!(groups.held_until.len(), 1);
+    }
+}
