@@ -118,3 +118,13 @@ class Apply(NodesTest):
                 self.assertEqual(self.request(create_channel + "billing", "ops").status, 200)
                 self.assertTrue(published.result())
                 self.assertEqual(len(self.rows(f"peek {topic} billing")), 1)
+
+    def test_each_audit_record_has_its_own_command(self):
+        self.start_alone(ACCOUNTS)
+        self.apply(TOPICS)
+        commands = {
+            "nsquorum topic set invoices dedup_key=json:/dedup",
+            "nsquorum channel set invoices billing max_attempts=8",
+        }
+        self.assertEqual(set(self.audit("invoices --changes")), commands)
+        self.assertEqual(self.audit("orders.eu archive"), ["nsquorum channel create orders.eu archive"])

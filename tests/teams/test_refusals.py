@@ -102,7 +102,23 @@ class Trail(NodesTest):
         stranger += " --tls-cert stranger.pem --tls-key stranger.key"
         self.assertIn("AUTH_REQUIRED", self.nsquorum(f"topic delete invoices --yes {stranger}", code=1).stderr)
         self.assertEqual(self.until_recorded("", status=401)["identity"], "ops (claimed)")
-        self.assertEqual(self.audit("--who ops"), [])
+        self.assertEqual([row["identity"] for row in self.rows("audit --who ops")], ["ops (claimed)"])
+
+    def test_the_name_in_a_verified_certificate_is_not_marked(self):
+        self.write_certificate()
+        making = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+        for rest in (
+            "-subj /CN=authority -out ca.pem -keyout ca.key",
+            "-subj /CN=operator-1 -out own.pem -keyout own.key -CA ca.pem -CAkey ca.key "
+            "-addext basicConstraints=CA:FALSE",
+        ):
+            subprocess.run(f"{making} {rest}".split(), check=True, capture_output=True, **self.options)
+        policy = "--tls-client-auth-policy require-verify --tls-root-ca-file ca.pem --tls-required tcp-https"
+        self.start_alone(f"--admin-tokens-file tokens --audit-topic audit {CERTIFICATE} {policy}")
+        login = f"--server https://{self.address(0, 'https')} --tls-ca cert.pem --tls-cert own.pem --tls-key own.key"
+        self.nsquorum(f"topic create invoices {login}")
+        for who in ("operator-1", "'operator-1 (claimed)'"):
+            self.assertEqual([row["identity"] for row in self.rows(f"audit invoices --who {who}")], ["operator-1"])
 
     def test_the_log_line_of_a_lost_record_has_no_search_text_and_no_key(self):
         self.start_alone(ACCOUNTS)

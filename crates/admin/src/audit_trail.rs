@@ -26,13 +26,21 @@ const LOGGED_CHARS_MAX: usize = 200;
 /// The command of a permitted change may name a thousand messages.
 const COMMAND_CHARS_MAX: usize = 32_000;
 
+/// How the trail names a caller who has shown only a certificate.
+#[derive(Clone, Copy)]
+pub struct CertificateNames {
+    /// Reads the common name of a certificate.
+    pub read: fn(&[u8]) -> Option<String>,
+    /// Whether the node takes only certificates that an authority has signed.
+    pub are_verified: bool,
+}
+
 /// See the module documentation.
 pub struct AuditTrail {
     broker: Broker,
     topic: TopicName,
     node: String,
-    /// Reads the common name of a certificate.
-    common_name: fn(&[u8]) -> Option<String>,
+    certificate_names: CertificateNames,
     repeats: Mutex<Repeats>,
     refusals: Mutex<RefusalQuota>,
 }
@@ -40,13 +48,13 @@ pub struct AuditTrail {
 impl AuditTrail {
     /// From now on clients cannot publish to the topic. It is created with its first record. `node` is this
     /// node's name.
-    pub fn new(broker: Broker, topic: TopicName, node: String, common_name: fn(&[u8]) -> Option<String>) -> Self {
+    pub fn new(broker: Broker, topic: TopicName, node: String, certificate_names: CertificateNames) -> Self {
         broker.reserve_for_audit(topic.clone());
         Self {
             broker,
             topic,
             node,
-            common_name,
+            certificate_names,
             repeats: Mutex::default(),
             refusals: Mutex::new(RefusalQuota::new()),
         }
@@ -136,9 +144,16 @@ impl AuditTrail {
         if let Some(name) = non_empty(&entry.identity) {
             return Some(shortened(&name, TEXT_CHARS_MAX).into_owned());
         }
-        let in_certificate = || (self.common_name)(entry.client.certificate.as_deref()?);
-        let claimed = non_empty(&entry.claimed_name).or_else(in_certificate)?;
-        Some(format!("{} (claimed)", shortened(&claimed, REFUSAL_CHARS_MAX)))
+        let claimed = |name: &str| shortened(name, REFUSAL_CHARS_MAX).into_owned() + AuditRecord::CLAIMED;
+        if let Some(name) = non_empty(&entry.claimed_name) {
+            return Some(claimed(&name));
+        }
+        let name = (self.certificate_names.read)(entry.client.certificate.as_deref()?)?;
+        if self.certificate_names.are_verified {
+            Some(shortened(&name, REFUSAL_CHARS_MAX).into_owned())
+        } else {
+            Some(claimed(&name))
+        }
     }
 
     /// What a request is recognised by, if its repeats are not recorded.

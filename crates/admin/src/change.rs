@@ -3,13 +3,9 @@
 use futures_util::future::{join_all, try_join_all};
 use nsquorum_access::{Need, Refusal, Target};
 use nsquorum_api::{Change, ChangeOptions, Effect, Error, ErrorCode, SettingValues, TopicChange};
-use nsquorum_display::shortened;
 use nsquorum_http::{AuditEntry, Permit, Recording, Request, StatusCode, account_of};
 
 use crate::admin::Admin;
-
-/// So much of a set-up's command is repeated in the audit record of each further channel.
-const REPEATED_CHARS_MAX: usize = 200;
 
 pub(crate) fn status_of(code: ErrorCode) -> StatusCode {
     StatusCode::from_u16(code.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
@@ -63,11 +59,11 @@ impl Admin {
         needs
     }
 
-    /// Carries a change out if the caller may.
+    /// Carries a change out if the caller may. `describe` gives the audit record of each of its needs.
     pub(crate) async fn change(
         &self,
         request: &Request,
-        mut entry: AuditEntry,
+        describe: impl Fn(Need<'_>) -> AuditEntry + Sync,
         change: &Change,
         options: ChangeOptions,
     ) -> Result<Result<Effect, Error>, Refusal> {
@@ -75,8 +71,13 @@ impl Admin {
         let needs = self.needs_of(change, is_limited);
         // The topic may go between this check and the change.
         let may_create_topic = !is_limited || needs[0].target().channel.is_none();
-        entry.about.topic = change.topic().map(ToString::to_string);
-        let permits = self.permits(request, entry, &needs, Recording::of_change(options.dry_run));
+        let describe = |need: Need<'_>| {
+            let mut entry = describe(need);
+            entry.about.topic = change.topic().map(ToString::to_string);
+            entry.about.channel = need.target().channel.map(str::to_owned);
+            entry
+        };
+        let permits = self.permits(request, &describe, &needs, Recording::of_change(options.dry_run));
         let permits = permits.await.map_err(|refusal| match (refusal, account_of(request)) {
             (Refusal::Right(_), Some(account)) => Refusal::Right(account.missing_for_all(&needs)),
             (refusal, _) => refusal,
@@ -110,35 +111,21 @@ impl Admin {
     async fn permits(
         &self,
         request: &Request,
-        mut entry: AuditEntry,
+        describe: &(impl Fn(Need<'_>) -> AuditEntry + Sync),
         needs: &[Need<'_>],
         recording: Recording,
     ) -> Result<Vec<Permit>, Refusal> {
-        for need in &needs[1..] {
-            let _unrecorded = self.permit_part(request, &entry, *need, Recording::OnlyRefusal).await?;
+        let permit = |index: usize, recording: Recording| {
+            let need = needs[index];
+            self.access.permit(request, need, recording, move || describe(need))
+        };
+        for index in 1..needs.len() {
+            let _unrecorded = permit(index, Recording::OnlyRefusal).await?;
         }
-        let mut permits = vec![self.permit_part(request, &entry, needs[0], recording).await?];
-        entry.what = entry.what.map(|what| shortened(&what, REPEATED_CHARS_MAX).into_owned());
-        let others = needs[1..]
-            .iter()
-            .map(|need| self.permit_part(request, &entry, *need, recording));
+        let mut permits = vec![permit(0, recording).await?];
+        let others = (1..needs.len()).map(|index| permit(index, recording));
         permits.extend(try_join_all(others).await?);
         Ok(permits)
-    }
-
-    async fn permit_part(
-        &self,
-        request: &Request,
-        whole: &AuditEntry,
-        need: Need<'_>,
-        recording: Recording,
-    ) -> Result<Permit, Refusal> {
-        let describe = || {
-            let mut entry = whole.clone();
-            entry.about.channel = need.target().channel.map(str::to_owned);
-            entry
-        };
-        self.access.permit(request, need, recording, describe).await
     }
 
     /// Records a request that could not be parsed, with its status. A caller without the right is refused instead.

@@ -17,6 +17,6 @@ mod upgrade;
 mod v1;
 
 pub use admin::Admin;
-pub use audit_trail::AuditTrail;
+pub use audit_trail::{AuditTrail, CertificateNames};
 pub use backup::Backups;
 pub use older_routes::{ChangeRoute, channel_argument, nsqd_refusal, query, refusal, topic_argument};

@@ -126,7 +126,10 @@ impl Admin {
             from_nsq_route,
             ..ChangeOptions::default()
         };
-        let reply = match (self.change(request, entry, &change, options).await?, &change) {
+        let reply = match (
+            self.change(request, |_| entry.clone(), &change, options).await?,
+            &change,
+        ) {
             (Ok(effect), Change::Topic(_, change)) if !from_nsq_route => {
                 Ok(Reply::RawJson(nsquorum_api::Request::answer(change, &effect)))
             }

@@ -146,7 +146,15 @@ impl Admin {
                 return Err(noted.await.map_or_else(refused, |()| error));
             }
         };
-        let changed = self.change(request, asked, &change, options).await.map_err(refused)?;
+        let describe = |need: Need<'_>| {
+            if action.channels.is_empty() {
+                asked.clone()
+            } else {
+                audit_entry(&action.part(need.target().channel), request, need)
+            }
+        };
+        let changed = self.change(request, describe, &change, options).await;
+        let changed = changed.map_err(refused)?;
         let mut details = changed.map_err(|error| match (error.code, &action.topic, &action.channel) {
             (ErrorCode::TopicNotFound, Some(topic), _) => error.code.because(format!("there is no topic {topic}")),
             (ErrorCode::ChannelNotFound, Some(topic), Some(channel)) => no_channel(topic, channel),

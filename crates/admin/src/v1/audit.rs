@@ -15,14 +15,18 @@ use crate::admin::Admin;
 const WINDOW: u64 = 50;
 
 fn fits(record: &AuditRecord, query: &GetAudit) -> bool {
-    let is_by = |who: &String| [&record.identity, &record.address].contains(&&Some(who.clone()));
+    let wants_changes = query.changes == Some(true);
+    // A backup changes what the cluster knows of its backups, but no topic.
+    if wants_changes && query.topic.is_some() && record.path == cluster::BACKUP {
+        return false;
+    }
     query.topic.as_ref().is_none_or(|topic| concerns_topic(record, topic))
         && query
             .channel
             .as_ref()
             .is_none_or(|channel| concerns_channel(record, channel))
-        && query.who.as_ref().is_none_or(is_by)
-        && (query.changes != Some(true) || record.is_change())
+        && query.who.as_ref().is_none_or(|who| record.is_by(who))
+        && (!wants_changes || record.is_change())
 }
 
 /// A backup reads every topic, and a search without a topic those that its caller may read.
@@ -131,5 +135,49 @@ impl Admin {
             records,
             next: (end > first).then_some(Id(end)),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn record(path: &str, identity: &str) -> AuditRecord {
+        let fields = serde_json::json!({
+            "request": "1", "time": "2026-01-01T00:00:00Z", "node": "queue1", "address": "127.0.0.1",
+            "identity": identity, "method": "POST", "path": path, "query": "", "what": "",
+        });
+        serde_json::from_value(fields).unwrap()
+    }
+
+    #[test]
+    fn a_name_is_found_with_and_without_its_mark() {
+        let by = |who: &str| GetAudit {
+            who: Some(who.to_owned()),
+            ..GetAudit::default()
+        };
+        for identity in ["ops", "ops (claimed)"] {
+            let record = record("/topic/delete", identity);
+            assert!(fits(&record, &by("ops")));
+            assert!(fits(&record, &by("ops (claimed)")));
+            assert!(fits(&record, &by("127.0.0.1")));
+            assert!(!fits(&record, &by("op")));
+        }
+    }
+
+    #[test]
+    fn a_backup_concerns_a_topic_but_is_no_change_of_it() {
+        let backup = record(cluster::BACKUP, "ops");
+        let is_found = |topic: Option<&str>, changes: bool| {
+            let query = GetAudit {
+                topic: topic.map(str::to_owned),
+                changes: Some(changes),
+                ..GetAudit::default()
+            };
+            fits(&backup, &query)
+        };
+        assert!(is_found(Some("invoices"), false));
+        assert!(!is_found(Some("invoices"), true));
+        assert!(is_found(None, true));
     }
 }

@@ -180,23 +180,34 @@ impl Action {
         if self.channels.is_empty() || !self.settings.is_empty() {
             commands.push(self.command_without_channels());
         }
-        for (channel, settings) in &self.channels {
-            let kind = if settings.is_empty() {
-                ActionKind::CreateChannel
-            } else {
-                ActionKind::ConfigureChannel
-            };
-            let part = Self {
-                topic: self.topic.clone(),
-                channel: Some(channel.clone()),
-                settings: settings.clone(),
-                reason: self.reason.clone(),
-                unaudited: self.unaudited,
-                ..Self::new(kind)
-            };
-            commands.push(part.command_without_channels());
+        for channel in self.channels.keys() {
+            commands.push(self.part(Some(channel)).command_without_channels());
         }
         commands.join(" && ")
+    }
+
+    /// What an action with `channels` does to one of them, or to the topic itself.
+    pub fn part(&self, channel: Option<&str>) -> Self {
+        let settings = match channel {
+            Some(channel) => self.channels.get(channel).cloned().unwrap_or_default(),
+            None => self.settings.clone(),
+        };
+        let kind = match channel {
+            Some(_) if settings.is_empty() => ActionKind::CreateChannel,
+            Some(_) => ActionKind::ConfigureChannel,
+            None if settings.is_empty() => ActionKind::CreateTopic,
+            None => ActionKind::ConfigureTopic,
+        };
+        Self {
+            topic: self.topic.clone(),
+            channel: channel.map(str::to_owned),
+            settings,
+            force: self.force,
+            reason: self.reason.clone(),
+            dry_run: self.dry_run,
+            unaudited: self.unaudited,
+            ..Self::new(kind)
+        }
     }
 
     fn command_without_channels(&self) -> String {

@@ -137,7 +137,8 @@ pub struct AuditRecord {
     pub node: String,
     /// Where the request came from.
     pub address: Option<String>,
-    /// The name of its account, or who the auth server says it is. Any other name ends with ` (claimed)`.
+    /// The name of its account or of its verified certificate, or who the auth server says it is. Any other name ends
+    /// with ` (claimed)`.
     pub identity: Option<String>,
     /// Its method.
     pub method: String,
@@ -178,6 +179,18 @@ pub struct Audit {
 }
 
 impl AuditRecord {
+    /// What follows a name that nobody vouches for.
+    pub const CLAIMED: &str = " (claimed)";
+
+    /// Whether the request came from this address or under this name. Releases differ in which names they mark as
+    /// claimed, so the mark counts on neither side.
+    pub fn is_by(&self, who: &str) -> bool {
+        fn unmarked(name: &str) -> &str {
+            name.strip_suffix(AuditRecord::CLAIMED).unwrap_or(name)
+        }
+        self.address.as_deref() == Some(who) || self.identity.as_deref().map(unmarked) == Some(unmarked(who))
+    }
+
     /// Whether it asked for a change. The others read bodies, signed in, or published or consumed as clients.
     pub fn is_change(&self) -> bool {
         !["GET", "TCP"].contains(&self.method.as_str())

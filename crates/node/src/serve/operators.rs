@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use metrics_exporter_prometheus::PrometheusHandle;
-use nsquorum_admin::AuditTrail;
+use nsquorum_admin::{AuditTrail, CertificateNames};
 use nsquorum_environment::{Environment, Monotonic, run_long};
 use nsquorum_frontend::FrontendConfig;
-use nsquorum_frontend::tls::common_name;
+use nsquorum_frontend::tls::{ClientAuth, common_name};
 use nsquorum_http::{Access, Operators, StopSignal, Tokens};
 use nsquorum_links::{ClusterSecret, Links};
 use nsquorum_monitor::{Monitor, Vitals};
@@ -125,11 +125,15 @@ pub(super) fn watch(
     let (monitor, broker) = (node.monitor(), node.broker());
     let environment = broker.environment().clone();
     monitor.know_warnings(node_warnings::of(args));
+    let certificate_names = CertificateNames {
+        read: common_name,
+        are_verified: args.tls.tls_client_auth_policy == ClientAuth::Verified,
+    };
     let trail = args
         .console
         .audit_topic
         .clone()
-        .map(|topic| Arc::new(AuditTrail::new(broker, topic, config.hostname.clone(), common_name)));
+        .map(|topic| Arc::new(AuditTrail::new(broker, topic, config.hostname.clone(), certificate_names)));
     if let Some(trail) = trail.clone() {
         config.access.audit_with(trail);
     }
