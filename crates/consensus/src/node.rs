@@ -464,8 +464,9 @@ impl ClusterNode {
             .await
     }
 
-    /// Hands every leadership over, for at most two seconds. The groups go on running.
+    /// Begins the node's stop: hands every leadership over, for at most two seconds. The groups go on running.
     pub async fn hand_over(&self) {
+        self.status.health.stop_mark().keep_until_exit(self.status.clock.now());
         crate::hand_over::hand_over_all(&self.status.registry, &self.status.quorum, &self.status.health).await;
     }
 

@@ -26,7 +26,8 @@ pub enum StopStage {
 #[derive(Clone, Copy, Debug)]
 struct Marked {
     stage: StopStage,
-    until: Monotonic,
+    /// `None` once the process is ending.
+    until: Option<Monotonic>,
 }
 
 #[derive(Debug, Default)]
@@ -34,17 +35,15 @@ pub(crate) struct StopMark(Mutex<Option<Marked>>);
 
 impl StopMark {
     pub(crate) fn stage(&self, now: Monotonic) -> StopStage {
-        let current = self.0.lock().filter(|marked| now < marked.until);
+        let is_current = |marked: &Marked| marked.until.is_none_or(|until| now < until);
+        let current = self.0.lock().filter(is_current);
         current.map_or(StopStage::Staying, |marked| marked.stage)
     }
 
     /// Sets a stage before `Leaving` for some time. A node that has its turn keeps it.
     pub(crate) fn set(&self, stage: StopStage, now: Monotonic, time: Duration) {
         if self.stage(now) != StopStage::Leaving {
-            *self.0.lock() = Some(Marked {
-                stage,
-                until: now + time,
-            });
+            self.replace(stage, Some(now + time));
         }
     }
 
@@ -53,11 +52,21 @@ impl StopMark {
         if self.stage(now) < StopStage::Claimed {
             return false;
         }
-        *self.0.lock() = Some(Marked {
-            stage: StopStage::Leaving,
-            until: now + LEAVING_FOR,
-        });
+        self.replace(StopStage::Leaving, Some(now + LEAVING_FOR));
         true
+    }
+
+    /// The process has begun to stop, which may outlast its turn. No other node may count on it any more.
+    pub(crate) fn keep_until_exit(&self, now: Monotonic) {
+        self.replace(self.stage(now).max(StopStage::Claimed), None);
+    }
+
+    fn replace(&self, stage: StopStage, until: Option<Monotonic>) {
+        let mut mark = self.0.lock();
+        let is_final = mark.is_some_and(|marked| marked.until.is_none());
+        if !is_final {
+            *mark = Some(Marked { stage, until });
+        }
     }
 }
 
@@ -77,5 +86,20 @@ mod tests {
         mark.set(StopStage::Waiting, now, SECOND);
         assert_eq!(mark.stage(now + SECOND * 29), StopStage::Leaving);
         assert_eq!(mark.stage(now + SECOND * 30), StopStage::Staying);
+    }
+
+    #[test]
+    fn a_node_that_has_begun_to_stop_keeps_its_mark() {
+        let now = Monotonic::START;
+        let with_turn = StopMark::default();
+        with_turn.set(StopStage::Claimed, now, SECOND);
+        assert!(with_turn.leave(now));
+        with_turn.keep_until_exit(now + SECOND * 25);
+        assert_eq!(with_turn.stage(now + SECOND * 40), StopStage::Leaving);
+
+        let without_turn = StopMark::default();
+        without_turn.keep_until_exit(now);
+        without_turn.set(StopStage::Waiting, now, SECOND);
+        assert_eq!(without_turn.stage(now + SECOND * 40), StopStage::Claimed);
     }
 }
