@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_consensus::{Cluster, ClusterStatus, NodeDescription, Verdict};
+use nsquorum_consensus::{Cluster, ClusterStatus, NodeDescription, Sickness, Verdict};
 use nsquorum_environment::WallTime;
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::{ChannelName, TopicName};
@@ -248,11 +248,14 @@ impl Broker {
         };
         let is_alone =
             self.inner.peers.get().is_none() || cluster.metadata().borrow().is_alone(cluster.identity().node);
-        if is_alone && (self.inner.config.space)() != SpaceState::Ok {
+        let verdict = cluster.verdict(cluster.identity().node);
+        if is_alone && verdict == Verdict::Sick(Sickness::Disk) {
+            Health::NotOk(Verdict::DISK_HANGS.into())
+        } else if is_alone && (self.inner.config.space)() != SpaceState::Ok {
             Health::NotOk("disk space is below the watermark".into())
         } else if !is_alone && cluster.space(GroupId::METADATA) != SpaceState::Ok {
             Health::NotOk("disk space is below the watermark on too many nodes".into())
-        } else if cluster.verdict(cluster.identity().node) == Verdict::NoMajority {
+        } else if verdict == Verdict::NoMajority {
             Health::NotOk(Verdict::NO_MAJORITY.into())
         } else if cluster.is_leaderless() {
             Health::NotOk("no topic has a leader".into())

@@ -38,6 +38,8 @@ pub enum Verdict {
 impl Verdict {
     /// What a node without a majority tells its clients.
     pub const NO_MAJORITY: &str = "no majority of the cluster's nodes answers";
+    /// What a node with a hanging disk tells its clients.
+    pub const DISK_HANGS: &str = "this node's disk hangs";
 
     /// The name in logs and in JSON.
     pub const fn name(self) -> &'static str {
@@ -68,7 +70,7 @@ impl Verdict {
         match self {
             Self::Fit | Self::SlowDisk | Self::Sick(_) => None,
             Self::Leaving => Some("this node is leaving"),
-            Self::Out(Sickness::Disk) => Some("this node's disk hangs"),
+            Self::Out(Sickness::Disk) => Some(Self::DISK_HANGS),
             Self::Out(Sickness::Link) => Some("a link between this node and another one is stuck"),
             Self::Recovering(Sickness::Disk) => Some("this node's disk has not worked for long enough since it hung"),
             Self::Recovering(Sickness::Link) => {

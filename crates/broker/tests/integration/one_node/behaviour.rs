@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_broker::{ErrorCode, PublishError, ReplicaFault, SubscribeError, SubscriptionEvent, TopicChange};
+use nsquorum_broker::{ErrorCode, Health, PublishError, ReplicaFault, SubscribeError, SubscriptionEvent, TopicChange};
 use nsquorum_consensus::Cluster as _;
 use nsquorum_ids::FEATURE_LEVEL;
 use nsquorum_protocol::TopicName;
@@ -469,4 +469,24 @@ async fn a_topic_defers_more_than_a_million_messages_if_the_node_has_room() {
     for _ in 0..11 {
         assert_eq!(node.try_publish(&bodies, 3_600_000).await, Ok(()));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_single_node_is_not_healthy_while_its_disk_hangs() {
+    let store = store();
+    let node = Node::start(&store, 1).await;
+    let announced = node.cluster.announce_level(nsquorum_ids::FEATURE_LEVEL);
+    within(announced).await.unwrap();
+    let until_health_is = async |expected: Health| {
+        let waiting = async {
+            while node.broker.health() != expected {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        within(waiting).await;
+    };
+    let hanging = store.disk_activity().begin();
+    until_health_is(Health::NotOk("this node's disk hangs".into())).await;
+    drop(hanging);
+    until_health_is(Health::Ok).await;
 }
