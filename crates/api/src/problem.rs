@@ -106,7 +106,7 @@ pub enum ProblemCode {
     SlowDisk,
     /// Topics have fewer replicas than configured. This is advice, unless drains have left one copy of three or more.
     FewCopies,
-    /// One of several zones holds a majority of the replicas. This is advice.
+    /// One of several zones holds half of the replicas, or more. This is advice.
     ZoneMajority,
     /// A kind of a later release.
     #[serde(other)]

@@ -103,7 +103,7 @@ impl Snapshot {
                 ProblemCode::NodeSick => "disks and links that get work done",
                 ProblemCode::SlowDisk => "reads and writes within a second",
                 ProblemCode::FewCopies => "as many replicas as configured",
-                ProblemCode::ZoneMajority => "no majority in one zone",
+                ProblemCode::ZoneMajority => "a majority outside each zone",
                 _ => return None,
             };
             Some(advice(

@@ -41,10 +41,13 @@ fn of_node(status: &ClusterStatus, node: &NodeStatus, name: Naming<'_>) -> Optio
             format!("{own} is out of service, because {}", fault(sickness)),
             format!("{} Do not restart another node.", repair(sickness)),
         ),
-        Verdict::Sick(sickness) => sick(
-            format!("{own} is sick, because {}", fault(sickness)),
-            format!("{} {STAYS}", repair(sickness)),
-        ),
+        Verdict::Sick(sickness) => {
+            let mut advice = repair(sickness).to_owned();
+            if status.nodes.len() > 1 {
+                advice = format!("{advice} {STAYS}");
+            }
+            sick(format!("{own} is sick, because {}", fault(sickness)), advice)
+        }
         Verdict::Recovering(sickness) => {
             let past = match sickness {
                 Sickness::Disk => "its disk hung",
@@ -173,7 +176,7 @@ pub(crate) fn slow_disks(status: &ClusterStatus, name: Naming<'_>) -> Vec<Proble
                 ProblemCode::SlowDisk,
                 Warning,
                 text,
-                "Other nodes lead its topics. Check the disk.",
+                "It hands over the topics that another node can lead. Check the disk.",
             ),
         )
     };

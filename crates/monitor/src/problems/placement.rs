@@ -78,14 +78,18 @@ fn zone_majority(status: &ClusterStatus) -> Option<Problem> {
             .replicas
             .iter()
             .filter(|replica| zones.get(&replica.node) == Some(&zone));
-        group.replicas.len() >= 3 && there.count() * 2 > group.replicas.len()
+        group.replicas.len() >= 3 && there.count() * 2 >= group.replicas.len()
     };
     let crowded = named_groups(status).filter(|(_, group)| zone_names.iter().any(|zone| needs_zone(group, zone)));
     let names: Vec<&str> = crowded.map(|(name, _)| name).collect();
     if names.is_empty() {
         return None;
     }
-    let text = format!("{} with a majority in one zone: {}", topics(&names), listed(&names));
+    let text = format!(
+        "{} with no majority outside one zone: {}",
+        topics(&names),
+        listed(&names)
+    );
     let advice = "They stop if that zone is lost. With healthy nodes in three zones, replicas spread by themselves, \
                   unless they were moved by hand.";
     Some(problem(ProblemCode::ZoneMajority, Warning, text, advice))

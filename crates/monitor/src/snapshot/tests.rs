@@ -592,6 +592,24 @@ fn few_copies_are_advice_until_drains_leave_one() {
 }
 
 #[test]
+fn half_of_four_replicas_in_one_zone_is_advice() {
+    let mut status = healthy();
+    let mut fourth = status.nodes[2].clone();
+    fourth.node = NodeId::new(4);
+    for (_, group) in &mut status.topics {
+        let mut replica = group.replicas[2].clone();
+        replica.node = fourth.node;
+        group.replicas.push(replica);
+    }
+    status.nodes.push(fourth);
+    for (node, zone) in status.nodes.iter_mut().zip("xxyz".chars()) {
+        node.description.get_or_insert_default().topology_zone = zone.to_string();
+    }
+    let seen = snapshot(status, Table::default(), Settings::default(), 0);
+    assert!(seen.advice.iter().any(|found| found.code == ProblemCode::ZoneMajority));
+}
+
+#[test]
 fn a_majority_in_one_of_several_zones_is_advice() {
     for (zones, expected) in [("xxx", 0), ("xxy", 1), ("xyz", 0)] {
         let mut status = healthy();

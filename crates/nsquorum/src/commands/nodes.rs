@@ -139,7 +139,7 @@ async fn list(common: &Common) -> anyhow::Result<()> {
             (false, true) => "draining",
             // Scripts split these rows at spaces, and take `up` for a node that serves.
             (false, false) => match node.health.as_deref() {
-                Some(health @ ("sick" | "out" | "recovering" | "leaving")) => health,
+                Some(health @ ("sick" | "out" | "recovering" | "leaving" | "no_majority")) => health,
                 _ => &node.state,
             },
         };
