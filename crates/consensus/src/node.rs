@@ -26,7 +26,7 @@ use crate::elections::{Elections, Knowledge};
 use crate::error::ConsensusError;
 use crate::formation::{Addresses, Admission, ClusterDoor, Founded};
 use crate::group::{GroupContext, KeptLeases, PeerContext, TopicHost, open_metadata};
-use crate::health::{Echoes, Examiner, HealthBoard, Verdict};
+use crate::health::{Echoes, HealthSampler, HealthBoard, Verdict};
 use crate::identity::NodeIdentity;
 use crate::leaderless::watch_leaderless;
 use crate::liveness::{HeardLeaders, QuorumClock};
@@ -205,18 +205,18 @@ impl ClusterNode {
             .map(|peers| Reporters::new(&peers.links, Arc::clone(&report_calls)));
         let status = status_sources(&context, group.handle(), reporters);
         let stops = Stops::new(status.clone());
-        let examiner = examiner(&context, &group.handle());
+        let sampler = sampler(&context, &group.handle());
         if let (Some(peers), Some(calls)) = (&peers, &calls) {
             let node_calls = (Arc::clone(&command_calls), Arc::clone(&report_calls));
             let echoes = echoes(&context, &peers.links);
             let receiver = node_receiver(&context, peers, node_calls, here.clone(), cuts.clone(), &echoes, &stops);
             peers.links.register(Service::Node, Arc::new(receiver));
-            let elections = follow_groups(&context, &peers.links, calls, examiner, echoes, announcements);
+            let elections = follow_groups(&context, &peers.links, calls, sampler, echoes, announcements);
             environment.spawn.spawn(Box::pin(elections.run(elections_stop.1)));
         } else {
             environment
                 .spawn
-                .spawn(Box::pin(examiner.run_alone(stop_signal.clone())));
+                .spawn(Box::pin(sampler.run_alone(stop_signal.clone())));
         }
 
         let commands = Commands {
@@ -766,8 +766,8 @@ fn group_context(
     }
 }
 
-fn examiner(context: &GroupContext, metadata_group: &GroupHandle) -> Examiner {
-    Examiner::new(
+fn sampler(context: &GroupContext, metadata_group: &GroupHandle) -> HealthSampler {
+    HealthSampler::new(
         Arc::clone(&context.health),
         context.store.disk_activity(),
         context.metadata.clone(),
@@ -883,7 +883,7 @@ fn follow_groups(
     context: &GroupContext,
     links: &Arc<dyn Links>,
     calls: &Arc<Calls>,
-    examiner: Examiner,
+    sampler: HealthSampler,
     echoes: Arc<Echoes>,
     announcements: mpsc::UnboundedReceiver<Led>,
 ) -> Elections {
@@ -906,7 +906,7 @@ fn follow_groups(
             spaces: Arc::clone(&context.spaces),
             health: Arc::clone(&context.health),
             echoes,
-            examiner,
+            sampler,
             metadata: context.metadata.clone(),
         },
         announcements,

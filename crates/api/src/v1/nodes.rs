@@ -98,7 +98,7 @@ pub struct CheckNode {
     pub node: String,
 }
 
-/// Whether a node has its turn to stop. A node that has is leaving for 30 s.
+/// Whether a node may stop. A running node of a cluster that gets its turn is `leaving` for 30 s, unless it is out.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct NodeChecked {
     /// The node that was checked.

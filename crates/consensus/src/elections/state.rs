@@ -18,7 +18,7 @@ use super::slow_disk::SlowDiskDetector;
 use super::spreading::Spreading;
 use super::turns::Turns;
 use crate::disk_space::DiskSpaces;
-use crate::health::{Echoes, Examiner, HealthBoard, Verdict};
+use crate::health::{Echoes, HealthBoard, HealthSampler, Verdict};
 use crate::liveness::{HeardLeaders, QuorumClock};
 use crate::metadata::MetadataState;
 use crate::raft::Calls;
@@ -61,7 +61,7 @@ pub(crate) struct Knowledge {
     pub(crate) spaces: Arc<DiskSpaces>,
     pub(crate) health: Arc<HealthBoard>,
     pub(crate) echoes: Arc<Echoes>,
-    pub(crate) examiner: Examiner,
+    pub(crate) sampler: HealthSampler,
     pub(crate) metadata: watch::Receiver<Arc<MetadataState>>,
 }
 
@@ -77,7 +77,7 @@ pub(crate) struct Elections {
     pub(super) spaces: Arc<DiskSpaces>,
     pub(super) health: Arc<HealthBoard>,
     pub(super) echoes: Arc<Echoes>,
-    pub(super) examiner: Examiner,
+    pub(super) sampler: HealthSampler,
     pub(super) metadata: watch::Receiver<Arc<MetadataState>>,
     pub(super) me: NodeId,
     pub(super) announcements: mpsc::UnboundedReceiver<Led>,
@@ -94,7 +94,7 @@ pub(crate) struct Elections {
     pub(super) short_of_space: BTreeMap<NodeId, SpaceState>,
     /// The nodes that were neither fit nor silent then.
     pub(super) troubled: BTreeMap<NodeId, Verdict>,
-    /// The peers that a sick node could leave its groups to then; empty unless this node has withdrawn.
+    /// The dependable peers at the last heartbeat; empty unless this node has withdrawn.
     pub(super) dependable: BTreeSet<NodeId>,
     pub(super) epochs: BTreeMap<NodeId, LinkEpoch>,
     pub(super) new_links: NewLinks,
@@ -125,7 +125,7 @@ impl Elections {
             spaces,
             health,
             echoes,
-            examiner,
+            sampler,
             metadata,
         } = knowledge;
         Self {
@@ -146,7 +146,7 @@ impl Elections {
             spaces,
             health,
             echoes,
-            examiner,
+            sampler,
             metadata,
             announcements,
             watched: BTreeMap::new(),

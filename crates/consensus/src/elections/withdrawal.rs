@@ -14,7 +14,7 @@ use crate::registry::GroupHandle;
 impl Elections {
     /// Examines this node, and looks at all groups if a verdict has changed.
     pub(super) fn follow_health(&mut self, now: Monotonic) {
-        self.examiner.look(self.environment.clock.now(), &self.echoes);
+        self.sampler.look(self.environment.clock.now(), &self.echoes);
         let troubled = self.health.troubled();
         let mut dependable = BTreeSet::new();
         if self.health.verdict(self.me).is_withdrawn() {

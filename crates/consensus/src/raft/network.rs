@@ -242,7 +242,7 @@ impl PeerNetwork {
 
     /// Takes the request's bytes from the copy budget, or returns after how long to try again.
     fn pay_for(&mut self, request: &AppendEntriesRequest<RaftTypes>) -> Result<(), Duration> {
-        let Some(budget) = self.copy_budget().filter(|_| !self.is_refused(request)).cloned() else {
+        let Some(budget) = self.copy_budget().filter(|_| !self.must_not_send(request)).cloned() else {
             return Ok(());
         };
         let (bytes, applied, now) = (
@@ -253,9 +253,9 @@ impl PeerNetwork {
         self.allowance.take(bytes, applied, &budget, now)
     }
 
-    /// Whether the request is not sent. A peer with a full disk would refuse it again and again. From a leader that has
-    /// withdrawn, it would renew the lease that keeps the peer from voting.
-    fn is_refused(&self, request: &AppendEntriesRequest<RaftTypes>) -> bool {
+    /// True if this leader has withdrawn, because an append would renew the lease that keeps the follower from voting.
+    /// Also true if the follower's disk is full, because it would refuse the append again and again.
+    fn must_not_send(&self, request: &AppendEntriesRequest<RaftTypes>) -> bool {
         if self.liveness.is_withdrawn() {
             return true;
         }
@@ -268,8 +268,8 @@ impl PeerNetwork {
     fn call(&self, class: Class, request: RaftRequest) -> Result<Call, Unreachable<RaftTypes>> {
         let peers = self.peers.as_ref().ok_or_else(alone)?;
         let node = self.nodes.node_of(self.target);
-        let is_refused = matches!(&request, RaftRequest::Append(append) if self.is_refused(append));
-        Ok(if is_refused {
+        let must_not_send = matches!(&request, RaftRequest::Append(append) if self.must_not_send(append));
+        Ok(if must_not_send {
             peers.calls.refused(node, NoReplica::Stopped)
         } else {
             peers.calls.call((node, self.target), self.group, class, request)

@@ -104,7 +104,7 @@ impl Question {
     }
 
     async fn wait_for_turn(&self, began: Instant, wait: Duration) -> anyhow::Result<NodeChecked> {
-        // The node has just answered, so this error would not pass: a missing right, for example.
+        // Fails at once on a lasting error, such as a missing right. It may already take the turn; the loop renews it.
         self.ask_for_turn().await?;
         // The answer that counts is given afterwards, so that it is still true when the command ends.
         tokio::time::sleep(WAIT_MIN.saturating_sub(began.elapsed())).await;
@@ -116,7 +116,7 @@ impl Question {
                 Ok(NodeChecked {
                     waiting_helps: false, ..
                 }) => {
-                    complain("waiting cannot help: no other node answers and stays, or there are too few replicas");
+                    complain("gave up: all other nodes are down, waiting or leaving, or there are too few replicas");
                     return answer;
                 }
                 Ok(NodeChecked {

@@ -11,12 +11,12 @@ use tokio::sync::watch;
 use super::board::HealthBoard;
 use super::disk::DiskWatch;
 use super::echoes::Echoes;
-use super::judge::Judge;
 use super::link::LinkState;
 use super::report::HealthReport;
 use super::stop_mark::StopStage;
 use super::survey::Survey;
 use super::verdict::{Sickness, Verdict};
+use super::verdict_rules::VerdictRules;
 use crate::liveness::{HEARTBEAT_INTERVAL, LEADER_LEASE};
 use crate::membership::Membership;
 use crate::metadata::MetadataState;
@@ -26,20 +26,20 @@ const ELAPSED_MAX: Duration = HEARTBEAT_INTERVAL.saturating_mul(3);
 /// A node without links looks only to name a hanging disk in its status.
 const ALONE_INTERVAL: Duration = Duration::from_secs(2);
 
-pub(crate) struct Examiner {
+pub(crate) struct HealthSampler {
     board: Arc<HealthBoard>,
     activity: DiskActivity,
     metadata: watch::Receiver<Arc<MetadataState>>,
     /// Of the metadata group.
     membership: watch::Receiver<Arc<Membership>>,
     disk: DiskWatch,
-    judge: Judge,
-    /// What the judge said last.
+    rules: VerdictRules,
+    /// What the rules said last.
     judged: Verdict,
     looked: Option<Monotonic>,
 }
 
-impl Examiner {
+impl HealthSampler {
     pub(crate) fn new(
         board: Arc<HealthBoard>,
         activity: DiskActivity,
@@ -47,7 +47,7 @@ impl Examiner {
         membership: watch::Receiver<Arc<Membership>>,
     ) -> Self {
         Self {
-            judge: Judge::new(board.me()),
+            rules: VerdictRules::new(board.me()),
             board,
             activity,
             metadata,
@@ -58,14 +58,14 @@ impl Examiner {
         }
     }
 
-    /// Examines a node without links, until `stop`.
+    /// Samples a node without links, until `stop`.
     pub(crate) async fn run_alone(mut self, mut stop: watch::Receiver<bool>) {
         while tokio::time::timeout(ALONE_INTERVAL, stop.changed()).await.is_err() {
             self.conclude(HealthReport::default(), &[], ALONE_INTERVAL);
         }
     }
 
-    /// Examines a node with links. To be called before each round of heartbeats.
+    /// Samples a node with links. To be called before each round of heartbeats.
     pub(crate) fn look(&mut self, now: Monotonic, echoes: &Echoes) {
         let before = self.looked.replace(now).unwrap_or(now);
         let elapsed = now.since(before).min(ELAPSED_MAX);
@@ -101,7 +101,7 @@ impl Examiner {
                     ..report.clone()
                 },
             );
-            self.judged = self.judge.look(elapsed, &Survey::new(reports), &membership);
+            self.judged = self.rules.look(elapsed, &Survey::new(reports), &membership);
         }
         let is_being_removed =
             metadata.is_removed(me) || metadata.is_leaving(me) && metadata.removable_nodes().contains(&me);

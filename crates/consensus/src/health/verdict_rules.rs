@@ -20,7 +20,7 @@ use crate::replica_id::ReplicaId;
 const OTHERS_FAST_FOR: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
-pub(super) struct Judge {
+pub(super) struct VerdictRules {
     me: NodeId,
     others_fast_for: Duration,
     /// Runs while the node is withdrawn.
@@ -29,7 +29,7 @@ pub(super) struct Judge {
     slow_disk: Probation,
 }
 
-impl Judge {
+impl VerdictRules {
     pub(super) fn new(me: NodeId) -> Self {
         Self {
             me,

@@ -10,7 +10,7 @@ use crate::membership::Voters;
 
 /// Nodes that hear each other's reports four times a second.
 struct Nodes {
-    judges: Vec<Judge>,
+    judges: Vec<VerdictRules>,
     reports: BTreeMap<NodeId, HealthReport>,
     membership: Membership,
 }
@@ -19,7 +19,7 @@ impl Nodes {
     fn new(count: u64) -> Self {
         let ids = (1..=count).map(NodeId::new);
         let mut nodes = Self {
-            judges: ids.clone().map(Judge::new).collect(),
+            judges: ids.clone().map(VerdictRules::new).collect(),
             reports: ids.map(|node| (node, HealthReport::default())).collect(),
             membership: Membership {
                 voters: Voters::Uniform((1..=count).map(ReplicaId::new).collect()),
@@ -46,9 +46,9 @@ impl Nodes {
     fn after(&mut self, seconds: u64) -> Vec<Verdict> {
         for _ in 0..seconds * 4 {
             let survey = Survey::new(self.reports.clone());
-            for judge in &mut self.judges {
-                if let Some(report) = self.reports.get_mut(&judge.me) {
-                    report.verdict = judge.look(Duration::from_millis(250), &survey, &self.membership);
+            for rules in &mut self.judges {
+                if let Some(report) = self.reports.get_mut(&rules.me) {
+                    report.verdict = rules.look(Duration::from_millis(250), &survey, &self.membership);
                 }
             }
         }
