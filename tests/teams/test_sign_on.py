@@ -52,6 +52,25 @@ class SignOn(NodesTest):
         # Both addresses are in --admin-networks, and only the proxy's was refused without a name.
         self.assertEqual(self.create(HOST, source=ELSEWHERE).status, 200)
 
+    def test_a_visitor_gets_no_right_from_another_address_of_the_proxy(self):
+        self.account("clerk", "--role viewer")
+        self.start_alone(FLAGS)
+        self.assertEqual(self.create(HOST, user("clerk"), source=ELSEWHERE).status, 401)
+        self.assertEqual(self.create(HOST, source=ELSEWHERE).status, 200)
+
+    def test_a_node_without_the_sign_on_fails_the_strict_status_only_if_it_trusts_the_proxy(self):
+        sign_on = f"--sign-on-proxies {PROXY}"
+        self.start_cluster("--admin-tokens-file tokens", (sign_on, sign_on, "--node-name third"))
+
+        def status():
+            done = self.ask("status --strict", code=None)
+            return done.returncode, "trusts their proxy" in done.stdout, "differs in --sign-on-proxies" in done.stdout
+
+        self.until_equal(status, (3, True, True))
+        self.stop(2)
+        self.start_member(2, "--admin-tokens-file tokens --node-name third --admin-networks none")
+        self.until_equal(status, (0, False, True))
+
     def test_another_header_replaces_the_usual_one(self):
         self.start_alone(f"{FLAGS} --require-accounts --sign-on-header X-Auth-Request-User")
         self.assertEqual(self.name(HOST, ("x-auth-request-user", "ops")), "ops")

@@ -1,5 +1,6 @@
 //! Networks that an operator names.
 
+use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
@@ -48,6 +49,18 @@ impl Network {
     }
 }
 
+impl fmt::Display for Network {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Local => f.write_str("local"),
+            Self::Cluster => f.write_str("cluster"),
+            Self::None => f.write_str("none"),
+            Self::All => f.write_str("all"),
+            Self::Addresses(addresses) => addresses.trunc().fmt(f),
+        }
+    }
+}
+
 /// What an address is worth to a caller without an account.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Trust {
@@ -89,6 +102,27 @@ impl ProxyAddresses {
     /// Their CIDR range, if that has more than one address.
     pub fn range(&self) -> Option<IpNet> {
         Network::Addresses(self.0).range()
+    }
+
+    /// Addresses to try if one wants to know whether `networks` cover a proxy: the first ones of the range, and one of
+    /// each of these networks that lies in it.
+    pub fn samples(&self, networks: &[Network]) -> Vec<IpAddr> {
+        const FIRST_MAX: usize = 256;
+        let mut samples: Vec<IpAddr> = self.0.hosts().take(FIRST_MAX).collect();
+        for network in networks {
+            if let Network::Addresses(addresses) = network
+                && self.0.contains(addresses)
+            {
+                samples.push(addresses.addr());
+            }
+        }
+        samples
+    }
+}
+
+impl fmt::Display for ProxyAddresses {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.trunc().fmt(f)
     }
 }
 

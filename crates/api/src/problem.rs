@@ -98,7 +98,7 @@ pub enum ProblemCode {
     NotForwarding,
     /// A node runs, but could not start again with its files as they are now.
     NextStartFails,
-    /// Nodes differ in their tokens, their keys, `--require-accounts` or `--audit-topic`.
+    /// Nodes differ in their keys, or in who may do what. For some flags this is advice.
     NodesDiffer,
     /// A node's disk or one of its links gets no work done.
     NodeSick,

@@ -1,5 +1,7 @@
 //! What the monitors of a cluster say to each other, as JSON. A field that a node does not know is passed over.
 
+use std::collections::BTreeMap;
+
 use nsquorum_api::Timestamp;
 use nsquorum_api::v1::{Client, Finding, GetClients};
 use nsquorum_broker::{RefusedPublishes, TopicFigures};
@@ -48,6 +50,21 @@ pub struct Vitals {
     pub secrets: Option<Vec<u64>>,
     /// Why it could not start again with its files as they are now.
     pub start_failure: Option<String>,
+    /// The flags that let callers in, beside those of `tokens` and `limits`. Earlier releases name none.
+    pub access_flags: BTreeMap<String, String>,
+    /// Its sign-on, if it has one.
+    pub sign_on: Option<SignOnFlags>,
+    /// An address of another node's sign-on proxy, whose visitors would all be operators here.
+    pub trusted_proxy: Option<String>,
+}
+
+/// `--sign-on-proxies` and `--sign-on-header`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SignOnFlags {
+    /// Addresses and networks.
+    pub proxies: Vec<String>,
+    /// The header's name.
+    pub header: String,
 }
 
 /// A client, with what its topic's leader knows it by.

@@ -3,6 +3,7 @@
 //! [`serve`] is the way in. The other public modules are what the commands share with a node.
 
 mod access_checks;
+mod access_flags;
 mod allocator;
 pub mod backup_guard;
 mod beginning;

@@ -47,6 +47,7 @@ use crate::rejoining::DamageNotes;
 use crate::stopped::Stopped;
 use crate::{allocator, systemd, threads};
 use addresses::{Address, Addresses, write_ports_file};
+pub(crate) use addresses::is_own_address;
 pub use addresses::{host_name, listen_for_peers, resolve};
 use frontend_config::frontend_config;
 use next_start::NextStart;

@@ -15,7 +15,7 @@ use nsquorum_http::Access;
 use nsquorum_monitor::{Vitals, advice, finding};
 
 use crate::cli::ServeArgs;
-use crate::{access_checks, machine};
+use crate::{access_checks, access_flags, machine};
 
 /// Readings over which a percentile is taken: a minute.
 const READINGS_MAX: usize = 31;
@@ -135,6 +135,8 @@ impl VitalsReader {
             disk_reserve_bytes: reserve_bytes,
             limits,
             findings,
+            access_flags: access_flags::to_compare(args, access),
+            sign_on: access_flags::sign_on(args),
             ..Vitals::default()
         };
         Self {
@@ -170,6 +172,10 @@ impl VitalsReader {
             memory_bytes: count("process_resident_memory_bytes"),
             ..self.fixed.clone()
         };
+        if let Some(authorities) = TLS.get().and_then(ServerTls::client_authorities_checksum) {
+            let flag = "--tls-root-ca-file".to_owned();
+            vitals.access_flags.insert(flag, authorities.to_string());
+        }
         vitals
             .findings
             .extend(self.of_time(value(&metrics, "nsquorum_scrubs_total").unwrap_or_default(), now));

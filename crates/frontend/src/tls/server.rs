@@ -1,6 +1,6 @@
 //! The node's certificate and its clients' roots, which may be renewed while it serves.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use nsquorum_http::RenewableAcceptor;
@@ -80,6 +80,13 @@ impl ServerTls {
     pub fn certificate_validity(&self) -> Option<std::ops::Range<u64>> {
         let validity = parse(self.0.in_use.lock().own.cert.first()?).ok()?.validity;
         Some(validity.not_before.to_unix_duration().as_secs()..validity.not_after.to_unix_duration().as_secs())
+    }
+
+    /// Equal on nodes that verify clients against the same authorities, in any order. `None` if they verify none.
+    pub fn client_authorities_checksum(&self) -> Option<u32> {
+        let in_use = self.0.in_use.lock();
+        let authorities: BTreeSet<&[u8]> = in_use.roots.as_ref()?.iter().map(|root| &root[..]).collect();
+        Some(authorities.into_iter().fold(0, crc32c::crc32c_append))
     }
 
     /// The name of the authority that expires first, among the clients' roots and the node's own chain, and when.

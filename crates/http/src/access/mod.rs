@@ -13,6 +13,7 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 
+use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use metrics::counter;
 use nsquorum_access::{Caller, Decision, Need, Network, Policy, Refusal, ServerGrants, Trust, decide};
 use nsquorum_api::v1::{Me, Role};
@@ -156,7 +157,7 @@ impl Access {
         let by_connection = |request: &Request| {
             let client = client_of(request);
             // A proxy's certificate is its own, and not that of its visitors.
-            if self.sign_on_at(&client).is_some() {
+            if self.is_from_visitor(&client, request.headers()) {
                 tokens.of_name(self.name_at_proxy(request)?)
             } else {
                 tokens.of_certificate(client.certificate.as_deref()?)
@@ -167,15 +168,31 @@ impl Access {
 
     /// The name under which the caller has signed on at a proxy, be it an account's or not.
     fn name_at_proxy<'a>(&self, request: &'a Request) -> Option<&'a str> {
-        let own_names = &self.0.operators.get()?.own_names;
-        let sign_on = self.sign_on_at(&client_of(request))?;
-        sign_on.name_in(request.headers(), own_names)
+        let operators = self.0.operators.get()?;
+        let sign_on = operators.sign_on.as_ref()?;
+        if !sign_on.is_proxy(&client_of(request)) {
+            return None;
+        }
+        sign_on.name_in(request.headers(), &operators.own_names)
     }
 
-    /// `None` unless the client is one of `--sign-on-proxies`.
-    fn sign_on_at(&self, client: &RemoteClient) -> Option<&SignOn> {
-        let sign_on = self.0.operators.get()?.sign_on.as_ref()?;
-        sign_on.is_proxy(client).then_some(sign_on)
+    /// Whether a request has come through a proxy at which people sign on. The header shows that also if the proxy
+    /// arrives from an address that `--sign-on-proxies` lacks, such as `::1` beside `127.0.0.1`.
+    fn is_from_visitor(&self, client: &RemoteClient, headers: &HeaderMap) -> bool {
+        let sign_on = self.0.operators.get().and_then(|operators| operators.sign_on.as_ref());
+        sign_on.is_some_and(|sign_on| sign_on.is_proxy(client) || headers.contains_key(&sign_on.header))
+    }
+
+    /// Whether this node would show all messages to any visitor of another node's sign-on proxy, which connects as
+    /// `proxy` and names its visitors in `header`.
+    pub fn admits_visitors_of(&self, proxy: &RemoteClient, header: &HeaderName) -> bool {
+        let headers = HeaderMap::from_iter([(header.clone(), HeaderValue::from_static("visitor"))]);
+        let caller = Caller {
+            trust: self.trust_in(proxy, &headers),
+            has_certificate: true,
+            ..Caller::default()
+        };
+        decide(&self.policy(), &caller, Need::AllBodies) == Decision::Allow
     }
 
     /// Resolves when the account that the request needs is revoked.
@@ -317,7 +334,7 @@ impl Access {
     /// Whether a client may register a producer.
     pub fn may_register(&self, client: &RemoteClient) -> bool {
         let caller = Caller {
-            trust: self.trust_in(client),
+            trust: self.trust_in(client, &HeaderMap::new()),
             ..Caller::default()
         };
         decide(&self.policy(), &caller, Need::Register) == Decision::Allow
@@ -328,7 +345,7 @@ impl Access {
         let secret = bearer(request);
         let own_names = self.0.operators.get().map_or(&[][..], |operators| &operators.own_names);
         let caller = Caller {
-            trust: self.trust_in(&client),
+            trust: self.trust_in(&client, request.headers()),
             account: account_of(request).map(Arc::as_ref),
             has_certificate: client.certificate.is_some(),
             has_secret: secret.is_some(),
@@ -364,9 +381,9 @@ impl Access {
         }
     }
 
-    fn trust_in(&self, client: &RemoteClient) -> Trust {
+    fn trust_in(&self, client: &RemoteClient, headers: &HeaderMap) -> Trust {
         // Every visitor of a proxy has the proxy's address.
-        if self.sign_on_at(client).is_some() {
+        if self.is_from_visitor(client, headers) {
             return Trust::Stranger;
         }
         let is_member = |ip| self.0.is_member.get().is_some_and(|is_member| is_member(ip));

@@ -10,7 +10,7 @@ pub(crate) use cluster::{of_cluster, of_replacement};
 pub(crate) use health::{blocked_topics, of_health, slow_disks};
 pub(crate) use placement::{of_drains, placement_advice};
 pub(crate) use queues::{of_late_finishes, of_refusals, of_topic};
-pub(crate) use set_up::of_set_up;
+pub(crate) use set_up::{access_advice, of_set_up};
 
 use nsquorum_api::{Problem, ProblemCode, Severity, Subject};
 

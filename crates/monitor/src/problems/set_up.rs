@@ -1,5 +1,6 @@
 //! Problems with the files and flags of nodes.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use nsquorum_api::Severity::Warning;
@@ -8,16 +9,19 @@ use nsquorum_ids::NodeId;
 
 use super::cluster::{Naming, about};
 use super::{listed, problem};
+use crate::comparison::Comparison;
 use crate::table::{Now, Table};
 
 /// A new tokens file reaches the nodes one after the other, so a shorter difference is no problem.
 const DIFFERENCE_TOLERATED_FOR: Duration = Duration::from_secs(5);
+const MAKE_EQUAL: &str = "Give all nodes the same: a client can choose the least strict node.";
 
 /// Of the nodes that have reported lately.
 pub(crate) fn of_set_up(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {
     let mut problems = failing_starts(table, now, name);
     problems.extend(missing_keys(table, now, name));
     problems.extend(differences(table, now, name));
+    problems.extend(trusted_proxies(table, now, name));
     problems
 }
 
@@ -71,13 +75,49 @@ fn differences(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {
         let others = names(comparison.usual_nodes(), name);
         for node in comparison.odd_nodes() {
             let text = format!("{} differs in {} from {others}", name(node), setting.flag());
-            let advice = "Give all nodes the same: a client can choose the least strict node.";
             let problem = Problem {
                 since: Some(since.wall),
-                ..problem(Code::NodesDiffer, Warning, text, advice)
+                ..problem(Code::NodesDiffer, Warning, text, MAKE_EQUAL)
             };
             problems.push(about(node, problem));
         }
     }
     problems
+}
+
+fn trusted_proxies(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for (node, vitals) in table.current_vitals(now) {
+        if let Some(proxy) = &vitals.trusted_proxy {
+            let text = format!(
+                "{} lacks the sign-on of other nodes, and trusts their proxy at {proxy}",
+                name(node)
+            );
+            let advice = "Every visitor of that proxy is an operator there. Give all nodes the same --sign-on-proxies \
+                          and --sign-on-header.";
+            problems.push(about(node, problem(Code::NodesDiffer, Warning, text, advice)));
+        }
+    }
+    problems
+}
+
+/// Advice on the further flags that let callers in. Nodes may differ in these on purpose.
+pub(crate) fn access_advice(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {
+    let flags: BTreeSet<&String> = table
+        .current_vitals(now)
+        .flat_map(|(_, vitals)| vitals.access_flags.keys())
+        .collect();
+    let mut advice = Vec::new();
+    for flag in flags {
+        let comparison: Comparison<'_> = table
+            .current_vitals(now)
+            .filter_map(|(node, vitals)| Some((node, vitals.access_flags.get(flag)?.as_str())))
+            .collect();
+        let others = names(comparison.usual_nodes(), name);
+        for node in comparison.odd_nodes() {
+            let text = format!("{} differs in {flag} from {others}", name(node));
+            advice.push(about(node, problem(Code::NodesDiffer, Warning, text, MAKE_EQUAL)));
+        }
+    }
+    advice
 }

@@ -18,7 +18,7 @@ use nsquorum_protocol::ChannelName;
 
 pub use self::nodes::why_forwarding_node_must_stay;
 use crate::problems::{
-    blocked_topics, line, of_cluster, of_drains, of_health, of_late_finishes, of_refusals, of_replacement, of_set_up,
+    access_advice, blocked_topics, line, of_cluster, of_drains, of_health, of_late_finishes, of_refusals, of_replacement, of_set_up,
     of_topic, placement_advice, problem, slow_disks,
 };
 use crate::rows::Known;
@@ -168,6 +168,7 @@ impl Snapshot {
         };
         let mut advice = slow_disks(snapshot.status(), &name);
         advice.extend(placement_advice(snapshot.status(), &snapshot.topics));
+        advice.extend(access_advice(&snapshot.sources.table, snapshot.sources.now, &name));
         snapshot.problems = snapshot.problems_beside(of_queues, &name);
         snapshot.advice = advice;
         snapshot.nodes = nodes::rows(&snapshot);

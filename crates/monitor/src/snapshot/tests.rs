@@ -480,6 +480,25 @@ fn a_node_whose_access_has_differed_for_five_seconds_is_named() {
 }
 
 #[test]
+fn other_differences_in_access_are_advice_unless_a_proxy_is_trusted() {
+    let with_networks = |networks: &str| Vitals {
+        access_flags: [("--admin-networks".to_owned(), networks.to_owned())].into(),
+        ..Vitals::default()
+    };
+    let seen = with_vitals(&with_networks("none"), &with_networks("local"), 0);
+    assert_eq!(codes(&seen), []);
+    assert_eq!(seen.advice[0].text, "node 3 differs in --admin-networks from node 1, node 2");
+    assert_eq!(with_vitals(&with_networks("none"), &Vitals::default(), 0).advice, []);
+
+    let trusting = Vitals {
+        trusted_proxy: Some("127.0.0.1".to_owned()),
+        ..Vitals::default()
+    };
+    let seen = with_vitals(&Vitals::default(), &trusting, 0);
+    assert_eq!(codes(&seen), [ProblemCode::NodesDiffer]);
+}
+
+#[test]
 fn a_key_that_another_node_lacks_is_named_at_once() {
     let keys = |known: &[&str]| Vitals {
         encryption_key: Some(known[0].to_owned()),

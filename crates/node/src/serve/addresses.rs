@@ -104,7 +104,7 @@ pub fn resolve(address: &str) -> anyhow::Result<SocketAddr> {
         Some(port) => format!("0.0.0.0:{port}"),
         None => address.to_owned(),
     };
-    choose(address.to_socket_addrs()?.collect(), is_own).context("the host has no address")
+    choose(address.to_socket_addrs()?.collect(), is_own_address).context("the host has no address")
 }
 
 /// An address of this machine, and IPv4 before IPv6 as in nsqd.
@@ -114,7 +114,8 @@ fn choose(addresses: Vec<SocketAddr>, is_own: impl Fn(SocketAddr) -> bool) -> Op
         .min_by_key(|address| (!is_own(*address), address.is_ipv6()))
 }
 
-fn is_own(mut address: SocketAddr) -> bool {
+/// Whether this machine has the address.
+pub(crate) fn is_own_address(mut address: SocketAddr) -> bool {
     address.set_port(0);
     UdpSocket::bind(address).is_ok()
 }

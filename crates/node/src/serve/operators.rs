@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 
 use super::next_start::NextStart;
 use super::tokens_file;
+use crate::access_flags;
 use crate::cli::ServeArgs;
 use crate::cluster::Peering;
 use crate::compose::Node;
@@ -101,7 +102,11 @@ impl VitalsSource {
         } else {
             Vec::new()
         };
+        let mut sign_ons = self.monitor.sign_ons_of_nodes();
+        let vitals = self.reader.read();
+        sign_ons.retain(|sign_on| Some(sign_on) != vitals.sign_on.as_ref());
         Vitals {
+            trusted_proxy: access_flags::trusted_proxy(&self.access, &sign_ons).map(|ip| ip.to_string()),
             secrets: Some(self.next_start.running_secrets()),
             is_sole_seed: self.is_sole_seed,
             tokens: Some(self.access.tokens().map_or("none".to_owned(), Tokens::digest)),
@@ -109,7 +114,7 @@ impl VitalsSource {
             awaits_encryption: self.awaits_encryption,
             start_failure: self.next_start.failure(&secrets_in_cluster, now),
             known_keys: self.next_start.key_fingerprints(),
-            ..self.reader.read()
+            ..vitals
         }
     }
 }

@@ -1,0 +1,97 @@
+//! What a node tells its peers of the flags that let callers in, so that differences show.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+
+use nsquorum_access::ProxyAddresses;
+use nsquorum_http::{Access, RemoteClient};
+use nsquorum_monitor::SignOnFlags;
+use reqwest::header::HeaderName;
+
+use crate::cli::ServeArgs;
+use crate::serve::is_own_address;
+
+/// In one order, so that the same set gives the same text.
+fn sorted(values: &[impl ToString]) -> Vec<String> {
+    let distinct: BTreeSet<String> = values.iter().map(ToString::to_string).collect();
+    distinct.into_iter().collect()
+}
+
+/// `None` without `--sign-on-proxies`.
+pub(crate) fn sign_on(args: &ServeArgs) -> Option<SignOnFlags> {
+    let sign_on = args.access.sign_on()?;
+    Some(SignOnFlags {
+        proxies: sorted(&sign_on.proxies),
+        header: sign_on.header.to_string(),
+    })
+}
+
+/// Each flag with its value. `--admin-hosts` is left out, because each node has names of its own.
+pub(crate) fn to_compare(args: &ServeArgs, access: &Access) -> BTreeMap<String, String> {
+    let mut flags = BTreeMap::new();
+    let mut add = |flag: &str, value: String| flags.insert(flag.to_owned(), value);
+    add("--admin-networks", sorted(access.admin_networks()).join(","));
+    add("--sign-on-proxies", sorted(&args.access.sign_on_proxies).join(","));
+    // An address may hold a password, and each node may have an auth server beside it.
+    add("--auth-http-address", access.policy().has_auth_server.to_string());
+    add("--tls-required", format!("{:?}", args.tls.requirement()));
+    let certificates = args.tls.tls_client_auth_policy;
+    add("--tls-client-auth-policy", format!("{certificates:?}"));
+    if let Some(sign_on) = sign_on(args) {
+        add("--sign-on-header", sign_on.header);
+    }
+    flags
+}
+
+/// An address of a proxy of these sign-ons whose visitors would all be operators at this node.
+pub(crate) fn trusted_proxy(access: &Access, sign_ons: &BTreeSet<SignOnFlags>) -> Option<IpAddr> {
+    for sign_on in sign_ons {
+        let Ok(header) = HeaderName::try_from(&sign_on.header) else {
+            continue;
+        };
+        let ranges = sign_on.proxies.iter().filter_map(|range| range.parse().ok());
+        let mut addresses = ranges.flat_map(|range: ProxyAddresses| range.samples(access.admin_networks()));
+        let trusted = addresses.find(|ip| {
+            let proxy = RemoteClient {
+                ip: Some(*ip),
+                is_here: is_own_address(SocketAddr::new(*ip, 0)),
+                ..RemoteClient::default()
+            };
+            access.admits_visitors_of(&proxy, &header)
+        });
+        if trusted.is_some() {
+            return trusted;
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use nsquorum_http::AccessSettings;
+
+    use super::*;
+
+    #[test]
+    fn a_proxy_is_trusted_if_the_networks_cover_one_of_its_addresses() {
+        for (network, proxies, trusted) in [
+            ("local", "127.0.0.1", Some("127.0.0.1")),
+            ("none", "127.0.0.1", None),
+            ("local", "192.0.2.7", None),
+            ("192.0.2.0/24", "192.0.2.7", Some("192.0.2.7")),
+            ("198.18.200.9", "198.18.0.0/16", Some("198.18.200.9")),
+        ] {
+            let access = Access::new(AccessSettings {
+                admin_networks: vec![network.parse().unwrap()],
+                certificate_at: None,
+                auth_server: None,
+            });
+            let sign_on = SignOnFlags {
+                proxies: vec![proxies.to_owned()],
+                header: "x-forwarded-user".to_owned(),
+            };
+            let found = trusted_proxy(&access, &[sign_on].into()).map(|ip| ip.to_string());
+            assert_eq!(found.as_deref(), trusted, "{network} {proxies}");
+        }
+    }
+}
