@@ -181,3 +181,22 @@ class Doctor(NodesTest):
                 self.assertEqual(self.request("POST /topic/create?topic=invoices").status, status)
                 self.until_equal(levels, [level, level])
             self.stop(0)
+
+
+class Doctor(SetUp):
+    def test_a_certificate_that_does_not_name_the_announced_address_is_a_warning(self):
+        self.write_certificate()
+        flags = f"--admin-tokens-file tokens {CERTIFICATE} --tls-required=true"
+        for address, level in (("127.0.0.1", "ok"), ("127.0.0.3", "warning")):
+            with self.subTest(address):
+                ports = self.nodes[0].ports
+                listening = f"--http-address=0.0.0.0:{ports.port('http')} --https-address=0.0.0.0:{ports.port('https')}"
+                self.start(0, f"{flags} --broadcast-address={address} {listening}")
+                asking = f"doctor --json --server https://{self.address(0, 'https')} --tls-ca cert.pem"
+
+                def levels(asking=asking):
+                    rows = map(json.loads, self.nsquorum(asking, code=None).stdout.splitlines())
+                    return [row["level"] for row in rows if row["check"] == "address_answers"]
+
+                self.until_equal(levels, [level])
+                self.stop(0)

@@ -16,6 +16,8 @@ use crate::wire::Vitals;
 
 const DAY_SECONDS: f64 = 86_400.0;
 const SYNC_SECONDS_MAX: f64 = 0.02;
+/// Each of a hundred thousand channels may have a problem.
+const STATUS_CHECKS_MAX: usize = 1000;
 
 /// A check of no particular node. It has the level `bad` unless it `is_fine`, and is unknown without a verdict.
 pub fn finding(check: &str, (is_fine, bad): (Option<bool>, Level), value: String, limit: &str, fix: &str) -> Finding {
@@ -96,15 +98,20 @@ impl Snapshot {
         findings
     }
 
-    /// What the status says of sick nodes, copies and zones.
+    /// The problems and the advice of the status, except for those that have a check of their own.
     fn status_checks(&self) -> impl Iterator<Item = Finding> {
-        self.problems.iter().chain(&self.advice).filter_map(|found| {
+        let findings = self.problems.iter().chain(&self.advice).filter_map(|found| {
             let limit = match found.code {
+                ProblemCode::NoConsumer
+                | ProblemCode::NoChannel
+                | ProblemCode::LateFinishes
+                | ProblemCode::NextStartFails
+                | ProblemCode::SoleSeed => return None,
                 ProblemCode::NodeSick => "disks and links that get work done",
                 ProblemCode::SlowDisk => "reads and writes within a second",
                 ProblemCode::FewCopies => "as many replicas as configured",
                 ProblemCode::ZoneMajority => "a majority outside each zone",
-                _ => return None,
+                _ => "no such line in `nsquorum status`",
             };
             Some(advice(
                 &found.code.to_string(),
@@ -113,7 +120,8 @@ impl Snapshot {
                 limit,
                 &found.advice,
             ))
-        })
+        });
+        findings.take(STATUS_CHECKS_MAX)
     }
 
     /// What each member has last said of itself, however long ago.

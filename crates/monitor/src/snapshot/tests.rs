@@ -499,6 +499,17 @@ fn other_differences_in_access_are_advice_unless_a_proxy_is_trusted() {
 }
 
 #[test]
+fn a_warning_of_the_status_is_an_advisory_check() {
+    let plain = Vitals {
+        awaits_encryption: true,
+        ..Vitals::default()
+    };
+    let checks = with_vitals(&Vitals::default(), &plain, 0).checks();
+    let found = checks.iter().find(|check| check.check == "node_setup").unwrap();
+    assert!(found.advisory && found.value.contains("stores clear text"), "{found:?}");
+}
+
+#[test]
 fn a_key_that_another_node_lacks_is_named_at_once() {
     let keys = |known: &[&str]| Vitals {
         encryption_key: Some(known[0].to_owned()),

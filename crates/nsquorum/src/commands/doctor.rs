@@ -13,7 +13,7 @@ use nsquorum_node::complaint::complain;
 use nsquorum_node::exit::Exit;
 
 use super::output::{Common, paragraphs, table};
-use super::reaching::{Link, Nodes, PAGE_ROWS, Trouble};
+use super::reaching::{Link, Nodes, PAGE_ROWS};
 
 /// What `--help` says about them.
 pub(crate) const EXIT_CODES: &str = "\
@@ -70,8 +70,9 @@ async fn check_address(node: &Node, link: &Link) -> Finding {
     let (level, value) = match &node.http_address {
         None => (Level::Unknown, "it has announced no address".to_owned()),
         Some(address) => match link.send(address, Method::GET, "/ping", Bytes::new()).await {
-            Err(Trouble::Connect(why) | Trouble::Lost(why)) => (Level::Warning, format!("{address}: {why}")),
-            _ => (Level::Ok, format!("{address} answers")),
+            Ok(answer) if answer.body == "OK" => (Level::Ok, format!("{address} answers")),
+            Ok(_) => (Level::Warning, format!("{address} does not answer as a node does")),
+            Err(trouble) => (Level::Warning, format!("{address}: {trouble}")),
         },
     };
     Finding {
@@ -79,8 +80,9 @@ async fn check_address(node: &Node, link: &Link) -> Finding {
         level,
         node: Some(node.node.clone()),
         value,
-        limit: "an answer on this machine".to_owned(),
-        fix: "Start the node, or give it a --broadcast-address that clients reach.".to_owned(),
+        limit: "OK, when asked from this machine".to_owned(),
+        fix: "Start the node, and give it a --broadcast-address that clients reach and its certificate names."
+            .to_owned(),
         advisory: false,
     }
 }
@@ -94,25 +96,10 @@ fn text(findings: &[Finding]) -> String {
         counted(count(Level::Warning), "warning"),
         counted(findings.len() as u64, "check"),
     );
-    let place = |finding: &Finding| finding.node.as_ref().map(|node| node.name.clone());
     let (bad, rest): (Vec<&Finding>, _) = findings.iter().partition(|finding| finding.level >= Level::Warning);
-    let bad = bad.into_iter().map(|finding| {
-        let on = place(finding).map(|name| format!(" on {name}")).unwrap_or_default();
-        let kind = if finding.advisory { " (advisory)" } else { "" };
-        let lines = [
-            format!(
-                "{}: {}{on}{kind}",
-                finding.level.to_string().to_uppercase(),
-                finding.check
-            ),
-            format!("  found   {}", finding.value),
-            format!("  wanted  {}", finding.limit),
-            format!("  fix     {}", finding.fix),
-        ];
-        lines.map(|line| visible(&line).into_owned()).join("\n")
-    });
+    let bad = grouped(&bad).into_iter().map(|repeats| paragraph(&repeats));
     let rows = rest.into_iter().map(|finding| {
-        let node = place(finding).unwrap_or_else(|| "-".to_owned());
+        let node = node_of(finding).unwrap_or("-").to_owned();
         [
             finding.level.to_string(),
             finding.check.clone(),
@@ -122,6 +109,51 @@ fn text(findings: &[Finding]) -> String {
     });
     let rest = table(["RESULT", "CHECK", "NODE", "FOUND"], rows);
     paragraphs([verdict].into_iter().chain(bad).chain([rest]))
+}
+
+fn node_of(finding: &Finding) -> Option<&str> {
+    finding.node.as_ref().map(|node| node.name.as_str())
+}
+
+/// Puts findings together that differ only in their node and their value. No group is empty.
+fn grouped<'a>(findings: &[&'a Finding]) -> Vec<Vec<&'a Finding>> {
+    let is_repeat = |one: &Finding, other: &Finding| {
+        one.check == other.check && one.level == other.level && one.advisory == other.advisory && one.fix == other.fix
+    };
+    let mut groups: Vec<Vec<&Finding>> = Vec::new();
+    for finding in findings {
+        match groups.iter_mut().find(|group| is_repeat(group[0], finding)) {
+            Some(group) => group.push(finding),
+            None => groups.push(vec![finding]),
+        }
+    }
+    groups
+}
+
+/// One group of [`grouped`], with each different value once.
+fn paragraph(repeats: &[&Finding]) -> String {
+    let first = repeats[0];
+    let nodes: Vec<&str> = repeats.iter().filter_map(|finding| node_of(finding)).collect();
+    let mut heading = format!("{}: {}", first.level.to_string().to_uppercase(), first.check);
+    if !nodes.is_empty() {
+        heading += &format!(" on {}", nodes.join(", "));
+    }
+    if first.advisory {
+        heading += " (advisory)";
+    }
+    let mut lines = vec![heading];
+    if repeats.iter().all(|finding| finding.value == first.value) {
+        lines.push(format!("  found   {}", first.value));
+    } else {
+        lines.extend(repeats.iter().map(|finding| match node_of(finding) {
+            Some(node) => format!("  found   {node}: {}", finding.value),
+            None => format!("  found   {}", finding.value),
+        }));
+    }
+    lines.push(format!("  wanted  {}", first.limit));
+    lines.push(format!("  fix     {}", first.fix));
+    let lines: Vec<_> = lines.iter().map(|line| visible(line)).collect();
+    lines.join("\n")
 }
 
 /// It asks only routes that a viewer may see.
@@ -147,4 +179,45 @@ async fn save(file: &Path, findings: &[Finding], nodes: Option<&Nodes>) -> anyho
     std::fs::write(file, format!("{bundle:#}\n")).with_context(|| format!("cannot write {}", file.display()))?;
     complain(&format!("saved {}", file.display()));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use nsquorum_api::v1::NodeName;
+
+    use super::*;
+
+    fn warning(check: &str, node: &str, value: &str) -> Finding {
+        Finding {
+            check: check.to_owned(),
+            level: Level::Warning,
+            node: Some(NodeName {
+                id: "1".to_owned(),
+                name: node.to_owned(),
+            }),
+            value: value.to_owned(),
+            limit: "less".to_owned(),
+            fix: "Fix it.".to_owned(),
+            advisory: false,
+        }
+    }
+
+    #[test]
+    fn a_warning_of_several_nodes_is_printed_once() {
+        let text = text(&[
+            warning("swap", "queue1", "on"),
+            warning("clock", "queue1", "2 s"),
+            warning("swap", "queue2", "on"),
+            warning("clock", "queue2", "3 s"),
+        ]);
+        assert!(
+            text.contains("WARNING: swap on queue1, queue2\n  found   on\n  wanted"),
+            "{text}"
+        );
+        assert!(
+            text.contains("  found   queue1: 2 s\n  found   queue2: 3 s\n"),
+            "{text}"
+        );
+        assert_eq!(text.matches("Fix it.").count(), 2);
+    }
 }

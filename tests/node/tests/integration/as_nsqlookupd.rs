@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use nsquorum_node_tests::{ExitReason, Named, get, until};
+use nsquorum_node_tests::{ExitReason, Named, get, nsquorum_program, until};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
@@ -75,12 +75,19 @@ async fn it_serves_until_a_signal() {
         });
         answers.await.unwrap();
         tokio::net::TcpStream::connect(&tcp).await.unwrap();
+        let is_ready = async || {
+            let mut command = tokio::process::Command::new(nsquorum_program().unwrap());
+            let ready = command.args(["ready", "--http-address", &http]).output();
+            ready.await.unwrap().status.success()
+        };
+        assert!(is_ready().await);
         assert_eq!(
             lookup.end_by(signal).await.unwrap(),
             ExitReason::Code(0),
             "{}",
             lookup.log()
         );
+        assert!(!is_ready().await);
         assert!(
             lookup.log().lines().all(|line| line.starts_with("[l] 20")),
             "{}",
