@@ -119,6 +119,24 @@ class NextStart(SetUp):
         self.assertRegex(self.start_failures(0)[0], r"key\.pem: (a PEM section has no END line|it is not valid PEM)$")
         self.assertNotRegex(self.nodes[0].process.text(), r"(\d+, ){9}")
 
+    def test_addresses_and_directories_that_would_stop_the_next_start_are_reported(self):
+        self.write("config", "")
+        self.start_cluster("--admin-tokens-file tokens", ("--config config --node-name edited", "", ""))
+        checking = f"{self.serve_command(0)} {shlex.join(seed_flags(self.nodes))} --cluster-secret-file secret --check"
+        self.nsquorum(checking)
+        self.write("config", f'peer_broadcast_address = "{self.nodes[1].peer}"\n')
+        self.assertIn("that of the node at", self.ask("node check edited", code=MAY_NOT_STOP).stdout)
+
+        own_data, own_http = f"--data-path={self.nodes[0].data}", f"--http-address={self.address(0)}"
+        for wrong, cause in (
+            (f"{checking} --config config", "that of the node at"),
+            (checking.replace("--cluster-seeds=127.0.0.1", "--cluster-seeds=localhost"), "not one of --cluster-seeds"),
+            (checking.replace(own_data, f"--data-path={self.folder}"), "choose an empty directory"),
+            (checking.replace(own_http, f"--http-address={self.nodes[0].tcp}"), "--tcp-address has that port"),
+        ):
+            with self.subTest(cause):
+                self.assertIn(cause, self.nsquorum(wrong, code=2).stderr)
+
     def test_a_failure_that_passes_without_a_change_of_the_files_ends(self):
         self.start_alone(ACCOUNTS)
         self.until_healthy()

@@ -1,8 +1,9 @@
 //! Where a node with an empty directory gets its cluster from, and whether a used directory fits these settings.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
-use nsquorum_storage::Identity;
+use nsquorum_storage::{Identity, has_begun_anew, has_no_peers};
 
 use crate::cli::ServeArgs;
 use crate::stopped::Stopped;
@@ -41,8 +42,17 @@ impl Beginning {
         &self.seeds | &self.join
     }
 
-    /// Refuses a directory that is not the one that the settings mean. `is_alone`: no other node knows of it.
-    pub(crate) fn check(&self, identity: &Identity, address: &str, is_alone: bool) -> Result<(), Stopped> {
+    /// Whether `--join` is without effect, because `restore` or `recover` has made the directory a new cluster.
+    pub(crate) fn is_new_cluster_despite_join(&self, directory: &Path) -> bool {
+        self.seeds.is_empty() && !self.join.is_empty() && has_begun_anew(directory)
+    }
+
+    /// Refuses a directory that is not the one that the settings mean.
+    pub(crate) fn check(&self, directory: &Path, identity: &Identity, address: &str) -> Result<(), Stopped> {
+        if self.is_new_cluster_despite_join(directory) {
+            return Ok(());
+        }
+        let is_alone = has_no_peers(directory, identity);
         let known_as = own_address(identity);
         let (has_seeds, has_join) = (!self.seeds.is_empty(), !self.join.is_empty());
         let complaint = match known_as {

@@ -22,8 +22,8 @@ use nsquorum_links::{
     PeerState,
 };
 use nsquorum_storage::{
-    Founding, Identity, Member, NodeDirectory, StoreOptions, has_begun_anew, has_no_peers, note_start,
-    read_peer_incarnations, write_peer_incarnations,
+    Founding, Identity, Member, NodeDirectory, StoreOptions, has_no_peers, note_start, read_peer_incarnations,
+    write_peer_incarnations,
 };
 use tokio::net::TcpListener;
 
@@ -236,13 +236,12 @@ impl PeerSetup {
             .cluster
             .context("a node that is given its peers has found its cluster")?;
         let has_no_peers = has_no_peers(directory, identity);
-        if self.beginning.seeds.is_empty() && !self.beginning.join.is_empty() && has_begun_anew(directory) {
+        if self.beginning.is_new_cluster_despite_join(directory) {
             tracing::warn!(
                 "this restored or recovered directory is a new cluster despite --join; other nodes must join it"
             );
-        } else {
-            self.beginning.check(identity, &self.address, has_no_peers)?;
         }
+        self.beginning.check(directory, identity, &self.address)?;
         let me = identity.node;
         let mut members = identity.members.clone();
         if members.is_empty() {

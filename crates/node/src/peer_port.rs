@@ -15,20 +15,53 @@ use crate::serve::{host_name, listen_for_peers};
 const EVERYWHERE: &str = "0.0.0.0";
 const HERE: &str = "127.0.0.1";
 
-/// Opens the port. `None` if the node is to have none.
-pub(crate) fn open(args: &ServeArgs) -> anyhow::Result<Option<TcpListener>> {
-    let has_secret = args.cluster_secret_file.is_some();
+/// Where the node is to listen for its peers.
+enum Wanted {
+    Closed,
+    /// It does not start without this address.
+    Required(String),
+    /// The usual port of this host, or any other one.
+    AnyPortOf(&'static str),
+}
 
+fn wanted(args: &ServeArgs) -> Wanted {
+    let has_secret = args.cluster_secret_file.is_some();
     match args.peer_address.as_deref() {
         // Other nodes would get copies of its messages, and forward none.
-        _ if args.forwards() => Ok(None),
-        Some("") => Ok(None),
-        Some(address) => listen(address).map(Some),
-        None if args.has_company() => listen(&format!("{EVERYWHERE}:{PORT}")).map(Some),
+        _ if args.forwards() => Wanted::Closed,
+        Some("") => Wanted::Closed,
+        Some(address) => Wanted::Required(address.to_owned()),
+        None if args.has_company() => Wanted::Required(format!("{EVERYWHERE}:{PORT}")),
+        None if has_secret => Wanted::AnyPortOf(EVERYWHERE),
         // Any program of this machine could pass for a node, and read what clients may not.
-        None if !has_secret && args.is_restricted() => Ok(None),
-        None => {
-            let host = if has_secret { EVERYWHERE } else { HERE };
+        None if args.is_restricted() => Wanted::Closed,
+        None => Wanted::AnyPortOf(HERE),
+    }
+}
+
+/// The address that the node must be able to listen on, if there is one.
+pub(crate) fn required_address(args: &ServeArgs) -> Option<String> {
+    match wanted(args) {
+        Wanted::Required(address) => Some(address),
+        Wanted::Closed | Wanted::AnyPortOf(_) => None,
+    }
+}
+
+/// Where a start would listen if its usual port is free. `None` if the node is to have no such port.
+pub(crate) fn expected_address(args: &ServeArgs) -> Option<String> {
+    match wanted(args) {
+        Wanted::Closed => None,
+        Wanted::Required(address) => Some(address),
+        Wanted::AnyPortOf(host) => Some(format!("{host}:{PORT}")),
+    }
+}
+
+/// Opens the port. `None` if the node is to have none.
+pub(crate) fn open(args: &ServeArgs) -> anyhow::Result<Option<TcpListener>> {
+    match wanted(args) {
+        Wanted::Closed => Ok(None),
+        Wanted::Required(address) => listen(&address).map(Some),
+        Wanted::AnyPortOf(host) => {
             if let Ok(listener) = listen(&format!("{host}:{PORT}")) {
                 return Ok(Some(listener));
             }

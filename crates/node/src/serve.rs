@@ -11,6 +11,7 @@ mod frontend_config;
 mod next_start;
 mod operators;
 mod plain_port;
+mod ports;
 mod runtime;
 mod secure_port;
 mod settings;
@@ -46,12 +47,13 @@ use crate::privacy::{fitting_keys, read_cluster_secrets, write_for_owner_only};
 use crate::rejoining::DamageNotes;
 use crate::stopped::Stopped;
 use crate::{allocator, systemd, threads};
-use addresses::{Address, Addresses, write_ports_file};
 pub(crate) use addresses::is_own_address;
+use addresses::{Address, Addresses, write_ports_file};
 pub use addresses::{host_name, listen_for_peers, resolve};
 use frontend_config::frontend_config;
 use next_start::NextStart;
 pub use next_start::{Reread, check};
+use ports::{ClientPorts, PortFlag};
 use secure_port::SecurePort;
 pub use signals::Signals;
 
@@ -155,7 +157,7 @@ async fn serve(
     let secret = read_cluster_secrets(args).map_err(|error| Stopped::usage(format!("{error:#}")))?;
     operators::recognise(args, &config, secret.as_ref(), &environment)?;
     let destination = Destination::of(args, &environment)?;
-    let listeners = Listeners::open(args, shares, config.tls.is_some())?;
+    let listeners = Listeners::open(args, shares)?;
     // Behind the listeners: sockets in the file system are for whom the operator's umask lets in.
     write_for_owner_only();
     let addresses = listeners.addresses()?;
@@ -290,7 +292,8 @@ async fn stop_node(node: Node, forwarding: Option<Forwarding>) -> Result<(), Sto
 }
 
 impl Listeners {
-    fn open(args: &ServeArgs, shares: DescriptorShares, has_tls: bool) -> anyhow::Result<Self> {
+    fn open(args: &ServeArgs, shares: DescriptorShares) -> anyhow::Result<Self> {
+        ports::refuse_repeated(args)?;
         let clients_max = usize::try_from(args.memory_budget / BUDGET_BYTES_PER_CLIENT).unwrap_or(usize::MAX);
         let room = PortRoom {
             reserved: shares.reserved_clients,
@@ -302,31 +305,23 @@ impl Listeners {
             name,
             room: room.clone(),
         };
+        let flags = ClientPorts::of(args);
+        let on_network = |name, given: Option<PortFlag<'_>>| {
+            let listener = given.map(|given| addresses::listen(given.address, given.flag));
+            anyhow::Ok(listener.transpose()?.map(|listener| port(name, listener)))
+        };
+        let anywhere = |name, given: PortFlag<'_>| {
+            let listener = addresses::listen_anywhere(given.address, given.flag)?;
+            anyhow::Ok(port(name, listener))
+        };
         Ok(Self {
-            tcp: port("tcp", addresses::listen_anywhere(&args.tcp_address, "--tcp-address")?),
+            tcp: anywhere("tcp", flags.tcp)?,
             web: WebListeners {
-                http: match args.http_address.as_str() {
-                    "" => None,
-                    address => Some(port("http", addresses::listen_anywhere(address, "--http-address")?)),
-                },
-                https: match (args.https_address.as_str(), has_tls) {
-                    ("", _) | (_, false) => None,
-                    (address, true) => Some(port("https", addresses::listen(address, "--https-address")?)),
-                },
-                lookup_http: match args.lookup.lookup_http_address.as_str() {
-                    _ if args.forwards() => None,
-                    "" => None,
-                    address => Some(port(
-                        "lookup_http",
-                        addresses::listen(address, "--lookup-http-address")?,
-                    )),
-                },
+                http: flags.http.map(|given| anywhere("http", given)).transpose()?,
+                https: on_network("https", flags.https)?,
+                lookup_http: on_network("lookup_http", flags.lookup_http)?,
             },
-            lookup_tcp: match args.lookup.lookup_tcp_address.as_str() {
-                _ if args.forwards() => None,
-                "" => None,
-                address => Some(port("lookup_tcp", addresses::listen(address, "--lookup-tcp-address")?)),
-            },
+            lookup_tcp: on_network("lookup_tcp", flags.lookup_tcp)?,
             peer: peer_port::open(args)?,
         })
     }

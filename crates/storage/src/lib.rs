@@ -30,7 +30,7 @@ pub mod rocks;
 pub use directory::{
     ClusterId, DirectoryLock, Founding, IDENTITY_FILE, Identity, Member, Neighbours, NodeDirectory, PeerIncarnations,
     UnusableDirectory, begin_anew, create_folder, delete_former_node, directory_among_neighbours, former_nodes,
-    has_begun_anew, has_no_peers, is_removed, mark_unfinished, new_cluster, note_damage, note_removal, note_start,
+    has_begun_anew, has_no_peers, is_removed, mark_unfinished, new_cluster, note_damage, note_removal, note_start, noted_damage, refuse_foreign_directory,
     read_peer_incarnations, refuse_later_release, refuse_wrong_key, replace_file, retire, write_peer_incarnations,
 };
 pub use disk_activity::{DiskActivity, DiskOperation};

@@ -9,15 +9,22 @@ use std::time::Duration;
 use anyhow::Context as _;
 use nsquorum_environment::{Environment, Monotonic};
 use nsquorum_links::ClusterSecret;
-use nsquorum_storage::{IDENTITY_FILE, Identity, is_removed};
+use nsquorum_storage::{
+    IDENTITY_FILE, Identity, is_removed, noted_damage, refuse_foreign_directory, refuse_later_release,
+};
 
+use super::addresses::resolve;
 use super::frontend_config::frontend_config;
-use super::tokens_file;
+use super::{ports, tokens_file};
+use crate::backup_guard::refuse_as_data_path;
+use crate::beginning::{Beginning, refuse_member};
 use crate::cli::ServeArgs;
 use crate::compose::was_removed;
 use crate::config::Configuration;
 use crate::forwarding::Destination;
+use crate::peer_port;
 use crate::privacy::{fitting_keys, read_cluster_secrets};
+use crate::stopped::Stopped;
 
 /// The longest failure text that a node reports to its peers.
 const CAUSE_CHARS_MAX: usize = 500;
@@ -34,11 +41,38 @@ struct Found {
     secret_fingerprints: Vec<u64>,
 }
 
-/// `serve --check`: finds a bad file or a removed node, which a supervisor would restart for ever.
+/// `serve --check`: finds a bad file, a wrong address or a removed node, which a supervisor would restart for ever.
 pub fn check(args: &ServeArgs) -> anyhow::Result<()> {
     try_files(args, &mut Found::default(), |_| true)?;
+    try_place(args).map_err(|stopped| stopped.cause)?;
     anyhow::ensure!(!is_removed(&args.data_path), was_removed().cause);
     Ok(())
+}
+
+/// Puts the directory and the addresses through the functions with which a start refuses them.
+fn try_place(args: &ServeArgs) -> Result<(), Stopped> {
+    let directory = &args.data_path;
+    refuse_as_data_path(directory)?;
+    refuse_later_release(directory)?;
+    refuse_foreign_directory(directory, args.neighbours)?;
+    ports::refuse_repeated(args)?;
+    // A node whose directory is new, damaged or outdated gets another identity at its start.
+    let identity = Identity::read(directory).ok().filter(|identity| {
+        identity.cluster.is_some() && identity.retired.is_none() && noted_damage(directory).is_none()
+    });
+    let Some(listened) = peer_port::expected_address(args) else {
+        return identity.as_ref().map_or(Ok(()), refuse_member);
+    };
+    // A name that does not resolve now may do so at the start.
+    let Ok(local) = resolve(&listened) else {
+        return Ok(());
+    };
+    let address = peer_port::address(args, local);
+    let beginning = Beginning::of(args, &address)?;
+    match identity {
+        Some(identity) => beginning.check(directory, &identity, &address),
+        None => Ok(()),
+    }
 }
 
 fn tls_files(args: &ServeArgs) -> [&Option<PathBuf>; 3] {
@@ -218,7 +252,9 @@ impl NextStart {
         if next.args.data_path == self.running.args.data_path {
             Identity::read(&next.args.data_path)?;
         }
-        try_files(&next.args, &mut self.found, is_no_pipe)
+        try_files(&next.args, &mut self.found, is_no_pipe)?;
+        try_place(&next.args).map_err(|stopped| stopped.cause)?;
+        ports::try_new_ports(&self.running.args, &next.args)
     }
 }
 

@@ -33,6 +33,11 @@ pub fn note_damage(path: &Path, what: &str) -> Result<(), StorageError> {
     durable::replace_file(path, DAMAGE_FILE, what.as_bytes())
 }
 
+/// What [`note_damage`] has noted, if anything.
+pub fn noted_damage(path: &Path) -> Option<String> {
+    fs::read_to_string(path.join(DAMAGE_FILE)).ok()
+}
+
 /// Takes that back: somebody has mended the data.
 ///
 /// # Errors

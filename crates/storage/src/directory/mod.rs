@@ -33,14 +33,14 @@ use std::path::{Path, PathBuf};
 
 pub use data_key::refuse_wrong_key;
 pub use durable::{create_folder, replace_file};
-pub use former::{UnusableDirectory, delete_former_node, former_nodes, note_damage};
+pub use former::{UnusableDirectory, delete_former_node, former_nodes, note_damage, noted_damage};
 pub use identity::{Founding, Identity, Member, new_cluster};
 pub use lock::DirectoryLock;
 pub use names::{
     BALLAST_FILE, DATABASE_FOLDER, FROZEN_FOLDER, GRAVEYARD_FOLDER, IDENTITY_FILE, LOCK_FILE, PEER_INCARNATIONS_FILE,
     SYNCED_FILE,
 };
-pub use neighbours::{Neighbours, directory_among_neighbours};
+pub use neighbours::{Neighbours, directory_among_neighbours, refuse_foreign_directory};
 pub use nsquorum_ids::ClusterId;
 use nsquorum_ids::NodeIncarnation;
 pub use peer_incarnations::{PeerIncarnations, read_peer_incarnations, write_peer_incarnations};

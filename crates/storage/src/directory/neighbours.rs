@@ -77,6 +77,17 @@ fn is_of_stock_nsqd(name: &str) -> bool {
     name == "nsqd.dat" || name.contains(".diskqueue.")
 }
 
+/// Refuses a directory as opening it would, if it holds something else. A missing one is fine. Touches nothing.
+///
+/// # Errors
+/// [`StorageError::Foreign`]. A directory that cannot be listed now is left to whoever opens it.
+pub fn refuse_foreign_directory(path: &Path, neighbours: Neighbours) -> Result<(), StorageError> {
+    match refuse_foreign(path, neighbours) {
+        Err(error @ StorageError::Foreign { .. }) => Err(error),
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
 /// Says whether the directory is ours or empty (or holds only such neighbours); anything else is refused. Touches
 /// nothing.
 pub(crate) fn refuse_foreign(path: &Path, neighbours: Neighbours) -> Result<Found, StorageError> {
