@@ -10,7 +10,7 @@ from harness import nsq_tcp
 from harness.processes import PATIENCE_S, Server
 from libraries import FIRST, LIBRARIES
 
-from fixture import ACCOUNTS, CERTIFICATE, NodesTest
+from fixture import ACCOUNTS, CERTIFICATE, NODES, NodesTest
 
 TEAMS = {"billing": "invoices", "shop": "orders"}
 TOPICS = "".join(f"[topics.{topic}.channels.work]\nmax_attempts = 1\n" for topic in TEAMS.values())
@@ -161,3 +161,28 @@ class Accounts(NodesTest):
         self.until_equal(findings, ["open_access", "tokens"])
         self.write_tokens("stale")
         self.until_equal(findings, ["open_access"])
+
+
+class MissingFile(NodesTest):
+    def test_a_node_that_admits_nobody_is_not_ready_and_costs_no_attempt(self):
+        self.start_cluster("--admin-tokens-file tokens --require-accounts --msg-timeout 10s")
+        self.ask("channel set payments bank max_attempts=1")
+        # One of these nodes leads the topic, and the other two pass their consumers' leases on.
+        workers = [self.connect("ops", node) for node in NODES]
+        for worker in workers:
+            worker.ok(b"SUB payments bank")
+            worker.command(b"RDY 1")
+            self.ask("pub payments once")
+            worker.message()
+
+        (self.folder / "tokens").unlink()
+        for node, worker in enumerate(workers):
+            self.assert_closes(worker)
+            self.assertEqual(self.request("GET /ready", node=node).status, 503)
+        self.write_tokens()
+        self.until_healthy()
+
+        worker = self.connect("ops")
+        worker.ok(b"SUB payments bank")
+        worker.command(b"RDY 3")
+        self.assertEqual(len({worker.message()[0] for _ in NODES}), len(NODES))

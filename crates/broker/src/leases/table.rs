@@ -118,7 +118,10 @@ impl LeaseTable {
 
     /// The connection is gone: what it held stays in flight until its own deadline (nsqd's rule).
     pub fn disconnect(self) -> OrphanedLeases {
-        OrphanedLeases { table: self }
+        OrphanedLeases {
+            table: self,
+            are_attempts_waived: false,
+        }
     }
 
     fn expire_as(&mut self, now: Monotonic, outcome: LeaseOutcome) -> Vec<LeaseEvent> {
@@ -151,12 +154,24 @@ impl LeaseTable {
 #[derive(Debug, Default)]
 pub struct OrphanedLeases {
     table: LeaseTable,
+    are_attempts_waived: bool,
 }
 
 impl OrphanedLeases {
+    /// The node has ended the connection through its own fault, so the deliveries cost no attempt. They still last
+    /// until their deadlines, because the consumer may be working on them.
+    pub const fn waive_attempts(&mut self) {
+        self.are_attempts_waived = true;
+    }
+
     /// Removes the leases that have run out by `now`.
     pub fn expire(&mut self, now: Monotonic) -> Vec<LeaseEvent> {
-        self.table.expire_as(now, LeaseOutcome::Disconnected)
+        let outcome = if self.are_attempts_waived {
+            LeaseOutcome::Returned
+        } else {
+            LeaseOutcome::Disconnected
+        };
+        self.table.expire_as(now, outcome)
     }
 
     /// When the next one runs out.

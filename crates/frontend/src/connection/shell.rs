@@ -200,6 +200,8 @@ struct Shell {
     /// What was written may still be in a layer above the socket.
     unflushed: bool,
     stop: Option<Waiting<()>>,
+    /// The connection was stopped while the node let no client in.
+    is_locked_out: bool,
 }
 
 impl Shell {
@@ -269,6 +271,7 @@ impl Shell {
             buffers_held: false,
             unflushed: false,
             stop: Some(Box::pin(stop)),
+            is_locked_out: false,
         }
     }
 
@@ -379,6 +382,7 @@ impl Shell {
             && stop.as_mut().poll(cx).is_ready()
         {
             self.stop = None;
+            self.is_locked_out = self.config.access.admits_nobody();
             self.machine.stop(self.now().monotonic);
         }
     }
@@ -817,7 +821,7 @@ impl Shell {
 
     /// Tells the topic leader what becomes of the messages of this consumer.
     fn give_back(&mut self) {
-        let (Some(handle), Some((mut events, leases))) = (self.handle.take(), self.machine.end_consumer()) else {
+        let (Some(handle), Some((mut events, mut leases))) = (self.handle.take(), self.machine.end_consumer()) else {
             return;
         };
         if let Some(mut deliveries) = self.deliveries.take() {
@@ -830,6 +834,9 @@ impl Shell {
                     });
                 }
             }
+        }
+        if self.is_locked_out {
+            leases.waive_attempts();
         }
         handle.events(events);
         handle.disconnect(leases);

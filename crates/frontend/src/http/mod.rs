@@ -248,9 +248,18 @@ impl HttpFrontend {
         }
     }
 
+    /// A node that lets no client in is not healthy, however well its topics are.
+    fn unless_locked_out(&self, health: Health) -> Health {
+        if self.config.access.admits_nobody() {
+            Health::NotOk("accounts are required, and the tokens file is missing or has none".into())
+        } else {
+            health
+        }
+    }
+
     /// 200 only while publishes can succeed; it recovers by itself.
     fn ping(&self) -> Reply {
-        match self.broker.health() {
+        match self.unless_locked_out(self.broker.health()) {
             Health::Ok => Reply::Plain(StatusCode::OK, "OK".to_owned()),
             Health::NotOk(cause) => Reply::Plain(StatusCode::INTERNAL_SERVER_ERROR, format!("NOK - {cause}")),
         }
@@ -258,7 +267,7 @@ impl HttpFrontend {
 
     /// 200 once the node's replicas vote and are in sync, as long as it is neither out nor leaving.
     async fn ready(&self) -> Reply {
-        match self.broker.readiness().await {
+        match self.unless_locked_out(self.broker.readiness().await) {
             Health::Ok => Reply::Plain(StatusCode::OK, "OK".to_owned()),
             Health::NotOk(cause) => Reply::Plain(StatusCode::SERVICE_UNAVAILABLE, format!("NOK - {cause}")),
         }

@@ -139,6 +139,11 @@ impl Access {
         }
     }
 
+    /// Whether accounts are required and there is none. That is the node's fault, and no client's.
+    pub fn admits_nobody(&self) -> bool {
+        self.required_accounts().is_some_and(Tokens::is_empty)
+    }
+
     /// Browsers share cookies between the ports of a host, so each cluster names its own.
     pub fn name_cookie(&self, cluster: &str) {
         drop(self.0.cookie_name.set(format!("{SESSION_COOKIE}-{cluster:.8}")));

@@ -109,6 +109,11 @@ impl Tokens {
         reload
     }
 
+    /// Whether no line counts, as when the file is missing.
+    pub(super) fn is_empty(&self) -> bool {
+        self.loaded.read().lines.is_empty()
+    }
+
     /// Equal on nodes that have the same accounts.
     pub fn digest(&self) -> String {
         self.loaded.read().digest.clone()
