@@ -10,9 +10,13 @@ HTTP_UNAVAILABLE = b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nCo
 
 
 class Lossy:
-    """One proxy for each address. Together they lose the first OK after a request that begins with `request`."""
+    """One proxy for each address. Together they lose the first OK after a request that begins with `request`.
 
-    def __init__(self, addresses, request=b""):
+    Over TCP the client gets the error `error` in its place, if there is one.
+    """
+
+    def __init__(self, addresses, request=b"", error=b""):
+        self.error_frame = (4 + len(error)).to_bytes(4, "big") + b"\0\0\0\1" + error if error else b""
         self.request, self.requested = request, False
         self.published_at = []  # the node's address, for each publish of a client that waits for its answers
         self.first = threading.Lock()
@@ -55,7 +59,7 @@ class Lossy:
                 if data.startswith(self.request):
                     self.requested = True
                 if self.requested and data.startswith((TCP_OK, HTTP_OK)) and self.first.acquire(blocking=False):
-                    target.sendall(HTTP_UNAVAILABLE if data.startswith(HTTP_OK) else b"")
+                    target.sendall(HTTP_UNAVAILABLE if data.startswith(HTTP_OK) else self.error_frame)
                     break
                 target.sendall(data)
         with contextlib.suppress(OSError):

@@ -271,6 +271,18 @@ class Page(ClusterTest):
         self.execute("js", source)
         self.assertEqual(len(self.messages()), 1)
 
+    def test_a_missing_right_is_not_retried(self):
+        for language in ("go", "python", "js"):
+            with self.subTest(language):
+                proxies = Lossy(self.cluster.every("tcp"), b"PUB ", error=b"E_UNAUTHORIZED PUB needs a right")
+                self.addCleanup(proxies.close)
+                source = self.adapted(page.snippet(PRODUCERS[language], language) + CALLS[language], proxies)
+                self.assertIn("E_UNAUTHORIZED", self.execute(language, source, succeeds=False))
+
+    def test_curl_does_not_retry_its_own_mistake(self):
+        source = publish_function("sh") + "publish topic=invoices --no-such-option"
+        self.execute("sh", self.adapted(source), succeeds=False)
+
     def stays_with_the_node_that_answers(self, language):
         self.nsquorum(f"topic create {self.topic}")
         proxies = Lossy(self.cluster.every("tcp") + self.cluster.every("http"))

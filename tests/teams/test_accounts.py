@@ -186,3 +186,27 @@ class MissingFile(NodesTest):
         worker.ok(b"SUB payments bank")
         worker.command(b"RDY 3")
         self.assertEqual(len({worker.message()[0] for _ in NODES}), len(NODES))
+
+
+class Advice(NodesTest):
+    def advice(self, who="ops"):
+        return [found["text"] for found in self.rows("status", who=who)[0]["advice"]]
+
+    def test_operators_learn_which_account_may_not_publish(self):
+        self.account("shop", "--publish orders")
+        self.account("ads", "--publish ads")
+        self.start_alone("--admin-tokens-file tokens --require-accounts")
+        self.assertEqual(self.request("POST /pub?topic=strangers", body="x").status, 401)
+        self.assertEqual(self.request("POST /pub?topic=invoices", "shop", "x").status, 403)
+        client = self.connect("ads")
+        client.command(b"PUB orders", b"x")
+        self.assert_closes(client)
+        refused = [f"publishes of the account {which} are refused" for which in ("ads to orders", "shop to invoices")]
+        self.until_equal(self.advice, refused)
+        self.ask("status --strict")
+        self.assertEqual(self.advice("ads"), [])
+
+    def test_a_key_rule_that_looks_like_two_is_named(self):
+        self.start_alone("")
+        self.assertIn("put a comma", self.apply('[topics.invoices]\ndedup_key = "json:/a;json:/b"').stderr)
+        self.until_equal(self.advice, ["the key rule json:/a;json:/b of invoices looks like two rules"])

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use nsquorum_display::counted;
 use nsquorum_ids::NodeId;
+use nsquorum_keys::KeyRule;
 use nsquorum_protocol::{ChannelName, TopicName};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -266,8 +267,24 @@ impl Effect {
         })
     }
 
+    /// What whoever changes key rules should know, in whole sentences.
+    pub fn key_cautions(&self) -> Vec<String> {
+        let mut cautions = Vec::new();
+        for name in ["dedup_key", "order_key"] {
+            if let Some(Some(rule)) = self.values.get(name)
+                && rule.parse::<KeyRule>().is_ok_and(|rule| rule.looks_like_two())
+            {
+                cautions.push(format!(
+                    "{name} looks like two rules, but is read as one path: put a comma between its parts."
+                ));
+            }
+        }
+        cautions.extend(self.order_key_caution().map(str::to_owned));
+        cautions
+    }
+
     /// What a change from one `order_key` to another means for stored messages. `None` for any other change.
-    pub fn order_key_caution(&self) -> Option<&'static str> {
+    fn order_key_caution(&self) -> Option<&'static str> {
         let old_rule = self.previous.get("order_key")?.as_ref()?;
         let new_rule = self.values.get("order_key")?.as_ref()?;
         if old_rule == new_rule {

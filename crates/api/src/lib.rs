@@ -26,7 +26,7 @@ pub use change::{
 pub use error::{Error, ErrorCode};
 pub use pattern::is_like;
 pub use position::{Id, InvalidPosition, Position, Timestamp};
-pub use problem::{Problem, ProblemCode, Severity, State, Subject};
+pub use problem::{Problem, ProblemCode, RefusedAccount, Severity, State, Subject};
 pub use query::{Parameters, QueryText};
 pub use request::{MESSAGES_MAX, Operation, Peek, Read, Request, Route};
 

@@ -108,11 +108,26 @@ pub enum ProblemCode {
     FewCopies,
     /// One of several zones holds half of the replicas, or more. This is advice.
     ZoneMajority,
+    /// Publishes of a known account were refused in the last five minutes, because it lacks a right. This is advice.
+    AccountRefused,
+    /// A key rule looks like two rules without a comma between them. This is advice.
+    JoinedKeyRules,
+    /// A limit that all topics or clients share is used to 80%, or more. This is advice.
+    NearLimit,
     /// A kind of a later release.
     #[serde(other)]
     Other,
 }
 as_word!(ProblemCode);
+
+/// An account that may not publish where it has tried to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefusedAccount {
+    /// Its name, or who the auth server says it is.
+    pub account: String,
+    /// What it has named last. Untrusted.
+    pub topic: String,
+}
 
 /// What a problem is about. Without any field: the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]

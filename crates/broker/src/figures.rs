@@ -177,6 +177,9 @@ pub struct TopicFigures {
     pub ignored_conflicts: u64,
     /// The last message of this term that was stored with a doubtful key.
     pub doubtful_key: Option<Incident>,
+    /// Its dedup rule or order rule, if that looks like two rules without a comma between them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub joined_key_rule: Option<String>,
     /// The last deferred duplicate of a message in flight, in this term.
     pub dropped_retry: Option<Incident>,
     /// `None` if there are none.

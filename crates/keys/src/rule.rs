@@ -75,6 +75,20 @@ impl KeyRule {
         self.0.kind == Kind::Given
     }
 
+    /// Whether a path has the beginning of another rule in it, as `json:/a;json:/b` has. A field may have such a name,
+    /// so that is no mistake.
+    pub fn looks_like_two(&self) -> bool {
+        let begins_rule = |rest: &str| {
+            ["json:/", "xml:/", "xpath:/", "or:/"]
+                .iter()
+                .any(|word| rest.starts_with(word))
+        };
+        self.0.terms.iter().any(|term| {
+            let mut separators = term.match_indices(|sign: char| !sign.is_alphanumeric());
+            separators.any(|(at, separator)| begins_rule(&term[at + separator.len()..]))
+        })
+    }
+
     /// Whether releases below feature level 11 know it.
     pub fn is_of_first_rules(&self) -> bool {
         matches!(self.0.kind, Kind::Given | Kind::Body | Kind::Json | Kind::Xml)
@@ -143,5 +157,24 @@ impl FromStr for KeyRule {
 impl fmt::Display for KeyRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0.terms.join(","))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rule_with_another_sign_in_place_of_a_comma_looks_like_two() {
+        for (rule, expected) in [
+            ("json:/customer;json:/number", true),
+            ("json:/customer json:/number", true),
+            ("json:/customer\u{ff0c}json:/number", true),
+            ("json:/a,json:/b|or:/c", true),
+            ("json:/customer, json:/number,or:/id", false),
+            ("json:/vendor:/id", false),
+        ] {
+            assert_eq!(rule.parse::<KeyRule>().unwrap().looks_like_two(), expected, "{rule}");
+        }
     }
 }

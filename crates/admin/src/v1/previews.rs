@@ -79,7 +79,7 @@ fn settings(action: &Action, effect: &Effect) -> String {
     }
     sentences.push("What is missing is created.".to_owned());
     sentences.extend(effect.start_of_new_channels());
-    sentences.extend(effect.order_key_caution().map(str::to_owned));
+    sentences.extend(effect.key_cautions());
     if action.force && action.settings.contains_key("order_key") {
         sentences.push("Under another order_key, later messages can overtake earlier ones.".to_owned());
     }

@@ -79,6 +79,11 @@ impl TopicLeader {
         };
         let first_held = Seq::new(state.next_seq().get() - stats.depth);
         let is_needed = state.purge_index() < self.topic.applied_end;
+        let mut key_rules = state
+            .settings()
+            .dedup_key()
+            .into_iter()
+            .chain(state.settings().order_key());
         TopicFigures {
             term: self.topic.term.get(),
             paused: stats.paused,
@@ -102,6 +107,7 @@ impl TopicLeader {
             duplicates: stats.keys.map(|keys| keys.duplicates),
             ignored_conflicts: stats.keys.map_or(0, |keys| keys.ignored_conflicts),
             doubtful_key: self.judging.observations.doubtful,
+            joined_key_rule: key_rules.find(|rule| rule.looks_like_two()).map(ToString::to_string),
             dropped_retry: self.judging.observations.dropped_retry,
             key_faults: self.key_faults(),
             forwarding_failure: self.outbox.failure(now, wall),

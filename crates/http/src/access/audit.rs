@@ -56,6 +56,8 @@ pub struct AuditEntry {
     pub claimed_name: Option<String>,
     /// Whether programs repeat such a request every few seconds, as a scraper without its token does.
     pub is_polling: bool,
+    /// Whether it is a producer's publish.
+    pub is_publish: bool,
     /// Its method, or `TCP`.
     pub method: String,
     /// Its path, or its TCP command.
@@ -96,6 +98,7 @@ impl AuditEntry {
             query: query.to_owned(),
             about: need.target().into(),
             is_polling: need.shows_names(),
+            is_publish: matches!(need, Need::Publish(_)),
             ..Self::default()
         }
     }
@@ -113,6 +116,7 @@ impl AuditEntry {
             query,
             about: target.into(),
             is_polling: need == Need::Register,
+            is_publish: matches!(need, Need::Publish(_)),
             ..Self::default()
         }
     }

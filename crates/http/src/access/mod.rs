@@ -4,6 +4,7 @@ mod audit;
 mod callers;
 mod foreign_pages;
 mod refusal;
+mod refused_accounts;
 mod sign_on;
 mod tokens;
 
@@ -16,7 +17,9 @@ use std::sync::{Arc, OnceLock};
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use metrics::counter;
 use nsquorum_access::{Caller, Decision, Need, Network, Policy, Refusal, ServerGrants, Trust, decide};
+use nsquorum_api::RefusedAccount;
 use nsquorum_api::v1::{Me, Role};
+use parking_lot::Mutex;
 
 pub use audit::{AuditEntry, Auditor, Occasion, Permit, Recording, names_in};
 pub use callers::{account_of, client_of, team_of};
@@ -27,6 +30,7 @@ pub use tokens::{Holder, Reload, Session, Tokens};
 use self::audit::BegunChange;
 use self::callers::bearer;
 use self::foreign_pages::{is_for_foreign_host, page_of};
+use self::refused_accounts::RefusedAccounts;
 use crate::{RemoteClient, Request};
 
 /// The name of a session's cookie, or its beginning.
@@ -79,6 +83,7 @@ struct Shared {
     cookie_name: OnceLock<String>,
     operators: OnceLock<Operators>,
     auditor: OnceLock<Arc<dyn Auditor>>,
+    refused_accounts: Mutex<RefusedAccounts>,
 }
 
 /// A decision that is final.
@@ -98,6 +103,7 @@ impl Access {
             cookie_name: OnceLock::new(),
             operators: OnceLock::new(),
             auditor: OnceLock::new(),
+            refused_accounts: Mutex::default(),
         }))
     }
 
@@ -297,7 +303,23 @@ impl Access {
     /// Logs, counts and records a refusal of access, at whichever port.
     pub async fn note_refusal(&self, entry: AuditEntry, refusal: &Refusal) {
         log_refusal(&entry, refusal);
+        // Only known callers: a stranger must not make the status say anything.
+        if entry.is_publish
+            && let Some(account) = &entry.identity
+            && let Some(operators) = self.0.operators.get()
+        {
+            let topic = entry.about.topic.as_deref().unwrap_or_default();
+            self.0.refused_accounts.lock().note(account, topic, (operators.now)());
+        }
         self.note(entry, Occasion::Refused(refusal::status_of(refusal))).await;
+    }
+
+    /// The known accounts whose publishes were refused in the last five minutes.
+    pub fn refused_accounts(&self) -> Vec<RefusedAccount> {
+        match self.0.operators.get() {
+            Some(operators) => self.0.refused_accounts.lock().recent((operators.now)()),
+            None => Vec::new(),
+        }
     }
 
     /// Records a consumer if it gets dead letters. It goes on while the trail is down, as all consumers do.

@@ -18,7 +18,7 @@ use nsquorum_protocol::ChannelName;
 
 pub use self::nodes::why_forwarding_node_must_stay;
 use crate::problems::{
-    access_advice, blocked_topics, line, of_cluster, of_drains, of_health, of_late_finishes, of_refusals, of_replacement, of_set_up,
+    access_advice, blocked_topics, joined_key_rule, refused_accounts, line, of_cluster, of_drains, of_health, of_late_finishes, of_refusals, of_replacement, of_set_up,
     of_topic, placement_advice, problem, slow_disks,
 };
 use crate::rows::Known;
@@ -107,6 +107,7 @@ impl Snapshot {
         let reports = table.nodes.keys().filter_map(|node| table.current_node(*node, *now));
         let mut refusals = of_refusals(reports.flat_map(|report| &report.refused));
         let blocked = blocked_topics(status);
+        let mut advice = refused_accounts(table, *now);
         for (name, group) in &status.topics {
             let entry = table
                 .topics
@@ -141,6 +142,7 @@ impl Snapshot {
             let has_problem = refuses || blocked.contains(known.name) || !problems.is_empty();
             topics.push(known.topic(&channels[first..], leader, has_problem));
             of_queues.extend(problems);
+            advice.extend(joined_key_rule(&known));
         }
         of_queues.sort_by_key(|problem| (problem.since.is_none(), problem.since));
         // Many mistyped names must not crowd out the topics that exist, or their other problems.
@@ -166,7 +168,8 @@ impl Snapshot {
             NodeName { id, name } if id == name => format!("node {id}"),
             NodeName { name, .. } => name,
         };
-        let mut advice = slow_disks(snapshot.status(), &name);
+        advice.truncate(2 * LISTED_MAX);
+        advice.extend(slow_disks(snapshot.status(), &name));
         advice.extend(placement_advice(snapshot.status(), &snapshot.topics));
         advice.extend(access_advice(&snapshot.sources.table, snapshot.sources.now, &name));
         snapshot.problems = snapshot.problems_beside(of_queues, &name);
@@ -197,6 +200,9 @@ impl Snapshot {
                 .as_ref()
                 .map_or(problem.code != ProblemCode::ProducerRefused, |topic| team.sees(topic))
         });
+        // These name other teams' accounts and topics.
+        let is_for_operators = |code| matches!(code, ProblemCode::AccountRefused | ProblemCode::NearLimit);
+        own.advice.retain(|advice| !is_for_operators(advice.code));
         // The names of topics follow the colon.
         own.nodes
             .iter_mut()

@@ -107,6 +107,7 @@ impl VitalsSource {
         sign_ons.retain(|sign_on| Some(sign_on) != vitals.sign_on.as_ref());
         Vitals {
             trusted_proxy: access_flags::trusted_proxy(&self.access, &sign_ons).map(|ip| ip.to_string()),
+            refused_accounts: self.access.refused_accounts(),
             secrets: Some(self.next_start.running_secrets()),
             is_sole_seed: self.is_sole_seed,
             tokens: Some(self.access.tokens().map_or("none".to_owned(), Tokens::digest)),

@@ -65,8 +65,8 @@ pub(super) async fn set(
     if let (true, Some(topic)) = (outcome.details.created, &action.topic) {
         complain(&format!("there was no topic {topic}; it was created"));
     }
-    if let Some(caution) = outcome.details.order_key_caution() {
-        complain(caution);
+    for caution in outcome.details.key_cautions() {
+        complain(&caution);
     }
     let all = match outcome.settings {
         Some(all) => all,

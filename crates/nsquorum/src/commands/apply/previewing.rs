@@ -150,13 +150,13 @@ fn judge(mut action: Action, answer: DryRun, line: usize, mistakes: &mut Mistake
     None
 }
 
-/// Says what an action means for stored messages: which of them its new channels get, and which order keys they have.
+/// Says what an action means for stored messages: which of them its new channels get, and which keys they have.
 pub(super) fn tell_of_stored_messages(action: &Action, outcome: &Outcome) {
     let topic = action.topic.as_deref().unwrap_or_default();
     if let Some(sentence) = outcome.details.start_of_new_channels() {
         complain(&visible(&format!("{topic}: {sentence}")));
     }
-    if let Some(caution) = outcome.details.order_key_caution() {
+    for caution in outcome.details.key_cautions() {
         complain(&visible(&format!("{topic}: {caution}")));
     }
 }

@@ -1,0 +1,42 @@
+//! Advice on slips that refuse or double messages, and that no other problem shows.
+
+use std::collections::BTreeMap;
+
+use nsquorum_api::Severity::Warning;
+use nsquorum_api::{Problem, ProblemCode, Subject};
+use nsquorum_display::visible;
+
+use super::problem;
+use crate::rows::Known;
+use crate::table::{Now, Table};
+
+fn about_topic(topic: &str, problem: Problem) -> Problem {
+    let subject = Subject {
+        topic: Some(topic.to_owned()),
+        ..Subject::default()
+    };
+    Problem { subject, ..problem }
+}
+
+/// One for each account, whichever nodes have refused it.
+pub(crate) fn refused_accounts(table: &Table, now: Now) -> Vec<Problem> {
+    let topics_by_account: BTreeMap<&str, &str> = table
+        .current_vitals(now)
+        .flat_map(|(_, vitals)| &vitals.refused_accounts)
+        .map(|refused| (refused.account.as_str(), refused.topic.as_str()))
+        .collect();
+    let advise = |(account, topic): (&str, &str)| {
+        let text = format!("publishes of the account {} to {} are refused", visible(account), visible(topic));
+        let advice = "They are not stored. Give the account the right `publish`, or correct its producer.";
+        problem(ProblemCode::AccountRefused, Warning, text, advice)
+    };
+    topics_by_account.into_iter().map(advise).collect()
+}
+
+pub(crate) fn joined_key_rule(known: &Known<'_>) -> Option<Problem> {
+    let rule = known.entry?.row.figures.joined_key_rule.as_ref()?;
+    let text = format!("the key rule {} of {} looks like two rules", visible(rule), known.name);
+    let advice = "It is read as one path, so it may find no key. Put a comma between the parts.";
+    let found = problem(ProblemCode::JoinedKeyRules, Warning, text, advice);
+    Some(about_topic(known.name, found))
+}
