@@ -112,6 +112,8 @@ pub enum ProblemCode {
     AccountRefused,
     /// A key rule looks like two rules without a comma between them. This is advice.
     JoinedKeyRules,
+    /// Within the last day another program has deleted files of a node's database, which saved them. This is advice.
+    FilesDeleted,
     /// A limit that all topics or clients share is used to 80%, or more. This is advice.
     NearLimit,
     /// A kind of a later release.

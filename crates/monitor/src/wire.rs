@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use nsquorum_api::{RefusedAccount, Timestamp};
 use nsquorum_api::v1::{Client, Finding, GetClients};
+use nsquorum_api::{RefusedAccount, Timestamp};
 use nsquorum_broker::{RefusedPublishes, TopicFigures};
 use serde::{Deserialize, Serialize};
 
@@ -56,6 +56,8 @@ pub struct Vitals {
     pub sign_on: Option<SignOnFlags>,
     /// An address of another node's sign-on proxy, whose visitors would all be operators here.
     pub trusted_proxy: Option<String>,
+    /// The last file of its database that another program has deleted and that it has saved, within the last day.
+    pub saved_file: Option<String>,
     /// Known accounts whose publishes it has refused lately.
     pub refused_accounts: Vec<RefusedAccount>,
 }

@@ -308,6 +308,11 @@ impl Node {
         self.reserve_bytes
     }
 
+    /// A handle to the store.
+    pub(crate) fn store(&self) -> RocksStore {
+        self.store.clone()
+    }
+
     /// A handle to the broker.
     pub(crate) fn broker(&self) -> Broker {
         self.broker.clone()

@@ -30,15 +30,16 @@ pub mod rocks;
 pub use directory::{
     ClusterId, DirectoryLock, Founding, IDENTITY_FILE, Identity, Member, Neighbours, NodeDirectory, PeerIncarnations,
     UnusableDirectory, begin_anew, create_folder, delete_former_node, directory_among_neighbours, former_nodes,
-    has_begun_anew, has_no_peers, is_removed, mark_unfinished, new_cluster, note_damage, note_removal, note_start, noted_damage, refuse_foreign_directory,
-    read_peer_incarnations, refuse_later_release, refuse_wrong_key, replace_file, retire, write_peer_incarnations,
+    has_begun_anew, has_no_peers, is_removed, mark_unfinished, new_cluster, note_damage, note_removal, note_start,
+    noted_damage, read_peer_incarnations, refuse_foreign_directory, refuse_later_release, refuse_wrong_key,
+    replace_file, retire, write_peer_incarnations,
 };
 pub use disk_activity::{DiskActivity, DiskOperation};
 pub use encryption::{EncryptionKeys, WrappedKey};
 pub use entry::{ENTRY_HEADER_BYTES, Entry, EntryError, EntryHeader, EntryKind};
 pub use error::{ErrorClass, StorageError};
 pub use frozen_files::{FrozenFile, FrozenFiles};
-pub use janitor::SyncedMark;
+pub use janitor::{DeletedFiles, SyncedMark};
 pub use json_version::{refuse_later_version, stated_version};
 pub use log::{
     Checkpoint, CheckpointSlot, Completion, EntryRow, GroupLog, GroupStore, KeyRow, KeyScan, LogId, LogState,

@@ -79,6 +79,11 @@ impl Scrub {
         let mut read = BTreeSet::new();
         loop {
             tokio::time::sleep(every).await;
+            if let Some(error) = self.store.lost_file()
+                && self.registry.faults().node_damage().borrow().is_none()
+            {
+                self.found_in_node(&error);
+            }
             read.retain(|group| self.registry.faults().of(*group).is_some());
             for (group, _) in self.registry.faults().all() {
                 if read.insert(group) {
@@ -188,7 +193,7 @@ impl Scrub {
         }
     }
 
-    /// Records damage in a table file or the metadata. The whole node must be replaced.
+    /// Records a lost file, or damage in a table file or the metadata. The whole node must be replaced.
     fn found_in_node(&self, error: &StorageError) {
         tracing::error!(%error, "this node's database is damaged: the node must be replaced");
         metrics::counter!("nsquorum_scrub_damages_total").increment(1);

@@ -12,7 +12,7 @@ pub(crate) use health::{blocked_topics, of_health, slow_disks};
 pub(crate) use placement::{of_drains, placement_advice};
 pub(crate) use queues::{of_late_finishes, of_refusals, of_topic};
 pub(crate) use set_up::{access_advice, of_set_up};
-pub(crate) use slips::{joined_key_rule, refused_accounts};
+pub(crate) use slips::{deleted_files, joined_key_rule, refused_accounts};
 
 use nsquorum_api::{Problem, ProblemCode, Severity, Subject};
 

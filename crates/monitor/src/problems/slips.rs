@@ -1,4 +1,4 @@
-//! Advice on slips that refuse or double messages, and that no other problem shows.
+//! Advice on slips that can cost messages, and that no other problem shows.
 
 use std::collections::BTreeMap;
 
@@ -6,6 +6,7 @@ use nsquorum_api::Severity::Warning;
 use nsquorum_api::{Problem, ProblemCode, Subject};
 use nsquorum_display::visible;
 
+use super::cluster::{Naming, about};
 use super::problem;
 use crate::rows::Known;
 use crate::table::{Now, Table};
@@ -26,7 +27,11 @@ pub(crate) fn refused_accounts(table: &Table, now: Now) -> Vec<Problem> {
         .map(|refused| (refused.account.as_str(), refused.topic.as_str()))
         .collect();
     let advise = |(account, topic): (&str, &str)| {
-        let text = format!("publishes of the account {} to {} are refused", visible(account), visible(topic));
+        let text = format!(
+            "publishes of the account {} to {} are refused",
+            visible(account),
+            visible(topic)
+        );
         let advice = "They are not stored. Give the account the right `publish`, or correct its producer.";
         problem(ProblemCode::AccountRefused, Warning, text, advice)
     };
@@ -39,4 +44,17 @@ pub(crate) fn joined_key_rule(known: &Known<'_>) -> Option<Problem> {
     let advice = "It is read as one path, so it may find no key. Put a comma between the parts.";
     let found = problem(ProblemCode::JoinedKeyRules, Warning, text, advice);
     Some(about_topic(known.name, found))
+}
+
+pub(crate) fn deleted_files(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {
+    let mut all = Vec::new();
+    for (node, vitals) in table.current_vitals(now) {
+        if let Some(file) = &vitals.saved_file {
+            let text = format!("another program has deleted or changed db/{file} at {}", name(node));
+            let advice =
+                "The node has saved its content. Keep clean-up jobs and log rotation out of the data directory.";
+            all.push(about(node, problem(ProblemCode::FilesDeleted, Warning, text, advice)));
+        }
+    }
+    all
 }

@@ -18,8 +18,9 @@ use nsquorum_protocol::ChannelName;
 
 pub use self::nodes::why_forwarding_node_must_stay;
 use crate::problems::{
-    access_advice, blocked_topics, joined_key_rule, refused_accounts, line, of_cluster, of_drains, of_health, of_late_finishes, of_refusals, of_replacement, of_set_up,
-    of_topic, placement_advice, problem, slow_disks,
+    access_advice, blocked_topics, deleted_files, joined_key_rule, line, of_cluster, of_drains, of_health,
+    of_late_finishes, of_refusals, of_replacement, of_set_up, of_topic, placement_advice, problem, refused_accounts,
+    slow_disks,
 };
 use crate::rows::Known;
 use crate::settings::Settings;
@@ -171,6 +172,7 @@ impl Snapshot {
         advice.truncate(2 * LISTED_MAX);
         advice.extend(slow_disks(snapshot.status(), &name));
         advice.extend(placement_advice(snapshot.status(), &snapshot.topics));
+        advice.extend(deleted_files(&snapshot.sources.table, snapshot.sources.now, &name));
         advice.extend(access_advice(&snapshot.sources.table, snapshot.sources.now, &name));
         snapshot.problems = snapshot.problems_beside(of_queues, &name);
         snapshot.advice = advice;

@@ -1,6 +1,7 @@
 //! What runs for operators beside the servers: the file of tokens, the monitor, and the audit trail.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusHandle;
 use nsquorum_admin::{AuditTrail, CertificateNames};
@@ -10,6 +11,7 @@ use nsquorum_frontend::tls::{ClientAuth, common_name};
 use nsquorum_http::{Access, Operators, StopSignal, Tokens};
 use nsquorum_links::{ClusterSecret, Links};
 use nsquorum_monitor::{Monitor, Vitals};
+use nsquorum_storage::RocksStore;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
@@ -87,7 +89,14 @@ struct VitalsSource {
     is_sole_seed: bool,
     encryption_key: Option<String>,
     awaits_encryption: bool,
+    store: RocksStore,
+    /// How many deleted files the store had saved at the last look, and when that number last rose.
+    saved_files: u64,
+    saved_at: Monotonic,
 }
+
+/// So that what a job has deleted at night is seen in the morning.
+const SAVED_FILE_SHOWN_FOR: Duration = Duration::from_secs(24 * 3600);
 
 impl VitalsSource {
     /// May touch the disk.
@@ -102,6 +111,11 @@ impl VitalsSource {
         } else {
             Vec::new()
         };
+        let deleted = self.store.deleted_files();
+        if std::mem::replace(&mut self.saved_files, deleted.saved) < deleted.saved {
+            self.saved_at = now;
+        }
+        let has_saved_lately = deleted.saved > 0 && now.since(self.saved_at) < SAVED_FILE_SHOWN_FOR;
         let mut sign_ons = self.monitor.sign_ons_of_nodes();
         let vitals = self.reader.read();
         sign_ons.retain(|sign_on| Some(sign_on) != vitals.sign_on.as_ref());
@@ -113,7 +127,8 @@ impl VitalsSource {
             tokens: Some(self.access.tokens().map_or("none".to_owned(), Tokens::digest)),
             encryption_key: self.encryption_key.clone(),
             awaits_encryption: self.awaits_encryption,
-            start_failure: self.next_start.failure(&secrets_in_cluster, now),
+            saved_file: has_saved_lately.then_some(deleted.last_saved),
+            start_failure: self.next_start.failure(&secrets_in_cluster, now).or(deleted.lost),
             known_keys: self.next_start.key_fingerprints(),
             ..vitals
         }
@@ -135,11 +150,14 @@ pub(super) fn watch(
         read: common_name,
         are_verified: args.tls.tls_client_auth_policy == ClientAuth::Verified,
     };
-    let trail = args
-        .console
-        .audit_topic
-        .clone()
-        .map(|topic| Arc::new(AuditTrail::new(broker, topic, config.hostname.clone(), certificate_names)));
+    let trail = args.console.audit_topic.clone().map(|topic| {
+        Arc::new(AuditTrail::new(
+            broker,
+            topic,
+            config.hostname.clone(),
+            certificate_names,
+        ))
+    });
     if let Some(trail) = trail.clone() {
         config.access.audit_with(trail);
     }
@@ -162,6 +180,9 @@ pub(super) fn watch(
         is_sole_seed: node.peering().is_some_and(|peering| peering.is_sole_seed),
         awaits_encryption: args.encryption_key_file.is_some() && encryption_key.is_none(),
         encryption_key,
+        store: node.store(),
+        saved_files: 0,
+        saved_at: Monotonic::START,
     }));
     let vitals = move || {
         let source = Arc::clone(&source);

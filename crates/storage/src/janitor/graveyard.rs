@@ -3,20 +3,22 @@
 //! Freeing a large file stalls every other file's sync on common file systems (64 MiB: about 70 ms, 256 MiB: 150 to 270
 //! ms, chains longer than a leader's lease). The database deletes its files itself, whenever it likes. So each gets a
 //! second name here soon after it was made; the database's own deletion then frees nothing, and the file, down to one
-//! name, is shrunk in small steps. See docs/internals/decisions/0002-slow-deletion.md.
+//! name, is shrunk in small steps. The [keeper](super::keeper) says when the database has released a file. See
+//! docs/internals/decisions/0002-slow-deletion.md.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::fs::{self, OpenOptions};
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
-use crate::directory::{DATABASE_FOLDER, GRAVEYARD_FOLDER};
+use super::needed_files::DatabaseFile;
+use crate::directory::{DATABASE_FOLDER, GRAVEYARD_FOLDER, create_folder};
 
 /// Bytes freed in one step.
 const STEP_BYTES: u64 = 4 << 20;
-/// Endings of the files that grow large.
-const LARGE: [&str; 3] = ["log", "sst", "blob"];
 
 /// Whether anything is left to shrink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +30,8 @@ pub(super) enum Swept {
 pub(super) struct Graveyard {
     database: PathBuf,
     graves: PathBuf,
+    /// The names of the graves whose files the database has not released. They are never shrunk.
+    living: BTreeMap<DatabaseFile, OsString>,
     /// Files whose last name is here, with their remaining sizes.
     dead: BTreeMap<PathBuf, u64>,
     /// The file system refused a second name once: it will always.
@@ -39,30 +43,42 @@ impl Graveyard {
         Self {
             database: directory.join(DATABASE_FOLDER),
             graves: directory.join(GRAVEYARD_FOLDER),
+            living: BTreeMap::new(),
             dead: BTreeMap::new(),
             disabled: false,
         }
     }
 
-    /// Gives new files their second name and finds those that lost their first.
-    pub(super) fn look(&mut self) -> Swept {
-        // Graves first: a file linked below must not be taken for dead because of an older look at its names.
-        self.find_dead();
-        self.link_new();
+    /// Finds the graves that are the last names of released files, and those that somebody has deleted.
+    pub(super) fn find_dead(&mut self) -> Swept {
+        let names: BTreeSet<OsString> = match fs::read_dir(&self.graves) {
+            Ok(listing) => listing.flatten().map(|item| item.file_name()).collect(),
+            Err(error) if error.kind() == ErrorKind::NotFound && self.database.exists() => {
+                drop(create_folder(&self.graves));
+                BTreeSet::new()
+            }
+            Err(_) => return self.swept(),
+        };
+        self.living.retain(|_, name| names.contains(name));
+        let living: BTreeSet<&OsString> = self.living.values().collect();
+        for name in names.iter().filter(|name| !living.contains(name)) {
+            let grave = self.graves.join(name);
+            let Ok(found) = fs::symlink_metadata(&grave) else {
+                continue;
+            };
+            // Some file systems report one link for every file, and others a count that is out of date.
+            if found.is_file() && found.nlink() == 1 && !self.has_first_name(&grave) {
+                self.dead.entry(grave).or_insert(found.len());
+            }
+        }
+        self.swept()
+    }
+
+    fn swept(&self) -> Swept {
         if self.dead.is_empty() {
             Swept::Clean
         } else {
             Swept::More
-        }
-    }
-
-    fn find_dead(&mut self) {
-        for item in fs::read_dir(&self.graves).into_iter().flatten().flatten() {
-            let Ok(found) = item.metadata() else { continue };
-            // Some file systems report one link for every file, and others a count that is out of date.
-            if found.is_file() && found.nlink() == 1 && !self.has_first_name(&item.path()) {
-                self.dead.entry(item.path()).or_insert(found.len());
-            }
         }
     }
 
@@ -73,34 +89,49 @@ impl Graveyard {
         first.try_exists().unwrap_or(true)
     }
 
-    fn link_new(&mut self) {
-        if self.disabled {
-            return;
-        }
-        for item in fs::read_dir(&self.database).into_iter().flatten().flatten() {
-            let path = item.path();
-            if !path
-                .extension()
-                .is_some_and(|ending| LARGE.iter().any(|large| ending == *large))
-            {
+    /// Gives each of these files a second name, unless it has one.
+    pub(super) fn link_new(&mut self, present: &BTreeSet<DatabaseFile>) {
+        for file in present {
+            if self.disabled || self.living.contains_key(file) {
                 continue;
             }
-            let Ok(found) = item.metadata() else { continue };
-            if found.nlink() > 1 {
-                continue;
-            }
+            let path = self.database.join(file.to_string());
+            let Ok(found) = fs::metadata(&path) else { continue };
             // The inode makes the name unique: the database may count its files from the start again.
-            let name = format!("{}.{}", item.file_name().to_string_lossy(), found.ino());
-            match link_counted(&path, &self.graves.join(name)) {
-                Ok(()) => {}
-                Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::AlreadyExists) => {}
+            let name = OsString::from(format!("{file}.{}", found.ino()));
+            match link_counted(&path, &self.graves.join(&name)) {
+                Ok(()) => drop(self.living.insert(*file, name)),
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => drop(self.living.insert(*file, name)),
+                Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::StorageFull) => {}
                 Err(error) => {
                     tracing::warn!(%error, path = %path.display(), "no second names: files are freed at full size");
                     self.disabled = true;
-                    return;
                 }
             }
         }
+    }
+
+    /// The second name of a file that the database has not released.
+    pub(super) fn grave_of(&self, file: DatabaseFile) -> Option<PathBuf> {
+        Some(self.graves.join(self.living.get(&file)?))
+    }
+
+    /// The database needs the file no more, so its grave may be shrunk.
+    pub(super) fn release(&mut self, file: DatabaseFile) {
+        self.living.remove(&file);
+    }
+
+    /// The graves that earlier processes have left, without copies of graves, whose inodes differ from their names.
+    pub(super) fn graves_written_since(&self, time: SystemTime) -> BTreeMap<DatabaseFile, PathBuf> {
+        let grave = |item: fs::DirEntry| {
+            let name = item.file_name();
+            let (first_name, inode) = name.to_str()?.rsplit_once('.')?;
+            let found = item.metadata().ok()?;
+            let is_own = inode.parse() == Ok(found.ino()) && found.modified().ok()? >= time;
+            is_own.then_some((DatabaseFile::parse(first_name)?, item.path()))
+        };
+        let listing = fs::read_dir(&self.graves).into_iter().flatten().flatten();
+        listing.filter_map(grave).collect()
     }
 
     /// What is left to free.
@@ -117,11 +148,7 @@ impl Graveyard {
                 Err(error) => tracing::warn!(%error, path = %path.display(), "could not shrink a dead file"),
             }
         }
-        if self.dead.is_empty() {
-            Swept::Clean
-        } else {
-            Swept::More
-        }
+        self.swept()
     }
 }
 
@@ -167,26 +194,21 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_file_is_shrunk_in_steps_and_a_living_one_is_left_alone() {
+    fn a_released_file_is_shrunk_in_steps_and_any_other_is_left_alone() {
         let (_directory, mut graveyard) = setup();
-        let (dying, living) = (
-            graveyard.database.join("000004.blob"),
-            graveyard.database.join("000005.log"),
-        );
+        let files = [DatabaseFile::Blob(4), DatabaseFile::Log(5)];
+        let [dying, living] = files.map(|file| graveyard.database.join(file.to_string()));
         for path in [&dying, &living] {
             fs::write(path, vec![1; 2 * STEP_BYTES as usize + 5]).unwrap();
         }
-        fs::write(graveyard.database.join("CURRENT"), "x").unwrap();
-        assert_eq!(graveyard.look(), Swept::Clean);
-        assert_eq!(
-            graves(&graveyard).len(),
-            2,
-            "large files get a second name, others do not"
-        );
-        assert_eq!(graveyard.look(), Swept::Clean, "both still have their first name");
+        graveyard.link_new(&files.into());
+        assert_eq!(graves(&graveyard).len(), 2);
+        assert_eq!(graveyard.find_dead(), Swept::Clean, "both still have their first name");
 
         fs::remove_file(&dying).unwrap();
-        assert_eq!(graveyard.look(), Swept::More);
+        assert_eq!(graveyard.find_dead(), Swept::Clean, "anybody may have deleted it");
+        graveyard.release(files[0]);
+        assert_eq!(graveyard.find_dead(), Swept::More);
         let mut sizes = vec![];
         while graveyard.step() == Swept::More {
             let dead = graves(&graveyard).into_iter().map(|path| fs::metadata(path).unwrap());
@@ -206,7 +228,7 @@ mod tests {
         let (directory, graveyard) = setup();
         fs::write(graveyard.graves.join("000004.sst.99"), "x").unwrap();
         let mut next = Graveyard::new(directory.path());
-        assert_eq!(next.look(), Swept::More);
+        assert_eq!(next.find_dead(), Swept::More);
         assert_eq!(next.step(), Swept::Clean);
         assert!(graves(&next).is_empty());
     }
@@ -214,18 +236,21 @@ mod tests {
     #[test]
     fn a_file_number_used_again_does_not_disturb_the_dead() {
         let (_directory, mut graveyard) = setup();
+        let file = DatabaseFile::Table(4);
         let path = graveyard.database.join("000004.sst");
         fs::write(&path, "old").unwrap();
-        graveyard.look();
+        graveyard.link_new(&[file].into());
+        graveyard.release(file);
         fs::remove_file(&path).unwrap();
         fs::write(&path, "new").unwrap();
-        graveyard.look();
+        graveyard.link_new(&[file].into());
+        graveyard.find_dead();
         while graveyard.step() == Swept::More {}
-        graveyard.look();
         assert_eq!(fs::read(&path).unwrap(), b"new");
         // Both graves wait until the name is free.
         fs::remove_file(&path).unwrap();
-        graveyard.look();
+        graveyard.release(file);
+        graveyard.find_dead();
         while graveyard.step() == Swept::More {}
         assert!(graves(&graveyard).is_empty());
     }
@@ -241,8 +266,8 @@ mod tests {
         for path in [&living, &grave] {
             fs::write(path, b"acknowledged").unwrap();
         }
-        assert_eq!(graveyard.look(), Swept::Clean);
+        assert_eq!(graveyard.find_dead(), Swept::Clean);
         fs::remove_file(living).unwrap();
-        assert_eq!(graveyard.look(), Swept::More);
+        assert_eq!(graveyard.find_dead(), Swept::More);
     }
 }

@@ -1,11 +1,14 @@
 //! What must happen beside the writer, slowly and out of its way: one low-priority thread.
 //!
+//! - [`keeper`]: files that the database needs get their names back if somebody deletes them.
 //! - [`graveyard`]: files that the database no longer needs are shrunk in small steps.
 //! - [`synced`]: the mark up to where the write-ahead log is on stable storage.
 //! - [`space`]: watermarks and ballast.
 //! - background errors of the database become fatal at once, not at the next write.
 
 mod graveyard;
+mod keeper;
+mod needed_files;
 mod space;
 mod synced;
 
@@ -14,13 +17,18 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
+use parking_lot::Mutex;
 
+pub use keeper::DeletedFiles;
+pub(crate) use needed_files::InUse;
 pub(crate) use space::Space;
 pub use synced::SyncedMark;
 
-use self::graveyard::{Graveyard, Swept};
+use self::graveyard::Swept;
+use self::keeper::{Keeper, OpenDatabase};
 use self::synced::SyncedWriter;
 use crate::directory::{DataDirectory, SYNCED_FILE};
+use crate::disk_activity::DiskActivity;
 use crate::error::StorageError;
 use crate::log::SpaceState;
 use crate::options::StoreOptions;
@@ -37,29 +45,55 @@ const LOOKS_PER_ROUND: u32 = 4;
 /// Shrinking steps between two looks.
 const STEPS_PER_LOOK: u32 = 25;
 
-/// What the janitor looks after; prepared before the database is opened, because opening already deletes files.
+/// What the janitor looks after; prepared before the database is opened, because opening needs all its files and
+/// already deletes some.
 pub(crate) struct Watched {
-    graveyard: Graveyard,
+    keeper: Keeper,
     synced: SyncedWriter,
     space: Arc<Space>,
 }
 
 impl Watched {
     pub(crate) fn new(directory: &DataDirectory, options: &StoreOptions) -> Result<Self, StorageError> {
-        let mut graveyard = Graveyard::new(directory.path());
-        graveyard.look();
+        let keeper = Keeper::new(directory.path());
+        // The database takes some damage at the end of its logs for the end itself, and would drop what was
+        // acknowledged. One whose creation was cut off has acknowledged nothing.
+        if directory.identity().has_database {
+            crate::inspect::check_before_recovery(directory.path())?;
+        }
         let space = Arc::new(Space::new(directory.path(), options));
         space.look(0);
         let synced = SyncedWriter::open(&directory.path().join(SYNCED_FILE), directory.database())?;
-        Ok(Self {
-            graveyard,
-            synced,
-            space,
-        })
+        Ok(Self { keeper, synced, space })
     }
 
     pub(crate) fn space(&self) -> Arc<Space> {
         self.space.clone()
+    }
+
+    pub(crate) fn deleted_files(&self) -> Arc<Mutex<DeletedFiles>> {
+        self.keeper.deleted()
+    }
+}
+
+/// The running store, as the keeper sees it.
+struct KeptDatabase<'a> {
+    probe: &'a Probe,
+    space: &'a Space,
+}
+
+impl OpenDatabase for KeptDatabase<'_> {
+    fn in_use(&self) -> Option<InUse> {
+        self.probe.in_use()
+    }
+
+    fn activity(&self) -> &DiskActivity {
+        self.probe.activity()
+    }
+
+    fn flush(&self) -> bool {
+        // A flush that finds no space ends the process.
+        self.space.get() != SpaceState::RefuseAll && self.probe.flush().is_ok()
     }
 }
 
@@ -74,19 +108,21 @@ impl Watched {
         loop {
             match stopped.recv_timeout(self.pause(dead)) {
                 Err(RecvTimeoutError::Timeout) => {}
-                Ok(()) | Err(RecvTimeoutError::Disconnected) => return,
+                Ok(()) | Err(RecvTimeoutError::Disconnected) => return self.keep_files(probe),
             }
             if dead == Swept::More {
-                dead = probe.activity().track(|| self.graveyard.step());
+                dead = probe.activity().track(|| self.keeper.graveyard.step());
                 steps = steps.wrapping_add(1);
                 if !steps.is_multiple_of(STEPS_PER_LOOK) {
                     continue;
                 }
             }
-            dead = self.graveyard.look();
+            self.keep_files(probe);
+            dead = self.keeper.graveyard.find_dead();
             looks = looks.wrapping_add(1);
             if looks.is_multiple_of(LOOKS_PER_ROUND) {
-                self.space.look(probe.next_flush_bytes());
+                let next_flush = probe.next_flush_bytes();
+                probe.activity().track(|| self.space.look(next_flush));
                 if self.space.get() == SpaceState::Ok {
                     probe.restore_memtable_sizes();
                 }
@@ -107,13 +143,18 @@ impl Watched {
         }
     }
 
+    fn keep_files(&mut self, probe: &Probe) {
+        let space = &self.space;
+        self.keeper.look(&KeptDatabase { probe, space });
+    }
+
     fn pause(&self, dead: Swept) -> Duration {
         match dead {
             Swept::Clean => LOOK_EVERY,
             // A full disk is worse than a slow one.
             Swept::More if self.space.get() != SpaceState::Ok => Duration::ZERO,
             Swept::More => {
-                let share = self.graveyard.dead_bytes().div_ceil(BACKLOG_BYTES).max(1);
+                let share = self.keeper.graveyard.dead_bytes().div_ceil(BACKLOG_BYTES).max(1);
                 SHRINK_EVERY / u32::try_from(share).unwrap_or(u32::MAX)
             }
         }

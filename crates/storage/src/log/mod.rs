@@ -208,6 +208,11 @@ pub trait NodeStore: Clone + Send + Sync + 'static {
         Ok(())
     }
 
+    /// A file that the store needs and another program has deleted, if it could not be saved. Never waits for the disk.
+    fn lost_file(&self) -> Option<StorageError> {
+        None
+    }
+
     /// Bytes submitted and not yet durable. The submitting side pushes back on its own clients by this.
     fn pending_bytes(&self) -> u64;
 
@@ -253,6 +258,9 @@ pub trait GroupStore: Send + Sync + 'static {
     /// The same.
     fn check_table(&self, table: &TableFile) -> Result<(), StorageError>;
 
+    /// See [`NodeStore::lost_file`].
+    fn lost_file(&self) -> Option<StorageError>;
+
     /// See [`NodeStore::flush`].
     fn flush(&self, done: Completion);
 }
@@ -284,6 +292,10 @@ impl<S: NodeStore> GroupStore for S {
 
     fn check_table(&self, table: &TableFile) -> Result<(), StorageError> {
         NodeStore::check_table(self, table)
+    }
+
+    fn lost_file(&self) -> Option<StorageError> {
+        NodeStore::lost_file(self)
     }
 
     fn flush(&self, done: Completion) {

@@ -18,6 +18,7 @@ use crate::disk_activity::DiskActivity;
 use crate::entry::{ENTRY_HEADER_BYTES, Entry};
 use crate::error::StorageError;
 use crate::free_space::free_bytes;
+use crate::janitor::InUse;
 use crate::log::{EntryRow, KeyRow, KeyScan, TableFile};
 use crate::options::StoreOptions;
 
@@ -420,6 +421,15 @@ impl Reader<'_> {
             bytes: file.size as u64,
         };
         Ok(files.into_iter().map(table).collect())
+    }
+
+    /// The two numbers below which the database itself deletes files that its manifest does not name.
+    pub(super) fn in_use(&self) -> Option<InUse> {
+        let number = |property: &str| self.db().property_int_value(property).ok().flatten();
+        Some(InUse {
+            first_log: number("rocksdb.min-log-number-to-keep")?,
+            first_unfinished: number("rocksdb.min-obsolete-sst-number-to-keep")?,
+        })
     }
 
     /// A family's numeric property; 0 if it is not known.

@@ -17,7 +17,7 @@ use super::reclaiming::Reclaimer;
 use super::writer_shared::WriterShared;
 use crate::directory::{DataDirectory, Identity};
 use crate::frozen_files::FrozenFile;
-use crate::janitor::{Janitor, Space};
+use crate::janitor::{DeletedFiles, Janitor, Space};
 
 /// An open store: what [`super::store::RocksStore`] and its logs share. Its end is the store's end.
 pub(super) struct OpenStore {
@@ -29,6 +29,7 @@ pub(super) struct OpenStore {
     pub(super) closed: AtomicBool,
     pub(super) groups: Mutex<Groups>,
     pub(super) space: Arc<Space>,
+    pub(super) deleted_files: Arc<Mutex<DeletedFiles>>,
     pub(super) last_frozen: Mutex<Arc<[FrozenFile]>>,
     pub(super) running: Mutex<Option<Running>>,
 }

@@ -10,6 +10,7 @@ use super::job::Message;
 use super::writer_shared::WriterShared;
 use crate::disk_activity::DiskActivity;
 use crate::error::StorageError;
+use crate::janitor::InUse;
 use crate::log::SpaceState;
 
 /// Rounds in which the writer may find out why a flush or a compaction has failed: a slow disk keeps it busy.
@@ -25,6 +26,16 @@ pub(crate) struct Probe {
 impl Probe {
     pub(crate) fn activity(&self) -> &DiskActivity {
         &self.database.activity
+    }
+
+    /// Which files the database uses beside those of its manifest.
+    pub(crate) fn in_use(&self) -> Option<InUse> {
+        self.database.reader().ok()?.in_use()
+    }
+
+    /// Writes the memtables into tables, and waits for that.
+    pub(crate) fn flush(&self) -> Result<(), StorageError> {
+        self.database.reader()?.flush()
     }
 
     /// How many writes have begun.

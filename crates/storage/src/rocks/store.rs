@@ -21,7 +21,7 @@ use crate::directory::{DataDirectory, Identity};
 use crate::disk_activity::DiskActivity;
 use crate::error::StorageError;
 use crate::frozen_files::{self, FrozenFiles};
-use crate::janitor::{Janitor, Watched};
+use crate::janitor::{DeletedFiles, Janitor, Watched};
 use crate::log::{Completion, NodeStore, SpaceState, TableFile};
 use crate::options::StoreOptions;
 
@@ -50,11 +50,6 @@ impl RocksStore {
     pub fn open(options: StoreOptions) -> Result<Self, StorageError> {
         let mut directory = DataDirectory::open(&options)?;
         frozen_files::clear(&options.directory);
-        // The database takes some damage at the end of its logs for the end itself, and would drop what was
-        // acknowledged. One whose creation was cut off has acknowledged nothing.
-        if directory.identity().has_database {
-            crate::inspect::check_before_recovery(&options.directory)?;
-        }
         let watched = Watched::new(&directory, &options)?;
         let shared = Arc::new(WriterShared::new(options.on_fatal.clone()));
         let vault = Vault::of(directory.identity().data_key.as_ref(), &options.keys, directory.path())?;
@@ -85,6 +80,7 @@ impl RocksStore {
             .spawn(move || writer.run())
             .map_err(|error| StorageError::io("start the writer thread", &error))?;
         let space = watched.space();
+        let deleted_files = watched.deleted_files();
         let probe = Probe {
             database: database.clone(),
             shared: shared.clone(),
@@ -105,6 +101,7 @@ impl RocksStore {
                 deleted: BTreeSet::new(),
             }),
             space,
+            deleted_files,
             running: Mutex::new(Some(Running {
                 writer,
                 janitor,
@@ -144,6 +141,11 @@ impl RocksStore {
         let frozen = reader.without_deletions(|| FrozenFiles::make(path, Arc::clone(space), &known, noted))??;
         *last_frozen.lock() = frozen.files().into();
         Ok(frozen)
+    }
+
+    /// What other programs have deleted of the files that the database needs.
+    pub fn deleted_files(&self) -> DeletedFiles {
+        self.store.deleted_files.lock().clone()
     }
 
     /// Who this directory is.
@@ -259,6 +261,14 @@ impl NodeStore for RocksStore {
         } else {
             Ok(())
         }
+    }
+
+    fn lost_file(&self) -> Option<StorageError> {
+        Some(StorageError::Corrupt {
+            group: None,
+            index: None,
+            what: self.deleted_files().lost?.into(),
+        })
     }
 
     fn pending_bytes(&self) -> u64 {

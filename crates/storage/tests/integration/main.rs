@@ -2,6 +2,7 @@
 
 mod compressed;
 mod conformance;
+mod deleted_files;
 mod disk;
 mod encrypted;
 mod freezing;

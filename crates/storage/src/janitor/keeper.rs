@@ -1,0 +1,285 @@
+//! A file of the database is dead only when the database has released it.
+//!
+//! Somebody else may delete a file that the database needs, as a clean-up of `*.log` does. The database would write on
+//! into it, and lose all of that at its next start. So such a file gets its name back from the [`Graveyard`]. If it has
+//! no grave, a write-ahead log is made needless by a flush, and any other file is lost.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::graveyard::Graveyard;
+use super::needed_files::{CURRENT, DatabaseFile, Fate, InUse, NeededFiles};
+use crate::directory::{DATABASE_FOLDER, replace_file};
+use crate::disk_activity::DiskActivity;
+
+/// A manifest that is being written may look damaged once. After so many looks in a row it is.
+const DAMAGED_LOOKS_MAX: u32 = 8;
+
+/// What somebody else has deleted of the files that the database needs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DeletedFiles {
+    /// How many were saved since the store was opened.
+    pub saved: u64,
+    /// The name of the last of those.
+    pub last_saved: String,
+    /// What is wrong now and cannot be repaired here. The next start fails.
+    pub lost: Option<String>,
+}
+
+/// What the keeper asks of the open database.
+pub(super) trait OpenDatabase {
+    /// `None` if it does not say, as when it is closed.
+    fn in_use(&self) -> Option<InUse>;
+
+    fn activity(&self) -> &DiskActivity;
+
+    /// Writes all that the write-ahead logs have into tables. Returns whether that has worked.
+    fn flush(&self) -> bool;
+}
+
+/// A write-ahead log as it was at the last look.
+#[derive(Clone, Copy, Debug)]
+struct SeenLog {
+    inode: u64,
+    bytes: u64,
+}
+
+pub(super) struct Keeper {
+    database: PathBuf,
+    pub(super) graveyard: Graveyard,
+    /// The files that were there, and are not known to be released.
+    known: BTreeSet<DatabaseFile>,
+    logs: BTreeMap<DatabaseFile, SeenLog>,
+    /// Write-ahead logs whose content is not under their names any more, until the database has released them.
+    spoiled_logs: BTreeSet<DatabaseFile>,
+    needed: Option<NeededFiles>,
+    damaged_looks: u32,
+    deleted: Arc<Mutex<DeletedFiles>>,
+}
+
+impl Keeper {
+    /// To be called before the database is checked and opened. Saves what was deleted while the node was down.
+    pub(super) fn new(directory: &Path) -> Self {
+        let mut keeper = Self {
+            database: directory.join(DATABASE_FOLDER),
+            graveyard: Graveyard::new(directory),
+            known: BTreeSet::new(),
+            logs: BTreeMap::new(),
+            spoiled_logs: BTreeSet::new(),
+            needed: None,
+            damaged_looks: 0,
+            deleted: Arc::default(),
+        };
+        // Whoever opens the database says what is wrong with it.
+        drop(keeper.save_at_start());
+        if let Ok(present) = keeper.list() {
+            keeper.graveyard.link_new(&present);
+            keeper.known = present;
+        }
+        keeper
+    }
+
+    pub(super) fn deleted(&self) -> Arc<Mutex<DeletedFiles>> {
+        Arc::clone(&self.deleted)
+    }
+
+    fn path_of(&self, file: DatabaseFile) -> PathBuf {
+        self.database.join(file.to_string())
+    }
+
+    fn is_missing(&self, file: DatabaseFile) -> bool {
+        matches!(self.path_of(file).try_exists(), Ok(false))
+    }
+
+    fn list(&self) -> io::Result<BTreeSet<DatabaseFile>> {
+        let mut files = BTreeSet::new();
+        for item in fs::read_dir(&self.database)? {
+            files.extend(item?.file_name().to_str().and_then(DatabaseFile::parse));
+        }
+        Ok(files)
+    }
+
+    /// A grave of another database must never get a name in this one. So graves count only if the manifest has one,
+    /// which a copied folder lacks, and if they were written since this database was made.
+    fn save_at_start(&mut self) -> io::Result<()> {
+        let made = fs::metadata(self.database.join("IDENTITY"))?.modified()?;
+        let graves = self.graveyard.graves_written_since(made);
+        let manifest = DatabaseFile::current_manifest(&self.database)?;
+        let Some(grave) = graves.get(&manifest) else {
+            return Ok(());
+        };
+        if self.is_missing(manifest) {
+            self.link_back(manifest, grave)?;
+        }
+        if fs::metadata(grave)?.ino() != fs::metadata(self.path_of(manifest))?.ino() {
+            return Ok(());
+        }
+        let needed = NeededFiles::read(&self.database, None)?;
+        for (file, grave) in &graves {
+            if needed.is_read_at_start(*file) && self.is_missing(*file) {
+                self.link_back(*file, grave)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn link_back(&self, file: DatabaseFile, grave: &Path) -> io::Result<()> {
+        fs::hard_link(grave, self.path_of(file))?;
+        self.note_saved(&file.to_string());
+        File::open(&self.database)?.sync_all()
+    }
+
+    fn note_saved(&self, name: &str) {
+        tracing::error!(
+            file = name,
+            "another program has deleted or changed a file that the database needs; its content is saved. Keep \
+             clean-up jobs out of the data directory"
+        );
+        let mut deleted = self.deleted.lock();
+        deleted.saved += 1;
+        name.clone_into(&mut deleted.last_saved);
+    }
+
+    /// Gives new files their graves, saves the needed ones that have lost their names, and lets the others die.
+    pub(super) fn look(&mut self, database: &impl OpenDatabase) {
+        let present = match database.activity().track(|| self.list()) {
+            Ok(present) => present,
+            Err(error) if error.kind() == ErrorKind::NotFound => BTreeSet::new(),
+            Err(_) => return,
+        };
+        self.known.extend(&present);
+        self.graveyard.link_new(&present);
+        self.look_at_logs(&present);
+        let mut missed: BTreeSet<DatabaseFile> = self.known.difference(&present).copied().collect();
+        missed.retain(|file| self.is_missing(*file));
+        missed.extend(&self.spoiled_logs);
+        let Some(in_use) = database.in_use() else {
+            return;
+        };
+        let lost = match self.read_needed() {
+            Ok(needed) => {
+                self.damaged_looks = 0;
+                let lost = self.settle(&missed, &needed, in_use, database);
+                // A file may have come and gone between two looks.
+                self.known.extend(&needed.tables_and_blobs);
+                self.needed = Some(needed);
+                lost
+            }
+            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::InvalidData) => {
+                self.damaged_looks = self.damaged_looks.saturating_add(1);
+                let is_lasting = self.damaged_looks >= DAMAGED_LOOKS_MAX;
+                is_lasting.then(|| format!("the manifest in {} cannot be read: {error}", self.database.display()))
+            }
+            Err(_) => return,
+        };
+        let mut deleted = self.deleted.lock();
+        if let Some(what) = lost.as_ref().filter(|_| deleted.lost.is_none()) {
+            tracing::error!("{what}: do not stop this node before its topics are safe elsewhere");
+        }
+        deleted.lost = lost;
+    }
+
+    /// Finds write-ahead logs that were replaced or cut short, as a rotation of `*.log` does.
+    fn look_at_logs(&mut self, present: &BTreeSet<DatabaseFile>) {
+        for log in present.range(DatabaseFile::Log(0)..=DatabaseFile::Log(u64::MAX)) {
+            let Ok(found) = fs::metadata(self.path_of(*log)) else {
+                continue;
+            };
+            let seen = SeenLog {
+                inode: found.ino(),
+                bytes: found.len(),
+            };
+            let before = self.logs.insert(*log, seen);
+            if before.is_some_and(|before| before.inode != seen.inode || before.bytes > seen.bytes) {
+                self.note_spoiled(*log);
+            }
+        }
+    }
+
+    fn note_spoiled(&mut self, log: DatabaseFile) {
+        if self.spoiled_logs.insert(log) {
+            self.note_saved(&log.to_string());
+        }
+    }
+
+    fn read_needed(&mut self) -> io::Result<NeededFiles> {
+        match NeededFiles::read(&self.database, self.needed.take()) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                self.save_manifest()?;
+                NeededFiles::read(&self.database, None)
+            }
+            read => read,
+        }
+    }
+
+    /// Brings back `CURRENT`, and the manifest that it names.
+    fn save_manifest(&self) -> io::Result<()> {
+        if !self.database.join(CURRENT).try_exists()? {
+            let manifests = self.known.range(..DatabaseFile::Log(0));
+            // With two, the database is changing from one to the next, and writes `CURRENT` itself.
+            let is_changing = manifests.clone().filter(|file| !self.is_missing(**file)).count() > 1;
+            if let Some(newest) = manifests.last()
+                && !is_changing
+                && replace_file(&self.database, CURRENT, format!("{newest}\n").as_bytes()).is_ok()
+            {
+                self.note_saved(CURRENT);
+            }
+        }
+        let manifest = DatabaseFile::current_manifest(&self.database)?;
+        if self.is_missing(manifest)
+            && DatabaseFile::current_manifest(&self.database)? == manifest
+            && let Some(grave) = self.graveyard.grave_of(manifest)
+        {
+            self.link_back(manifest, &grave)?;
+        }
+        Ok(())
+    }
+
+    /// Deals with each missed file. Returns what is lost.
+    fn settle(
+        &mut self,
+        missed: &BTreeSet<DatabaseFile>,
+        needed: &NeededFiles,
+        in_use: InUse,
+        database: &impl OpenDatabase,
+    ) -> Option<String> {
+        let mut lost = None;
+        for file in missed.iter().copied() {
+            match needed.fate(file, in_use) {
+                Fate::Released => {
+                    self.known.remove(&file);
+                    self.logs.remove(&file);
+                    self.spoiled_logs.remove(&file);
+                    self.graveyard.release(file);
+                }
+                Fate::Needed if !self.save(file, database) => {
+                    lost = Some(format!("{} is missing", self.path_of(file).display()));
+                }
+                Fate::Needed | Fate::Undecided => {}
+            }
+        }
+        lost
+    }
+
+    /// Returns whether the content of a needed file is safe.
+    fn save(&mut self, file: DatabaseFile, database: &impl OpenDatabase) -> bool {
+        if !self.spoiled_logs.contains(&file) {
+            let grave = self.graveyard.grave_of(file);
+            if !self.is_missing(file) || grave.is_some_and(|grave| self.link_back(file, &grave).is_ok()) {
+                return true;
+            }
+        }
+        if !matches!(file, DatabaseFile::Log(_)) {
+            return false;
+        }
+        self.note_spoiled(file);
+        // An empty log outlasts a flush, so this is done at each look until the log is released.
+        database.flush()
+    }
+}
