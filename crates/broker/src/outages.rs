@@ -86,6 +86,7 @@ impl Outages {
             | PublishError::TooManyDeferred
             | PublishError::TopicFull
             | PublishError::Restoring
+            | PublishError::Stopped
             | PublishError::TimedOut
             | PublishError::Quarantined => {}
         }

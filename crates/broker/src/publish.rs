@@ -94,6 +94,9 @@ pub enum PublishError {
     /// The topic was just restored from a backup, and is on one disk only; nothing was stored.
     #[error("the topic is being restored, and does not have its replicas yet")]
     Restoring,
+    /// A node has acknowledged messages that the topic's leader lacks; nothing was stored.
+    #[error("the topic is stopped, because its leader lacks acknowledged messages")]
+    Stopped,
     /// One of several messages is refused for a cause of its own; nothing was stored.
     #[error("{0}")]
     InBatch(Box<BadMessage>),

@@ -141,6 +141,8 @@ pub(crate) struct TopicContext {
     pub(crate) feature_level: FeatureLevel,
     /// Whether the topic was restored from a backup and still lacks replicas, as last looked at.
     pub(crate) is_restoring: bool,
+    /// Whether a node has acknowledged messages that the leader lacks, as last looked at.
+    pub(crate) is_stopped: bool,
     /// What the nodes' wall clocks show, as last looked at.
     pub(crate) median: MedianTime,
     /// When they were read for the LeaderStart of a leadership that is about to begin; `None`: just now.
@@ -188,6 +190,7 @@ impl TopicContext {
             space: SpaceState::Ok,
             feature_level: FeatureLevel::FIRST,
             is_restoring: false,
+            is_stopped: false,
             median: MedianTime::default(),
             clocks_read_at: None,
             window_bytes_max: 4 << 20,

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 
 use crate::attention::Attention;
 use crate::group_name::GroupName;
+use crate::raft::LastCopies;
 
 /// What is wrong with a replica, until it is replaced or [gets another start](Faults::forgive).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,6 +57,7 @@ pub(crate) struct Faults {
     is_scrub_reading: Arc<AtomicBool>,
     /// Damage in the metadata, or in a file that all groups share.
     node_damage: watch::Sender<Option<StorageError>>,
+    last_copies: Arc<LastCopies>,
     attention: Attention,
 }
 
@@ -85,6 +87,12 @@ impl Faults {
         self.found.lock().remove(&group);
         self.scrubbed.lock().remove(&group);
         self.diverged.lock().remove(&group);
+        self.last_copies.forget(group);
+    }
+
+    /// The replicas that have committed entries which their leaders lack.
+    pub(crate) fn last_copies(&self) -> Arc<LastCopies> {
+        Arc::clone(&self.last_copies)
     }
 
     /// Lets the replica try again, as a restart of its node would, and returns the fault that it had. What the scrub
@@ -137,6 +145,11 @@ impl Faults {
     /// The whole node should be replaced. It goes on as it is until then.
     pub(crate) fn set_node_damaged(&self, error: StorageError) {
         self.node_damage.send_replace(Some(error));
+    }
+
+    /// All that the node shares among its groups was read, and has no damage any more.
+    pub(crate) fn set_node_intact(&self) {
+        self.node_damage.send_if_modified(|damage| damage.take().is_some());
     }
 
     pub(crate) fn node_damage(&self) -> watch::Receiver<Option<StorageError>> {

@@ -19,6 +19,7 @@ mod disk_space;
 mod elections;
 mod error;
 mod faults;
+mod findings;
 mod formation;
 mod group;
 mod group_name;

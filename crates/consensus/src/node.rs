@@ -24,9 +24,10 @@ use crate::cut::Cuts;
 use crate::disk_space::DiskSpaces;
 use crate::elections::{Elections, Knowledge};
 use crate::error::ConsensusError;
+use crate::findings;
 use crate::formation::{Addresses, Admission, ClusterDoor, Founded};
 use crate::group::{GroupContext, KeptLeases, PeerContext, TopicHost, open_metadata};
-use crate::health::{Echoes, HealthSampler, HealthBoard, Verdict};
+use crate::health::{Echoes, HealthBoard, HealthSampler, Verdict};
 use crate::identity::NodeIdentity;
 use crate::leaderless::watch_leaderless;
 use crate::liveness::{HeardLeaders, QuorumClock};
@@ -190,6 +191,7 @@ impl ClusterNode {
         let start = u64::from(options.identity.incarnation.start());
         let (command_calls, report_calls) = (Arc::new(NodeCalls::new(start)), Arc::new(NodeCalls::new(start)));
         let mut context = group_context(&options, &founders, &metadata);
+        findings::restore(&context).await?;
         if let (Some(peers), Some(calls)) = (&peers, &calls) {
             context.peers = Some(peer_context(&context, peers, calls, announcements_sender));
         }
@@ -229,7 +231,7 @@ impl ClusterNode {
             locations: locations.clone(),
             applied,
         };
-        move_replicas(&context, &commands, &metadata, &stop_signal, options.replace_after);
+        start_repairs(&context, &commands, &stop_signal, options.replace_after);
         let is_leaderless = watch_leaderless(&context, stop_signal.clone());
         let uploads = Uploads::start(context.clone(), commands.clone(), stop_signal.clone());
         let groups = TopicGroups::new(
@@ -394,12 +396,9 @@ impl ClusterNode {
     pub async fn due_for_replacement(&self) -> StorageError {
         const ASK_EVERY: Duration = Duration::from_secs(2);
         let mut damage = self.status.registry.faults().node_damage();
-        let found = damage
-            .wait_for(Option::is_some)
-            .await
-            .ok()
-            .and_then(|found| found.clone());
         loop {
+            let found = damage.wait_for(Option::is_some).await;
+            let found = found.ok().and_then(|found| found.clone());
             if self.can_spare(self.identity.node).await {
                 return found.expect("this node holds the sender");
             }
@@ -804,16 +803,13 @@ fn status_sources(
     }
 }
 
-/// Lets the groups that this node leads get the replicas that the metadata want.
-fn move_replicas(
-    context: &GroupContext,
-    commands: &Commands,
-    metadata: &watch::Receiver<Arc<MetadataState>>,
-    stop: &watch::Receiver<bool>,
-    replace_after: Duration,
-) {
+/// Keeps what this node finds of loss and damage, and lets the groups that it leads get the replicas that the metadata
+/// want.
+fn start_repairs(context: &GroupContext, commands: &Commands, stop: &watch::Receiver<bool>, replace_after: Duration) {
+    let following = findings::follow(context.clone(), commands.clone(), stop.clone());
+    context.environment.spawn.spawn(Box::pin(following));
     if context.peers.is_some() {
-        let mover = Mover::new(context, commands.clone(), metadata.clone(), replace_after);
+        let mover = Mover::new(context, commands.clone(), context.metadata.clone(), replace_after);
         let moving = mover.run(stop.clone());
         context.environment.spawn.spawn(Box::pin(moving));
     }

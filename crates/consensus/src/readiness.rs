@@ -161,7 +161,7 @@ mod tests {
             restoring: Vec::new(),
             few_copies: Vec::new(),
             usual_replicas: 3,
-            refused_leaders: Vec::new(),
+            lost_commits: Default::default(),
             is_partial: false,
         };
         let judge = |of_metadata: &[u64], of_topic: &[u64], behind| {

@@ -70,8 +70,8 @@ pub struct ClusterStatus {
     pub few_copies: Vec<FewCopies>,
     /// How many replicas a topic has, unless somebody has said otherwise.
     pub usual_replicas: usize,
-    /// The groups whose leader the asked node refuses, because it lacks entries that this node knows to be committed.
-    pub refused_leaders: Vec<GroupId>,
+    /// By node, the groups in which it has committed entries that the leader lacks.
+    pub lost_commits: BTreeMap<NodeId, BTreeSet<GroupId>>,
     /// Whether a node that has not answered may be alive, because another one hears it. It may lead what seems to have
     /// no leader.
     pub is_partial: bool,
@@ -343,13 +343,14 @@ impl StatusSources {
         of_quorum.unwrap_or(SpaceState::RefuseAll)
     }
 
-    fn refused_leaders(&self) -> Vec<GroupId> {
-        let refusing = self
-            .registry
-            .all()
-            .into_iter()
-            .filter(|handle| handle.lost_commits.is_found());
-        refusing.map(|handle| handle.group).collect()
+    /// This node knows its own findings best: the metadata may lack them, or be the very group that it refuses.
+    fn lost_commits(&self, state: &MetadataState) -> BTreeMap<NodeId, BTreeSet<GroupId>> {
+        let mut by_node = state.lost_commits();
+        let own: BTreeSet<GroupId> = self.registry.faults().last_copies().all().into_keys().collect();
+        if !own.is_empty() {
+            by_node.insert(self.identity.node, own);
+        }
+        by_node
     }
 
     fn pending_voters(&self, state: &MetadataState, is_live: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
@@ -451,7 +452,7 @@ impl StatusSources {
                 .collect(),
             few_copies: state.few_copies(),
             usual_replicas: state.usual_replicas(),
-            refused_leaders: self.refused_leaders(),
+            lost_commits: self.lost_commits(&state),
             is_partial: reports.iter().filter_map(|(_, report)| report.as_ref()).any(|report| {
                 let may_hear = |node: &NodeId| report.heard.is_empty() || report.heard.contains(node);
                 members.iter().any(|node| may_hear(node) && !answered(*node))
@@ -637,7 +638,7 @@ mod tests {
             restoring: Vec::new(),
             few_copies: Vec::new(),
             usual_replicas: 3,
-            refused_leaders: Vec::new(),
+            lost_commits: Default::default(),
             is_partial: false,
         }
     }

@@ -42,6 +42,7 @@ mod set_up;
 mod settings;
 mod spans;
 mod state;
+mod term_starts;
 
 pub use acceptance::{Acceptance, BatchWalk, VoidReason};
 pub use batch::{
@@ -74,3 +75,4 @@ pub use session_id::SessionId;
 pub use set_up::{ChannelSetUp, SetUp};
 pub use settings::{ChannelRules, ChannelSettings, InvalidSetting, SETTINGS, Setting, SettingSpec, Settings};
 pub use state::{Accepted, Applied, Decision, Effect, Impossible, Refusal, RefusedPart, TopicState, Usage};
+pub use term_starts::TermStarts;

@@ -257,6 +257,8 @@ impl Broker {
             Health::NotOk("disk space is below the watermark on too many nodes".into())
         } else if verdict == Verdict::NoMajority {
             Health::NotOk(Verdict::NO_MAJORITY.into())
+        } else if cluster.metadata().borrow().is_stopped(GroupId::METADATA) {
+            Health::NotOk("all topics are stopped, because a leader lacks acknowledged changes".into())
         } else if cluster.is_leaderless() {
             Health::NotOk("no topic has a leader".into())
         } else {

@@ -71,7 +71,7 @@ impl TopicLeader {
             return;
         };
         let budget = served.report_in_flight(&context.in_flight_budget);
-        if self.awaited.is_some() || !self.is_confirmed || found.is_paused() {
+        if self.awaited.is_some() || !self.is_confirmed || context.is_stopped || found.is_paused() {
             return;
         }
         self.is_short_of_room |= !room.in_state;

@@ -403,6 +403,14 @@ impl TopicLeader {
         }
     }
 
+    /// Whether the topic is stopped, so that it takes and delivers no message.
+    pub(crate) fn set_stopped(&mut self, is_stopped: bool) {
+        let was_stopped = std::mem::replace(&mut self.context.is_stopped, is_stopped);
+        if was_stopped && !is_stopped {
+            self.dispatch_all();
+        }
+    }
+
     /// Whether this node proposes to many topics, and how distant a majority is, as last looked at.
     pub(crate) fn set_load(&mut self, is_busy: bool, round_trip: Option<Duration>) {
         self.pipeline.round_trip = round_trip;

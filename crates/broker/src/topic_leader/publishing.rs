@@ -44,6 +44,7 @@ impl TopicLeader {
                 | PublishError::TooManyDeferred
                 | PublishError::BehindRefusal
                 | PublishError::Restoring
+                | PublishError::Stopped
                 | PublishError::RunBusy),
             ) => self.answer_publish(publish, Err(why)),
             Some(why) => self.pipeline.refuse(publish, why),
@@ -115,6 +116,9 @@ impl TopicLeader {
             .is_some_and(|forwarded| self.pipeline.has_run(forwarded.run))
         {
             return Some(PublishError::RunBusy);
+        }
+        if self.context.is_stopped {
+            return Some(PublishError::Stopped);
         }
         if self.context.is_restoring {
             return Some(PublishError::Restoring);

@@ -268,6 +268,15 @@ impl TopicRoles {
         }
     }
 
+    /// Whether a node has acknowledged messages that the leader lacks.
+    pub(crate) fn set_stopped(&mut self, is_stopped: bool) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.set_stopped(is_stopped);
+        } else if let Some(context) = self.context_mut() {
+            context.is_stopped = is_stopped;
+        }
+    }
+
     /// Free disk space, as last looked at.
     pub(crate) fn set_space(&mut self, space: SpaceState) {
         if let Some(context) = self.context_mut() {

@@ -243,6 +243,7 @@ impl TopicTask {
             let metadata = metadata.borrow();
             roles.set_feature_level(metadata.feature_level());
             roles.set_restoring(metadata.is_restoring(self.group));
+            roles.set_stopped(metadata.is_stopped(self.group));
             roles.set_replicas(self.replicas(metadata.is_alone(self.cluster.identity().node)));
         }
         roles.set_node_channels(channels.count());

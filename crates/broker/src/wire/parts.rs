@@ -156,8 +156,9 @@ pub(super) fn client_from_wire(client: Option<messages::Client>) -> Result<Arc<C
 }
 
 /// Errors that carry nothing, and how they travel.
-const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 24] = [
+const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 25] = [
     (PublishError::Restoring, messages::PublishResult::Restoring),
+    (PublishError::Stopped, messages::PublishResult::Stopped),
     (PublishError::RunBusy, messages::PublishResult::RunBusy),
     (PublishError::BehindRefusal, messages::PublishResult::BehindRefusal),
     (

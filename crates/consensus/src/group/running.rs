@@ -234,7 +234,6 @@ async fn start(
         me,
         membership: known_membership,
         nodes,
-        lost_commits: Arc::new(LostCommits::new(Arc::clone(&stored))),
         log: stored,
         campaigns_first: is_new && first_leader == Some(context.identity.node),
         replica,
@@ -294,7 +293,7 @@ fn serve_peers(
         liveness: Arc::clone(&handle.liveness),
         condition,
         spaces: Arc::clone(&context.spaces),
-        lost_commits: Arc::clone(&handle.lost_commits),
+        lost_commits: LostCommits::new(Arc::clone(&handle.log), context.registry.faults().last_copies()),
     };
     context.environment.spawn.spawn(Box::pin(serving.run(asked)));
 }

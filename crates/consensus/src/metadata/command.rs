@@ -111,6 +111,8 @@ pub(crate) enum MetadataCommand {
     NoteDamage { name: String, group: u64, replica: u64 },
     /// A replica was read completely and compared with the others, and has no damage any more.
     ForgetDamage { group: u64, replica: u64 },
+    /// In exactly these groups the node has committed entries that the leader lacks.
+    NoteLostCommits { node: u64, groups: BTreeSet<u64> },
     /// A storage node says how many topics clients may create by using them, as it was started with.
     AnnounceTopicLimit { node: u64, topics: u64 },
     /// Until then (wall time, ns since 1970) those who look the topic up are not sent to this replica of it.
@@ -225,6 +227,7 @@ impl MetadataCommand {
             | Self::ForgetReplica { .. }
             | Self::ReplaceDamaged { .. } => FeatureLevel::MOVING_REPLICAS,
             Self::NoteDamage { .. } | Self::ForgetDamage { .. } => FeatureLevel::DAMAGE_NOTES,
+            Self::NoteLostCommits { .. } => FeatureLevel::HEALTH,
         }
     }
 
@@ -257,6 +260,7 @@ impl MetadataCommand {
             | Self::ForgetReplica { .. }
             | Self::ReplaceDamaged { .. }
             | Self::NoteDamage { .. }
+            | Self::NoteLostCommits { .. }
             | Self::ForgetSetUp { .. }
             | Self::DrawReceiptKey { .. }
             | Self::MoveReplicas { .. }

@@ -1,6 +1,7 @@
 //! What the metadata group knows.
 
 mod beginning_anew;
+mod lost_commits;
 mod requests;
 mod restoring;
 
@@ -145,6 +146,9 @@ pub struct MetadataState {
     /// The most storage nodes that the cluster has had at once since it reached [`FeatureLevel::HEALTH`].
     #[serde(default, skip_serializing_if = "is_zero")]
     nodes_peak: u64,
+    /// By node, the groups in which it has committed entries that the leader lacks.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    lost_commits: BTreeMap<u64, BTreeSet<u64>>,
 }
 
 const fn is_zero(number: &u64) -> bool {
@@ -184,6 +188,7 @@ impl Default for MetadataState {
             reserved: BTreeMap::new(),
             restoring: BTreeMap::new(),
             nodes_peak: 0,
+            lost_commits: BTreeMap::new(),
         }
     }
 }
@@ -569,6 +574,7 @@ impl MetadataState {
             MetadataCommand::ReplaceDamaged { name, group, replica } => self.replace_damaged(name, *group, *replica),
             MetadataCommand::NoteDamage { name, group, replica } => self.note_damage(name, *group, *replica),
             MetadataCommand::ForgetDamage { group, replica } => self.placements.forget_damage(*group, *replica),
+            MetadataCommand::NoteLostCommits { node, groups } => self.note_lost_commits(*node, groups),
             MetadataCommand::AnnounceTopicLimit { node, topics } => {
                 self.topic_limits.insert(*node, *topics);
             }
@@ -728,6 +734,7 @@ impl MetadataState {
         self.nodes.remove(&node);
         self.levels.remove(&node);
         self.topic_limits.remove(&node);
+        self.lost_commits.remove(&node);
         self.replication_factors.remove(&node);
         // It will not say any more that it has deleted something.
         self.tombstones.retain(|_, nodes| {

@@ -151,7 +151,8 @@ impl Mover {
         let is_moving = |group: &GroupId| moving.iter().any(|moving| moving.group == *group);
         self.watched
             .retain(|group, _| *group == GroupId::METADATA || is_moving(group));
-        for moving in &moving {
+        // A move could delete the last copy of a stopped topic's entries.
+        for moving in moving.iter().filter(|moving| !metadata.is_stopped(moving.group)) {
             self.follow_topic(moving);
         }
         let going_on = moving.iter().filter(|moving| self.goes_on(&metadata, moving));
@@ -212,7 +213,8 @@ impl Mover {
         }
         let (node, _) = self.silent.first_key_value()?;
         let is_lost = self.silent_for(*node) >= self.replace_after && !metadata.is_leaving(*node);
-        is_lost.then_some(*node)
+        // Removing a node with the last copy of entries gives them up.
+        (is_lost && metadata.lost_commits_at(*node).is_empty()).then_some(*node)
     }
 
     fn silent_for(&self, node: NodeId) -> Duration {

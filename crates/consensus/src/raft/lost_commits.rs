@@ -1,20 +1,57 @@
 //! A follower refuses a leader whose log lacks what the follower knows to be committed.
 //!
 //! Raft never elects such a leader, unless a voter has forgotten what it had confirmed. openraft does not check it: the
-//! follower would drop or mix up what may be the last copy of acknowledged messages.
+//! follower would drop or mix up what may be the last copy of acknowledged messages. [`crate::findings`] stores what is
+//! found here, and stops the topic.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use nsquorum_ids::GroupId;
 use nsquorum_storage::{GroupLog, LogId};
+use nsquorum_topic::TopicState;
 use openraft::entry::RaftEntry;
 use openraft::raft::AppendEntriesRequest;
+use parking_lot::Mutex;
 
 use super::types::{RaftTypes, from_openraft};
+use super::wire::{SnapshotPart, VoteOf};
+
+/// For each of the node's groups whose leader was refused: the last entry that the replica knew to be committed.
+#[derive(Default)]
+pub(crate) struct LastCopies {
+    by_group: Mutex<BTreeMap<GroupId, LogId>>,
+    /// So that no append takes the lock while all is well.
+    has_any: AtomicBool,
+}
+
+impl LastCopies {
+    pub(crate) fn of(&self, group: GroupId) -> Option<LogId> {
+        if !self.has_any.load(Ordering::SeqCst) {
+            return None;
+        }
+        self.by_group.lock().get(&group).copied()
+    }
+
+    pub(crate) fn all(&self) -> BTreeMap<GroupId, LogId> {
+        self.by_group.lock().clone()
+    }
+
+    pub(crate) fn note(&self, group: GroupId, committed: LogId) {
+        self.by_group.lock().insert(group, committed);
+        self.has_any.store(true, Ordering::SeqCst);
+    }
+
+    pub(crate) fn forget(&self, group: GroupId) {
+        self.by_group.lock().remove(&group);
+    }
+}
 
 /// The check for one replica.
 pub(crate) struct LostCommits {
     log: Arc<dyn GroupLog>,
+    last_copies: Arc<LastCopies>,
     /// The term of the leader that is refused; 0 for none.
     refused_term: AtomicU64,
 }
@@ -26,20 +63,37 @@ fn contradicts(committed: LogId, entry: LogId) -> bool {
 }
 
 impl LostCommits {
-    pub(crate) fn new(log: Arc<dyn GroupLog>) -> Self {
-        let refused_term = AtomicU64::new(0);
-        Self { log, refused_term }
+    pub(crate) fn new(log: Arc<dyn GroupLog>, last_copies: Arc<LastCopies>) -> Self {
+        Self {
+            log,
+            last_copies,
+            refused_term: AtomicU64::new(0),
+        }
+    }
+
+    /// The last committed entry, which the leader of `term` must have. A leader of an earlier term may lack it, and
+    /// hears from openraft that it leads no more.
+    fn owed_by(&self, term: u64) -> Option<LogId> {
+        if self.log.vote().is_some_and(|vote| vote.term.get() > term) {
+            return None;
+        }
+        // After a restart the log's mark may be lower than it was.
+        let committed = self.log.committed().max(self.last_copies.of(self.log.group()))?;
+        (committed.term.get() <= term).then_some(committed)
+    }
+
+    /// Whether the committed entry is of this leader's term, and another leader has written it.
+    fn is_second_leader(&self, leader: &VoteOf, committed: LogId) -> bool {
+        let leader = leader.leader_id();
+        let Some(known) = self.log.vote().filter(|vote| vote.committed) else {
+            return false;
+        };
+        committed.term.get() == leader.term && known.term == committed.term && known.node.get() != leader.voted_for
     }
 
     /// Looks at an append of the leader of `term`. That leader is refused from now on if the append gives it away.
-    pub(super) fn check(&self, term: u64, request: &AppendEntriesRequest<RaftTypes>) {
-        // A leader of an earlier term may lack the entry, and hears from openraft that it leads no more.
-        let is_current = self.log.vote().is_none_or(|vote| vote.term.get() <= term);
-        let Some(committed) = self
-            .log
-            .committed()
-            .filter(|committed| is_current && committed.term.get() <= term)
-        else {
+    pub(super) fn check_append(&self, term: u64, request: &AppendEntriesRequest<RaftTypes>) {
+        let Some(committed) = self.owed_by(term) else {
             return;
         };
         let mut named = request
@@ -47,8 +101,39 @@ impl LostCommits {
             .into_iter()
             .chain(request.entries.iter().map(RaftEntry::log_id));
         if named.any(|entry| contradicts(committed, from_openraft(&entry)))
-            && self.refused_term.fetch_max(term, Ordering::SeqCst) < term
+            || self.is_second_leader(&request.vote, committed)
         {
+            self.refuse(term, committed);
+        }
+    }
+
+    /// Looks at the beginning of a snapshot, which would replace the log. After a finding, only a snapshot that is
+    /// known to have the committed entry passes.
+    pub(super) fn check_snapshot(&self, term: u64, part: &SnapshotPart) {
+        let Some(committed) = self.owed_by(term).filter(|_| part.offset == 0) else {
+            return;
+        };
+        let Some(last) = part.meta.last_log_id.as_ref().map(from_openraft) else {
+            return;
+        };
+        let lacks_it = if contradicts(committed, last) {
+            true
+        } else if last.index <= committed.index || last.term == committed.term {
+            false
+        } else {
+            match TopicState::term_starts_of(&part.bytes).term_at(committed.index) {
+                Some(term_there) => term_there != committed.term,
+                None => self.last_copies.of(self.log.group()).is_some(),
+            }
+        };
+        if lacks_it {
+            self.refuse(term, committed);
+        }
+    }
+
+    fn refuse(&self, term: u64, committed: LogId) {
+        self.last_copies.note(self.log.group(), committed);
+        if self.refused_term.fetch_max(term, Ordering::SeqCst) < term {
             tracing::error!(
                 group = self.log.group().get(),
                 term,
@@ -59,13 +144,11 @@ impl LostCommits {
         }
     }
 
-    /// Whether the leader of this term is refused.
+    /// Whether the leader of this term is refused. A cluster that has lost metadata may have given a topic's group
+    /// number to another topic, so then the leaders of all topics are.
     pub(super) fn refuses(&self, term: u64) -> bool {
-        self.is_found() && self.refused_term.load(Ordering::SeqCst) == term
-    }
-
-    /// Whether a leader was refused since the node started.
-    pub(crate) fn is_found(&self) -> bool {
-        self.refused_term.load(Ordering::SeqCst) > 0
+        let has_lost_metadata = self.last_copies.of(GroupId::METADATA).is_some();
+        let refused_term = self.refused_term.load(Ordering::SeqCst);
+        refused_term > 0 && refused_term == term || has_lost_metadata && self.log.group() != GroupId::METADATA
     }
 }

@@ -37,7 +37,7 @@ pub(crate) struct Serving {
     pub(crate) liveness: Arc<LeaderLiveness>,
     pub(crate) condition: Condition,
     pub(crate) spaces: Arc<DiskSpaces>,
-    pub(crate) lost_commits: Arc<LostCommits>,
+    pub(crate) lost_commits: LostCommits,
 }
 
 /// What is remembered from one request to the next.
@@ -105,8 +105,10 @@ impl Serving {
 
     fn answer(&self, from: NodeId, request: RaftRequest, arriving: &mut Arriving) -> BoxFuture<'static, RaftAnswer> {
         let term = request.term();
-        if let RaftRequest::Append(append) = &request {
-            self.lost_commits.check(term, append);
+        match &request {
+            RaftRequest::Append(append) => self.lost_commits.check_append(term, append),
+            RaftRequest::Snapshot(part) => self.lost_commits.check_snapshot(term, part),
+            _ => {}
         }
         match request {
             RaftRequest::Append(_) | RaftRequest::Snapshot(_) if self.lost_commits.refuses(term) => {

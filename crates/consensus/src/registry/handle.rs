@@ -12,7 +12,7 @@ use crate::attention::Attention;
 use crate::group_name::GroupName;
 use crate::liveness::{Followers, LeaderLiveness, QuorumClock};
 use crate::membership::Membership;
-use crate::raft::{IncomingRequest, LostCommits, Replica};
+use crate::raft::{IncomingRequest, Replica};
 use crate::replica_id::{ReplicaId, ReplicaNodes};
 
 /// What the rest of the node needs of a group, whatever the group replicates.
@@ -29,7 +29,6 @@ pub(crate) struct GroupHandle {
     pub(crate) liveness: Arc<LeaderLiveness>,
     /// The group's replicas, while this node leads it.
     pub(crate) followers: Followers,
-    pub(crate) lost_commits: Arc<LostCommits>,
     pub(crate) inbox: mpsc::UnboundedSender<IncomingRequest>,
     /// Calls the elections.
     pub(crate) attention: Attention,

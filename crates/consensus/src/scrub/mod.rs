@@ -48,20 +48,25 @@ impl Scrub {
     pub(crate) async fn run(self, every: Duration, mut stop: watch::Receiver<bool>) {
         let new_fault = Notify::new();
         let reading = async {
-            let mut pause = every.min(FIRST_AFTER);
+            // What an earlier start has found may be repaired by now.
+            let has_findings = !self.registry.faults().for_report().is_empty();
+            let mut pause = every.min(if has_findings { LOOK_EVERY } else { FIRST_AFTER });
             loop {
                 tokio::select! {
                     () = tokio::time::sleep(pause) => {}
                     () = new_fault.notified() => {}
                 }
                 pause = every;
-                self.read_tables().await;
+                let are_tables_intact = self.read_tables().await;
                 let groups: Vec<GroupId> = self.registry.all().iter().map(|handle| handle.group).collect();
                 let mut readable = BTreeSet::new();
                 for group in groups {
                     if self.read_group(group).await {
                         readable.insert(group);
                     }
+                }
+                if are_tables_intact && readable.contains(&GroupId::METADATA) && self.store.lost_file().is_none() {
+                    self.registry.faults().set_node_intact();
                 }
                 self.compare_running(&readable).await;
                 metrics::counter!("nsquorum_scrubs_total").increment(1);
@@ -99,7 +104,12 @@ impl Scrub {
 
     /// `readable`: the groups of which everything was read in this pass.
     async fn compare_running(&self, readable: &BTreeSet<GroupId>) {
-        let Some(comparing) = &self.comparing else { return };
+        let Some(comparing) = &self.comparing else {
+            for group in readable {
+                self.registry.faults().set_intact(*group);
+            }
+            return;
+        };
         for (name, record) in comparing.metadata().topics() {
             if comparing.check_running(name, &record).await && readable.contains(&record.group) {
                 self.registry.faults().set_intact(record.group);
@@ -179,18 +189,27 @@ impl Scrub {
         Some(Ok(()))
     }
 
-    async fn read_tables(&self) {
+    /// Returns whether all were read, and match their checksums.
+    async fn read_tables(&self) -> bool {
         let store = Arc::clone(&self.store);
         // An error: the store is closed.
         let tables = self.environment.run_blocking(move || store.tables()).await;
+        let mut are_intact = tables.is_ok();
         for table in tables.unwrap_or_default() {
             let (store, bytes) = (Arc::clone(&self.store), table.bytes);
             match self.environment.run_blocking(move || store.check_table(&table)).await {
                 Ok(()) => pause_after(bytes).await,
-                Err(error) if error.class() == ErrorClass::Data => return self.found_in_node(&error),
-                Err(error) => tracing::warn!(%error, "cannot read a file of the database"),
+                Err(error) if error.class() == ErrorClass::Data => {
+                    self.found_in_node(&error);
+                    return false;
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot read a file of the database");
+                    are_intact = false;
+                }
             }
         }
+        are_intact
     }
 
     /// Records a lost file, or damage in a table file or the metadata. The whole node must be replaced.

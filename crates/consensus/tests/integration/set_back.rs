@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_consensus::Cluster as _;
-use nsquorum_ids::{GroupId, NodeId};
+use nsquorum_consensus::{Cluster as _, ClusterStatus};
+use nsquorum_ids::{FEATURE_LEVEL, GroupId, NodeId};
+use nsquorum_storage::NodeStore as _;
 
 use crate::cluster::{TestCluster, node, until, within};
 use crate::disk::MemoryDisk;
 use crate::ledger::Ledger;
+use crate::writer::{create_channel, finish_up_to};
 
 type Nodes = TestCluster<MemoryDisk>;
 
@@ -72,11 +74,20 @@ async fn a_replica_of_an_idle_topic_is_never_in_sync_after_its_machine_was_set_b
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_keeps_committed_entries_that_a_leader_of_stale_nodes_lacks() {
-    let (mut cluster, mut ledger) = (Nodes::start(3).await, Ledger::default());
-    let (set_back, witness, away) = (node(1), node(2), node(3));
+const SET_BACK: u64 = 1;
+const WITNESS: u64 = 2;
+const AWAY: u64 = 3;
+
+/// Two nodes run without entries that only the witness has. The witness is down.
+async fn with_stale_majority() -> (Nodes, GroupId) {
+    let (mut cluster, mut ledger) = (Nodes::start_with(3, 16 << 10).await, Ledger::default());
+    for id in cluster.ids() {
+        within(cluster.cluster(id).announce_level(FEATURE_LEVEL)).await.unwrap();
+    }
+    let (set_back, witness, away) = (node(SET_BACK), node(WITNESS), node(AWAY));
     let group = cluster.create(set_back, "orders").await.group;
+    let leader = cluster.leader(group).await;
+    drop(within(cluster.submit(leader, group, None, vec![create_channel("work")])).await);
     cluster.write(group, "early", &mut ledger).await;
     cluster.kill(away);
     cluster.write(group, "before the snapshot", &mut ledger).await;
@@ -98,13 +109,62 @@ async fn a_follower_keeps_committed_entries_that_a_leader_of_stale_nodes_lacks()
         cluster.boot(leader).await;
     }
     cluster.leader(group).await;
-    cluster.boot(witness).await;
+    (cluster, group)
+}
+
+/// Lets the two running nodes purge their logs beyond the end of the witness's.
+async fn work_off(cluster: &Nodes, group: GroupId) {
+    let is_purged = |id| cluster.purged(node(id), group).is_some_and(|purged| purged.get() > 60);
     within(async {
-        while !cluster.cluster(witness).status().await.refused_leaders.contains(&group) {
+        while !is_purged(SET_BACK) || !is_purged(AWAY) {
+            let seq = cluster.write(group, &"x".repeat(1000), &mut Ledger::default()).await;
+            let leader = cluster.leader(group).await;
+            drop(cluster.submit(leader, group, None, vec![finish_up_to(seq)]).await);
+        }
+    })
+    .await;
+}
+
+async fn until_stopped(cluster: &Nodes, group: GroupId) {
+    let metadata = cluster.cluster(node(AWAY)).metadata();
+    until("the topic is stopped", || {
+        metadata.borrow().is_stopped(group).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_keeps_committed_entries_that_a_leader_of_stale_nodes_lacks() {
+    let (mut cluster, group) = with_stale_majority().await;
+    let witness = node(WITNESS);
+    cluster.boot(witness).await;
+    until_stopped(&cluster, group).await;
+    let own = cluster.progress(witness, group).0;
+    let leaders = cluster.progress(node(SET_BACK), group).0;
+    assert!(own > leaders, "it keeps its log: {own:?}, {leaders:?}");
+
+    let disk = &*cluster.disk(witness);
+    let stored = || disk.snapshot().findings().unwrap();
+    until("the finding is stored", || stored().first().map(drop)).await;
+    cluster.kill(witness);
+    cluster.mesh.isolate(witness);
+    cluster.boot(witness).await;
+    let status = cluster.cluster(witness).status().await;
+    assert!(!status.lost_commits[&witness].is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_snapshot_replaces_committed_entries_that_its_history_lacks() {
+    let (mut cluster, group) = with_stale_majority().await;
+    work_off(&cluster, group).await;
+    cluster.boot(node(WITNESS)).await;
+    let asked = cluster.cluster(node(AWAY));
+    within(async {
+        let is_noted = |status: ClusterStatus| status.lost_commits.values().any(|groups| groups.contains(&group));
+        while !is_noted(asked.status().await) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     })
     .await;
-    let (own, leaders) = (cluster.progress(witness, group).0, cluster.progress(set_back, group).0);
-    assert!(own > leaders, "it keeps its log: {own:?}, {leaders:?}");
+    assert_eq!(cluster.purged(node(WITNESS), group), None);
 }

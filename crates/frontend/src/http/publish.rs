@@ -341,6 +341,7 @@ pub(super) fn publish_error(error: PublishError) -> HttpResult {
         PublishError::TopicDeleted | PublishError::EndedHere | PublishError::BehindRefusal => "EXITING",
         PublishError::DiskFull => "DISK_FULL",
         PublishError::Restoring => "RESTORING",
+        PublishError::Stopped => "TOPIC_STOPPED",
         PublishError::TooManyDeferred => "TOO_MANY_DEFERRED",
         PublishError::TimedOut => "TIMED_OUT",
         PublishError::Quarantined => "QUARANTINED",

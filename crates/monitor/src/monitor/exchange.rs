@@ -317,7 +317,7 @@ impl Monitor {
                 .filter(|name| name.as_str() == topic)
                 .cloned()
                 .collect(),
-            refused_leaders: Vec::new(),
+            lost_commits: Default::default(),
             is_partial: false,
             ..*status
         };

@@ -129,16 +129,30 @@ fn without_leader(status: &ClusterStatus, name: Naming<'_>) -> Vec<Problem> {
                 "The node that was asked does not reach all running nodes, so ask another one too.".to_owned();
         }
     }
-    let refused = named_groups(status).filter(|(_, group)| status.refused_leaders.contains(&group.group));
-    let names: Vec<&str> = refused.map(|(name, _)| name).collect();
-    if !status.refused_leaders.is_empty() {
-        let (me, count, names) = (name(status.asked.node), topics(&names), listed(&names));
-        let text = format!("{me} has acknowledged messages of {count} that the leader lacks: {names}");
-        let advice = "Another node runs on an older copy of its data. Stop all nodes, and keep this node's directory.";
-        problems.push(about(
-            status.asked.node,
-            problem(Code::LostCommits, Unavailable, text, advice),
-        ));
+    problems.extend(lost_commits(status, name));
+    problems
+}
+
+fn lost_commits(status: &ClusterStatus, name: Naming<'_>) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for (node, groups) in &status.lost_commits {
+        let affected = named_groups(status).filter(|(_, group)| groups.contains(&group.group));
+        let names: Vec<&str> = affected.map(|(name, _)| name).collect();
+        // A team sees only its own topics.
+        if names.is_empty() {
+            continue;
+        }
+        let own = name(*node);
+        let text = format!(
+            "{own} has acknowledged messages of {} that the leader lacks: {}",
+            topics(&names),
+            listed(&names)
+        );
+        let advice = format!(
+            "Other nodes run on older copies of their data. Stop all nodes, copy their directories, and run \
+             `nsquorum recover` on that of {own}. Removing {own} gives those messages up."
+        );
+        problems.push(about(*node, problem(Code::LostCommits, Unavailable, text, advice)));
     }
     problems
 }

@@ -66,7 +66,7 @@ fn status(liveness: [Liveness; 3], metadata: GroupStatus, topics: Vec<(&str, Gro
         restoring: Vec::new(),
         few_copies: Vec::new(),
         usual_replicas: 3,
-        refused_leaders: Vec::new(),
+        lost_commits: Default::default(),
         is_partial: false,
     }
 }
@@ -487,7 +487,10 @@ fn other_differences_in_access_are_advice_unless_a_proxy_is_trusted() {
     };
     let seen = with_vitals(&with_networks("none"), &with_networks("local"), 0);
     assert_eq!(codes(&seen), []);
-    assert_eq!(seen.advice[0].text, "node 3 differs in --admin-networks from node 1, node 2");
+    assert_eq!(
+        seen.advice[0].text,
+        "node 3 differs in --admin-networks from node 1, node 2"
+    );
     assert_eq!(with_vitals(&with_networks("none"), &Vitals::default(), 0).advice, []);
 
     let trusting = Vitals {

@@ -12,6 +12,7 @@
 //! | `synced` | up to where the write-ahead log is known to be on stable storage |
 //! | `peers.json` | the last incarnation of each other node that this one has been linked with |
 //! | `damage` | what was found to be damaged: the directory should become that of a new node |
+//! | `findings.json` | what the node has found of loss and damage, until that is repaired |
 //! | `former/NODE/` | what the directory had when it was that node's, until the cluster does without it |
 //!
 //! A directory that holds anything else is refused before anything in it is touched: the default is the current
@@ -49,7 +50,7 @@ pub use removed::{is_removed, note_removal};
 pub(crate) use ballast::{free_ballast, make_ballast};
 pub(crate) use data_key::data_key_of;
 pub(crate) use former::forget_damage;
-pub(crate) use names::SPARE_IDENTITY_FILE;
+pub(crate) use names::{FINDINGS_FILE, SPARE_IDENTITY_FILE};
 pub(crate) use neighbours::{Found, refuse_foreign};
 
 use crate::error::StorageError;
@@ -252,6 +253,7 @@ pub fn begin_anew(
 ) -> Result<(), StorageError> {
     let identity = Identity::read(path)?;
     forget_damage(path)?;
+    durable::remove_file(path, FINDINGS_FILE)?;
     // The new cluster's nodes have nothing to do with those of the old one.
     write_peer_incarnations(path, &PeerIncarnations::new())?;
     let identity = Identity {

@@ -27,6 +27,9 @@ pub const SYNCED_FILE: &str = "synced";
 /// File name of the note that the data are damaged.
 pub(super) const DAMAGE_FILE: &str = "damage";
 
+/// File name of what the node has found of loss and damage, until that is repaired.
+pub(crate) const FINDINGS_FILE: &str = "findings.json";
+
 /// Folder of what the directory had when it was that of other nodes.
 pub(super) const FORMER_FOLDER: &str = "former";
 

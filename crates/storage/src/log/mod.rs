@@ -213,6 +213,19 @@ pub trait NodeStore: Clone + Send + Sync + 'static {
         None
     }
 
+    /// What [`NodeStore::keep_findings`] has stored last; empty if nothing. May touch the disk.
+    ///
+    /// # Errors
+    /// If that cannot be read.
+    fn findings(&self) -> Result<Vec<u8>, StorageError>;
+
+    /// Durably replaces the node's notes on loss and damage. They lie beside the groups, so that they outlast damage to
+    /// any of them. Call it on a thread that may wait.
+    ///
+    /// # Errors
+    /// If that cannot be written. The store goes on.
+    fn keep_findings(&self, findings: &[u8]) -> Result<(), StorageError>;
+
     /// Bytes submitted and not yet durable. The submitting side pushes back on its own clients by this.
     fn pending_bytes(&self) -> u64;
 
@@ -261,6 +274,18 @@ pub trait GroupStore: Send + Sync + 'static {
     /// See [`NodeStore::lost_file`].
     fn lost_file(&self) -> Option<StorageError>;
 
+    /// See [`NodeStore::findings`].
+    ///
+    /// # Errors
+    /// The same.
+    fn findings(&self) -> Result<Vec<u8>, StorageError>;
+
+    /// See [`NodeStore::keep_findings`].
+    ///
+    /// # Errors
+    /// The same.
+    fn keep_findings(&self, findings: &[u8]) -> Result<(), StorageError>;
+
     /// See [`NodeStore::flush`].
     fn flush(&self, done: Completion);
 }
@@ -296,6 +321,14 @@ impl<S: NodeStore> GroupStore for S {
 
     fn lost_file(&self) -> Option<StorageError> {
         NodeStore::lost_file(self)
+    }
+
+    fn findings(&self) -> Result<Vec<u8>, StorageError> {
+        NodeStore::findings(self)
+    }
+
+    fn keep_findings(&self, findings: &[u8]) -> Result<(), StorageError> {
+        NodeStore::keep_findings(self, findings)
     }
 
     fn flush(&self, done: Completion) {

@@ -67,6 +67,7 @@ struct Inner {
     activity: DiskActivity,
     /// Each group's entries up to this one count as not cached.
     evicted: BTreeMap<GroupId, LogIndex>,
+    findings: Vec<u8>,
 }
 
 #[derive(Debug)]
@@ -193,6 +194,7 @@ impl MemoryStore {
         };
         let copy = Self::with(durability, durable);
         copy.shared.inner.lock().damaged = damaged;
+        copy.shared.inner.lock().findings = self.shared.inner.lock().findings.clone();
         copy
     }
 
@@ -210,6 +212,7 @@ impl MemoryStore {
         }
         let after = Self::with(self.shared.durability, durable);
         after.shared.inner.lock().damaged = damaged;
+        after.shared.inner.lock().findings = self.shared.inner.lock().findings.clone();
         after
     }
 }
@@ -371,6 +374,15 @@ impl NodeStore for MemoryStore {
 
     fn space(&self) -> SpaceState {
         self.shared.inner.lock().space.unwrap_or(SpaceState::Ok)
+    }
+
+    fn findings(&self) -> Result<Vec<u8>, StorageError> {
+        Ok(self.shared.inner.lock().findings.clone())
+    }
+
+    fn keep_findings(&self, findings: &[u8]) -> Result<(), StorageError> {
+        self.shared.inner.lock().findings = findings.to_vec();
+        Ok(())
     }
 
     fn disk_activity(&self) -> DiskActivity {

@@ -17,7 +17,7 @@ use super::reclaiming::Reclaimer;
 use super::vault::Vault;
 use super::writer::{RocksEngine, Writer};
 use super::writer_shared::WriterShared;
-use crate::directory::{DataDirectory, Identity};
+use crate::directory::{DataDirectory, FINDINGS_FILE, Identity, replace_file};
 use crate::disk_activity::DiskActivity;
 use crate::error::StorageError;
 use crate::frozen_files::{self, FrozenFiles};
@@ -269,6 +269,22 @@ impl NodeStore for RocksStore {
             index: None,
             what: self.deleted_files().lost?.into(),
         })
+    }
+
+    fn findings(&self) -> Result<Vec<u8>, StorageError> {
+        let path = self.store.path.join(FINDINGS_FILE);
+        match std::fs::read(&path) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
+            read => read.map_err(|error| StorageError::at("read", &path, &error)),
+        }
+    }
+
+    fn keep_findings(&self, findings: &[u8]) -> Result<(), StorageError> {
+        // Another process may hold the directory by then.
+        if self.store.is_closed() {
+            return Err(StorageError::Closed);
+        }
+        replace_file(&self.store.path, FINDINGS_FILE, findings)
     }
 
     fn pending_bytes(&self) -> u64 {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use nsquorum_ids::LogIndex;
 use nsquorum_storage::{Checkpoint, CheckpointSlot, GroupLog, NodeStore, RocksStore};
 
-use crate::support::{DEADLINE, completion, done, entries, ignore, open, options};
+use crate::support::{DEADLINE, done, entries, ignore, open, options};
 
 /// Parts of the names of the files that hold data.
 const KINDS: [&str; 5] = [".log", ".sst", ".blob", "MANIFEST", "CURRENT"];
@@ -37,9 +37,7 @@ fn until(what: &str, holds: impl Fn() -> bool) {
 }
 
 fn append(store: &RocksStore, indexes: std::ops::Range<u64>) {
-    let (completed, waiting) = completion();
-    open(store, 7).append(entries(7, 1, indexes), completed);
-    done(&waiting).unwrap();
+    done(|completed| open(store, 7).append(entries(7, 1, indexes), completed));
 }
 
 /// A running store with entries 0..10 in tables, a checkpoint in a blob file, and entries 10..20 in its log.
@@ -61,7 +59,10 @@ fn running(directory: &Path) -> RocksStore {
     };
     until("each file has its grave, and no other grave is left", || {
         let (first, graves) = (names("db"), names("graveyard"));
-        first.len() == graves.len() && first.iter().all(|name| graves.iter().any(|grave| grave.starts_with(name)))
+        first.len() == graves.len()
+            && first
+                .iter()
+                .all(|name| graves.iter().any(|grave| grave.starts_with(name)))
     });
     store
 }
@@ -71,7 +72,10 @@ fn assert_whole(directory: &Path, count: u64) {
     let log = open(&store, 7);
     let read = log.read(LogIndex::new(0), LogIndex::new(count), usize::MAX).unwrap();
     assert_eq!(read.len() as u64, count);
-    assert_eq!(log.checkpoint(CheckpointSlot::Newest).unwrap().unwrap().state.len(), 10_000);
+    assert_eq!(
+        log.checkpoint(CheckpointSlot::Newest).unwrap().unwrap().state.len(),
+        10_000
+    );
 }
 
 #[test]
@@ -79,7 +83,11 @@ fn a_file_that_is_deleted_under_a_running_store_comes_back() {
     for kind in KINDS {
         let directory = tempfile::tempdir().unwrap();
         let store = running(directory.path());
-        assert_eq!(store.deleted_files().saved, 0, "the database's own deletions do not count");
+        assert_eq!(
+            store.deleted_files().saved,
+            0,
+            "the database's own deletions do not count"
+        );
         let database = directory.path().join("db");
         let count = files(&database, kind).len();
         delete(&database, kind);

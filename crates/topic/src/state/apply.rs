@@ -1,7 +1,7 @@
 //! Folding entries into the state.
 
 use super::channels::Channels;
-use super::encoding::{VERSION_FAILURES, VERSION_MOVING_IN, VERSION_REQUESTS, VERSION_RETAINED};
+use super::encoding::{VERSION_FAILURES, VERSION_MOVING_IN, VERSION_REQUESTS, VERSION_RETAINED, VERSION_TERM_STARTS};
 use super::{Accepted, Applied, Effect, Impossible, TopicState};
 use crate::acceptance::Acceptance;
 use crate::batch::{BatchHeader, BatchView, Event, LeaderStart};
@@ -34,7 +34,7 @@ impl TopicState {
             });
         }
         if let Acceptance::Void(reason) = self.walk.accepts(at.term, &header) {
-            self.applied = Some((at.index, at.term));
+            self.note_applied(at);
             self.counters.void_batches = self.counters.void_batches.saturating_add(1);
             return Ok(Applied::Void(reason));
         }
@@ -48,7 +48,7 @@ impl TopicState {
     /// If entries are applied out of order. Nothing has changed then.
     pub fn apply_leader_start(&mut self, at: EntryPosition, start: &LeaderStart) -> Result<(), Impossible> {
         self.check_order(at)?;
-        self.applied = Some((at.index, at.term));
+        self.note_applied(at);
         if start.term != at.term {
             self.counters.void_batches = self.counters.void_batches.saturating_add(1);
             return Ok(());
@@ -75,8 +75,15 @@ impl TopicState {
     /// If entries are applied out of order. Nothing has changed then.
     pub fn apply_other(&mut self, at: EntryPosition) -> Result<(), Impossible> {
         self.check_order(at)?;
-        self.applied = Some((at.index, at.term));
+        self.note_applied(at);
         Ok(())
+    }
+
+    fn note_applied(&mut self, at: EntryPosition) {
+        self.applied = Some((at.index, at.term));
+        if self.version >= VERSION_TERM_STARTS {
+            self.term_starts.note(at.index, at.term);
+        }
     }
 
     /// A gap would be entries that were never applied; going back, entries applied twice.
@@ -110,7 +117,6 @@ impl TopicState {
     }
 
     fn accept(&mut self, at: EntryPosition, header: &BatchHeader, batch: &BatchView) -> Accepted {
-        self.applied = Some((at.index, at.term));
         self.clock.advance(header.time);
         if header.feature_level >= FeatureLevel::RETAIN {
             self.version = self.version.max(VERSION_RETAINED);
@@ -125,6 +131,7 @@ impl TopicState {
         if header.feature_level >= FeatureLevel::HEALTH {
             self.move_to_stored_order_keys(&mut effects);
         }
+        self.note_applied(at);
         let mut contradictions = 0;
         let mut next_mark = None;
         for event in batch.events() {

@@ -9,6 +9,7 @@
 //!      else 7 from the first released key on; else 6 from the first batch of feature level 10 on;
 //!      else 5 from the first request on; else 4 from the first settings on;
 //!      else 3 as soon as a batch of feature level 3 was accepted; else 2
+//!      version 9: the starts of the latest terms (`term_starts`)
 //! u64  seq_base
 //! u64  next_seq
 //! u8   1 if the topic is deleted
@@ -30,7 +31,7 @@
 //!      version 7: all of version 6, and the number set of messages whose keys are released
 //!      version 8: all of version 7, u8 1 if it was set up, u64 first number under the present order rule,
 //!      key faults (`key_faults`), its own runs (`runs`), and the runs that were forwarded to it (`forwarded`)
-//!      version 9: as version 8
+//!      version 9: all of version 8
 //! ```
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
@@ -55,6 +56,7 @@ use crate::runs::Runs;
 use crate::seq_set::SeqSet;
 use crate::session::Sessions;
 use crate::settings::{Setting, Settings};
+use crate::term_starts::TermStarts;
 use crate::{ChannelIncarnation, LogTime, MedianTime, Seq};
 use nsquorum_ids::{LogIndex, NodeId, NodeIncarnation, Term};
 
@@ -77,8 +79,16 @@ pub(super) const VERSION_RELEASED: u16 = 7;
 pub(super) const VERSION_MOVING_IN: u16 = 8;
 /// A message keeps its stored order key if a later rule finds none.
 pub(super) const VERSION_STORED_ORDER_KEYS: u16 = 9;
+/// With the starts of the latest terms.
+pub(super) const VERSION_TERM_STARTS: u16 = VERSION_STORED_ORDER_KEYS;
 /// Of releases with directory format 1.
 const VERSION_FIRST: u16 = 1;
+
+/// The first fields of an encoded state.
+struct Beginning {
+    version: u16,
+    term_starts: TermStarts,
+}
 
 /// How a state is laid out.
 #[derive(Clone, Copy)]
@@ -144,6 +154,9 @@ impl TopicState {
         let mut out = Vec::with_capacity(256);
         out.put_u32_le(MAGIC);
         out.put_u16_le(version);
+        if version >= VERSION_TERM_STARTS {
+            self.term_starts.encode(&mut out);
+        }
         out.put_u64_le(self.seq_base.get());
         out.put_u64_le(self.walk.next_seq.get());
         out.put_u8(u8::from(self.walk.is_deleted));
@@ -255,7 +268,14 @@ impl TopicState {
         Ok(state)
     }
 
-    fn read(reader: &mut Reader<'_>) -> Result<(Layout, Self), FormatError> {
+    /// The term starts of an encoded state, without decoding the rest. Empty if the bytes are no such state, or an
+    /// earlier version.
+    pub fn term_starts_of(encoded: &[u8]) -> TermStarts {
+        let beginning = Self::read_beginning(&mut Reader::new(encoded));
+        beginning.map(|beginning| beginning.term_starts).unwrap_or_default()
+    }
+
+    fn read_beginning(reader: &mut Reader<'_>) -> Result<Beginning, FormatError> {
         if reader.u32("state magic")? != MAGIC {
             return Err(FormatError::Value { what: "state magic" });
         }
@@ -263,8 +283,19 @@ impl TopicState {
         if !(VERSION_FIRST..=VERSION_STORED_ORDER_KEYS).contains(&version) {
             return Err(FormatError::Version { what: "state", version });
         }
+        let term_starts = if version >= VERSION_TERM_STARTS {
+            TermStarts::decode(reader)?
+        } else {
+            TermStarts::default()
+        };
+        Ok(Beginning { version, term_starts })
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<(Layout, Self), FormatError> {
+        let Beginning { version, term_starts } = Self::read_beginning(reader)?;
         let mut state = Self::new(Seq::default());
         state.version = version.max(VERSION);
+        state.term_starts = term_starts;
         state.seq_base = Seq::new(reader.u64("seq_base")?);
         let next_seq = Seq::new(reader.u64("next_seq")?);
         let is_deleted = reader.flag("deleted")?;

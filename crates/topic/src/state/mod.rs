@@ -36,6 +36,7 @@ use crate::runs::Runs;
 use crate::seq_set::SeqSet;
 use crate::session::{SessionVerdict, Sessions};
 use crate::settings::Settings;
+use crate::term_starts::TermStarts;
 use crate::{ChannelIncarnation, LogTime, Seq, SessionId};
 use channels::{Channels, Totals};
 use nsquorum_ids::{FEATURE_LEVEL, FeatureLevel, LogIndex, NodeId, NodeIncarnation, Term};
@@ -88,6 +89,8 @@ pub struct TopicState {
     runs: Runs,
     /// What it has accepted from forwarding nodes.
     forwarded: Forwarded,
+    /// Empty before version 9.
+    term_starts: TermStarts,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -131,6 +134,7 @@ impl TopicState {
             key_faults: KeyFaults::default(),
             runs: Runs::default(),
             forwarded: Forwarded::default(),
+            term_starts: TermStarts::default(),
         }
     }
 
@@ -333,7 +337,8 @@ impl TopicState {
                 deferred,
                 self.points.len() + self.retained.len(),
                 self.sessions.usage(),
-            ) + self.settings_bytes(),
+            ) + self.settings_bytes()
+                + self.term_starts.encoded_bytes(),
         }
     }
 

@@ -125,6 +125,7 @@ impl Publishers {
                     PublishError::DiskFull
                     | PublishError::TooManyDeferred
                     | PublishError::Restoring
+                    | PublishError::Stopped
                     | PublishError::TopicDeleted
                     | PublishError::ChannelNotFound
                     | PublishError::TopicPaused,

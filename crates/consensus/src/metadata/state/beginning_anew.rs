@@ -33,6 +33,7 @@ impl MetadataState {
         self.members = BTreeSet::from([node]);
         self.raise_feature_level();
         self.hidden.clear();
+        self.lost_commits.clear();
         self.rebuilt.clear();
         self.placements.groups.clear();
         self.placements.damaged.clear();

@@ -283,3 +283,16 @@ fn a_waiting_message_keeps_its_key_if_the_new_rule_finds_none() {
     rig.finish(worker, 2);
     assert_eq!(rig.held(worker), [1, 4]);
 }
+
+#[test]
+fn a_stopped_topic_takes_and_delivers_nothing_until_it_goes_on() {
+    let mut rig = ordered("");
+    rig.publish("a/x");
+    rig.roles.set_stopped(true);
+    let worker = rig.subscribe("billing", 10);
+    assert_eq!(rig.try_publish("b/y", 0), Err(crate::PublishError::Stopped));
+    assert_eq!(rig.held(worker), NOTHING);
+    rig.roles.set_stopped(false);
+    rig.settle();
+    assert_eq!(rig.held(worker), [1]);
+}
