@@ -54,6 +54,15 @@ class Recipe(InvoicesTest):
         command = command.replace("s3://vault/queue", f"{self.s3} --encryption-key-file key")
         return self.ask(f"{command.replace('2027-01-12T09:41:00Z', self.time)} {flags}", **options)
 
+    def paused(self):
+        return [row["paused"] for row in self.rows("channel list invoices")]
+
+    def unpause(self, said):
+        self.until_equal(self.paused, [True, True])
+        for command in re.findall(r"(?m)^  nsquorum (.*)", said):
+            self.ask(command)
+        self.until_equal(self.paused, [False, False])
+
     def assert_is_back(self):
         self.assertEqual(self.state(), self.before)
         self.assertEqual(len(self.topic("invoices")["replicas"]), 3)
@@ -72,6 +81,7 @@ class Recipe(InvoicesTest):
         self.assertNotIn("invoices", [topic["name"] for topic in self.status()["topics"]])
         said = self.manual(FREE_NAME, "--reason mistake", node=1).stdout
         self.assertIn("producers must send again", said)
+        self.unpause(said)
         self.assert_is_back()
         self.assertEqual(self.bodies(), self.published)
         restores = [row for row in self.rows("audit invoices") if "restore" in row["what"]]
@@ -97,9 +107,10 @@ class Recipe(InvoicesTest):
             self.assertEqual(consumer.message()[2], b"invoice 0")
         checked = self.manual(REPLACE, "--dry-run", code=1)
         self.assertIn("archive: 31 unfinished messages", checked.stdout)
+        self.assertIn("dedup keys, replacing it forgets", checked.stdout)
         self.assertIn("TOPIC_EXISTS", checked.stderr)
         self.manual(DELETE, "--yes")
-        self.manual(REPLACE)
+        self.unpause(self.manual(REPLACE).stdout)
         self.assert_is_back()
 
 
@@ -132,6 +143,15 @@ class Refusals(InvoicesTest):
         self.ask("topic delete orders --yes")
         self.assertIn("IDS_IN_USE", self.refused("--topic invoices --as orders"))
         self.ask("restore --from backups --data-path other", code=2)
+
+    def test_a_topic_without_a_channel_is_paused_itself(self):
+        self.post("/pub?topic=waiting", "early", 0)
+        self.ask("backup --to backups")
+        said = self.ask("restore --from backups --topic waiting --as copy --paused").stdout
+        self.assertIn("nsquorum topic unpause copy", said)
+        self.until_equal(lambda: [row["topic"] for row in self.rows("topic list") if row["paused"]], ["copy"])
+        self.ask("topic unpause copy")
+        self.assertIn("early", self.ask("tail copy --channel late -n 1").stdout)
 
     def test_an_export_of_a_restored_topic_names_the_gap(self):
         self.ask("export invoices --to export")

@@ -6,11 +6,11 @@ use std::path::PathBuf;
 
 use bytes::{Bytes, BytesMut};
 use nsquorum_consensus::{RECORD_HEADER_BYTES, push_record};
-use nsquorum_ids::GroupId;
+use nsquorum_ids::{FeatureLevel, GroupId};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::inspect::{Database, GroupFindings, StoredGroup};
-use nsquorum_storage::{CheckpointSlot, EncryptionKeys, StorageError};
-use nsquorum_topic::{MessageIds, Seq, TopicState};
+use nsquorum_storage::{CheckpointSlot, ENTRY_HEADER_BYTES, EncryptionKeys, Entry, EntryKind, LogId, StorageError};
+use nsquorum_topic::{BatchBuilder, ChannelIncarnation, Event, LogTime, MessageIds, Seq, TopicState};
 
 use crate::error::RecoveryError;
 use crate::survey::{Survey, TopicRemains};
@@ -33,6 +33,12 @@ pub struct TopicCopy {
     stored: StoredGroup,
     /// The topic's state before the first entry of `stored`.
     first_state: Bytes,
+    /// The channels that are not paused in the backup.
+    running: BTreeMap<String, ChannelIncarnation>,
+    /// The number after its last message.
+    next_seq: Seq,
+    /// An entry that follows those of `stored`.
+    pausing: Option<Entry>,
     /// Keeps nodes from starting in the directories.
     _survey: Survey,
 }
@@ -63,6 +69,8 @@ impl TopicCopy {
             return Err(missing());
         }
         let channels = state.into_iter().flat_map(|state| &state.channels);
+        let running = channels.clone().filter(|channel| !channel.is_paused);
+        let running = running.map(|channel| (channel.name.clone(), channel.incarnation));
         let unfinished = channels.map(|channel| (channel.name.clone(), channel.unfinished));
 
         let database = survivor.open_database(&survey.keys)?;
@@ -87,12 +95,41 @@ impl TopicCopy {
             database,
             stored,
             first_state,
+            running: running.collect(),
+            next_seq: state.map_or(record.seq_base.next(), |state| state.next_seq),
+            pausing: None,
             _survey: survey,
         };
         let mut bytes = 0;
         copy.each_record(|content| bytes += (RECORD_HEADER_BYTES + content.len()) as u64)?;
         copy.bytes = bytes;
         Ok(copy)
+    }
+
+    /// Ends the log with a pause of every channel, or of the topic if it has none, so that no leader of the restored
+    /// topic ever sees them running. Returns the channels that were running. Call it once.
+    pub fn pause(&mut self) -> Vec<String> {
+        let mut batch = BatchBuilder::with_header_room(ENTRY_HEADER_BYTES);
+        for channel in self.running.values() {
+            batch.push_event(&Event::PauseChannel { channel: *channel });
+        }
+        if self.unfinished.is_empty() {
+            batch.push_event(&Event::PauseTopic);
+        }
+        let last_row = self.stored.rows.last().map(|row| LogId {
+            term: row.term,
+            index: row.index,
+        });
+        // A node refuses an upload without any entry.
+        if let Some(last) = last_row.max(self.stored.purged) {
+            // The log's clock does not go back, so it stays where it is.
+            let batch = batch.finish(last.term, self.next_seq, LogTime::default(), FeatureLevel::MOVING_IN);
+            let group = self.stored.group;
+            let entry = Entry::seal(batch, EntryKind::TopicBatch, group, last.term, last.index.next());
+            self.bytes += (RECORD_HEADER_BYTES + entry.encoded_len()) as u64;
+            self.pausing = Some(entry);
+        }
+        self.running.keys().cloned().collect()
     }
 
     /// Reads the upload, and calls `send` with each part. All parts but the last have `part_bytes`.
@@ -127,6 +164,10 @@ impl TopicCopy {
                 });
             }
         });
-        result
+        result?;
+        if let Some(entry) = &self.pausing {
+            visit(entry.bytes());
+        }
+        Ok(())
     }
 }

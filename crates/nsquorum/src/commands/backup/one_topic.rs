@@ -26,9 +26,10 @@ use crate::commands::reaching::{AskedArgs, Nodes, code_of};
 use crate::commands::recover::NewClusterOutput;
 
 /// The flags that a restore into a new directory would ignore.
-pub(super) const FLAGS: [&str; 9] = [
+pub(super) const FLAGS: [&str; 10] = [
     "topic",
     "new_name",
+    "paused",
     "rate",
     "dry_run",
     "reason",
@@ -47,6 +48,9 @@ pub(super) struct TopicArgs {
     /// Give the restored topic this name.
     #[arg(long = "as", value_name = "NAME", requires = "topic")]
     new_name: Option<TopicName>,
+    /// Restore the topic with its channels paused, so that nothing is delivered before you have looked at it.
+    #[arg(long, requires = "topic")]
+    paused: bool,
     /// Upload at most this many bytes a second, at least 1MiB. A lower rate slows other topics less.
     #[arg(long, value_name = "BYTES", default_value = "64MiB", value_parser = parse_bytes)]
     rate: u64,
@@ -119,17 +123,29 @@ impl Restore<'_> {
             unaudited: args.unaudited,
         };
         // Before the download, which may take hours.
-        let node = match UploadNode::choose(&nodes, &begin, &manifest.node_ids()).await {
-            // Whoever is about to delete the topic that has the name must first learn whether the backup is good.
-            Err(error) if args.dry_run && code_of(&error) == Some(ErrorCode::TopicExists) => UploadNode::any_of(&nodes),
-            node => node.with_context(refused)?,
+        let chosen = UploadNode::choose(&nodes, &begin, &manifest.node_ids()).await;
+        let is_taken = chosen.as_ref().err().and_then(code_of) == Some(ErrorCode::TopicExists);
+        // Whoever is about to delete the topic that has the name must first learn whether the backup is good.
+        let node = if args.dry_run && is_taken {
+            UploadNode::any_of(&nodes)
+        } else {
+            chosen.with_context(refused)?
         };
         let mut warnings = check_encryption(choice, &keys, &nodes).await?;
 
-        let copy = read_topic(choice, topic, keys, scratch).await?;
+        let mut copy = read_topic(choice, topic, keys, scratch).await?;
+        let paused = args.paused.then(|| copy.pause());
         warnings.extend(warnings_of(choice, topic, &copy));
         warnings.iter().for_each(|warning| complain(warning));
         self.output.say(&contents(topic, &copy.unfinished));
+        let as_of = manifest.as_of();
+        if is_taken {
+            self.output.say(&format!(
+                "If the present {name} has dedup keys, replacing it forgets those of all messages since {as_of}. \
+                 If a producer sends one of those again, it is delivered a second time, under a new id."
+            ));
+        }
+        let has_channels = !copy.unfinished.is_empty();
         begin.source = Some(source_of(manifest, topic, &copy));
         begin.dry_run = args.dry_run;
         let begun = node.begin(&begin).await.with_context(refused)?;
@@ -139,10 +155,9 @@ impl Restore<'_> {
             complain(&warning);
             warnings.push(warning);
         }
-        let as_of = manifest.as_of();
         let json = serde_json::json!({
             "topic": name.as_str(), "done": !args.dry_run, "bytes": copy.bytes, "time": as_of, "cut": manifest.cut,
-            "unfinished": copy.unfinished, "warnings": warnings,
+            "unfinished": copy.unfinished, "warnings": warnings, "paused": args.paused,
         });
         if let Some(upload) = begun.upload {
             self.upload(&node, &nodes, upload, copy).await?;
@@ -150,6 +165,9 @@ impl Restore<'_> {
                 "Done: {name} is restored as of {as_of}, and takes publishes. It has no later message: producers must \
                  send again what they published from then on."
             ));
+            if let Some(channels) = paused {
+                self.output.say(&how_to_unpause(name, &channels, has_channels));
+            }
         } else {
             self.output.say(&format!(
                 "{name} would be restored as of {as_of}, from {} of log.\nThis was a dry run: nothing has changed.",
@@ -174,6 +192,20 @@ impl Restore<'_> {
         };
         await_replicas(&node.with_fallbacks(nodes), &finish, self.output).await
     }
+}
+
+/// `channels` are those that ran in the backup.
+fn how_to_unpause(topic: &TopicName, channels: &[String], has_channels: bool) -> String {
+    let mut text = "It is paused. Cancel again what was cancelled after the backup, then go on with:".to_owned();
+    if !has_channels {
+        text += &format!("\n  nsquorum topic unpause {topic}");
+    } else if channels.is_empty() {
+        return "All its channels were paused in the backup, and stay so.".to_owned();
+    }
+    for channel in channels {
+        text += &format!("\n  nsquorum channel unpause {topic} {channel}");
+    }
+    text
 }
 
 /// Shows whether the backup is from before the mistake.
