@@ -105,7 +105,7 @@ class Cluster(VaultTest):
         follower = Follower(self, "backups")
         full = self.sources(follower.point())
         self.kill(0)
-        self.start_member(0, "--disk-refuse-publishes-below 1000000GiB")
+        self.start_member(0, "--disk-refuse-publishes-below 1000000GiB --disk-refuse-all-below 1000000GiB")
         self.assertNotIn(*full, self.sources(follower.next_point()))
         follower.stop()
         self.assert_restores_all("backups")

@@ -210,3 +210,17 @@ class Advice(NodesTest):
         self.start_alone("")
         self.assertIn("put a comma", self.apply('[topics.invoices]\ndedup_key = "json:/a;json:/b"').stderr)
         self.until_equal(self.advice, ["the key rule json:/a;json:/b of invoices looks like two rules"])
+
+
+class FullDisk(NodesTest):
+    def test_the_rescue_works_from_the_reserve(self):
+        self.account("ads", "--publish ads --create ads --operate ads")
+        self.start_alone(ACCOUNTS)
+        self.assertEqual(self.request("POST /pub?topic=ads", "ads", "x").status, 200)
+        self.stop(0)
+        self.start(0, f"{ACCOUNTS} --disk-refuse-publishes-below 1000000GiB")
+        until(lambda: self.ask("topic show ads", code=None).returncode == 0, "the node has started")
+        self.assertIn("DISK_FULL", self.request("POST /pub?topic=ads", "ads", "x").text)
+        self.ask("backup --to backups")
+        self.ask("topic delete ads --yes", who="ads")
+        self.assertIn("delete", " ".join(self.audit("ads --changes")))

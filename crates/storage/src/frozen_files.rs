@@ -46,13 +46,14 @@ pub struct FrozenFiles {
     files: Vec<FrozenFile>,
 }
 
-pub(crate) fn refuse_short(space: &Space) -> Result<(), StorageError> {
-    if space.get() == SpaceState::Ok {
+/// A backup is most needed when publishes are refused already, so it goes on down to the lower watermark.
+pub(crate) fn refuse_full(space: &Space) -> Result<(), StorageError> {
+    if space.get() != SpaceState::RefuseAll {
         return Ok(());
     }
     Err(StorageError::NoSpace {
         doing: "keep deleted files for a backup".into(),
-        reason: "less is free than publishes need".into(),
+        reason: "the disk is full".into(),
     })
 }
 
@@ -99,11 +100,11 @@ impl FrozenFiles {
         Ok(frozen)
     }
 
-    /// Whether the deleted files that it keeps take more than the space that is left for publishes. Touches the disk.
+    /// Whether the deleted files that it keeps take more than a backup may. Touches the disk.
     pub fn crowds_the_disk(&self) -> bool {
         let is_deleted = |file: &&FrozenFile| !self.graveyard.with_file_name(&file.name).exists();
         let length = |file: &FrozenFile| fs::metadata(self.folder.join(&file.name)).map_or(0, |found| found.len());
-        self.files.iter().filter(is_deleted).map(length).sum::<u64>() > self.space.left_for_publishes()
+        self.files.iter().filter(is_deleted).map(length).sum::<u64>() > self.space.left_for_backups()
     }
 
     /// All files, by name.
@@ -117,7 +118,7 @@ impl FrozenFiles {
     /// [`StorageError::NoSpace`] if the disk has become so full that this should be dropped; otherwise if the file
     /// cannot be read.
     pub fn read(&self, name: &str, offset: u64, bytes_max: usize) -> Result<Option<Vec<u8>>, StorageError> {
-        refuse_short(&self.space)?;
+        refuse_full(&self.space)?;
         let Some(file) = self.files.iter().find(|file| file.name == name) else {
             return Ok(None);
         };

@@ -123,7 +123,9 @@ impl TopicLeader {
         if self.context.is_restoring {
             return Some(PublishError::Restoring);
         }
-        if self.context.space != SpaceState::Ok {
+        // The audit trail may use the reserve between the watermarks: without a record, nobody could free space.
+        let uses_reserve = self.context.is_audit && self.context.space == SpaceState::RefusePublishes;
+        if self.context.space != SpaceState::Ok && !uses_reserve {
             return Some(PublishError::DiskFull);
         }
         if let Some(why) = publish.only.as_ref().and_then(|only| self.refusal_for_one(only)) {

@@ -64,6 +64,14 @@ impl Space {
         self.left().saturating_sub(self.refuse_publishes_below)
     }
 
+    /// What publishes can spare. Once they are refused, it is half of the reserve between the watermarks.
+    pub(crate) fn left_for_backups(&self) -> u64 {
+        if self.get() == SpaceState::Ok {
+            return self.left_for_publishes();
+        }
+        self.left().saturating_sub(self.refuse_all_below) / 2
+    }
+
     fn state_with(&self, left: u64) -> SpaceState {
         if left < self.refuse_all_below {
             SpaceState::RefuseAll
@@ -153,6 +161,15 @@ mod tests {
         // Most of it was flushed meanwhile.
         space.set_left(1_500);
         assert_eq!(space.get(), SpaceState::Ok);
+    }
+
+    #[test]
+    fn a_backup_gets_what_publishes_can_spare_or_half_of_the_reserve() {
+        let space = space();
+        for (left, expected) in [(1_500, 500), (900, 400), (50, 0)] {
+            space.set_left(left);
+            assert_eq!(space.left_for_backups(), expected, "{left} left");
+        }
     }
 
     #[test]

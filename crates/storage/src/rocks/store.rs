@@ -122,8 +122,8 @@ impl RocksStore {
     /// Call it on a thread that may wait. With `flushes` the write-ahead logs are nearly empty.
     ///
     /// # Errors
-    /// [`StorageError::NoSpace`] below a watermark, because deleted files take space meanwhile; otherwise what the
-    /// system says. The store goes on in any case.
+    /// [`StorageError::NoSpace`] below the lower watermark, because deleted files take space meanwhile; otherwise what
+    /// the system says. The store goes on in any case.
     pub fn freeze(&self, flushes: bool, noted: impl FnOnce()) -> Result<FrozenFiles, StorageError> {
         let OpenStore {
             path,
@@ -132,7 +132,7 @@ impl RocksStore {
             last_frozen,
             ..
         } = &*self.store;
-        frozen_files::refuse_short(space)?;
+        frozen_files::refuse_full(space)?;
         let (reader, mut known) = (database.reader()?, Arc::clone(&last_frozen.lock()));
         if flushes {
             reader.flush()?;

@@ -257,7 +257,11 @@ async fn changes_refusals_and_reads_are_audited_in_a_topic_that_clients_cannot_t
 
 #[tokio::test]
 async fn without_a_record_nothing_changes_unless_the_caller_insists() {
-    let (node, _dir) = start_empty(&["--disk-refuse-publishes-below=1000000GiB"]).await;
+    let (node, _dir) = start_empty(&[
+        "--disk-refuse-publishes-below=1000000GiB",
+        "--disk-refuse-all-below=1000000GiB",
+    ])
+    .await;
     let refused = ask(&node, "POST", "/topic/create?topic=orders", "", "");
     assert_eq!(
         (refused.status, &refused.json()["message"]),
