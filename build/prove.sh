@@ -69,7 +69,7 @@ place() {
 }
 
 # Names of the lines, in the order in which they run: cheap ones first.
-lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade disasters false-verdicts membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install release docker kubernetes helm fuzz invoices ledger bench cluster-bench fresh-debian)
+lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade slips disasters false-verdicts membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install release docker kubernetes helm fuzz invoices ledger bench cluster-bench fresh-debian)
 
 line_check() { ./dev check; }
 line_nsqjs_suite() { tests/interop/nsqjs_suite/run; }
@@ -145,6 +145,7 @@ line_upgrade() { # two releases in one cluster
         NSQUORUM_OTHER_BINARY=$level_12 tests/teams/run prove_upgrade &&
         NSQUORUM_OTHER_BINARY=$level_12 tests/forwarding/run prove_upgrade
 }
+line_slips() { tests/teams/run prove_slips; }
 line_disasters() { NSQUORUM_DISASTERS=500 cluster_test disasters; }
 line_membership() { NSQUORUM_RESIZES=100 NSQUORUM_LOST_DISKS=100 cluster_test membership; }   # a cluster grows, shrinks and loses disks
 line_large_topic() { NSQUORUM_TOPIC_MB=20000 cluster_test large_topic; }                       # a new replica of 20 GB
