@@ -8,6 +8,7 @@ import ssl
 
 from harness import nsq_tcp
 from harness.processes import PATIENCE_S, Server
+from harness.waiting import until
 from libraries import FIRST, LIBRARIES
 
 from fixture import ACCOUNTS, CERTIFICATE, NODES, NodesTest
@@ -197,12 +198,21 @@ class Advice(NodesTest):
         self.account("ads", "--publish ads")
         self.start_alone("--admin-tokens-file tokens --require-accounts")
         self.assertEqual(self.request("POST /pub?topic=strangers", body="x").status, 401)
-        self.assertEqual(self.request("POST /pub?topic=invoices", "shop", "x").status, 403)
+        self.assertEqual(self.request("POST /pub?topic=invoices", "shop", "x").status, 401)
         client = self.connect("ads")
         client.command(b"PUB orders", b"x")
         self.assert_closes(client)
         refused = [f"publishes of the account {which} are refused" for which in ("ads to orders", "shop to invoices")]
         self.until_equal(self.advice, refused)
+        self.ask("status --strict")
+        self.assertEqual(self.advice("ads"), [])
+
+    def test_operators_learn_who_uses_up_a_shared_limit(self):
+        self.account("ads", "--publish ads.* --create ads.*")
+        self.start_alone("--admin-tokens-file tokens --max-topics 5")
+        for topic in ("shop", "ads.1", "ads.2", "ads.3"):
+            self.ask(f"topic create {topic}")
+        self.until_equal(self.advice, ["the cluster has 4 of 5 topics; the largest user is ads.*, with 3 topics"])
         self.ask("status --strict")
         self.assertEqual(self.advice("ads"), [])
 

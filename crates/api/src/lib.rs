@@ -14,6 +14,7 @@ mod problem;
 mod query;
 pub mod receiving;
 mod request;
+mod shared_limit;
 pub mod v1;
 mod word;
 
@@ -29,6 +30,7 @@ pub use position::{Id, InvalidPosition, Position, Timestamp};
 pub use problem::{Problem, ProblemCode, RefusedAccount, Severity, State, Subject};
 pub use query::{Parameters, QueryText};
 pub use request::{MESSAGES_MAX, Operation, Peek, Read, Request, Route};
+pub use shared_limit::{LimitUse, SharedLimit};
 
 /// Header of the answer to `/pub`: the id under which the message was first stored.
 pub const MESSAGE_ID_HEADER: &str = "x-nsq-message-id";

@@ -5,15 +5,16 @@
 //! loses its newest one, unless the newcomer has as many itself: then the newcomer is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use metrics::{Counter, counter};
+use nsquorum_api::{LimitUse, SharedLimit};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::room::TakenRoom;
+use crate::room::{SharingPort, TakenRoom};
 use crate::{CommonRoom, PortRoom};
 
 /// Bytes of answers that clients of one port may leave unread. A longer answer passes alone.
@@ -39,6 +40,13 @@ impl ClientMachine {
         }
     }
 
+    fn name(self) -> String {
+        if self == Self::THIS {
+            return "the node's own machine".to_owned();
+        }
+        Ipv6Addr::from_bits(self.0).to_canonical().to_string()
+    }
+
     /// The same for the same machine.
     pub const fn number(self) -> u128 {
         self.0
@@ -50,6 +58,7 @@ impl ClientMachine {
 pub(crate) struct Places(Arc<Shared>);
 
 struct Shared {
+    port: &'static str,
     common: CommonRoom,
     connections: Mutex<Connections>,
     refused: Counter,
@@ -99,13 +108,13 @@ impl Places {
     pub(crate) fn new(port: &'static str, room: PortRoom) -> Self {
         let common = room.common.clone();
         let shared = Arc::new(Shared {
+            port,
             common: common.clone(),
             connections: Mutex::new(Connections::new(room)),
             refused: counter!("nsquorum_connections_refused_total", "port" => port),
             displaced: counter!("nsquorum_connections_displaced_total", "port" => port),
         });
-        let port = Arc::downgrade(&shared);
-        common.join(Box::new(move || port.upgrade().is_some_and(|port| port.give_way())));
+        common.join(Arc::<Shared>::downgrade(&shared));
         Self(shared)
     }
 
@@ -148,8 +157,22 @@ impl Shared {
         }
         displaced.is_some()
     }
+}
 
-    /// Gives some of the common room back, if an idle connection takes it.
+impl SharingPort for Shared {
+    fn limit_use(&self) -> Option<LimitUse> {
+        let connections = self.connections.lock();
+        let (_, largest) = connections.largest.last()?;
+        Some(LimitUse {
+            limit: SharedLimit::Connections {
+                port: self.port.to_owned(),
+                largest_client: largest.name(),
+            },
+            used: connections.open.len() as u64,
+            max: connections.room.capacity() as u64,
+        })
+    }
+
     fn give_way(&self) -> bool {
         let mut connections = self.connections.lock();
         let may_end = connections.room.has_common() && connections.ending < connections.room.ending_max();

@@ -1,21 +1,28 @@
 //! How many connections ports may have: some of their own, and some that they share.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 
+use nsquorum_api::LimitUse;
 use parking_lot::Mutex;
 
 /// Connections that any of several ports may have; clones are the same.
 #[derive(Clone, Default)]
 pub struct CommonRoom(Arc<Shared>);
 
-/// Makes a port give back some of the common room that an idle connection takes. False if there is none.
-pub(crate) type GiveWay = Box<dyn Fn() -> bool + Send + Sync>;
+/// A port that takes part.
+pub(crate) trait SharingPort: Send + Sync {
+    /// Gives back some of the common room that an idle connection takes. False if there is none.
+    fn give_way(&self) -> bool;
+
+    /// `None` without a connection.
+    fn limit_use(&self) -> Option<LimitUse>;
+}
 
 #[derive(Default)]
 struct Shared {
     free: AtomicUsize,
-    ports: Mutex<Vec<GiveWay>>,
+    ports: Mutex<Vec<Weak<dyn SharingPort>>>,
 }
 
 impl CommonRoom {
@@ -27,13 +34,20 @@ impl CommonRoom {
     }
 
     /// Another port takes part.
-    pub(crate) fn join(&self, give_way: GiveWay) {
-        self.0.ports.lock().push(give_way);
+    pub(crate) fn join(&self, port: Weak<dyn SharingPort>) {
+        self.0.ports.lock().push(port);
+    }
+
+    /// How full each port is that has connections.
+    pub fn limit_uses(&self) -> Vec<LimitUse> {
+        let ports = self.0.ports.lock();
+        ports.iter().filter_map(|port| port.upgrade()?.limit_use()).collect()
     }
 
     /// Ends an idle connection of any port. To be called without a port's lock. False if there is none.
     pub(crate) fn reclaim(&self) -> bool {
-        self.0.ports.lock().iter().any(|give_way| give_way())
+        let ports = self.0.ports.lock();
+        ports.iter().filter_map(Weak::upgrade).any(|port| port.give_way())
     }
 
     fn take(&self) -> bool {
@@ -104,6 +118,12 @@ impl TakenRoom {
     /// Whether there would be room beside this many if another port needed less.
     pub(crate) const fn needs_common(&self, connections: usize) -> bool {
         connections < self.room.connections_max && connections >= self.room.reserved + self.common
+    }
+
+    /// How many connections the port can have while the other ports keep theirs.
+    pub(crate) fn capacity(&self) -> usize {
+        let free = self.room.common.0.free.load(Ordering::Relaxed);
+        (self.room.reserved + self.common + free).min(self.room.connections_max)
     }
 
     /// Whether some of the common room is taken.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use nsquorum_api::v1::{Client, Finding, GetClients};
-use nsquorum_api::{RefusedAccount, Timestamp};
+use nsquorum_api::{LimitUse, RefusedAccount, Timestamp};
 use nsquorum_broker::{RefusedPublishes, TopicFigures};
 use serde::{Deserialize, Serialize};
 
@@ -60,6 +60,8 @@ pub struct Vitals {
     pub saved_file: Option<String>,
     /// Known accounts whose publishes it has refused lately.
     pub refused_accounts: Vec<RefusedAccount>,
+    /// The shared limits of which 80% or more are used, but for its disk.
+    pub near_limits: Vec<LimitUse>,
 }
 
 /// `--sign-on-proxies` and `--sign-on-header`.

@@ -215,6 +215,7 @@ async fn serve(
         &mut servers,
         (args, &config, &node),
         next_start,
+        tcp.room.common.clone(),
         prometheus,
         stopped.clone(),
     );

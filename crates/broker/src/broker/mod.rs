@@ -16,6 +16,7 @@ mod placement;
 mod receiving;
 mod restoring;
 mod routes;
+mod shared_limits;
 
 use std::net::IpAddr;
 use std::sync::Arc;

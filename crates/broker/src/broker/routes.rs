@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use nsquorum_access::{Need, Refusal, Target};
 use nsquorum_api::{ErrorCode, Peek, Position};
 use nsquorum_consensus::MetadataState;
-use nsquorum_ids::{FeatureLevel, GroupId};
+use nsquorum_ids::GroupId;
 use nsquorum_protocol::{ChannelName, TopicName};
 use tokio::sync::mpsc;
 
@@ -188,11 +188,7 @@ impl Broker {
         let underway = || routes.unclaimed.keys().chain(&routes.creating).filter(is_new).count();
         let at_most = routes.unclaimed.len() + routes.creating.len();
         // The cheap bound first: counting walks over all topics.
-        let replicas_max = if metadata.feature_level() < FeatureLevel::MOVING_IN {
-            self.inner.config.earlier_replicas_max
-        } else {
-            self.inner.config.replicas_max
-        };
+        let replicas_max = self.replicas_max(&metadata);
         let has_memory = || {
             metadata.topic_count() + at_most < replicas_max
                 || metadata.topic_count_on(cluster.identity().node) + underway() < replicas_max

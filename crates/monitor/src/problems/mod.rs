@@ -5,6 +5,7 @@ mod health;
 mod placement;
 mod queues;
 mod set_up;
+mod shared_limits;
 mod slips;
 
 pub(crate) use cluster::{of_cluster, of_replacement};
@@ -12,6 +13,7 @@ pub(crate) use health::{blocked_topics, of_health, slow_disks};
 pub(crate) use placement::{of_drains, placement_advice};
 pub(crate) use queues::{of_late_finishes, of_refusals, of_topic};
 pub(crate) use set_up::{access_advice, of_set_up};
+pub(crate) use shared_limits::near_limits;
 pub(crate) use slips::{deleted_files, joined_key_rule, refused_accounts};
 
 use nsquorum_api::{Problem, ProblemCode, Severity, Subject};

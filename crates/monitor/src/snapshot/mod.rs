@@ -18,7 +18,7 @@ use nsquorum_protocol::ChannelName;
 
 pub use self::nodes::why_forwarding_node_must_stay;
 use crate::problems::{
-    access_advice, blocked_topics, deleted_files, joined_key_rule, line, of_cluster, of_drains, of_health,
+    access_advice, blocked_topics, deleted_files, joined_key_rule, line, near_limits, of_cluster, of_drains, of_health,
     of_late_finishes, of_refusals, of_replacement, of_set_up, of_topic, placement_advice, problem, refused_accounts,
     slow_disks,
 };
@@ -170,14 +170,21 @@ impl Snapshot {
             NodeName { name, .. } => name,
         };
         advice.truncate(2 * LISTED_MAX);
-        advice.extend(slow_disks(snapshot.status(), &name));
-        advice.extend(placement_advice(snapshot.status(), &snapshot.topics));
-        advice.extend(deleted_files(&snapshot.sources.table, snapshot.sources.now, &name));
-        advice.extend(access_advice(&snapshot.sources.table, snapshot.sources.now, &name));
+        advice.extend(snapshot.advice_on_nodes(&name));
         snapshot.problems = snapshot.problems_beside(of_queues, &name);
         snapshot.advice = advice;
         snapshot.nodes = nodes::rows(&snapshot);
         snapshot
+    }
+
+    fn advice_on_nodes(&self, name: &dyn Fn(NodeId) -> String) -> Vec<Problem> {
+        let Sources { table, now, .. } = &self.sources;
+        let mut advice = near_limits(table, *now, &self.topics, &self.channels, name);
+        advice.extend(slow_disks(self.status(), name));
+        advice.extend(placement_advice(self.status(), &self.topics));
+        advice.extend(deleted_files(table, *now, name));
+        advice.extend(access_advice(table, *now, name));
+        advice
     }
 
     /// With the topics of one team.

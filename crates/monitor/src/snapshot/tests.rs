@@ -630,7 +630,7 @@ fn half_of_four_replicas_in_one_zone_is_advice() {
     let mut fourth = status.nodes[2].clone();
     fourth.node = NodeId::new(4);
     for (_, group) in &mut status.topics {
-        let mut replica = group.replicas[2].clone();
+        let mut replica = group.replicas[2];
         replica.node = fourth.node;
         group.replicas.push(replica);
     }
@@ -670,4 +670,35 @@ fn a_stuck_link_to_a_node_that_has_died_stalls_nothing() {
     status.nodes[1].health.stuck_links = vec![NodeId::new(3)];
     status.nodes[2].liveness = Liveness::NotReached;
     assert_eq!(lines(status).0, State::Degraded);
+}
+
+#[test]
+fn a_disk_that_topics_fill_to_four_fifths_is_advice_that_names_the_largest() {
+    let advice_at = |free_mib: u64| {
+        let mut table = Table::default();
+        let figures = TopicFigures {
+            term: 4,
+            bytes: 800 << 20,
+            ..TopicFigures::default()
+        };
+        let row = table.own_row("orders".into(), 1, figures, at(0));
+        table.take_row(NodeId::new(2), row, at(0));
+        let vitals = Vitals {
+            disk_free_bytes: Some(free_mib << 20),
+            disk_reserve_bytes: 100 << 20,
+            ..Vitals::default()
+        };
+        let report = Report {
+            vitals,
+            ..Report::default()
+        };
+        table.take_report(NodeId::new(2), report, at(0));
+        let found = snapshot(healthy(), table, Settings::default(), 0);
+        assert_eq!(found.state(), State::Ok);
+        found.advice
+    };
+    assert_eq!(advice_at(301), []);
+    let advice = advice_at(300);
+    assert_eq!(advice[0].code, ProblemCode::NearLimit);
+    assert!(advice[0].text.contains("the largest user is orders"), "{advice:?}");
 }

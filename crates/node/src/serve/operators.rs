@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use metrics_exporter_prometheus::PrometheusHandle;
 use nsquorum_admin::{AuditTrail, CertificateNames};
+use nsquorum_api::LimitUse;
+use nsquorum_broker::Broker;
 use nsquorum_environment::{Environment, Monotonic, run_long};
 use nsquorum_frontend::FrontendConfig;
 use nsquorum_frontend::tls::{ClientAuth, common_name};
-use nsquorum_http::{Access, Operators, StopSignal, Tokens};
+use nsquorum_http::{Access, CommonRoom, Operators, StopSignal, Tokens};
 use nsquorum_links::{ClusterSecret, Links};
 use nsquorum_monitor::{Monitor, Vitals};
 use nsquorum_storage::RocksStore;
@@ -90,6 +92,8 @@ struct VitalsSource {
     encryption_key: Option<String>,
     awaits_encryption: bool,
     store: RocksStore,
+    broker: Broker,
+    ports: CommonRoom,
     /// How many deleted files the store had saved at the last look, and when that number last rose.
     saved_files: u64,
     saved_at: Monotonic,
@@ -119,7 +123,10 @@ impl VitalsSource {
         let mut sign_ons = self.monitor.sign_ons_of_nodes();
         let vitals = self.reader.read();
         sign_ons.retain(|sign_on| Some(sign_on) != vitals.sign_on.as_ref());
+        let mut near_limits = self.broker.near_limits();
+        near_limits.extend(self.ports.limit_uses().into_iter().filter(LimitUse::is_near));
         Vitals {
+            near_limits,
             trusted_proxy: access_flags::trusted_proxy(&self.access, &sign_ons).map(|ip| ip.to_string()),
             refused_accounts: self.access.refused_accounts(),
             secrets: Some(self.next_start.running_secrets()),
@@ -140,6 +147,7 @@ pub(super) fn watch(
     tasks: &mut JoinSet<()>,
     (args, config, node): (&ServeArgs, &FrontendConfig, &Node),
     next_start: NextStart,
+    ports: CommonRoom,
     prometheus: PrometheusHandle,
     mut stopped: StopSignal,
 ) {
@@ -181,6 +189,8 @@ pub(super) fn watch(
         awaits_encryption: args.encryption_key_file.is_some() && encryption_key.is_none(),
         encryption_key,
         store: node.store(),
+        broker: node.broker(),
+        ports,
         saved_files: 0,
         saved_at: Monotonic::START,
     }));
