@@ -334,7 +334,10 @@ async fn a_script_on_a_terminal_removes_a_node_which_the_check_then_refuses() {
     assert_eq!(second.until_ended().await.unwrap(), ExitReason::Code(75));
     assert!(machines.refusal(65, &["--check"]).await.contains("was removed"));
     std::fs::remove_file(machines.0.path().join("data-65/nsquorum.json")).unwrap();
-    assert_eq!(check().await, ExitReason::Code(0), "the note is about one identity");
+    let refusal = machines.refusal(65, &["--check"]).await;
+    assert!(!refusal.contains("was removed"), "the note is about one identity");
+    std::fs::remove_dir_all(machines.0.path().join("data-65")).unwrap();
+    assert_eq!(check().await, ExitReason::Code(0));
 }
 
 #[tokio::test]

@@ -21,6 +21,8 @@ pub(super) struct Promises {
     order_keys: BTreeMap<Seq, Option<String>>,
     /// The order keys under the rule `json:/d`.
     other_order_keys: BTreeMap<Seq, Option<String>>,
+    /// Those under `json:/rest`, after `json:/o`.
+    renamed_order_keys: BTreeMap<Seq, Option<String>>,
     /// When each dedup key was stored last, and under which number.
     dedup_keys: BTreeMap<String, (Monotonic, Seq)>,
     fins: BTreeSet<(ChannelIncarnation, Seq)>,
@@ -67,6 +69,8 @@ impl Promises {
         for (seq, message) in group.stored.range(before.next_seq()..) {
             self.order_keys.insert(*seq, field(&message.body, "o"));
             self.other_order_keys.insert(*seq, field(&message.body, "d"));
+            let renamed = field(&message.body, "rest").or_else(|| field(&message.body, "o"));
+            self.renamed_order_keys.insert(*seq, renamed);
             if let Some(mut key) = settings.dedup_key().and_then(|_| field(&message.body, "d")) {
                 if settings.dedup_conflict() == DedupConflict::Store {
                     key.push_str(&String::from_utf8_lossy(&message.body));
@@ -135,6 +139,8 @@ impl Promises {
             let rule = state.settings().order_key().map(ToString::to_string);
             let keys = if rule.as_deref() == Some("json:/d") {
                 &self.other_order_keys
+            } else if rule.as_deref() == Some("json:/rest") {
+                &self.renamed_order_keys
             } else {
                 &self.order_keys
             };
