@@ -167,6 +167,9 @@ async fn serve(
     let (stop, stopped) = StopSource::new();
     let mut servers = JoinSet::new();
     let (tcp, peer) = (listeners.tcp, listeners.peer);
+    let peer_port = peer.as_ref().and_then(|listener| listener.local_addr().ok());
+    let running = Arc::clone(configuration);
+    let next_start = NextStart::new(running, peer_port, reread, secret.as_ref(), keys.fingerprints());
 
     let directory = Directory::new(environment.clone(), args.lookup.lifetimes());
     if let Some(port) = listeners.lookup_tcp {
@@ -188,7 +191,6 @@ async fn serve(
         let held = async { held.await.ok().flatten() };
         servers.spawn(announcer.run(held, description.clone().into(), stopped.clone()));
     }
-    let next_start = NextStart::new(Arc::clone(configuration), reread, secret.as_ref(), keys.fingerprints());
     let settings = NodeSettings::of(args, shares.database_files, known_channels, keys);
     let recovering = Node::open(settings, peers, &tcp.listener, description.clone(), environment);
     let node = tokio::select! {
@@ -222,10 +224,8 @@ async fn serve(
     let http = http.with_backups(node.backups()).with_monitor(node.monitor());
     let http = http.with_console(args.console.console);
     gates.http.open(http.with_cluster(node.cluster_id()));
-    if let Some(statsd) = args
-        .metrics
-        .statsd(&description.broadcast_address, description.http_port)
-    {
+    let host = &description.broadcast_address;
+    if let Some(statsd) = args.metrics.statsd(host, description.http_port) {
         servers.spawn(StatsdPusher::new(&broker, statsd).run(broker.clone(), stopped.clone()));
     }
     let lookup = LookupFrontend::of_node(directory, broker.clone(), description.into(), config.access.clone());

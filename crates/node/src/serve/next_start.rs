@@ -1,6 +1,7 @@
 //! Whether the node could start with its files as they are now. `serve --check` asks once, and a running node whenever
 //! one of the files has changed.
 
+use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -163,6 +164,8 @@ fn files_of(configuration: &Configuration) -> Vec<PathBuf> {
 /// Watches the files of a running node. All of it may touch the disk.
 pub(super) struct NextStart {
     running: Arc<Configuration>,
+    /// Where this node listens for its peers.
+    peer_port: Option<SocketAddr>,
     reread: Reread,
     running_secrets: Vec<u64>,
     files: Vec<PathBuf>,
@@ -177,6 +180,7 @@ impl NextStart {
     /// `secret` and `key_fingerprints` are what the node has started with.
     pub(super) fn new(
         running: Arc<Configuration>,
+        peer_port: Option<SocketAddr>,
         reread: Reread,
         secret: Option<&ClusterSecret>,
         key_fingerprints: Vec<String>,
@@ -184,6 +188,7 @@ impl NextStart {
         Self {
             files: files_of(&running),
             running,
+            peer_port,
             reread,
             running_secrets: fingerprints_of(secret),
             stamps: Vec::new(),
@@ -254,7 +259,7 @@ impl NextStart {
         }
         try_files(&next.args, &mut self.found, is_no_pipe)?;
         try_place(&next.args).map_err(|stopped| stopped.cause)?;
-        ports::try_new_ports(&self.running.args, &next.args)
+        ports::try_new_ports(&self.running.args, self.peer_port, &next.args)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Which ports a node opens for its clients, and whether its flags name one of them twice.
 
 use std::net::SocketAddr;
+use std::path::Path;
 
 use super::addresses::resolve;
 use crate::cli::ServeArgs;
@@ -96,9 +97,14 @@ pub(super) fn refuse_repeated(args: &ServeArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Binds, for a moment, each port of `next` that the running node does not hold.
-pub(super) fn try_new_ports(running: &ServeArgs, next: &ServeArgs) -> anyhow::Result<()> {
-    let held = fixed_ports(running);
+/// Binds, for a moment, each port of `next` that the running node does not hold. `peer` is its peer port, which it may
+/// have chosen itself.
+pub(super) fn try_new_ports(running: &ServeArgs, peer: Option<SocketAddr>, next: &ServeArgs) -> anyhow::Result<()> {
+    let mut held = fixed_ports(running);
+    held.extend(peer.map(|address| FixedPort {
+        flag: "--peer-address",
+        address,
+    }));
     for port in fixed_ports(next) {
         let FixedPort { flag, mut address } = port;
         if held.iter().any(|held| held.address == address) {
@@ -110,6 +116,13 @@ pub(super) fn try_new_ports(running: &ServeArgs, next: &ServeArgs) -> anyhow::Re
         }
         if let Err(error) = std::net::TcpListener::bind(address) {
             anyhow::bail!("listen ({}) failed ({flag}): {error}", port.address);
+        }
+    }
+    let clients = ClientPorts::of(next);
+    for PortFlag { flag, address } in [clients.tcp].into_iter().chain(clients.http) {
+        let folder = Path::new(address).parent().filter(|_| !address.contains(':'));
+        if folder.is_some_and(|folder| !folder.as_os_str().is_empty() && !folder.is_dir()) {
+            anyhow::bail!("listen ({address}) failed ({flag}): the socket's folder does not exist");
         }
     }
     Ok(())
@@ -142,8 +155,12 @@ mod tests {
     #[test]
     fn a_new_port_must_be_free_and_a_held_one_need_not() {
         let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let taken = args(&taken.local_addr().unwrap().to_string(), "");
-        assert!(try_new_ports(&taken, &taken).is_ok());
-        assert!(try_new_ports(&args("127.0.0.1:0", ""), &taken).is_err());
+        let address = taken.local_addr().unwrap();
+        let taken = args(&address.to_string(), "");
+        let any = args("127.0.0.1:0", "");
+        assert!(try_new_ports(&taken, None, &taken).is_ok());
+        assert!(try_new_ports(&any, None, &taken).is_err());
+        assert!(try_new_ports(&any, Some(address), &taken).is_ok());
+        assert!(try_new_ports(&any, None, &args("/no/such/folder/socket", "")).is_err());
     }
 }

@@ -80,8 +80,14 @@ fn is_of_stock_nsqd(name: &str) -> bool {
 /// Refuses a directory as opening it would, if it holds something else. A missing one is fine. Touches nothing.
 ///
 /// # Errors
-/// [`StorageError::Foreign`]. A directory that cannot be listed now is left to whoever opens it.
+/// [`StorageError::Foreign`], or [`StorageError::Io`] if a file is in the way. A directory that cannot be listed now is
+/// left to whoever opens it.
 pub fn refuse_foreign_directory(path: &Path, neighbours: Neighbours) -> Result<(), StorageError> {
+    if let Err(error) = std::fs::read_dir(path)
+        && error.kind() == std::io::ErrorKind::NotADirectory
+    {
+        return Err(StorageError::at("list", path, &error));
+    }
     match refuse_foreign(path, neighbours) {
         Err(error @ StorageError::Foreign { .. }) => Err(error),
         Ok(_) | Err(_) => Ok(()),
