@@ -13,7 +13,7 @@ use nsquorum_node::complaint::complain;
 use nsquorum_node::exit::Exit;
 
 use super::output::{Common, paragraphs, table};
-use super::reaching::{Link, Nodes, PAGE_ROWS};
+use super::reaching::{Link, Nodes, PAGE_ROWS, Trouble};
 
 /// What `--help` says about them.
 pub(crate) const EXIT_CODES: &str = "\
@@ -49,6 +49,8 @@ pub(crate) async fn run(args: DoctorArgs) -> anyhow::Result<Exit> {
             let members = nodes.answer(&GetNodes {}).await?.content.items;
             let pings = members.iter().map(|node| check_address(node, &nodes.link));
             findings.extend(join_all(pings).await);
+            let handshakes = members.iter().map(|node| check_certificate(node, &nodes.link));
+            findings.extend(join_all(handshakes).await.into_iter().flatten());
             (findings, Some(nodes))
         }
     };
@@ -85,6 +87,24 @@ async fn check_address(node: &Node, link: &Link) -> Finding {
             .to_owned(),
         advisory: false,
     }
+}
+
+/// A node that also answers without TLS has not shown its certificate yet. It announces no HTTPS port, so this tries
+/// the port of the node that was named, and says nothing unless a handshake fails there.
+async fn check_certificate(node: &Node, link: &Link) -> Option<Finding> {
+    let address = link.with_tls(node.http_address.as_deref()?)?;
+    let Err(Trouble::Tls(why)) = link.send(&address, Method::GET, "/ping", Bytes::new()).await else {
+        return None;
+    };
+    Some(Finding {
+        check: "certificate_fits".to_owned(),
+        level: Level::Warning,
+        node: Some(node.node.clone()),
+        value: format!("{address}: {why}"),
+        limit: "a handshake, when asked from this machine".to_owned(),
+        fix: "Give the node a certificate that names its --broadcast-address.".to_owned(),
+        advisory: true,
+    })
 }
 
 /// The verdict, what needs attention with its limit and fix, and then a table of the rest.
