@@ -188,6 +188,22 @@ class MissingFile(NodesTest):
         worker.command(b"RDY 3")
         self.assertEqual(len({worker.message()[0] for _ in NODES}), len(NODES))
 
+    def test_a_lease_over_http_costs_no_attempt_either(self):
+        self.start_alone("--admin-tokens-file tokens --require-accounts --msg-timeout 6s")
+        self.ask("channel set payments bank max_attempts=1 http_receive=on")
+        self.ask("pub payments once")
+
+        def attempts():
+            answer = self.request("POST /receive?topic=payments&channel=bank", "ops")
+            return [message["attempts"] for message in answer.json()["messages"]] if answer.status == 200 else []
+
+        self.assertEqual(attempts(), [1])
+        (self.folder / "tokens").unlink()
+        self.until_equal(lambda: self.request("GET /ready").status, 503)
+        until(lambda: "could not start again" in self.read("node0.log"), "the node has looked at itself")
+        self.write_tokens()
+        self.until_equal(attempts, [1])
+
 
 class Advice(NodesTest):
     def advice(self, who="ops"):

@@ -32,6 +32,7 @@ mod latency;
 mod leader_proxy;
 mod leases;
 mod link_news;
+mod lockout;
 mod nearness;
 mod operation;
 mod outages;

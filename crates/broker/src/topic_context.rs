@@ -135,6 +135,8 @@ pub(crate) struct TopicContext {
     pub(crate) is_only_replica: bool,
     /// Whether it is this node's `--audit-topic`, as last looked at.
     pub(crate) is_audit: bool,
+    /// When this node last let no client in, as last looked at.
+    pub(crate) last_lockout: Option<Monotonic>,
     /// Free disk space, as last looked at.
     pub(crate) space: SpaceState,
     /// The feature level at which a leader writes, as last looked at.
@@ -187,6 +189,7 @@ impl TopicContext {
             },
             is_only_replica: false,
             is_audit: false,
+            last_lockout: None,
             space: SpaceState::Ok,
             feature_level: FeatureLevel::FIRST,
             is_restoring: false,

@@ -43,27 +43,24 @@ pub(crate) fn to_compare(args: &ServeArgs, access: &Access) -> BTreeMap<String, 
     flags
 }
 
-/// An address of a proxy of these sign-ons whose visitors would all be operators at this node.
-pub(crate) fn trusted_proxy(access: &Access, sign_ons: &BTreeSet<SignOnFlags>) -> Option<IpAddr> {
-    for sign_on in sign_ons {
-        let Ok(header) = HeaderName::try_from(&sign_on.header) else {
-            continue;
+/// An address of the proxy of another node's sign-on, if its visitors would all be operators at this node. `machine` is
+/// that node's address.
+pub(crate) fn trusted_proxy(access: &Access, sign_on: &SignOnFlags, machine: Option<IpAddr>) -> Option<IpAddr> {
+    let header = HeaderName::try_from(&sign_on.header).ok()?;
+    let is_here = |ip: IpAddr| is_own_address(SocketAddr::new(ip, 0));
+    let ranges = sign_on.proxies.iter().filter_map(|range| range.parse().ok());
+    let addresses = ranges.flat_map(|range: ProxyAddresses| range.samples(access.admin_networks()));
+    // A proxy at another machine's loopback address arrives here with that machine's address.
+    let elsewhere = machine.filter(|machine| !is_here(*machine));
+    let mut addresses = addresses.map(|ip| elsewhere.filter(|_| ip.is_loopback()).unwrap_or(ip));
+    addresses.find(|ip| {
+        let proxy = RemoteClient {
+            ip: Some(*ip),
+            is_here: is_here(*ip),
+            ..RemoteClient::default()
         };
-        let ranges = sign_on.proxies.iter().filter_map(|range| range.parse().ok());
-        let mut addresses = ranges.flat_map(|range: ProxyAddresses| range.samples(access.admin_networks()));
-        let trusted = addresses.find(|ip| {
-            let proxy = RemoteClient {
-                ip: Some(*ip),
-                is_here: is_own_address(SocketAddr::new(*ip, 0)),
-                ..RemoteClient::default()
-            };
-            access.admits_visitors_of(&proxy, &header)
-        });
-        if trusted.is_some() {
-            return trusted;
-        }
-    }
-    None
+        access.admits_visitors_of(&proxy, &header)
+    })
 }
 
 #[cfg(test)]
@@ -74,12 +71,14 @@ mod tests {
 
     #[test]
     fn a_proxy_is_trusted_if_the_networks_cover_one_of_its_addresses() {
-        for (network, proxies, trusted) in [
-            ("local", "127.0.0.1", Some("127.0.0.1")),
-            ("none", "127.0.0.1", None),
-            ("local", "192.0.2.7", None),
-            ("192.0.2.0/24", "192.0.2.7", Some("192.0.2.7")),
-            ("198.18.200.9", "198.18.0.0/16", Some("198.18.200.9")),
+        for (network, proxies, machine, trusted) in [
+            ("local", "127.0.0.1", "127.0.0.1", Some("127.0.0.1")),
+            ("local", "127.0.0.1", "192.0.2.8", None),
+            ("192.0.2.0/24", "127.0.0.1", "192.0.2.8", Some("192.0.2.8")),
+            ("none", "127.0.0.1", "127.0.0.1", None),
+            ("local", "192.0.2.7", "127.0.0.1", None),
+            ("192.0.2.0/24", "192.0.2.7", "192.0.2.8", Some("192.0.2.7")),
+            ("198.18.200.9", "198.18.0.0/16", "192.0.2.8", Some("198.18.200.9")),
         ] {
             let access = Access::new(AccessSettings {
                 admin_networks: vec![network.parse().unwrap()],
@@ -90,7 +89,7 @@ mod tests {
                 proxies: vec![proxies.to_owned()],
                 header: "x-forwarded-user".to_owned(),
             };
-            let found = trusted_proxy(&access, &[sign_on].into()).map(|ip| ip.to_string());
+            let found = trusted_proxy(&access, &sign_on, machine.parse().ok()).map(|ip| ip.to_string());
             assert_eq!(found.as_deref(), trusted, "{network} {proxies}");
         }
     }

@@ -45,6 +45,7 @@ impl TopicHost for Broker {
             };
             let task = TopicTask {
                 audit_topic: Arc::clone(&inner.audit_topic),
+                last_lockout: inner.last_lockout.clone(),
                 name,
                 group,
                 limits: LeaderLimits {

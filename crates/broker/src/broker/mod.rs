@@ -46,6 +46,7 @@ use crate::figures::FigureBoard;
 use crate::forwarding::Forwarding;
 use crate::known_channels::ChannelSource;
 use crate::latency::LatencySettings;
+use crate::lockout::LastLockout;
 use crate::outages::Outages;
 use crate::peers::Peers;
 use crate::publish::{PublishError, PublishTicket};
@@ -128,6 +129,7 @@ struct Inner {
     publishers: AtomicU64,
     figures: FigureBoard,
     audit_topic: Arc<OnceLock<TopicName>>,
+    last_lockout: LastLockout,
     forwards: AtomicBool,
 }
 
@@ -165,6 +167,7 @@ impl Broker {
             publishers: AtomicU64::new(1),
             figures: FigureBoard::default(),
             audit_topic: Arc::default(),
+            last_lockout: LastLockout::default(),
             forwards: AtomicBool::new(false),
         };
         Self {
@@ -379,6 +382,11 @@ impl Broker {
             Some(peers) => peers.out_for(topic).await,
             None => std::future::pending().await,
         }
+    }
+
+    /// This node lets no client in at the moment, so the leases over HTTP that it times cost no attempt.
+    pub fn note_lockout(&self) {
+        self.inner.last_lockout.note(self.environment().clock.now());
     }
 
     /// From now on no handle [for a client](Self::for_client) publishes to this topic. A second call changes nothing.

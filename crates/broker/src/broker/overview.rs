@@ -184,6 +184,11 @@ impl Broker {
         self.inner.cluster.get().map(|cluster| cluster.identity().node)
     }
 
+    /// Where the other nodes reach a node.
+    pub fn peer_address(&self, node: NodeId) -> Option<String> {
+        self.inner.cluster.get()?.metadata().borrow().address_of(node).cloned()
+    }
+
     /// How clients reach the other nodes that hold a topic's log, as far as those serve its consumers.
     pub fn other_replicas(&self, topic: &TopicName) -> Vec<OtherNode> {
         self.others(|cluster| {

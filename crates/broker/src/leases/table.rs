@@ -19,6 +19,7 @@ pub struct Emptied(pub usize);
 #[derive(Clone, Copy, Debug)]
 struct Lease {
     token: DeliveryToken,
+    began: Monotonic,
     deadline: Monotonic,
     /// TOUCH cannot push the deadline beyond this: delivery time + `max_msg_timeout`.
     deadline_max: Monotonic,
@@ -46,13 +47,20 @@ impl LeaseTable {
 
     /// The message is being written to the socket: its lease begins.
     pub fn delivered(&mut self, delivery: &Delivery, now: Monotonic) {
-        self.begin(delivery.token, now + self.msg_timeout, now + self.max_msg_timeout);
+        self.begin(delivery.token, now, now + self.msg_timeout, now + self.max_msg_timeout);
     }
 
-    pub(crate) fn begin(&mut self, token: DeliveryToken, deadline: Monotonic, deadline_max: Monotonic) {
+    pub(crate) fn begin(
+        &mut self,
+        token: DeliveryToken,
+        began: Monotonic,
+        deadline: Monotonic,
+        deadline_max: Monotonic,
+    ) {
         let seq = token.seq;
         let lease = Lease {
             token,
+            began,
             deadline,
             deadline_max,
         };
@@ -90,7 +98,18 @@ impl LeaseTable {
 
     /// Removes the leases that have run out by `now`, in the order of their deadlines.
     pub fn expire(&mut self, now: Monotonic) -> Vec<LeaseEvent> {
-        self.expire_as(now, LeaseOutcome::TimedOut)
+        self.expire_as(now, |_| LeaseOutcome::TimedOut)
+    }
+
+    /// The same, but a lease costs no attempt if the node let no client in during its time.
+    pub(crate) fn expire_after_lockout(&mut self, now: Monotonic, last_lockout: Option<Monotonic>) -> Vec<LeaseEvent> {
+        self.expire_as(now, |lease| {
+            if Some(lease.began) <= last_lockout {
+                LeaseOutcome::Returned
+            } else {
+                LeaseOutcome::TimedOut
+            }
+        })
     }
 
     /// When [`expire`](Self::expire) has something to do next.
@@ -124,12 +143,13 @@ impl LeaseTable {
         }
     }
 
-    fn expire_as(&mut self, now: Monotonic, outcome: LeaseOutcome) -> Vec<LeaseEvent> {
+    fn expire_as(&mut self, now: Monotonic, outcome_of: impl Fn(&Lease) -> LeaseOutcome) -> Vec<LeaseEvent> {
         let mut events = Vec::new();
         while let Some((deadline, seq)) = self.deadlines.first().copied() {
             if deadline > now {
                 break;
             }
+            let outcome = outcome_of(&self.leases[&seq]);
             events.extend(self.end(seq, outcome));
         }
         events
@@ -171,7 +191,7 @@ impl OrphanedLeases {
         } else {
             LeaseOutcome::Disconnected
         };
-        self.table.expire_as(now, outcome)
+        self.table.expire_as(now, |_| outcome)
     }
 
     /// When the next one runs out.

@@ -17,11 +17,12 @@ use crate::refusals::{no_channel, unavailable};
 impl TopicLeader {
     pub(super) fn step_settlements(&mut self, now: Monotonic) {
         for channel in self.settlements.deadlines.due(now) {
+            let last_lockout = self.context.last_lockout;
             let expired = self
                 .topic
                 .channels
                 .get_mut(channel)
-                .map(|served| served.polled.table.expire(now));
+                .map(|served| served.polled.table.expire_after_lockout(now, last_lockout));
             self.lease_events(&expired.unwrap_or_default(), now);
             self.renew_deadline(channel);
         }

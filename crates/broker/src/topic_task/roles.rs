@@ -254,6 +254,13 @@ impl TopicRoles {
         }
     }
 
+    /// When this node last let no client in.
+    pub(crate) fn set_last_lockout(&mut self, at: Option<Monotonic>) {
+        if let Some(context) = self.context_mut() {
+            context.last_lockout = at;
+        }
+    }
+
     /// Whether the topic is this node's `--audit-topic`.
     pub(crate) fn set_audit(&mut self, is_audit: bool) {
         if let Some(context) = self.context_mut() {

@@ -20,6 +20,7 @@ use crate::figures::{FigureBoard, TopicFigures};
 use crate::known_channels::ChannelSource;
 use crate::latency::LatencySettings;
 use crate::leader_proxy::ProxyOutput;
+use crate::lockout::LastLockout;
 use crate::peers::Peers;
 use crate::publish::{MANY_MESSAGES, PublishError};
 use crate::read_cache::ReadCache;
@@ -68,6 +69,7 @@ pub(crate) struct TopicTask {
     pub(crate) windows: WindowBudget,
     pub(crate) figures: FigureBoard,
     pub(crate) audit_topic: Arc<OnceLock<TopicName>>,
+    pub(crate) last_lockout: LastLockout,
     pub(crate) space: Arc<dyn Fn() -> SpaceState + Send + Sync>,
     /// The other nodes; `None` on a node that never gets company.
     pub(crate) peers: Option<Arc<Peers>>,
@@ -238,6 +240,7 @@ impl TopicTask {
         now: Monotonic,
     ) {
         roles.set_space(self.space());
+        roles.set_last_lockout(self.last_lockout.get());
         roles.set_audit(self.audit_topic.get() == Some(&self.name));
         {
             let metadata = metadata.borrow();

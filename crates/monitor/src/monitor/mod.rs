@@ -139,12 +139,14 @@ impl Monitor {
             .collect()
     }
 
-    /// The different sign-ons of the nodes that have reported lately, this one included.
-    pub fn sign_ons_of_nodes(&self) -> std::collections::BTreeSet<crate::SignOnFlags> {
+    /// The sign-ons of the nodes that have reported lately, this one included.
+    pub fn sign_ons_of_nodes(&self) -> std::collections::BTreeMap<NodeId, crate::SignOnFlags> {
         let now = self.now();
         let table = self.0.table.lock();
         let vitals = table.current_vitals(now);
-        vitals.filter_map(|(_, vitals)| vitals.sign_on.clone()).collect()
+        vitals
+            .filter_map(|(node, vitals)| Some((node, vitals.sign_on.clone()?)))
+            .collect()
     }
 
     /// Says how this node is reached: one that is alone does not announce it. A second call changes nothing.

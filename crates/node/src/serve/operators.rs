@@ -12,11 +12,12 @@ use nsquorum_frontend::FrontendConfig;
 use nsquorum_frontend::tls::{ClientAuth, common_name};
 use nsquorum_http::{Access, CommonRoom, Operators, StopSignal, Tokens};
 use nsquorum_links::{ClusterSecret, Links};
-use nsquorum_monitor::{Monitor, Vitals};
+use nsquorum_monitor::{Monitor, SignOnFlags, Vitals};
 use nsquorum_storage::RocksStore;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
+use super::addresses::resolve;
 use super::next_start::NextStart;
 use super::tokens_file;
 use crate::access_flags;
@@ -103,7 +104,19 @@ struct VitalsSource {
 const SAVED_FILE_SHOWN_FOR: Duration = Duration::from_secs(24 * 3600);
 
 impl VitalsSource {
-    /// May touch the disk.
+    /// Looks at the sign-ons that differ from this node's `own`. May wait for a name server.
+    fn trusted_proxy(&self, own: Option<&SignOnFlags>) -> Option<String> {
+        let mut sign_ons = self.monitor.sign_ons_of_nodes();
+        sign_ons.retain(|_, sign_on| Some(&*sign_on) != own);
+        sign_ons.iter().find_map(|(node, sign_on)| {
+            let address = self.broker.peer_address(*node);
+            let machine = address.and_then(|address| resolve(&address).ok());
+            let trusted = access_flags::trusted_proxy(&self.access, sign_on, machine.map(|machine| machine.ip()));
+            trusted.map(|ip| ip.to_string())
+        })
+    }
+
+    /// Also tells the broker while no client is let in. May touch the disk.
     fn read(&mut self, now: Monotonic) -> Vitals {
         let has_peers = self
             .links
@@ -120,14 +133,15 @@ impl VitalsSource {
             self.saved_at = now;
         }
         let has_saved_lately = deleted.saved > 0 && now.since(self.saved_at) < SAVED_FILE_SHOWN_FOR;
-        let mut sign_ons = self.monitor.sign_ons_of_nodes();
         let vitals = self.reader.read();
-        sign_ons.retain(|sign_on| Some(sign_on) != vitals.sign_on.as_ref());
+        if self.access.admits_nobody() {
+            self.broker.note_lockout();
+        }
         let mut near_limits = self.broker.near_limits();
         near_limits.extend(self.ports.limit_uses().into_iter().filter(LimitUse::is_near));
         Vitals {
             near_limits,
-            trusted_proxy: access_flags::trusted_proxy(&self.access, &sign_ons).map(|ip| ip.to_string()),
+            trusted_proxy: self.trusted_proxy(vitals.sign_on.as_ref()),
             refused_accounts: self.access.refused_accounts(),
             secrets: Some(self.next_start.running_secrets()),
             is_sole_seed: self.is_sole_seed,

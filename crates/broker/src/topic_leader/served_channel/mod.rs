@@ -142,7 +142,7 @@ impl ServedChannel {
             return false;
         };
         if held.is(token) {
-            self.polled.table.begin(leased, now + lease, now + lease_max);
+            self.polled.table.begin(leased, now, now + lease, now + lease_max);
             self.polled
                 .add_holder(token.seq, self.consumers.name_of(held.consumer), lease);
             self.consumers.handed_over(held.consumer);

@@ -111,7 +111,7 @@ fn the_other_connections_of_a_crashed_program_get_no_last_attempt() {
     rig.finish(2, 3);
     let mut leases = crate::LeaseTable::default();
     let deadline = rig.now + std::time::Duration::from_secs(60);
-    leases.begin(rig.consumers[0].held.remove(0).token, deadline, deadline);
+    leases.begin(rig.consumers[0].held.remove(0).token, deadline, deadline, deadline);
     let closed = crate::topic_input::ClientRequest::Disconnected {
         subscription: crate::SubscriptionId(1),
         leases: leases.disconnect(),
