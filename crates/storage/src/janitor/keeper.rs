@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -61,6 +61,14 @@ pub(super) struct Keeper {
     needed: Option<NeededFiles>,
     damaged_looks: u32,
     deleted: Arc<Mutex<DeletedFiles>>,
+}
+
+/// The database writes on where it was, so a log that was emptied has its length again after one write.
+fn begins_with_hole(log: &Path) -> bool {
+    const RECORD_HEADER_BYTES: usize = 7;
+    let mut header = [0; RECORD_HEADER_BYTES];
+    let read = File::open(log).and_then(|file| file.read_exact_at(&mut header, 0));
+    read.is_ok() && header == [0; RECORD_HEADER_BYTES]
 }
 
 impl Keeper {
@@ -122,7 +130,15 @@ impl Keeper {
         }
         let needed = NeededFiles::read(&self.database, None)?;
         for (file, grave) in &graves {
-            if needed.is_read_at_start(*file) && self.is_missing(*file) {
+            if !needed.is_read_at_start(*file) {
+                continue;
+            }
+            // A rotation leaves an empty file in its place.
+            let is_empty = |path: &Path| fs::metadata(path).is_ok_and(|found| found.len() == 0);
+            if is_empty(&self.path_of(*file)) && !is_empty(grave) {
+                fs::remove_file(self.path_of(*file))?;
+            }
+            if self.is_missing(*file) {
                 self.link_back(*file, grave)?;
             }
         }
@@ -168,6 +184,10 @@ impl Keeper {
                 let lost = self.settle(&missed, &needed, in_use, database);
                 // A file may have come and gone between two looks.
                 self.known.extend(&needed.tables_and_blobs);
+                let newest_log = DatabaseFile::Log(needed.newest_log);
+                if present.range(newest_log..=DatabaseFile::Log(u64::MAX)).next().is_none() {
+                    self.known.insert(newest_log);
+                }
                 self.needed = Some(needed);
                 lost
             }
@@ -196,7 +216,8 @@ impl Keeper {
                 bytes: found.len(),
             };
             let before = self.logs.insert(*log, seen);
-            if before.is_some_and(|before| before.inode != seen.inode || before.bytes > seen.bytes) {
+            let has_changed = before.is_some_and(|before| before.inode != seen.inode || before.bytes > seen.bytes);
+            if has_changed || begins_with_hole(&self.path_of(*log)) {
                 self.note_spoiled(*log);
             }
         }

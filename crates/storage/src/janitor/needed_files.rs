@@ -84,6 +84,8 @@ pub(super) struct NeededFiles {
     manifest_bytes: u64,
     pub(super) tables_and_blobs: BTreeSet<DatabaseFile>,
     first_log: u64,
+    /// The database writes to the log of this number, or to a later one.
+    pub(super) newest_log: u64,
 }
 
 impl NeededFiles {
@@ -117,11 +119,13 @@ impl NeededFiles {
             tables_and_blobs.extend(family.tables.keys().copied().map(DatabaseFile::Table));
             tables_and_blobs.extend(family.live_blobs().map(|(number, _)| DatabaseFile::Blob(number)));
         }
+        let logs = read.version.families.values().map(|family| family.log_number);
         Ok(Self {
             manifest,
             manifest_bytes,
             tables_and_blobs,
             first_log: read.version.first_log(),
+            newest_log: logs.max().unwrap_or(0),
         })
     }
 
@@ -163,6 +167,7 @@ mod tests {
             manifest_bytes: 0,
             tables_and_blobs: [Table(8), Blob(9)].into(),
             first_log: 10,
+            newest_log: 12,
         };
         let in_use = InUse {
             first_log: 12,

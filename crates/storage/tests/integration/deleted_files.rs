@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -137,7 +138,15 @@ fn a_log_that_cannot_be_linked_back_is_flushed() {
             fs::rename(directory.join("empty"), log).unwrap();
         }
     };
-    for spoil in [without_grave, rotated] {
+    // What the next write makes of a log that was emptied in place.
+    let with_hole: fn(&Path) = |directory| {
+        for log in files(&directory.join("db"), ".log") {
+            let zeros = vec![0; usize::try_from(fs::metadata(&log).unwrap().len()).unwrap()];
+            let log = fs::File::options().write(true).open(log).unwrap();
+            log.write_all_at(&zeros, 0).unwrap();
+        }
+    };
+    for spoil in [without_grave, rotated, with_hole] {
         let directory = tempfile::tempdir().unwrap();
         let store = running(directory.path());
         spoil(directory.path());
@@ -146,6 +155,28 @@ fn a_log_that_cannot_be_linked_back_is_flushed() {
         store.close().unwrap();
         assert_whole(directory.path(), 30);
     }
+}
+
+#[test]
+fn a_log_that_is_deleted_as_soon_as_it_begins_is_missed() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = running(directory.path());
+    drop(store.freeze(true, || delete(&directory.path().join("db"), ".log")));
+    append(&store, 20..30);
+    until("the log is saved", || store.deleted_files().saved > 0);
+    store.close().unwrap();
+    assert_whole(directory.path(), 30);
+}
+
+#[test]
+fn a_log_that_is_rotated_while_the_store_is_closed_comes_back_at_the_start() {
+    let directory = tempfile::tempdir().unwrap();
+    running(directory.path()).close().unwrap();
+    for log in files(&directory.path().join("db"), ".log") {
+        fs::remove_file(&log).unwrap();
+        fs::write(log, "").unwrap();
+    }
+    assert_whole(directory.path(), 20);
 }
 
 #[test]
