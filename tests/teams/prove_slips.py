@@ -1,5 +1,6 @@
 """An operator's slips on real nodes: files that a clean-up deletes, and disks that are set back to snapshots."""
 
+import base64
 import json
 import re
 import shutil
@@ -21,7 +22,8 @@ class InvoicesTest(NodesTest):
         return bodies
 
     def bodies(self, node=0):
-        return [row["body"] for row in self.rows("peek invoices billing --count 1000", node=node)]
+        rows = self.rows("peek invoices billing --count 1000", node=node)
+        return [base64.b64decode(row["body"]).decode() for row in rows]
 
     def status(self, node=0):
         return json.loads(self.ask("status --json", node=node, code=None).stdout or "{}")
@@ -42,7 +44,7 @@ class DeletedFiles(InvoicesTest):
     def start_filled(self, data):
         """With messages in a table and in the write-ahead log."""
         self.start_alone("", data)
-        self.ask("channel create invoices billing")
+        self.ask("channel set invoices billing max_attempts=5")
         stored = self.publish("flushed")
         self.ask(f"backup --to {data}-backups")
         stored += self.publish("logged")
@@ -52,7 +54,7 @@ class DeletedFiles(InvoicesTest):
     def names_damage(self, data, kind):
         """Returns early once the files are back."""
         for _ in attempts(NOTICE_S):
-            if any(found["code"] == "next_start_fails" for found in self.status()["findings"]):
+            if any(found["code"] == "next_start_fails" for found in self.status()["details"]):
                 return True
             if kind in self.files_by_kind(data):
                 return False
@@ -84,7 +86,7 @@ class StaleMajority(InvoicesTest):
         """Two nodes are set back to snapshots, and only the witness has the later invoices."""
         super().setUp()
         self.start_cluster("")
-        self.ask("channel create invoices billing")
+        self.ask("channel set invoices billing max_attempts=5")
         self.early = self.publish("monday")
         self.until_healthy()
         self.witness, *self.stale = NODES
@@ -129,8 +131,12 @@ class StaleMajority(InvoicesTest):
 
     def test_removing_the_witness_gives_them_up_and_the_topic_goes_on(self):
         asked = self.stale[0]
-        self.stop(self.witness)
         remove = f"node remove {self.witness_id} --yes"
+        self.assertIn("stop the node first", self.ask(remove, node=asked, code=1).stderr)
+        self.assertIn("is stopped", self.ask("topic delete invoices --yes", node=asked, code=1).stderr)
+        backup = self.ask("backup --to backups --json", node=asked, code=None)
+        self.assertEqual(json.loads(backup.stdout)["incomplete_topics"], ["invoices"], backup)
+        self.stop(self.witness)
         self.until_equal(lambda: self.ask(remove, node=asked, code=None).returncode, 0)
         self.until_equal(lambda: self.request("POST /pub?topic=invoices", body="new", node=asked).status, 200)
         self.assertEqual(self.bodies(asked)[-1], "new")

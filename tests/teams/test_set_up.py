@@ -201,7 +201,7 @@ class Doctor(NodesTest):
             self.stop(0)
 
 
-class Doctor(SetUp):
+class DoctorsCertificates(SetUp):
     def test_a_certificate_that_does_not_name_the_announced_address_is_a_warning(self):
         self.write_certificate()
         flags = f"--admin-tokens-file tokens {CERTIFICATE} --tls-required=true"

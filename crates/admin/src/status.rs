@@ -40,6 +40,7 @@ fn report(snapshot: &Snapshot, health: String) -> Report {
             .count()
     };
     let topics = status.topics.iter().map(|(name, of)| Topic {
+        stopped: status.is_stopped(of.group),
         name: name.to_string(),
         group: group(of),
     });

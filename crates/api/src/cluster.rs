@@ -155,6 +155,9 @@ pub fn node_name<'a>(id: u64, hostname: Option<&str>, all: impl Iterator<Item = 
 pub struct Topic {
     /// Its name.
     pub name: String,
+    /// Whether it is stopped, because its leader lacks acknowledged messages.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stopped: bool,
     /// Its Raft group.
     #[serde(flatten)]
     pub group: Group,

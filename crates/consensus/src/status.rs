@@ -96,6 +96,9 @@ impl ClusterStatus {
     /// Whether the cluster can do without this damaged node: the metadata and each of the node's topics have a majority
     /// of replicas in sync on intact nodes. A node that does not answer may be damaged too.
     pub(crate) fn can_spare(&self, node: NodeId, metadata: &MetadataState) -> bool {
+        if self.lost_commits.contains_key(&node) {
+            return false;
+        }
         let intact = self
             .nodes
             .iter()
@@ -105,6 +108,12 @@ impl ClusterStatus {
         topics
             .chain([&self.metadata])
             .all(|group| group.has_majority_on(&intact))
+    }
+
+    /// Whether a node has acknowledged entries of the group, or of the metadata, that the leader lacks.
+    pub fn is_stopped(&self, group: GroupId) -> bool {
+        let mut lost = self.lost_commits.values().flatten();
+        lost.any(|lost| *lost == group || *lost == GroupId::METADATA)
     }
 
     /// Whether a group has no majority in sync on dependable nodes without this node. Full disks do not count, unless

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use bytes::{Bytes, BytesMut};
 use nsquorum_consensus::{RECORD_HEADER_BYTES, push_record};
 use nsquorum_ids::{FeatureLevel, GroupId};
-use nsquorum_protocol::TopicName;
+use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_storage::inspect::{Database, GroupFindings, StoredGroup};
 use nsquorum_storage::{CheckpointSlot, ENTRY_HEADER_BYTES, EncryptionKeys, Entry, EntryKind, LogId, StorageError};
 use nsquorum_topic::{BatchBuilder, ChannelIncarnation, Event, LogTime, MessageIds, Seq, TopicState};
@@ -33,7 +33,7 @@ pub struct TopicCopy {
     stored: StoredGroup,
     /// The topic's state before the first entry of `stored`.
     first_state: Bytes,
-    /// The channels that are not paused in the backup.
+    /// The channels that are not paused in the backup. Ephemeral ones end with the restore.
     running: BTreeMap<String, ChannelIncarnation>,
     /// The number after its last message.
     next_seq: Seq,
@@ -41,6 +41,10 @@ pub struct TopicCopy {
     pausing: Option<Entry>,
     /// Keeps nodes from starting in the directories.
     _survey: Survey,
+}
+
+fn is_ephemeral(channel: &str) -> bool {
+    channel.parse().is_ok_and(|name: ChannelName| name.is_ephemeral())
 }
 
 impl TopicCopy {
@@ -69,7 +73,9 @@ impl TopicCopy {
             return Err(missing());
         }
         let channels = state.into_iter().flat_map(|state| &state.channels);
-        let running = channels.clone().filter(|channel| !channel.is_paused);
+        let running = channels
+            .clone()
+            .filter(|channel| !channel.is_paused && !is_ephemeral(&channel.name));
         let running = running.map(|channel| (channel.name.clone(), channel.incarnation));
         let unfinished = channels.map(|channel| (channel.name.clone(), channel.unfinished));
 
@@ -106,6 +112,11 @@ impl TopicCopy {
         Ok(copy)
     }
 
+    /// Whether the topic has a channel that is not ephemeral.
+    pub fn has_lasting_channels(&self) -> bool {
+        self.unfinished.keys().any(|name| !is_ephemeral(name))
+    }
+
     /// Ends the log with a pause of every channel, or of the topic if it has none, so that no leader of the restored
     /// topic ever sees them running. Returns the channels that were running. Call it once.
     pub fn pause(&mut self) -> Vec<String> {
@@ -113,7 +124,7 @@ impl TopicCopy {
         for channel in self.running.values() {
             batch.push_event(&Event::PauseChannel { channel: *channel });
         }
-        if self.unfinished.is_empty() {
+        if !self.has_lasting_channels() {
             batch.push_event(&Event::PauseTopic);
         }
         let last_row = self.stored.rows.last().map(|row| LogId {

@@ -19,7 +19,8 @@ fn topics_of(report: &Report) -> impl Iterator<Item = String> {
 fn in_sync_on(report: &Report, node: u64) -> BTreeSet<&str> {
     let topics = report.topics.iter().filter(|topic| {
         let mut replicas = topic.group.replicas.iter();
-        replicas.any(|replica| replica.node == node && replica.in_sync == Some(true))
+        // The replicas of a stopped topic are in sync with a leader that lacks messages.
+        !topic.stopped && replicas.any(|replica| replica.node == node && replica.in_sync == Some(true))
     });
     topics.map(|topic| topic.name.as_str()).collect()
 }

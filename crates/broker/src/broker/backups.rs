@@ -22,7 +22,14 @@ impl Broker {
     /// See [`Cuts::make`].
     pub async fn cut(&self, sources: &BTreeMap<NodeId, u64>) -> Result<u64, Error> {
         self.await_level(FeatureLevel::BACKUPS).await?;
-        self.started_cluster()?.cuts().make(sources).await.map_err(unavailable)
+        let cluster = self.started_cluster()?;
+        // A cut counts as complete.
+        if !cluster.metadata().borrow().lost_commits().is_empty() {
+            return Err(unavailable(
+                "a topic's leader lacks acknowledged messages; see `nsquorum status`",
+            ));
+        }
+        cluster.cuts().make(sources).await.map_err(unavailable)
     }
 
     /// Messages of a topic exactly as they are stored.

@@ -48,6 +48,9 @@ impl Broker {
                 self.await_level(level_of(change).max(FeatureLevel::SETTINGS)).await?;
             }
         }
+        if let Change::Topic(topic, TopicChange::DeleteTopic) | Change::ForceDeleteTopic(topic) = &change {
+            self.refuse_if_stopped(topic)?;
+        }
         let id = || options.request.unwrap_or_else(|| self.environment().random.next());
         options.request = self.has_level(FeatureLevel::REQUESTS).then(id);
         match change {
@@ -69,6 +72,21 @@ impl Broker {
             Change::UndrainNode(node) => self.change_node(NodeChange::Undrain(node), options).await,
             Change::RemoveNode(node) => self.change_node(NodeChange::Remove(node), options).await,
         }
+    }
+
+    /// The leader of a stopped topic does not know all its messages, so it cannot say what a deletion takes.
+    fn refuse_if_stopped(&self, topic: &TopicName) -> Result<(), Error> {
+        let metadata = self.started_cluster()?.metadata();
+        let metadata = metadata.borrow();
+        if metadata
+            .topic(topic)
+            .is_some_and(|record| metadata.is_stopped(record.group))
+        {
+            return Err(ErrorCode::InvalidRequest.because(
+                "the topic is stopped, because its leader lacks acknowledged messages; see `nsquorum status`",
+            ));
+        }
+        Ok(())
     }
 
     /// A [change](Self::change) as NSQ's tools ask for it.

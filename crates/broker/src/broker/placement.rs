@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode};
-use nsquorum_consensus::{MetadataState, NodeChange, PlacementChange, StopTurn};
+use nsquorum_consensus::{MetadataState, NodeChange, PlacementChange, StopTurn, Verdict};
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::TopicName;
 
@@ -43,6 +43,12 @@ impl Broker {
         let noted = self.note(options, |metadata| {
             let mut effect = naming(&[("node", node)]);
             metadata.members().find(|member| *member == node).ok_or_else(no_node)?;
+            if change == NodeChange::Remove(node) && !metadata.lost_commits_at(node).is_empty() && self.answers(node) {
+                return Err(ErrorCode::InvalidRequest.because(
+                    "the node has the only copy of acknowledged messages, and would delete it; see `nsquorum status`. \
+                     To give them up, stop the node first, and keep its directory",
+                ));
+            }
             if change != NodeChange::Undrain(node) {
                 if metadata.is_last_node(node) {
                     return Err(ErrorCode::LastNode.because("there is no other node that could take its topics"));
@@ -70,6 +76,10 @@ impl Broker {
             return Err(no_node());
         }
         Ok(effect)
+    }
+
+    fn answers(&self, node: NodeId) -> bool {
+        self.verdict(node) != Some(Verdict::Silent)
     }
 
     pub(super) async fn set_replicas(

@@ -150,7 +150,7 @@ fn lost_commits(status: &ClusterStatus, name: Naming<'_>) -> Vec<Problem> {
         );
         let advice = format!(
             "Other nodes run on older copies of their data. Stop all nodes, copy their directories, and run \
-             `nsquorum recover` on that of {own}. Removing {own} gives those messages up."
+             `nsquorum recover` on that of {own}. Stopping and removing {own} gives those messages up."
         );
         problems.push(about(*node, problem(Code::LostCommits, Unavailable, text, advice)));
     }

@@ -12,6 +12,9 @@ use super::problem;
 use crate::table::{Now, Table};
 use crate::wire::Vitals;
 
+/// Topics that take less than a twentieth of a disk are not why it is full.
+const DISK_SHARE_MIN: u64 = 20;
+
 /// The topics that count for one limit, with their channels.
 struct Users<'a> {
     topics: Vec<&'a Topic>,
@@ -82,6 +85,9 @@ impl<'a> Users<'a> {
     /// Other programs' files count as if the disk were smaller: no topic is to blame for them.
     fn disk_use(&self, vitals: &Vitals) -> Option<LimitUse> {
         let used: u64 = self.topics.iter().filter_map(|topic| topic.bytes).sum();
+        if used < vitals.disk_size_bytes.unwrap_or(0) / DISK_SHARE_MIN {
+            return None;
+        }
         let left = vitals.disk_free_bytes?.saturating_sub(vitals.disk_reserve_bytes);
         Some(LimitUse {
             limit: SharedLimit::Disk,

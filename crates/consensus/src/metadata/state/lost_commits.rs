@@ -19,13 +19,13 @@ impl MetadataState {
     }
 
     /// The groups that the node has noted.
-    pub(crate) fn lost_commits_at(&self, node: NodeId) -> BTreeSet<GroupId> {
+    pub fn lost_commits_at(&self, node: NodeId) -> BTreeSet<GroupId> {
         let groups = self.lost_commits.get(&node.get()).into_iter().flatten();
         groups.copied().map(GroupId::new).collect()
     }
 
     /// The notes that stop topics, by node.
-    pub(crate) fn lost_commits(&self) -> BTreeMap<NodeId, BTreeSet<GroupId>> {
+    pub fn lost_commits(&self) -> BTreeMap<NodeId, BTreeSet<GroupId>> {
         let nodes = self.lost_commits.keys().filter(|node| !self.leaving.contains(node));
         let nodes = nodes.copied().map(NodeId::new);
         nodes.map(|node| (node, self.lost_commits_at(node))).collect()

@@ -145,7 +145,7 @@ impl Restore<'_> {
                  If a producer sends one of those again, it is delivered a second time, under a new id."
             ));
         }
-        let has_channels = !copy.unfinished.is_empty();
+        let has_channels = copy.has_lasting_channels();
         begin.source = Some(source_of(manifest, topic, &copy));
         begin.dry_run = args.dry_run;
         let begun = node.begin(&begin).await.with_context(refused)?;

@@ -256,7 +256,14 @@ mod tests {
                 node(1_111_111_111, "down"),
             ],
             metadata: group(Some(1_234_567_890), Some(0)),
-            topics: topics.into_iter().map(|(name, group)| Topic { name, group }).collect(),
+            topics: topics
+                .into_iter()
+                .map(|(name, group)| Topic {
+                    stopped: false,
+                    name,
+                    group,
+                })
+                .collect(),
         }
     }
 
