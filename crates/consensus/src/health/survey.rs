@@ -33,6 +33,11 @@ impl Survey {
     /// Those of the nodes whose disks and mutual links are fast.
     pub(super) fn fast_among(&self, mut nodes: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
         nodes.retain(|node| self.disk_of(*node) == DiskState::Fast);
+        self.well_linked_among(nodes)
+    }
+
+    /// Those of the nodes whose mutual links are fast.
+    pub(super) fn well_linked_among(&self, nodes: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
         self.drop_ends_of_bad_links(nodes, Self::is_doubtful)
     }
 

@@ -23,6 +23,7 @@ const OTHERS_FAST_FOR: Duration = Duration::from_secs(3);
 pub(super) struct VerdictRules {
     me: NodeId,
     others_fast_for: Duration,
+    others_well_linked_for: Duration,
     /// Runs while the node is withdrawn.
     withdrawal: Probation,
     last_sickness: Option<Sickness>,
@@ -34,6 +35,7 @@ impl VerdictRules {
         Self {
             me,
             others_fast_for: Duration::ZERO,
+            others_well_linked_for: Duration::ZERO,
             withdrawal: Probation::default(),
             last_sickness: None,
             slow_disk: Probation::default(),
@@ -57,9 +59,20 @@ impl VerdictRules {
             self.others_fast_for = Duration::ZERO;
         }
         let are_others_fast = self.others_fast_for >= OTHERS_FAST_FOR;
+        if is_majority(&survey.well_linked_among(others.clone())) {
+            self.others_well_linked_for += elapsed;
+        } else {
+            self.others_well_linked_for = Duration::ZERO;
+        }
+        // Behind a stuck link a node stores nothing on the others' disks, however fast its own is.
+        let would_others_do_better = match sickness {
+            Some(Sickness::Disk) => are_others_fast,
+            Some(Sickness::Link) => self.others_well_linked_for >= OTHERS_FAST_FOR,
+            None => false,
+        };
 
         self.withdrawal.advance(elapsed, sickness.is_none() && !has_slow_disk);
-        if sickness.is_some() && are_others_fast {
+        if would_others_do_better {
             self.withdrawal.begin();
         } else if !is_majority(&others) {
             self.withdrawal.cancel();

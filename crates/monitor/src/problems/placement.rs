@@ -91,6 +91,6 @@ fn zone_majority(status: &ClusterStatus) -> Option<Problem> {
         listed(&names)
     );
     let advice = "They stop if that zone is lost. With healthy nodes in three zones, replicas spread by themselves, \
-                  unless they were moved by hand.";
+                  unless they were moved by hand. The metadata may need one more node.";
     Some(problem(ProblemCode::ZoneMajority, Warning, text, advice))
 }

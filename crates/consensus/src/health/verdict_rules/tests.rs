@@ -105,6 +105,16 @@ fn a_narrow_follower_goes_out_and_not_the_leader_that_fills_its_link() {
 }
 
 #[test]
+fn a_slow_disk_at_a_healthy_node_keeps_no_node_with_stuck_links_in_service() {
+    let mut nodes = Nodes::new(3);
+    nodes.report(2).disk = DiskState::Doubtful;
+    nodes.after(5);
+    nodes.block(1, 2);
+    nodes.block(1, 3);
+    assert_eq!(nodes.after(1), [Out(Link), Fit, Fit]);
+}
+
+#[test]
 fn a_fault_of_all_disks_puts_no_node_out_even_if_it_ends_unevenly() {
     let mut nodes = Nodes::new(3);
     (1..=3).for_each(|node| nodes.report(node).disk = DiskState::Slow);
