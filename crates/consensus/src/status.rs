@@ -117,14 +117,15 @@ impl ClusterStatus {
     }
 
     /// Whether a group has no majority in sync on dependable nodes without this node. Full disks do not count, unless
-    /// the node's own disk is full too: then its stop takes no space away.
+    /// the node's own disk is full too: then its stop takes no space away. Nor do slow disks, unless its own is slow.
     pub fn needs_node(&self, group: &GroupStatus, node: NodeId) -> bool {
-        let is_full = self
-            .nodes
-            .iter()
-            .any(|known| known.node == node && known.is_short_of_space);
-        let counts =
-            |other: &&NodeStatus| other.node != node && other.is_dependable() && (is_full || !other.is_short_of_space);
+        let own = self.nodes.iter().find(|known| known.node == node);
+        let is_full = own.is_some_and(|own| own.is_short_of_space);
+        let is_slow = own.is_some_and(|own| own.health.has_slow_disk);
+        let counts = |other: &&NodeStatus| {
+            let has_worse_disk = other.is_short_of_space && !is_full || other.health.has_slow_disk && !is_slow;
+            other.node != node && other.is_dependable() && !has_worse_disk
+        };
         let others: Vec<NodeId> = self.nodes.iter().filter(counts).map(|other| other.node).collect();
         group.replicas.iter().any(|replica| replica.node == node) && !group.has_majority_on(&others)
     }
@@ -179,6 +180,12 @@ impl NodeStatus {
     /// Whether it answers, works and stays.
     pub fn is_dependable(&self) -> bool {
         self.liveness.is_alive() && self.health.verdict.is_dependable() && self.health.stop < StopStage::Claimed
+    }
+
+    /// Whether it is down, sick or slow. A node that only asks to stop is not.
+    pub(crate) fn is_unwell(&self) -> bool {
+        let is_well = self.health.verdict.is_dependable() || self.health.verdict == Verdict::Leaving;
+        !self.liveness.is_alive() || !is_well || self.health.has_slow_disk
     }
 }
 
@@ -432,6 +439,7 @@ impl StatusSources {
                 health: NodeHealth {
                     verdict: self.verdict(*node),
                     stuck_links: self.health.stuck_links_of(*node),
+                    has_slow_disk: self.health.has_slow_disk(*node),
                     stop: stop_stage(&reports, *node),
                 },
             }

@@ -137,6 +137,10 @@ impl Stops {
                 return StopTurn::Granted;
             }
         }
+        // Its own hand-over may have shown that another node is unwell. Then it is needed, and must not stay away.
+        if status.nodes.iter().any(|other| other.node != me && other.is_unwell()) {
+            health.stop_mark().serve_again();
+        }
         let rivals = status
             .nodes
             .iter()

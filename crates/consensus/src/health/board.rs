@@ -9,7 +9,7 @@ use nsquorum_ids::{GroupId, NodeId, NodeIncarnation};
 use nsquorum_protocol::TopicName;
 use parking_lot::RwLock;
 
-use super::report::{AgedReport, HealthReport};
+use super::report::{AgedReport, DiskState, HealthReport};
 use super::stop_mark::{StopMark, StopStage};
 use super::verdict::{Unfit, Verdict};
 use crate::disk_space::DiskSpaces;
@@ -225,6 +225,13 @@ impl HealthBoard {
         let heard = self.heard.read();
         let verdicts = heard.iter().map(|(node, known)| (*node, known.aged.report.verdict));
         verdicts.filter(|(_, verdict)| *verdict != Verdict::Fit).collect()
+    }
+
+    /// Whether a node's disk is slow at the moment, beside faster ones.
+    pub(crate) fn has_slow_disk(&self, node: NodeId) -> bool {
+        let heard = self.heard.read();
+        let report = heard.get(&node).map(|known| &known.aged.report);
+        report.is_some_and(|report| report.verdict == Verdict::SlowDisk && report.disk >= DiskState::Slow)
     }
 
     /// The nodes with which a node has a link that is stuck in either direction.

@@ -28,6 +28,8 @@ struct Marked {
     stage: StopStage,
     /// `None` once the process is ending.
     until: Option<Monotonic>,
+    /// Somebody may have been told to stop the node.
+    has_had_turn: bool,
 }
 
 #[derive(Debug, Default)]
@@ -35,15 +37,27 @@ pub(crate) struct StopMark(Mutex<Option<Marked>>);
 
 impl StopMark {
     pub(crate) fn stage(&self, now: Monotonic) -> StopStage {
+        self.current(now).map_or(StopStage::Staying, |marked| marked.stage)
+    }
+
+    fn current(&self, now: Monotonic) -> Option<Marked> {
         let is_current = |marked: &Marked| marked.until.is_none_or(|until| now < until);
-        let current = self.0.lock().filter(is_current);
-        current.map_or(StopStage::Staying, |marked| marked.stage)
+        self.0.lock().filter(is_current)
     }
 
     /// Sets a stage before `Leaving` for some time. A node that has its turn keeps it.
     pub(crate) fn set(&self, stage: StopStage, now: Monotonic, time: Duration) {
-        if self.stage(now) != StopStage::Leaving {
+        if !self.current(now).is_some_and(|marked| marked.has_had_turn) {
             self.replace(stage, Some(now + time));
+        }
+    }
+
+    /// A node that has its turn serves again. It may still be stopped, so it keeps its claim for the turn's time.
+    pub(crate) fn serve_again(&self) {
+        if let Some(marked) = self.0.lock().as_mut()
+            && marked.until.is_some()
+        {
+            marked.stage = marked.stage.min(StopStage::Claimed);
         }
     }
 
@@ -65,7 +79,11 @@ impl StopMark {
         let mut mark = self.0.lock();
         let is_final = mark.is_some_and(|marked| marked.until.is_none());
         if !is_final {
-            *mark = Some(Marked { stage, until });
+            *mark = Some(Marked {
+                stage,
+                until,
+                has_had_turn: stage == StopStage::Leaving,
+            });
         }
     }
 }
@@ -85,6 +103,18 @@ mod tests {
         assert!(mark.leave(now));
         mark.set(StopStage::Waiting, now, SECOND);
         assert_eq!(mark.stage(now + SECOND * 29), StopStage::Leaving);
+        assert_eq!(mark.stage(now + SECOND * 30), StopStage::Staying);
+    }
+
+    #[test]
+    fn a_node_that_serves_again_keeps_its_claim_until_its_turn_would_end() {
+        let mark = StopMark::default();
+        let now = Monotonic::START;
+        mark.set(StopStage::Claimed, now, SECOND);
+        assert!(mark.leave(now));
+        mark.serve_again();
+        mark.set(StopStage::Waiting, now, SECOND);
+        assert_eq!(mark.stage(now + SECOND * 29), StopStage::Claimed);
         assert_eq!(mark.stage(now + SECOND * 30), StopStage::Staying);
     }
 

@@ -88,6 +88,8 @@ pub struct NodeHealth {
     pub verdict: Verdict,
     /// The nodes with which it has a link that is stuck in either direction.
     pub stuck_links: Vec<NodeId>,
+    /// Whether its disk is slow at the moment, beside faster ones. Its verdict outlasts that.
+    pub has_slow_disk: bool,
     /// How far it has got in asking to stop.
     pub stop: StopStage,
 }

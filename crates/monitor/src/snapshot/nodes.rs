@@ -150,6 +150,8 @@ fn uncounted_nodes(snapshot: &Snapshot, node: NodeId) -> String {
             remarks.push(format!("{name} is sick"));
         } else if other.is_short_of_space {
             remarks.push(format!("the disk of {name} is full"));
+        } else if other.health.has_slow_disk {
+            remarks.push(format!("the disk of {name} is slow"));
         }
     }
     if remarks.is_empty() {

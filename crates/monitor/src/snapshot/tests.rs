@@ -592,12 +592,18 @@ fn a_topic_that_sick_nodes_block_needs_attention() {
 
 #[test]
 fn no_stop_counts_on_a_node_that_is_sick_leaving_or_full() {
-    for remark in ["(3 is sick)", "(3 is leaving)", "(the disk of 3 is full)"] {
+    for remark in [
+        "(3 is sick)",
+        "(3 is leaving)",
+        "(the disk of 3 is slow)",
+        "(the disk of 3 is full)",
+    ] {
         let mut status = healthy();
         let third = &mut status.nodes[2];
         match remark {
             "(3 is sick)" => third.health.verdict = Verdict::Out(Sickness::Disk),
             "(3 is leaving)" => third.health.stop = StopStage::Claimed,
+            "(the disk of 3 is slow)" => third.health.has_slow_disk = true,
             _ => third.is_short_of_space = true,
         }
         let why = Some(format!(
