@@ -83,6 +83,11 @@ impl PeerSetup {
         }))
     }
 
+    /// Whether its flags name other nodes.
+    pub(crate) fn names_others(&self) -> bool {
+        self.beginning.seeds.len() > 1 || !self.beginning.join.is_empty()
+    }
+
     fn links(&self, identity: PeerIdentity, incarnations: KnownIncarnations) -> Arc<GrpcLinks> {
         let options = GrpcOptions {
             secret: self.secret.clone(),

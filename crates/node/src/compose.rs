@@ -25,7 +25,7 @@ use crate::receipt_key;
 use crate::rejoining::{DamageNotes, delete_former_nodes, rejoin_as_new_node};
 use crate::retiring::retire_now;
 use crate::stopped::Stopped;
-use crate::turning_away::turn_clients_away_while_out;
+use crate::turning_away::{turn_clients_away_while_opening, turn_clients_away_while_out};
 
 /// What a node is made from.
 pub(crate) struct NodeSettings {
@@ -188,6 +188,14 @@ async fn removed(cluster: &ClusterNode, peering: &Peering) {
     }
 }
 
+async fn open_store(options: StoreOptions, clients: &Listener, has_peers: bool) -> Result<RocksStore, Stopped> {
+    let opened = tokio::select! {
+        opened = tokio::task::spawn_blocking(move || RocksStore::open(options)) => opened,
+        never = turn_clients_away_while_opening(clients, has_peers) => match never {},
+    };
+    Ok(opened.context("opening the store failed")??)
+}
+
 impl Node {
     /// Opens the data, finds the cluster and recovers; returns when every request can be answered.
     pub(crate) async fn open(
@@ -204,8 +212,7 @@ impl Node {
             peers.find_cluster(&mut options).await?;
         }
         let reserve_bytes = options.refuse_publishes_below_bytes;
-        let opened = tokio::task::spawn_blocking(move || RocksStore::open(options)).await;
-        let store = opened.context("opening the store failed")??;
+        let store = open_store(options, clients, peers.as_ref().is_some_and(PeerSetup::names_others)).await?;
         let identity = NodeIdentity {
             node: store.identity().node,
             incarnation: store.identity().incarnation,
