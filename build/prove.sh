@@ -69,7 +69,7 @@ place() {
 }
 
 # Names of the lines, in the order in which they run: cheap ones first.
-lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade slips disasters false-verdicts membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install release docker kubernetes helm fuzz invoices ledger bench cluster-bench fresh-debian)
+lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness simulated-kinds storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade slips disasters false-verdicts membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install release docker kubernetes helm fuzz invoices ledger bench cluster-bench fresh-debian)
 
 line_check() { ./dev check; }
 line_nsqjs_suite() { tests/interop/nsqjs_suite/run; }
@@ -110,6 +110,7 @@ line_simulated_sickness() { # one node stays sick, and the others must serve
     "$CARGO_TARGET_DIR/release/nsquorum-simulation" \
         --seeds 10000 --seconds 10 --sick --jobs "$(nproc)" --seed "$((NSQUORUM_SEED * 100000))"
 }
+line_simulated_kinds() { NSQUORUM_ALL_SEEDS=1 ./dev test simulation-rest; } # cuts, moves, races and restores too
 line_storage() { NSQUORUM_CASES=2000 NSQUORUM_FLIPS=1000 cargo test --locked --release -p nsquorum-storage -p nsquorum-verify -- --nocapture; }
 line_power_steps() { NSQUORUM_FAILURES=100 module_test nsquorum-broker one_node power_cut --release; }
 line_disk_errors() { NSQUORUM_FAILURES=100 node_test disk_errors; }

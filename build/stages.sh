@@ -237,9 +237,11 @@ stage_nodes_rest() { nextest -p nsquorum-node-tests --test integration -E "$heav
 stage_clusters_quick() { nextest -p nsquorum-cluster-tests --test integration -E "not ($heavy_cluster_tests)"; }
 stage_clusters_rest() { nextest -p nsquorum-cluster-tests --test integration -E "$heavy_cluster_tests"; }
 
-# seeds TIER QUICK-COUNT TOTAL ARGUMENT...: the quick tier runs the first seeds, and the other tier runs the others.
+# seeds TIER QUICK-COUNT TOTAL ARGUMENT...: the quick tier runs the first seeds, and the other tier runs ten more.
+# With NSQUORUM_ALL_SEEDS it runs all the others, for which CI has no time.
 seeds() {
     local tier=$1 quick_count=$2 total=$3
+    [ -n "${NSQUORUM_ALL_SEEDS:-}" ] || total=$((quick_count + 10))
     local range=(--seed "$NSQUORUM_SEED" --seeds "$quick_count")
     [ "$tier" = quick ] || range=(--seed $((NSQUORUM_SEED + quick_count)) --seeds $((total - quick_count)))
     step simulate --seconds 10 --jobs "$(nproc)" "${range[@]}" "${@:4}"
