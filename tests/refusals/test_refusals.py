@@ -16,6 +16,8 @@ BINARY = os.environ["NSQUORUM_BIN"]
 REFUSING = "dedup_key=json:/number"
 STORING = f"{REFUSING}&dedup_conflict=store&missing_key=store"
 KEY_REUSED = "E_BAD_MESSAGE M?PUB key reused"
+# pynsq gives the second error if its waiting read is the first to notice the closed connection.
+PYNSQ_CLOSED = r"^(ConnectionClosedError|IntegrityError\(.failed to unpack size)"
 # The second message of its batch: nsq-j sleeps 10 s for each message of a batch up to the refused one.
 REFUSED = 5 * BATCH + 1
 REFUSED_BATCH = range(5 * BATCH, 6 * BATCH)
@@ -78,16 +80,16 @@ class Refused(NodeTest):
         for way in ("single", "batches"):
             with self.subTest(way):
                 application = self.start("pynsq", way, REFUSING, reused=REFUSED)
-                refused = f"{KEY_REUSED}|^ConnectionClosedError"
-                self.assert_outcomes(application, refused, behind="^(SendError|ConnectionClosedError)")
+                refused = f"{KEY_REUSED}|{PYNSQ_CLOSED}"
+                self.assert_outcomes(application, refused, behind=f"^SendError|{PYNSQ_CLOSED}")
                 self.assert_stored_exactly_if_ok(application)
 
     def test_pynsq_may_also_fail_pipelined_calls_that_are_stored(self):
         application = self.start("pynsq", "pipelined", REFUSING, reused=REFUSED)
         told = application.told()
         # The library may notice the closed connection before it has worked through the answers that it has read.
-        self.assert_all_match(told[:REFUSED], "^(OK$|ConnectionClosedError)")
-        self.assert_all_match(told[REFUSED:], f"{KEY_REUSED}|^ConnectionClosedError")
+        self.assert_all_match(told[:REFUSED], f"^OK$|{PYNSQ_CLOSED}")
+        self.assert_all_match(told[REFUSED:], f"{KEY_REUSED}|{PYNSQ_CLOSED}")
         self.assertEqual(application.stored(), list(range(REFUSED)))
 
     def test_nsqjs_fails_all_calls_behind(self):
