@@ -109,6 +109,7 @@ class Scraped(unittest.TestCase):
         by_severity = {"no_leader", "no_metadata_leader", "restoring"}
         by_metric = {"disk_full", "clock_wrong", "dead_letters", "slow_disk"}
         chosen_by_operators = {"moving", "ignored_conflicts", "key_faults", "two_nodes", "node_setup", "sole_seed"}
+        chosen_by_operators |= {"near_limit", "joined_key_rules", "account_refused", "files_deleted"}
         usual_while_a_change_is_rolled_out = {"nodes_differ"}
         usual_with_two_zones = {"zone_majority"}
         self.assertEqual(
