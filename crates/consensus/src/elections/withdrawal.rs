@@ -39,7 +39,9 @@ impl Elections {
             self.health
                 .has_dependable_replica(handle.nodes.node_of(replica), handle.group, &metadata)
         };
-        // The other replicas may know only the committed membership.
-        handle.membership().has_quorum(is_dependable) && handle.replica.committed_membership().has_quorum(is_dependable)
+        // The other replicas may know only the committed membership. A new group has none yet.
+        let committed = handle.replica.committed_membership();
+        let is_new = !committed.has_quorum(|_| true);
+        handle.membership().has_quorum(is_dependable) && (is_new || committed.has_quorum(is_dependable))
     }
 }
