@@ -59,6 +59,10 @@ impl Findings {
         }
     }
 
+    fn is_empty(&self) -> bool {
+        self.lost_commits.is_empty() && self.damaged.is_empty() && self.node_damage.is_none()
+    }
+
     fn restore(self, context: &GroupContext) {
         let faults = context.registry.faults();
         for (group, Committed { term, index }) in self.lost_commits {
@@ -108,16 +112,19 @@ async fn keep_stored(context: &GroupContext) {
         tokio::time::sleep(LOOK_EVERY).await;
         forget_repaired(context);
         let findings = Findings::of(context);
-        if findings == stored {
+        if findings == stored && findings.is_empty() {
             continue;
         }
         let store = Arc::clone(&context.store);
         let bytes = serde_json::to_vec(&findings).expect("plain data always serializes");
-        match context
-            .environment
-            .run_blocking(move || store.keep_findings(&bytes))
-            .await
-        {
+        // It compares with the file, because somebody may have deleted that.
+        let keep = move || {
+            if store.findings().is_ok_and(|found| found == bytes) {
+                return Ok(());
+            }
+            store.keep_findings(&bytes)
+        };
+        match context.environment.run_blocking(keep).await {
             Ok(()) => stored = findings,
             Err(error) => tracing::warn!(%error, "cannot store the findings of loss and damage"),
         }

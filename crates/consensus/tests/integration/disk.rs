@@ -36,6 +36,11 @@ impl MemoryDisk {
         self.store.copy(Durability::Stepped)
     }
 
+    /// Another program deletes the node's findings.
+    pub(crate) fn delete_findings(&self) {
+        nsquorum_storage::NodeStore::keep_findings(&self.store, &[]).unwrap();
+    }
+
     /// The machine is set back. Its node must not run.
     pub(crate) fn set_back(&mut self, snapshot: MemoryStore) {
         self.store = snapshot;
