@@ -75,4 +75,4 @@ pub use session_id::SessionId;
 pub use set_up::{ChannelSetUp, SetUp};
 pub use settings::{ChannelRules, ChannelSettings, InvalidSetting, SETTINGS, Setting, SettingSpec, Settings};
 pub use state::{Accepted, Applied, Decision, Effect, Impossible, Refusal, RefusedPart, TopicState, Usage};
-pub use term_starts::TermStarts;
+pub use term_starts::{TermStart, TermStarts};

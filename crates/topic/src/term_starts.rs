@@ -1,38 +1,96 @@
-//! Where the latest terms begin in a topic's log.
+//! Where the latest terms begin in a group's log.
 //!
-//! A snapshot replaces a replica's log. With these, the replica can tell whether the snapshot's history has what the
-//! replica knows to be committed.
+//! Raft takes two entries with the same term and index for the same entry. Nodes that run on old copies of their data
+//! can use a term a second time. With these starts, a replica can tell that their history is not its own.
 
 use std::collections::VecDeque;
 
 use bytes::BufMut;
-use nsquorum_ids::{LogIndex, Term};
+use nsquorum_ids::{LogIndex, NodeIncarnation, Term};
 
 use crate::format::{FormatError, Reader};
 
 /// Older terms are forgotten.
 const TERMS_MAX: usize = 32;
 
+/// The first noted entry of a term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct TermStart {
-    term: Term,
-    index: LogIndex,
+pub struct TermStart {
+    /// The term.
+    pub term: Term,
+    /// The entry's place in the log.
+    pub index: LogIndex,
+    /// The process that led the term, once the log has named it.
+    pub leader: Option<NodeIncarnation>,
 }
 
-/// The first noted entry of each of the latest terms, oldest first.
+impl TermStart {
+    /// `leader` is the incarnation's number, or 0 for none.
+    pub fn from_numbers(term: u64, index: u64, leader: u64) -> Self {
+        Self {
+            term: Term::new(term),
+            index: LogIndex::new(index),
+            leader: (leader != 0).then_some(NodeIncarnation::new(leader)),
+        }
+    }
+
+    /// The number of the leader's incarnation, or 0 for none.
+    pub fn leader_number(&self) -> u64 {
+        self.leader.map_or(0, NodeIncarnation::get)
+    }
+
+    fn contradicts(&self, other: &Self) -> bool {
+        let has_other_leader = self.leader.is_some() && other.leader.is_some() && self.leader != other.leader;
+        self.term == other.term && (self.index != other.index || has_other_leader)
+    }
+}
+
+/// The starts of the latest terms among the applied entries, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TermStarts(VecDeque<TermStart>);
 
 impl TermStarts {
-    /// To be called for each entry, in order.
-    pub(crate) fn note(&mut self, index: LogIndex, term: Term) {
+    /// Takes starts that were stored or sent.
+    ///
+    /// # Errors
+    /// If they do not ascend, or are too many.
+    pub fn checked(starts: Vec<TermStart>) -> Result<Self, FormatError> {
+        let is_ascending =
+            starts.is_sorted_by(|earlier, later| earlier.term < later.term && earlier.index < later.index);
+        if !is_ascending || starts.len() > TERMS_MAX {
+            return Err(FormatError::Value { what: "term starts" });
+        }
+        Ok(Self(starts.into()))
+    }
+
+    /// The starts, oldest first.
+    pub fn iter(&self) -> impl Iterator<Item = &TermStart> {
+        self.0.iter()
+    }
+
+    /// Whether no entry is noted.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// To be called for each entry, in order. Returns whether the entry begins a term.
+    pub fn note(&mut self, index: LogIndex, term: Term) -> bool {
         if self.0.back().is_some_and(|last| last.term == term) {
-            return;
+            return false;
         }
         if self.0.len() == TERMS_MAX {
             self.0.pop_front();
         }
-        self.0.push_back(TermStart { term, index });
+        let leader = None;
+        self.0.push_back(TermStart { term, index, leader });
+        true
+    }
+
+    /// Names the leader of the last noted entry's term.
+    pub(crate) fn note_leader(&mut self, leader: NodeIncarnation) {
+        if let Some(last) = self.0.back_mut() {
+            *last = TermStart::from_numbers(last.term.get(), last.index.get(), leader.get());
+        }
     }
 
     /// The term of an applied entry. `None` if the entry is older than all that is noted.
@@ -41,35 +99,42 @@ impl TermStarts {
         Some(start.term)
     }
 
-    pub(crate) fn encoded_bytes(&self) -> u64 {
-        1 + 16 * self.0.len() as u64
+    /// Whether an entry of another term was applied at this index. Says nothing of entries behind the last start.
+    pub fn contradicts_entry(&self, index: LogIndex, term: Term) -> bool {
+        let is_applied = self.0.back().is_some_and(|last| index <= last.index);
+        is_applied && self.term_at(index).is_some_and(|applied| applied != term)
     }
 
-    /// `u8 count`, then `u64 term, u64 index` of each.
+    /// Whether a term begins at another index, or has another leader, in the other history.
+    pub fn contradicts(&self, other: &Self) -> bool {
+        other
+            .iter()
+            .any(|theirs| self.iter().any(|own| own.contradicts(theirs)))
+    }
+
+    pub(crate) fn encoded_bytes(&self) -> u64 {
+        1 + 24 * self.0.len() as u64
+    }
+
+    /// `u8 count`, then `u64 term, u64 index, u64 leader` of each.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.put_u8(self.0.len() as u8);
         for start in &self.0 {
             out.put_u64_le(start.term.get());
             out.put_u64_le(start.index.get());
+            out.put_u64_le(start.leader_number());
         }
     }
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
-        let count = usize::from(reader.u8("term starts")?);
-        let mut starts = Self::default();
-        for _ in 0..count {
-            let term = Term::new(reader.u64("a term")?);
-            let index = LogIndex::new(reader.u64("a term's start")?);
-            let is_ascending = starts
-                .0
-                .back()
-                .is_none_or(|last| last.term < term && last.index < index);
-            if !is_ascending || count > TERMS_MAX {
-                return Err(FormatError::Value { what: "term starts" });
-            }
-            starts.0.push_back(TermStart { term, index });
+        let mut starts = Vec::new();
+        for _ in 0..reader.u8("term starts")? {
+            let term = reader.u64("a term")?;
+            let index = reader.u64("a term's start")?;
+            let leader = reader.u64("a term's leader")?;
+            starts.push(TermStart::from_numbers(term, index, leader));
         }
-        Ok(starts)
+        Self::checked(starts)
     }
 }
 

@@ -215,7 +215,10 @@ async fn start(
         holds: purging.holds(),
         liveness: Arc::clone(&liveness),
         applied_bytes: machine.applied_bytes(),
+        applied_terms: machine.applied_terms(),
     };
+    let last_copies = context.registry.faults().last_copies();
+    let lost_commits = LostCommits::new(Arc::clone(&log), machine.applied_terms(), last_copies);
     let stored = Arc::clone(&log);
     let log = RaftLog::new(log, context.environment.clone(), condition.clone());
     let raft = Raft::build(me.get(), Arc::clone(&context.config), network, log, machine)
@@ -243,7 +246,7 @@ async fn start(
         attention: context.registry.attention().clone(),
         depose: depose(Arc::clone(&hooks)),
     });
-    serve_peers(context, &handle, condition.clone(), asked);
+    serve_peers(context, &handle, condition.clone(), lost_commits, asked);
     context.registry.open(Arc::clone(&handle));
     let (stop, stopped) = watch::channel(false);
     let supervisor = GroupSupervisor {
@@ -277,6 +280,7 @@ fn serve_peers(
     context: &GroupContext,
     handle: &GroupHandle,
     condition: Condition,
+    lost_commits: LostCommits,
     asked: mpsc::UnboundedReceiver<IncomingRequest>,
 ) {
     let Some(peers) = &context.peers else { return };
@@ -293,7 +297,7 @@ fn serve_peers(
         liveness: Arc::clone(&handle.liveness),
         condition,
         spaces: Arc::clone(&context.spaces),
-        lost_commits: LostCommits::new(Arc::clone(&handle.log), context.registry.faults().last_copies()),
+        lost_commits,
     };
     context.environment.spawn.spawn(Box::pin(serving.run(asked)));
 }

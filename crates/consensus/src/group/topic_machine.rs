@@ -6,7 +6,7 @@ use bytes::Bytes;
 use nsquorum_environment::run_long;
 use nsquorum_ids::{GroupId, LogIndex, NodeId, NodeIncarnation, Term};
 use nsquorum_storage::{Entry, EntryKind, GroupLog};
-use nsquorum_topic::{Applied, BatchView, EntryPosition, LeaderStart, TopicState};
+use nsquorum_topic::{Applied, BatchView, EntryPosition, LeaderStart, TermStarts, TopicState};
 
 use super::events::TopicEvent;
 use super::key_rows::key_rows;
@@ -195,6 +195,10 @@ impl Machine for TopicMachine {
         kept.map_or(0, |(kept, span)| {
             kept.age_at(self.state.time()).as_nanos() / (span / PERIODS_PER_SPAN).as_nanos()
         })
+    }
+
+    fn term_starts(&self) -> Option<&TermStarts> {
+        Some(self.state.term_starts())
     }
 
     fn index_keys_in(&mut self, log: Arc<dyn GroupLog>) {

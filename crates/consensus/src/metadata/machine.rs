@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nsquorum_ids::LogIndex;
 use nsquorum_storage::{Entry, EntryKind, refuse_later_version};
+use nsquorum_topic::TermStarts;
 use tokio::sync::watch;
 
 use super::command::MetadataBatch;
@@ -37,6 +38,9 @@ impl MetadataMachine {
 impl Machine for MetadataMachine {
     fn apply(&mut self, entry: &Entry) -> Result<(), Impossible> {
         self.fold(entry)?;
+        if self.state.note_entry(entry.header().index, entry.header().term) {
+            self.publish();
+        }
         self.applied.send_replace(entry.header().index);
         Ok(())
     }
@@ -55,6 +59,10 @@ impl Machine for MetadataMachine {
     /// The state holds everything: any checkpoint makes the log before it superfluous.
     fn needed_from(&self) -> LogIndex {
         LogIndex::new(u64::MAX)
+    }
+
+    fn term_starts(&self) -> Option<&TermStarts> {
+        Some(self.state.term_starts())
     }
 }
 

@@ -4,6 +4,7 @@ mod beginning_anew;
 mod lost_commits;
 mod requests;
 mod restoring;
+mod term_starts;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -11,7 +12,7 @@ use nsquorum_environment::WallTime;
 use nsquorum_ids::{FeatureLevel, GroupId, NodeId, Term};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::refuse_later_version;
-use nsquorum_topic::{MessageIds, Seq};
+use nsquorum_topic::{MessageIds, Seq, TermStarts};
 use serde::{Deserialize, Serialize};
 
 use super::command::MetadataCommand;
@@ -149,6 +150,9 @@ pub struct MetadataState {
     /// By node, the groups in which it has committed entries that the leader lacks.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     lost_commits: BTreeMap<u64, BTreeSet<u64>>,
+    /// Noted from [`FeatureLevel::HEALTH`] on.
+    #[serde(default, skip_serializing_if = "TermStarts::is_empty", with = "term_starts")]
+    term_starts: TermStarts,
 }
 
 const fn is_zero(number: &u64) -> bool {
@@ -189,6 +193,7 @@ impl Default for MetadataState {
             restoring: BTreeMap::new(),
             nodes_peak: 0,
             lost_commits: BTreeMap::new(),
+            term_starts: TermStarts::default(),
         }
     }
 }

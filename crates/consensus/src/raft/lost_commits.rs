@@ -10,10 +10,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use nsquorum_ids::GroupId;
 use nsquorum_storage::{GroupLog, LogId};
-use nsquorum_topic::TopicState;
+use nsquorum_topic::TermStarts;
 use openraft::entry::RaftEntry;
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use super::types::{RaftTypes, from_openraft};
 use super::wire::{SnapshotPart, VoteOf};
@@ -51,6 +52,7 @@ impl LastCopies {
 /// The check for one replica.
 pub(crate) struct LostCommits {
     log: Arc<dyn GroupLog>,
+    applied_terms: watch::Receiver<TermStarts>,
     last_copies: Arc<LastCopies>,
     /// The term of the leader that is refused; 0 for none.
     refused_term: AtomicU64,
@@ -63,9 +65,14 @@ fn contradicts(committed: LogId, entry: LogId) -> bool {
 }
 
 impl LostCommits {
-    pub(crate) fn new(log: Arc<dyn GroupLog>, last_copies: Arc<LastCopies>) -> Self {
+    pub(crate) fn new(
+        log: Arc<dyn GroupLog>,
+        applied_terms: watch::Receiver<TermStarts>,
+        last_copies: Arc<LastCopies>,
+    ) -> Self {
         Self {
             log,
+            applied_terms,
             last_copies,
             refused_term: AtomicU64::new(0),
         }
@@ -92,36 +99,39 @@ impl LostCommits {
     }
 
     /// Looks at an append of the leader of `term`. That leader is refused from now on if the append gives it away.
-    pub(super) fn check_append(&self, term: u64, request: &AppendEntriesRequest<RaftTypes>) {
+    pub(super) fn check_append(&self, term: u64, request: &AppendEntriesRequest<RaftTypes>, leaders: &TermStarts) {
         let Some(committed) = self.owed_by(term) else {
             return;
         };
+        let own = self.applied_terms.borrow();
+        let is_foreign = |entry: LogId| contradicts(committed, entry) || own.contradicts_entry(entry.index, entry.term);
         let mut named = request
             .prev_log_id
             .into_iter()
             .chain(request.entries.iter().map(RaftEntry::log_id));
-        if named.any(|entry| contradicts(committed, from_openraft(&entry)))
+        if named.any(|entry| is_foreign(from_openraft(&entry)))
+            || own.contradicts(leaders)
             || self.is_second_leader(&request.vote, committed)
         {
             self.refuse(term, committed);
         }
     }
 
-    /// Looks at the beginning of a snapshot, which would replace the log. After a finding, only a snapshot that is
-    /// known to have the committed entry passes.
+    /// Looks at a part of a snapshot, which would replace the log. After a finding, only a snapshot that is known to
+    /// have the committed entry passes.
     pub(super) fn check_snapshot(&self, term: u64, part: &SnapshotPart) {
-        let Some(committed) = self.owed_by(term).filter(|_| part.offset == 0) else {
+        let Some(committed) = self.owed_by(term) else {
             return;
         };
         let Some(last) = part.meta.last_log_id.as_ref().map(from_openraft) else {
             return;
         };
-        let lacks_it = if contradicts(committed, last) {
+        let lacks_it = if contradicts(committed, last) || self.applied_terms.borrow().contradicts(&part.term_starts) {
             true
         } else if last.index <= committed.index || last.term == committed.term {
             false
         } else {
-            match TopicState::term_starts_of(&part.bytes).term_at(committed.index) {
+            match part.term_starts.term_at(committed.index) {
                 Some(term_there) => term_there != committed.term,
                 None => self.last_copies.of(self.log.group()).is_some(),
             }
@@ -150,5 +160,90 @@ impl LostCommits {
         let has_lost_metadata = self.last_copies.of(GroupId::METADATA).is_some();
         let refused_term = self.refused_term.load(Ordering::SeqCst);
         refused_term > 0 && refused_term == term || has_lost_metadata && self.log.group() != GroupId::METADATA
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use nsquorum_ids::{LogIndex, Term};
+    use nsquorum_storage::{GroupStore, MemoryStore};
+    use nsquorum_topic::TermStart;
+
+    use super::*;
+    use crate::raft::types::to_openraft;
+    use crate::raft::wire::SnapshotMeta;
+
+    const LEADERS_TERM: u64 = 4;
+
+    fn entry(term: u64, index: u64) -> LogId {
+        LogId {
+            term: Term::new(term),
+            index: LogIndex::new(index),
+        }
+    }
+
+    /// Term 1 begins the log, and term 2 begins at `index` under `leader`.
+    fn history(index: u64, leader: u64) -> TermStarts {
+        let starts = vec![
+            TermStart::from_numbers(1, 1, 7),
+            TermStart::from_numbers(2, index, leader),
+        ];
+        TermStarts::checked(starts).unwrap()
+    }
+
+    /// A replica whose term 2 goes from entry 100 to entry 200.
+    fn replica() -> LostCommits {
+        let log = GroupStore::open_group(&MemoryStore::default(), GroupId::new(7)).unwrap();
+        log.save_committed(entry(2, 200));
+        LostCommits::new(log, watch::channel(history(100, 8)).1, Arc::default())
+    }
+
+    fn refuses_append(previous: LogId, leaders: &TermStarts) -> bool {
+        let request = AppendEntriesRequest {
+            vote: VoteOf::new_committed(LEADERS_TERM, 1),
+            prev_log_id: Some(to_openraft(previous)),
+            entries: Vec::new(),
+            leader_commit: None,
+        };
+        let replica = replica();
+        replica.check_append(LEADERS_TERM, &request, leaders);
+        replica.refuses(LEADERS_TERM)
+    }
+
+    fn refuses_snapshot(term_starts: TermStarts) -> bool {
+        let part = SnapshotPart {
+            vote: VoteOf::new_committed(LEADERS_TERM, 1),
+            meta: SnapshotMeta {
+                last_log_id: Some(to_openraft(entry(2, 300))),
+                last_membership: openraft::StoredMembership::default(),
+            },
+            total: 0,
+            offset: 0,
+            bytes: Bytes::new(),
+            term_starts,
+        };
+        let replica = replica();
+        replica.check_snapshot(LEADERS_TERM, &part);
+        replica.refuses(LEADERS_TERM)
+    }
+
+    #[test]
+    fn a_leader_whose_nodes_have_used_a_term_again_is_refused() {
+        for foreign in [history(80, 8), history(100, 9)] {
+            assert!(refuses_append(entry(2, 150), &foreign), "{foreign:?}");
+            assert!(refuses_snapshot(foreign));
+        }
+        assert!(refuses_append(entry(2, 90), &TermStarts::default()));
+    }
+
+    #[test]
+    fn a_leader_with_the_same_history_passes_however_little_it_has_applied() {
+        for own in [history(100, 8), history(100, 0), TermStarts::default()] {
+            for previous in [entry(1, 99), entry(2, 100), entry(2, 200), entry(3, 201)] {
+                assert!(!refuses_append(previous, &own), "{previous:?} {own:?}");
+            }
+            assert!(!refuses_snapshot(own));
+        }
     }
 }

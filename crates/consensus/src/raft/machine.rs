@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nsquorum_ids::LogIndex;
 use nsquorum_storage::{Entry, GroupLog};
+use nsquorum_topic::TermStarts;
 
 /// An entry that a correct leader cannot have written, or state that cannot be read, in words for an operator. A
 /// running node quarantines the group.
@@ -40,6 +41,11 @@ pub trait Machine: Send + Sync + 'static {
     /// for all, the log would grow to twice that time. Always 0 if nothing is kept.
     fn period(&self) -> u128 {
         0
+    }
+
+    /// Where the latest terms begin among the applied entries. Only a machine that is replicated needs to tell.
+    fn term_starts(&self) -> Option<&TermStarts> {
+        None
     }
 
     /// From now on the dedup keys of applied entries are put into this log's index.

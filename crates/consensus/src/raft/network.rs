@@ -31,6 +31,7 @@ use nsquorum_environment::{Clock, Monotonic};
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_links::{Class, LinkEpoch};
 use nsquorum_storage::{Entry, EntryKind, SpaceState};
+use nsquorum_topic::TermStarts;
 use openraft::entry::RaftEntry;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::v2::RaftNetworkV2;
@@ -110,6 +111,7 @@ pub(crate) struct PeerNetworkFactory {
     pub(crate) activity: Arc<Activity>,
     /// Bytes of entries that this replica has applied: how fast the log grows.
     pub(crate) applied_bytes: Arc<AtomicU64>,
+    pub(crate) applied_terms: watch::Receiver<TermStarts>,
 }
 
 impl PeerNetworkFactory {
@@ -129,6 +131,7 @@ impl PeerNetworkFactory {
             liveness: Arc::clone(&self.liveness),
             activity: Arc::clone(&self.activity),
             applied_bytes: Arc::clone(&self.applied_bytes),
+            applied_terms: self.applied_terms.clone(),
         }
     }
 }
@@ -163,6 +166,7 @@ pub(crate) struct PeerNetwork {
     liveness: Arc<LeaderLiveness>,
     activity: Arc<Activity>,
     applied_bytes: Arc<AtomicU64>,
+    applied_terms: watch::Receiver<TermStarts>,
 }
 
 fn unreachable(error: &(impl std::error::Error + 'static)) -> Unreachable<RaftTypes> {
@@ -242,9 +246,12 @@ impl PeerNetwork {
 
     /// Takes the request's bytes from the copy budget, or returns after how long to try again.
     fn pay_for(&mut self, request: &AppendEntriesRequest<RaftTypes>) -> Result<(), Duration> {
-        let Some(budget) = self.copy_budget().filter(|_| !self.must_not_send(request)).cloned() else {
+        let Some(budget) = self.copy_budget().cloned() else {
             return Ok(());
         };
+        if self.must_not_send(request) {
+            return Ok(());
+        }
         let (bytes, applied, now) = (
             LogEntry::bytes_of(&request.entries) as u64,
             self.applied_bytes(),
@@ -268,7 +275,7 @@ impl PeerNetwork {
     fn call(&self, class: Class, request: RaftRequest) -> Result<Call, Unreachable<RaftTypes>> {
         let peers = self.peers.as_ref().ok_or_else(alone)?;
         let node = self.nodes.node_of(self.target);
-        let must_not_send = matches!(&request, RaftRequest::Append(append) if self.must_not_send(append));
+        let must_not_send = matches!(&request, RaftRequest::Append { request, .. } if self.must_not_send(request));
         Ok(if must_not_send {
             peers.calls.refused(node, NoReplica::Stopped)
         } else {
@@ -304,6 +311,7 @@ impl PeerNetwork {
             vote,
             meta: snapshot.meta,
             state,
+            term_starts: self.applied_terms.borrow().clone(),
         };
         let mut allowance = Allowance::default();
         allowance.restart(self.applied_bytes());
@@ -586,7 +594,13 @@ where
             .network
             .confirmations
             .link(self.network.nodes.node_of(self.network.target));
-        match self.network.call(class, RaftRequest::Append(request)) {
+        // A heartbeat names only what the peer has confirmed.
+        let term_starts = if self.agreed || class == Class::Control {
+            TermStarts::default()
+        } else {
+            self.network.applied_terms.borrow().clone()
+        };
+        match self.network.call(class, RaftRequest::Append { request, term_starts }) {
             Ok(call) => self.under_way.push_back(UnderWay {
                 call,
                 previous,

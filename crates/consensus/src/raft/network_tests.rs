@@ -54,7 +54,7 @@ impl Receiver for Follower {
     fn up(&self, _peer: PeerIdentity, _epoch: LinkEpoch) {}
 
     fn frame(&self, from: PeerIdentity, _epoch: LinkEpoch, lane: Lane, frame: Received) {
-        let Ok(RaftRequest::Append(request)) = RaftRequest::decode(&frame, lane.group) else {
+        let Ok(RaftRequest::Append { request, .. }) = RaftRequest::decode(&frame, lane.group) else {
             panic!("only appends are sent here");
         };
         let commit = request.leader_commit.map(|commit| commit.index());
@@ -180,6 +180,7 @@ async fn pair(group: GroupId) -> (Pair, PeerNetwork) {
             crate::liveness::HeardLeaders::new(Arc::clone(&still)),
         ),
         applied_bytes: Arc::clone(&applied_bytes),
+        applied_terms: watch::channel(nsquorum_topic::TermStarts::default()).1,
         peers: Some(Peers {
             calls,
             snapshots: Arc::new(tokio::sync::Semaphore::new(1)),

@@ -106,22 +106,22 @@ impl Serving {
     fn answer(&self, from: NodeId, request: RaftRequest, arriving: &mut Arriving) -> BoxFuture<'static, RaftAnswer> {
         let term = request.term();
         match &request {
-            RaftRequest::Append(append) => self.lost_commits.check_append(term, append),
+            RaftRequest::Append { request, term_starts } => self.lost_commits.check_append(term, request, term_starts),
             RaftRequest::Snapshot(part) => self.lost_commits.check_snapshot(term, part),
             _ => {}
         }
         match request {
-            RaftRequest::Append(_) | RaftRequest::Snapshot(_) if self.lost_commits.refuses(term) => {
+            RaftRequest::Append { .. } | RaftRequest::Snapshot(_) if self.lost_commits.refuses(term) => {
                 metrics::counter!("nsquorum_peer_frames_refused_total", "why" => "lost_commits").increment(1);
                 Box::pin(std::future::ready(RaftAnswer::Refused(NoReplica::Stopped)))
             }
-            RaftRequest::Append(request)
+            RaftRequest::Append { request, .. }
                 if refuses(&self.spaces, self.nodes.node_of(self.me), &*self.log, &request) =>
             {
                 metrics::counter!("nsquorum_peer_frames_refused_total", "why" => "no_space").increment(1);
                 Box::pin(std::future::ready(RaftAnswer::Refused(NoReplica::Stopped)))
             }
-            RaftRequest::Append(request) => {
+            RaftRequest::Append { request, .. } => {
                 let awaited = arriving.entries.awaited_by(&request);
                 answered(self.replica.append(request, awaited), RaftAnswer::Append)
             }

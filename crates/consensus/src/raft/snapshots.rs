@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use nsquorum_environment::{Clock, Monotonic};
 use nsquorum_storage::log::CHECKPOINT_STATE_BYTES_MAX;
+use nsquorum_topic::TermStarts;
 use tokio::sync::Semaphore;
 
 use super::calls::CallError;
@@ -29,6 +30,7 @@ pub(super) struct OutgoingSnapshot {
     pub(super) vote: VoteOf,
     pub(super) meta: SnapshotMeta,
     pub(super) state: Bytes,
+    pub(super) term_starts: TermStarts,
 }
 
 impl OutgoingSnapshot {
@@ -83,6 +85,7 @@ impl OutgoingSnapshot {
             total: self.state.len() as u64,
             offset: offset as u64,
             bytes: self.state.slice(offset..self.state.len().min(offset + PART_BYTES)),
+            term_starts: self.term_starts.clone(),
         }
     }
 }
@@ -134,6 +137,7 @@ mod tests {
                 last_membership: openraft::StoredMembership::default(),
             },
             state: (0..3 * PART_BYTES + 5).map(|at| (at % 251) as u8).collect(),
+            term_starts: TermStarts::default(),
         }
     }
 

@@ -13,6 +13,7 @@ use futures_util::{Stream, StreamExt};
 use nsquorum_environment::Environment;
 use nsquorum_ids::LogIndex;
 use nsquorum_storage::{Checkpoint, CheckpointSlot, GroupLog, LogId, StorageError};
+use nsquorum_topic::TermStarts;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::vote::leader_id_std::CommittedLeaderId;
 use openraft::{OptionalSend, RaftSnapshotBuilder};
@@ -62,6 +63,7 @@ pub(crate) struct GroupStateMachine {
     candidates: Candidates,
     /// Bytes of entries applied since the node started.
     applied_bytes: Arc<AtomicU64>,
+    applied_terms: watch::Sender<TermStarts>,
     /// The newest checkpoint that makes the log before it superfluous, once it is durable.
     reclaim: watch::Sender<Option<LogId>>,
     digests: DigestRequests,
@@ -88,6 +90,7 @@ impl GroupStateMachine {
         let newest = last_applied;
         let candidates = Candidates::of(&*log, machine.period());
         machine.index_keys_in(Arc::clone(&log));
+        let applied_terms = watch::Sender::new(machine.term_starts().cloned().unwrap_or_default());
         Ok(Self {
             log,
             environment,
@@ -99,6 +102,7 @@ impl GroupStateMachine {
             newest,
             candidates,
             applied_bytes: Arc::default(),
+            applied_terms,
             reclaim,
             digests: DigestRequests::default(),
         })
@@ -107,6 +111,19 @@ impl GroupStateMachine {
     /// Counts the bytes of entries as they are applied.
     pub(crate) fn applied_bytes(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.applied_bytes)
+    }
+
+    /// Shows where the latest terms begin among the applied entries.
+    pub(crate) fn applied_terms(&self) -> watch::Receiver<TermStarts> {
+        self.applied_terms.subscribe()
+    }
+
+    fn show_applied_terms(&self) {
+        if let Some(starts) = self.machine.term_starts()
+            && *starts != *self.applied_terms.borrow()
+        {
+            self.applied_terms.send_replace(starts.clone());
+        }
     }
 
     /// Asks for the digest of the state after this entry.
@@ -252,6 +269,7 @@ impl RaftStateMachine<RaftTypes> for GroupStateMachine {
                 self.write_keys().await?;
             }
         }
+        self.show_applied_terms();
         if self.share.is_due() {
             self.take_checkpoint();
         }
@@ -286,6 +304,7 @@ impl RaftStateMachine<RaftTypes> for GroupStateMachine {
         self.machine
             .restore(&snapshot.0, last_applied.map(|log_id| log_id.index))
             .map_err(io::Error::other)?;
+        self.show_applied_terms();
         self.last_applied = last_applied;
         self.newest = last_applied;
         self.membership = meta.last_membership.clone();

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use nsquorum_ids::{FeatureLevel, GroupId, LogIndex, NodeId, Term};
 use nsquorum_links::Frame;
 use nsquorum_storage::Entry;
-use nsquorum_topic::Digest;
+use nsquorum_topic::{Digest, TermStart, TermStarts};
 use openraft::entry::RaftEntry as _;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
 use openraft::vote::RaftVote;
@@ -55,7 +55,11 @@ pub(crate) struct Malformed(pub(crate) &'static str);
 /// What a node asks of another node's replica of a group.
 #[derive(Debug)]
 pub(crate) enum RaftRequest {
-    Append(AppendEntriesRequest<RaftTypes>),
+    Append {
+        request: AppendEntriesRequest<RaftTypes>,
+        /// The leader's; empty if the replica has accepted an append of this stream.
+        term_starts: TermStarts,
+    },
     Vote(VoteRequest<RaftTypes>),
     PreVote(VoteRequest<RaftTypes>),
     Transfer(TransferLeaderRequest<RaftTypes>),
@@ -72,6 +76,8 @@ pub(crate) struct SnapshotPart {
     pub(crate) total: u64,
     pub(crate) offset: u64,
     pub(crate) bytes: Bytes,
+    /// The leader's.
+    pub(crate) term_starts: TermStarts,
 }
 
 /// What the replica answers.
@@ -149,7 +155,7 @@ impl RaftRequest {
     /// The term in which it is sent; 0 if terms do not matter to it.
     pub(crate) fn term(&self) -> u64 {
         let vote = match self {
-            Self::Append(request) => &request.vote,
+            Self::Append { request, .. } => &request.vote,
             Self::Vote(request) | Self::PreVote(request) => &request.vote,
             Self::Transfer(request) => request.from_leader(),
             Self::Snapshot(part) => &part.vote,
@@ -173,7 +179,7 @@ impl RaftRequest {
     /// number than its node.
     pub(crate) fn encode_to(self, replica: Option<ReplicaId>, call: CallId, group: GroupId) -> Frame {
         let content = match self {
-            Self::Append(request) => return encode_append(request, replica, call, group),
+            Self::Append { request, term_starts } => return encode_append(request, &term_starts, replica, call, group),
             Self::Vote(request) => Content::Vote(vote_request_to_wire(&request)),
             Self::PreVote(request) => Content::PreVote(vote_request_to_wire(&request)),
             Self::Transfer(request) => Content::Transfer(generated::Transfer {
@@ -189,6 +195,7 @@ impl RaftRequest {
                     total_bytes: part.total,
                     offset: part.offset,
                     checksum: Some(crc32c::crc32c(&part.bytes)),
+                    term_starts: term_starts_to_wire(&part.term_starts),
                 });
                 return vec![request_head(call, replica, content), part.bytes].into();
             }
@@ -204,7 +211,10 @@ impl RaftRequest {
     pub(crate) fn decode(frame: &Bytes, group: GroupId) -> Result<Self, Malformed> {
         let (_, content, mut rest) = read_head(frame)?;
         let request = match content {
-            Content::Append(append) => Self::Append(decode_append(append, &mut rest, group)?),
+            Content::Append(append) => Self::Append {
+                term_starts: term_starts_from_wire(&append.term_starts)?,
+                request: decode_append(append, &mut rest, group)?,
+            },
             Content::Vote(request) => Self::Vote(vote_request_from_wire(request)?),
             Content::PreVote(request) => Self::PreVote(vote_request_from_wire(request)?),
             Content::Transfer(generated::Transfer { from, to, last }) => {
@@ -234,6 +244,7 @@ impl RaftRequest {
                 total: part.total_bytes,
                 offset: part.offset,
                 bytes: std::mem::take(&mut rest),
+                term_starts: term_starts_from_wire(&part.term_starts)?,
             }),
             Content::AppendAnswer(_)
             | Content::VoteAnswer(_)
@@ -356,8 +367,23 @@ fn end(rest: &Bytes) -> Result<(), Malformed> {
     }
 }
 
+fn term_starts_to_wire(starts: &TermStarts) -> Vec<generated::TermStart> {
+    let to_wire = |start: &TermStart| generated::TermStart {
+        term: start.term.get(),
+        index: start.index.get(),
+        leader: start.leader_number(),
+    };
+    starts.iter().map(to_wire).collect()
+}
+
+fn term_starts_from_wire(starts: &[generated::TermStart]) -> Result<TermStarts, Malformed> {
+    let from_wire = |start: &generated::TermStart| TermStart::from_numbers(start.term, start.index, start.leader);
+    TermStarts::checked(starts.iter().map(from_wire).collect()).map_err(|_| Malformed("the starts of terms"))
+}
+
 fn encode_append(
     request: AppendEntriesRequest<RaftTypes>,
+    term_starts: &TermStarts,
     replica: Option<ReplicaId>,
     call: CallId,
     group: GroupId,
@@ -379,6 +405,7 @@ fn encode_append(
         previous: request.prev_log_id.as_ref().map(log_id_to_wire),
         committed: request.leader_commit.as_ref().map(log_id_to_wire),
         entry_bytes: entry_bytes.collect(),
+        term_starts: term_starts_to_wire(term_starts),
     });
     pieces[0] = request_head(call, replica, append);
     pieces.into()
@@ -544,12 +571,22 @@ mod tests {
     }
 
     fn append() -> RaftRequest {
-        RaftRequest::Append(AppendEntriesRequest {
+        let request = AppendEntriesRequest {
             vote: vote(3, 1, true),
             prev_log_id: Some(log_id(2, 6)),
             entries: vec![entry(7, 7, b"seven"), entry(7, 8, b"")],
             leader_commit: Some(log_id(2, 5)),
-        })
+        };
+        let term_starts = starts();
+        RaftRequest::Append { request, term_starts }
+    }
+
+    fn starts() -> TermStarts {
+        TermStarts::checked(vec![
+            TermStart::from_numbers(1, 1, 0),
+            TermStart::from_numbers(2, 4, 77),
+        ])
+        .unwrap()
     }
 
     #[test]
@@ -557,9 +594,14 @@ mod tests {
         let frame = bytes_of(&append().encode(CallId(9), GroupId::new(7)));
         assert!(!is_answer(&frame));
         assert_eq!(call_of(&frame), Some(CallId(9)));
-        let Ok(RaftRequest::Append(read)) = RaftRequest::decode(&frame, GroupId::new(7)) else {
+        let Ok(RaftRequest::Append {
+            request: read,
+            term_starts,
+        }) = RaftRequest::decode(&frame, GroupId::new(7))
+        else {
             panic!("an append");
         };
+        assert_eq!(term_starts, starts());
         assert_eq!(read.vote, vote(3, 1, true));
         assert_eq!(read.prev_log_id, Some(log_id(2, 6)));
         assert_eq!(read.leader_commit, Some(log_id(2, 5)));
@@ -605,12 +647,14 @@ mod tests {
             (vec![u64::MAX], false),
         ] {
             for (term, is_right) in [(3, is_right), (2, indexes.is_empty())] {
-                let request = RaftRequest::Append(AppendEntriesRequest {
+                let request = AppendEntriesRequest {
                     vote: vote(term, 1, true),
                     prev_log_id: Some(log_id(2, 6)),
                     entries: indexes.iter().map(|index| entry(7, *index, b"")).collect(),
                     leader_commit: None,
-                });
+                };
+                let term_starts = TermStarts::default();
+                let request = RaftRequest::Append { request, term_starts };
                 let read = RaftRequest::decode(&bytes_of(&request.encode(CallId(1), group)), group);
                 assert_eq!(read.is_ok(), is_right, "{indexes:?} in term {term}");
             }
@@ -664,12 +708,14 @@ mod tests {
             total: 10,
             offset: 4,
             bytes: Bytes::from_static(b"state"),
+            term_starts: starts(),
         };
         let frame = bytes_of(&RaftRequest::Snapshot(part.clone()).encode(CallId(1), group));
         let Ok(RaftRequest::Snapshot(read)) = RaftRequest::decode(&frame, group) else {
             panic!("a snapshot's part");
         };
         assert_eq!((read.vote, read.meta, read.bytes), (part.vote, part.meta, part.bytes));
+        assert_eq!(read.term_starts, part.term_starts);
         assert_eq!((read.total, read.offset), (10, 4));
         let mut damaged = frame.to_vec();
         damaged[frame.len() - 1] ^= 1;

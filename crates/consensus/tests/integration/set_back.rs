@@ -78,13 +78,22 @@ const SET_BACK: u64 = 1;
 const WITNESS: u64 = 2;
 const AWAY: u64 = 3;
 
-/// Two nodes run without entries that only the witness has. The witness is down.
-async fn with_stale_majority() -> (Nodes, GroupId) {
-    let (mut cluster, mut ledger) = (Nodes::start_with(3, 16 << 10).await, Ledger::default());
+/// Three nodes at the latest feature level that purge their logs soon.
+async fn with_short_logs() -> Nodes {
+    let cluster = Nodes::start_with(3, 16 << 10).await;
     for id in cluster.ids() {
         within(cluster.cluster(id).announce_level(FEATURE_LEVEL)).await.unwrap();
     }
-    let (set_back, witness, away) = (node(SET_BACK), node(WITNESS), node(AWAY));
+    cluster
+}
+
+/// Two nodes run without entries that only the witness has. The witness is down.
+async fn with_stale_majority() -> (Nodes, GroupId) {
+    let mut cluster = with_short_logs().await;
+    let mut ledger = Ledger::default();
+    let set_back = node(SET_BACK);
+    let witness = node(WITNESS);
+    let away = node(AWAY);
     let group = cluster.create(set_back, "orders").await.group;
     let leader = cluster.leader(group).await;
     drop(within(cluster.submit(leader, group, None, vec![create_channel("work")])).await);
@@ -146,6 +155,8 @@ async fn a_follower_keeps_committed_entries_that_a_leader_of_stale_nodes_lacks()
     let disk = &*cluster.disk(witness);
     let stored = || disk.snapshot().findings().unwrap();
     until("the finding is stored", || stored().first().map(drop)).await;
+    disk.delete_findings();
+    until("the deleted finding is stored again", || stored().first().map(drop)).await;
     cluster.kill(witness);
     cluster.mesh.isolate(witness);
     cluster.boot(witness).await;
@@ -167,4 +178,51 @@ async fn no_snapshot_replaces_committed_entries_that_its_history_lacks() {
     })
     .await;
     assert_eq!(cluster.purged(node(WITNESS), group), None);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_snapshot_of_the_metadata_replaces_a_topic_that_its_history_lacks() {
+    let mut cluster = with_short_logs().await;
+    let set_back = node(SET_BACK);
+    let witness = node(WITNESS);
+    let away = node(AWAY);
+    cluster.kill(away);
+    within(cluster.cluster(set_back).ready()).await.unwrap();
+    let snapshot = cluster.disk(set_back).snapshot();
+    cluster.create(witness, "late").await;
+    cluster.stop(set_back).await;
+    cluster.stop(witness).await;
+
+    cluster.disk(set_back).set_back(snapshot);
+    cluster.boot(set_back).await;
+    cluster.boot(away).await;
+    // Terms above the witness's, whatever it has seen while the others stopped.
+    for _ in 0..3 {
+        within(cluster.cluster(away).ready()).await.unwrap();
+        for id in [set_back, away] {
+            cluster.kill(id);
+        }
+        for id in [set_back, away] {
+            cluster.boot(id).await;
+        }
+    }
+    let is_purged = |id| {
+        cluster
+            .purged(id, GroupId::METADATA)
+            .is_some_and(|purged| purged.get() > 60)
+    };
+    within(async {
+        while !is_purged(set_back) || !is_purged(away) {
+            cluster.cluster(away).ready().await.unwrap();
+        }
+    })
+    .await;
+
+    cluster.boot(witness).await;
+    let metadata = cluster.cluster(away).metadata();
+    until("the loss is noted", || {
+        metadata.borrow().is_stopped(GroupId::METADATA).then_some(())
+    })
+    .await;
+    assert_eq!(cluster.cluster(witness).metadata().borrow().topics().count(), 1);
 }

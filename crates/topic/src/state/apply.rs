@@ -53,6 +53,7 @@ impl TopicState {
             self.counters.void_batches = self.counters.void_batches.saturating_add(1);
             return Ok(());
         }
+        self.term_starts.note_leader(start.incarnation);
         let before = self.clock.time;
         if start.is_of_first_format() {
             self.clock.follow(start.median);

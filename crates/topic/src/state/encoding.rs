@@ -84,12 +84,6 @@ pub(super) const VERSION_TERM_STARTS: u16 = VERSION_STORED_ORDER_KEYS;
 /// Of releases with directory format 1.
 const VERSION_FIRST: u16 = 1;
 
-/// The first fields of an encoded state.
-struct Beginning {
-    version: u16,
-    term_starts: TermStarts,
-}
-
 /// How a state is laid out.
 #[derive(Clone, Copy)]
 struct Layout {
@@ -268,14 +262,7 @@ impl TopicState {
         Ok(state)
     }
 
-    /// The term starts of an encoded state, without decoding the rest. Empty if the bytes are no such state, or an
-    /// earlier version.
-    pub fn term_starts_of(encoded: &[u8]) -> TermStarts {
-        let beginning = Self::read_beginning(&mut Reader::new(encoded));
-        beginning.map(|beginning| beginning.term_starts).unwrap_or_default()
-    }
-
-    fn read_beginning(reader: &mut Reader<'_>) -> Result<Beginning, FormatError> {
+    fn read(reader: &mut Reader<'_>) -> Result<(Layout, Self), FormatError> {
         if reader.u32("state magic")? != MAGIC {
             return Err(FormatError::Value { what: "state magic" });
         }
@@ -283,19 +270,11 @@ impl TopicState {
         if !(VERSION_FIRST..=VERSION_STORED_ORDER_KEYS).contains(&version) {
             return Err(FormatError::Version { what: "state", version });
         }
-        let term_starts = if version >= VERSION_TERM_STARTS {
-            TermStarts::decode(reader)?
-        } else {
-            TermStarts::default()
-        };
-        Ok(Beginning { version, term_starts })
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<(Layout, Self), FormatError> {
-        let Beginning { version, term_starts } = Self::read_beginning(reader)?;
         let mut state = Self::new(Seq::default());
         state.version = version.max(VERSION);
-        state.term_starts = term_starts;
+        if version >= VERSION_TERM_STARTS {
+            state.term_starts = TermStarts::decode(reader)?;
+        }
         state.seq_base = Seq::new(reader.u64("seq_base")?);
         let next_seq = Seq::new(reader.u64("next_seq")?);
         let is_deleted = reader.flag("deleted")?;

@@ -342,6 +342,11 @@ impl TopicState {
         }
     }
 
+    /// Where the latest terms begin among the applied entries.
+    pub const fn term_starts(&self) -> &TermStarts {
+        &self.term_starts
+    }
+
     /// SHA-256 of the canonical encoding.
     pub fn digest(&self) -> Digest {
         Digest::of(&self.encode())

@@ -1,0 +1,40 @@
+//! Where the latest terms begin in the metadata's own log.
+
+use nsquorum_ids::{FeatureLevel, LogIndex, Term};
+use nsquorum_topic::{TermStart, TermStarts};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use super::MetadataState;
+
+#[derive(Serialize, Deserialize)]
+struct StoredStart {
+    term: u64,
+    index: u64,
+}
+
+pub(super) fn serialize<S: Serializer>(starts: &TermStarts, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(starts.iter().map(|start| StoredStart {
+        term: start.term.get(),
+        index: start.index.get(),
+    }))
+}
+
+pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<TermStarts, D::Error> {
+    let stored = Vec::<StoredStart>::deserialize(deserializer)?;
+    let starts = stored
+        .iter()
+        .map(|start| TermStart::from_numbers(start.term, start.index, 0));
+    TermStarts::checked(starts.collect()).map_err(D::Error::custom)
+}
+
+impl MetadataState {
+    pub(in crate::metadata) const fn term_starts(&self) -> &TermStarts {
+        &self.term_starts
+    }
+
+    /// To be called after each entry is applied. Returns whether the state has changed.
+    pub(in crate::metadata) fn note_entry(&mut self, index: LogIndex, term: Term) -> bool {
+        self.feature_level() >= FeatureLevel::HEALTH && self.term_starts.note(index, term)
+    }
+}
