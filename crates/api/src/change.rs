@@ -205,6 +205,9 @@ pub struct Effect {
     /// Earlier messages that the new channels of a set-up do not get.
     #[serde(skip_serializing_if = "is_default")]
     pub missed: u64,
+    /// At most so many stored messages get their order keys from a new rule.
+    #[serde(skip_serializing_if = "is_default")]
+    pub rekeyed: u64,
     /// The channels that a set-up creates, or whose dead letter the release of a key discards.
     #[serde(skip_serializing_if = "is_default")]
     pub channels: Vec<String>,
@@ -279,22 +282,14 @@ impl Effect {
                 ));
             }
         }
-        cautions.extend(self.order_key_caution().map(str::to_owned));
-        cautions
-    }
-
-    /// What a change from one `order_key` to another means for stored messages. `None` for any other change.
-    fn order_key_caution(&self) -> Option<&'static str> {
-        let old_rule = self.previous.get("order_key")?.as_ref()?;
-        let new_rule = self.values.get("order_key")?.as_ref()?;
-        if old_rule == new_rule {
-            return None;
+        if self.rekeyed > 0 {
+            cautions.push(format!(
+                "The new order_key applies to up to {} too. Where it finds no key, a message keeps the key that it was \
+                 published with, if it had one. Later messages wait for a stored one only if both have the same key.",
+                counted(self.rekeyed, "stored message")
+            ));
         }
-        Some(
-            "Stored messages keep their order with later ones only if both rules give them the same key. Where the \
-             new rule finds none, they keep the key that they were published with, not one that a rule in between \
-             has found.",
-        )
+        cautions
     }
 }
 

@@ -22,7 +22,7 @@ impl TopicState {
     }
 
     /// No message below it is unfinished or kept.
-    pub(super) fn needed_floor(&self) -> Seq {
+    pub fn needed_floor(&self) -> Seq {
         self.purge_floor().min(self.kept_from())
     }
 

@@ -2,7 +2,9 @@
 
 use nsquorum_api::{Bound, ChangeOptions, Effect, Error, ErrorCode, Position, SettingValues, TopicChange};
 use nsquorum_ids::{FeatureLevel, NodeId};
-use nsquorum_topic::{ChannelIncarnation, ChannelSetUp, Decision, Event, Executed, Impact, RequestMark, Seq};
+use nsquorum_topic::{
+    ChannelIncarnation, ChannelSetUp, Decision, Event, Executed, Impact, RequestMark, Seq, TopicState,
+};
 use tokio::sync::oneshot;
 
 use super::plan::{Plan, outdated, plan};
@@ -227,7 +229,7 @@ impl RunningChange {
                     Some(name) => values(&state.rules_for(name).shown()),
                     None => values(&state.settings().all()),
                 };
-                self.foresee_settings(values(changes), present, impact)?
+                self.foresee_settings(values(changes), present, impact, state)?
             }
             Event::SetUp(set_up) => {
                 for ChannelSetUp { name, .. } in &set_up.channels {
@@ -236,7 +238,7 @@ impl RunningChange {
                     }
                 }
                 let present = values_before(set_up, &self.change, state);
-                self.foresee_settings(values_of_set_up(set_up, &self.change), present, impact)?
+                self.foresee_settings(values_of_set_up(set_up, &self.change), present, impact, state)?
             }
             _ => leader.id(state.next_seq()).0,
         })
@@ -248,12 +250,17 @@ impl RunningChange {
         new: SettingValues,
         mut present: SettingValues,
         impact: Impact,
+        state: &TopicState,
     ) -> Result<u64, Error> {
         let loses = impact.kept > 0 || impact.keys > 0;
         if loses && self.options.as_of.is_some_and(|bound| bound.end == 0) {
             return Err(outdated());
         }
         present.retain(|name, _| new.contains_key(name));
+        let order_key = new.get("order_key");
+        if order_key.is_some_and(Option::is_some) && order_key != present.get("order_key") {
+            self.effect.rekeyed = state.next_seq().get().saturating_sub(state.needed_floor().get());
+        }
         self.effect.values = new;
         self.effect.previous = present;
         Ok(loses.into())

@@ -2,7 +2,7 @@
 
 use nsquorum_api::{ChangeOptions, ErrorCode, Position, TopicChange};
 
-use super::rig::{ORDER, Rig};
+use super::rig::{ORDER, Rig, effect};
 use crate::topic_context::LeaderLimits;
 use crate::topic_leader::tests::channel;
 
@@ -73,4 +73,22 @@ fn given_keys_cannot_be_found_in_old_messages() {
     let mut rig = Rig::new("");
     rig.publish("1/x");
     assert_eq!(rig.refusal("/topic/configure?order_key=given"), ErrorCode::KeysInUse);
+}
+
+#[test]
+fn every_new_rule_warns_of_the_stored_messages_that_it_applies_to() {
+    let mut rig = Rig::new("");
+    let rekeyed = |rig: &mut Rig, rule: &str| {
+        let effect = effect(rig.operate(&format!("/topic/configure?order_key={rule}"))).unwrap();
+        assert_eq!(effect.key_cautions().len(), usize::from(effect.rekeyed > 0));
+        effect.rekeyed
+    };
+    rig.subscribe("billing", 0);
+    assert_eq!(rekeyed(&mut rig, "json:/d"), 0);
+    rig.publish("1/x 2/y");
+    assert_eq!(rekeyed(&mut rig, "json:/d"), 0);
+    assert_eq!(rekeyed(&mut rig, "json:/buyer"), 2);
+    assert_eq!(rekeyed(&mut rig, ""), 0);
+    rig.publish("3/x");
+    assert_eq!(rekeyed(&mut rig, "json:/buyer"), 3);
 }
