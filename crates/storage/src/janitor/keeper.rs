@@ -58,6 +58,8 @@ pub(super) struct Keeper {
     logs: BTreeMap<DatabaseFile, SeenLog>,
     /// Write-ahead logs whose content is not under their names any more, until the database has released them.
     spoiled_logs: BTreeSet<DatabaseFile>,
+    /// Those of them whose content is not known to be in tables yet.
+    unsaved_logs: BTreeSet<DatabaseFile>,
     needed: Option<NeededFiles>,
     damaged_looks: u32,
     deleted: Arc<Mutex<DeletedFiles>>,
@@ -80,6 +82,7 @@ impl Keeper {
             known: BTreeSet::new(),
             logs: BTreeMap::new(),
             spoiled_logs: BTreeSet::new(),
+            unsaved_logs: BTreeSet::new(),
             needed: None,
             damaged_looks: 0,
             deleted: Arc::default(),
@@ -199,7 +202,9 @@ impl Keeper {
             Err(_) => return,
         };
         let mut deleted = self.deleted.lock();
-        if let Some(what) = lost.as_ref().filter(|_| deleted.lost.is_none()) {
+        if let Some(what) = &lost
+            && deleted.lost.is_none()
+        {
             tracing::error!("{what}: do not stop this node before its topics are safe elsewhere");
         }
         deleted.lost = lost;
@@ -225,6 +230,13 @@ impl Keeper {
 
     fn note_spoiled(&mut self, log: DatabaseFile) {
         if self.spoiled_logs.insert(log) {
+            self.unsaved_logs.insert(log);
+        }
+    }
+
+    /// The content of a log is in tables.
+    fn note_flushed(&mut self, log: DatabaseFile) {
+        if self.unsaved_logs.remove(&log) {
             self.note_saved(&log.to_string());
         }
     }
@@ -277,6 +289,7 @@ impl Keeper {
                     self.known.remove(&file);
                     self.logs.remove(&file);
                     self.spoiled_logs.remove(&file);
+                    self.note_flushed(file);
                     self.graveyard.release(file);
                 }
                 Fate::Needed if !self.save(file, database) => {
@@ -301,6 +314,49 @@ impl Keeper {
         }
         self.note_spoiled(file);
         // An empty log outlasts a flush, so this is done at each look until the log is released.
-        database.flush()
+        let is_flushed = database.flush();
+        if is_flushed {
+            self.note_flushed(file);
+        }
+        is_flushed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Default)]
+    struct Database {
+        can_flush: bool,
+        activity: DiskActivity,
+    }
+
+    impl OpenDatabase for Database {
+        fn in_use(&self) -> Option<InUse> {
+            None
+        }
+
+        fn activity(&self) -> &DiskActivity {
+            &self.activity
+        }
+
+        fn flush(&self) -> bool {
+            self.can_flush
+        }
+    }
+
+    #[test]
+    fn a_lost_log_counts_as_saved_only_after_a_flush() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut keeper = Keeper::new(directory.path());
+        let mut database = Database::default();
+        assert!(!keeper.save(DatabaseFile::Log(7), &database));
+        assert_eq!(keeper.deleted.lock().saved, 0);
+        database.can_flush = true;
+        for _ in 0..2 {
+            assert!(keeper.save(DatabaseFile::Log(7), &database));
+            assert_eq!(keeper.deleted.lock().saved, 1);
+        }
     }
 }
