@@ -153,6 +153,12 @@ class Refusals(InvoicesTest):
         self.ask("topic unpause copy")
         self.assertIn("early", self.ask("tail copy --channel late -n 1").stdout)
 
+    def test_a_topic_that_was_paused_in_the_backup_says_so(self):
+        self.ask("topic pause invoices")
+        self.ask("backup --to later")
+        said = self.ask("restore --from later --topic invoices --as copy --paused").stdout
+        self.assertIn("nsquorum topic unpause copy", said)
+
     def test_an_export_of_a_restored_topic_names_the_gap(self):
         self.ask("export invoices --to export")
         self.ask("topic delete invoices --yes")

@@ -27,6 +27,8 @@ pub struct TopicCopy {
     pub unfinished: BTreeMap<String, u64>,
     /// The length of the upload.
     pub bytes: u64,
+    /// Whether the topic itself is paused in the backup.
+    pub was_paused: bool,
     /// What the copy lacks that the backup knows of.
     pub warnings: Vec<String>,
     database: Database,
@@ -101,6 +103,7 @@ impl TopicCopy {
             database,
             stored,
             first_state,
+            was_paused: state.is_some_and(|state| state.paused_at.is_some()),
             running: running.collect(),
             next_seq: state.map_or(record.seq_base.next(), |state| state.next_seq),
             pausing: None,

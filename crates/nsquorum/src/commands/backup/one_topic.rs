@@ -159,6 +159,7 @@ impl Restore<'_> {
             "topic": name.as_str(), "done": !args.dry_run, "bytes": copy.bytes, "time": as_of, "cut": manifest.cut,
             "unfinished": copy.unfinished, "warnings": warnings, "paused": args.paused,
         });
+        let was_paused = copy.was_paused;
         if let Some(upload) = begun.upload {
             self.upload(&node, &nodes, upload, copy).await?;
             self.output.say(&format!(
@@ -167,6 +168,11 @@ impl Restore<'_> {
             ));
             if let Some(channels) = paused {
                 self.output.say(&how_to_unpause(name, &channels, has_channels));
+            }
+            if was_paused {
+                self.output.say(&format!(
+                    "The topic itself was paused in the backup, and stays so until `nsquorum topic unpause {name}`."
+                ));
             }
         } else {
             self.output.say(&format!(
