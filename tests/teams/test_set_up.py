@@ -5,10 +5,11 @@ import json
 import os
 import resource
 import shlex
+import socket
 import subprocess
 
 from harness.nodes import seed_flags
-from harness.processes import PATIENCE_S
+from harness.processes import PATIENCE_S, Server
 from harness.waiting import until
 
 from fixture import ACCOUNTS, CERTIFICATE, NODES, NodesTest
@@ -137,6 +138,23 @@ class NextStart(SetUp):
             with self.subTest(cause):
                 self.assertIn(cause, self.nsquorum(wrong, code=2).stderr)
 
+    def test_a_new_port_that_is_taken_after_the_edit_is_reported(self):
+        node = self.nodes[0]
+        self.write("config", 'lookup_tcp_address = ""\n')
+        command = self.serve_command(0).replace("--lookup-tcp-address=", "--config config")
+        command = [node.binary, *shlex.split(command), "--admin-tokens-file=tokens"]
+        self.processes[0] = self.kill_at_end(Server(node.name, command, node.log, **self.options))
+        self.until_healthy()
+        with socket.socket() as other_program:
+            other_program.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            other_program.bind(("127.0.0.1", 0))
+            self.write("config", "lookup_tcp_address =\n")
+            self.until_equal(lambda: len(self.start_failures(0)), 1)
+            self.write("config", f'lookup_tcp_address = "127.0.0.1:{other_program.getsockname()[1]}"\n')
+            self.until_equal(lambda: self.start_failures(0), [])
+            other_program.listen()
+            self.until_equal(lambda: ["--lookup-tcp-address" in text for text in self.start_failures(0)], [True])
+
     def test_a_failure_that_passes_without_a_change_of_the_files_ends(self):
         self.start_alone(ACCOUNTS)
         self.until_healthy()
@@ -218,3 +236,16 @@ class DoctorsCertificates(SetUp):
 
                 self.until_equal(levels, [level])
                 self.stop(0)
+
+    def test_the_certificate_of_each_node_is_tried_at_its_own_port(self):
+        self.write_certificate()
+        ports = self.nodes[1].ports
+        listening = f"--http-address=0.0.0.0:{ports.port('http')} --https-address=0.0.0.0:{ports.port('https')}"
+        self.start_cluster(CERTIFICATE, ["", f"--broadcast-address=127.0.0.3 {listening}", ""])
+        asking = f"doctor --json --server https://{self.address(0, 'https')} --tls-ca cert.pem"
+
+        def unfit():
+            rows = map(json.loads, self.nsquorum(asking, code=None).stdout.splitlines())
+            return [row["value"].split(": ")[0] for row in rows if row["check"] == "certificate_fits"]
+
+        self.until_equal(unfit, [f"https://127.0.0.3:{ports.port('https')}"])

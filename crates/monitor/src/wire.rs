@@ -52,6 +52,8 @@ pub struct Vitals {
     pub start_failure: Option<String>,
     /// The flags that let callers in, beside those of `tokens` and `limits`. Earlier releases name none.
     pub access_flags: BTreeMap<String, String>,
+    /// Where it answers HTTPS, if its flags name a port. Earlier releases do not say.
+    pub https_port: Option<u16>,
     /// Its sign-on, if it has one.
     pub sign_on: Option<SignOnFlags>,
     /// An address of another node's sign-on proxy, whose visitors would all be operators here.

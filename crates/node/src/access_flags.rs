@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use nsquorum_access::ProxyAddresses;
+use nsquorum_frontend::FrontendConfig;
 use nsquorum_http::{Access, RemoteClient};
 use nsquorum_monitor::SignOnFlags;
 use reqwest::header::HeaderName;
@@ -26,11 +27,26 @@ pub(crate) fn sign_on(args: &ServeArgs) -> Option<SignOnFlags> {
     })
 }
 
-/// Each flag with its value. `--admin-hosts` is left out, because each node has names of its own.
-pub(crate) fn to_compare(args: &ServeArgs, access: &Access) -> BTreeMap<String, String> {
+/// The names of `--admin-hosts` that are not this node's own: neither its broadcast address nor its host in any domain.
+fn shared_hosts(names: &[String], broadcast_address: &str, hostname: &str) -> Vec<String> {
+    let is_own = |name: &str| {
+        let host = name.split('.').next().unwrap_or(name);
+        let own_host = hostname.split('.').next().unwrap_or(hostname);
+        name.eq_ignore_ascii_case(broadcast_address) || host.eq_ignore_ascii_case(own_host)
+    };
+    let mut names: Vec<String> = names.iter().map(|name| name.trim().to_lowercase()).collect();
+    names.retain(|name| !is_own(name));
+    sorted(&names)
+}
+
+/// Each flag with its value.
+pub(crate) fn to_compare(args: &ServeArgs, config: &FrontendConfig) -> BTreeMap<String, String> {
+    let access = &config.access;
+    let hosts = shared_hosts(&args.access.admin_hosts, &config.broadcast_address, &config.hostname);
     let mut flags = BTreeMap::new();
     let mut add = |flag: &str, value: String| flags.insert(flag.to_owned(), value);
     add("--admin-networks", sorted(access.admin_networks()).join(","));
+    add("--admin-hosts", hosts.join(","));
     add("--sign-on-proxies", sorted(&args.access.sign_on_proxies).join(","));
     // An address may hold a password, and each node may have an auth server beside it.
     add("--auth-http-address", access.policy().has_auth_server.to_string());
@@ -52,7 +68,7 @@ pub(crate) fn trusted_proxy(access: &Access, sign_on: &SignOnFlags, machine: Opt
     let addresses = ranges.flat_map(|range: ProxyAddresses| range.samples(access.admin_networks()));
     // A proxy at another machine's loopback address arrives here with that machine's address.
     let elsewhere = machine.filter(|machine| !is_here(*machine));
-    let mut addresses = addresses.map(|ip| elsewhere.filter(|_| ip.is_loopback()).unwrap_or(ip));
+    let mut addresses = addresses.map(|ip| if ip.is_loopback() { elsewhere.unwrap_or(ip) } else { ip });
     addresses.find(|ip| {
         let proxy = RemoteClient {
             ip: Some(*ip),
@@ -68,6 +84,12 @@ mod tests {
     use nsquorum_http::AccessSettings;
 
     use super::*;
+
+    #[test]
+    fn the_names_of_a_node_itself_are_no_difference() {
+        let names = ["Queue1.example", " console.example", "q1.internal"].map(str::to_owned);
+        assert_eq!(shared_hosts(&names, "q1.internal", "queue1"), ["console.example"]);
+    }
 
     #[test]
     fn a_proxy_is_trusted_if_the_networks_cover_one_of_its_addresses() {

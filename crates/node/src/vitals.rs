@@ -10,8 +10,8 @@ use nsquorum_api::Timestamp;
 use nsquorum_api::v1::{Finding, Level};
 use nsquorum_display::duration;
 use nsquorum_environment::{Environment, WallTime};
+use nsquorum_frontend::FrontendConfig;
 use nsquorum_frontend::tls::ServerTls;
-use nsquorum_http::Access;
 use nsquorum_monitor::{Vitals, advice, finding};
 
 use crate::cli::ServeArgs;
@@ -97,7 +97,7 @@ impl VitalsReader {
     /// `reserve_bytes` is the free space below which the node refuses publishes.
     pub(crate) fn new(
         args: &ServeArgs,
-        access: &Access,
+        config: &FrontendConfig,
         reserve_bytes: u64,
         prometheus: PrometheusHandle,
         environment: Environment,
@@ -107,7 +107,7 @@ impl VitalsReader {
         measure_certificate();
         metrics::gauge!("nsquorum_storage_reserve_bytes").set(reserve_bytes as f64);
         let mut findings = machine::check(&args.data_path, args.memory_budget);
-        findings.extend(access_checks::findings(args, access));
+        findings.extend(access_checks::findings(args, &config.access));
         let limits = format!(
             "--max-msg-size={} --max-body-size={} --msg-timeout={:?} --max-req-timeout={:?} --max-rdy-count={} --audit-topic={}",
             args.max_msg_size,
@@ -135,7 +135,7 @@ impl VitalsReader {
             disk_reserve_bytes: reserve_bytes,
             limits,
             findings,
-            access_flags: access_flags::to_compare(args, access),
+            access_flags: access_flags::to_compare(args, config),
             sign_on: access_flags::sign_on(args),
             ..Vitals::default()
         };

@@ -58,6 +58,9 @@ pub struct Node {
     pub must_stay: Option<String>,
     /// Where it says that clients reach it over HTTP.
     pub http_address: Option<String>,
+    /// Its port for HTTPS, if it has one. Earlier releases do not say.
+    #[serde(default)]
+    pub https_port: Option<u16>,
     /// Its zone.
     pub zone: Option<String>,
     /// Its release.

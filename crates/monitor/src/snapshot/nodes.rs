@@ -64,6 +64,7 @@ fn row(snapshot: &Snapshot, node: &NodeStatus) -> Node {
             must_stay(snapshot, id)
         },
         http_address: description.map(|node| join_host_port(&node.broadcast_address, node.http_port)),
+        https_port: vitals.and_then(|vitals| vitals.https_port),
         zone: description
             .map(|node| node.topology_zone.clone())
             .filter(|zone| !zone.is_empty()),

@@ -29,7 +29,8 @@ use crate::stopped::Stopped;
 
 /// The longest failure text that a node reports to its peers.
 const CAUSE_CHARS_MAX: usize = 500;
-/// A failure may pass without a change of the files, as when the node had no file descriptor left.
+/// A failure may pass without a change of the files, as when the node had no file descriptor left. And another
+/// program may take a port that the next start needs.
 const RETRY_EVERY: Duration = Duration::from_secs(4);
 
 /// Reads flags, variables and the configuration file again. `None` if they have a mistake.
@@ -173,6 +174,7 @@ pub(super) struct NextStart {
     stamps: Vec<Option<Stamp>>,
     tried_at: Monotonic,
     failure: Option<String>,
+    needs_other_ports: bool,
     found: Found,
 }
 
@@ -194,6 +196,7 @@ impl NextStart {
             stamps: Vec::new(),
             tried_at: Monotonic::START,
             failure: None,
+            needs_other_ports: false,
             found: Found {
                 key_fingerprints: Some(key_fingerprints),
                 secret_fingerprints: fingerprints_of(secret),
@@ -204,7 +207,8 @@ impl NextStart {
     /// Why a start would fail now. `secrets_in_cluster` has the fingerprints of each node that it must link with.
     pub(super) fn failure(&mut self, secrets_in_cluster: &[Vec<u64>], now: Monotonic) -> Option<String> {
         let stamps = stamps(&self.files);
-        let is_retry_due = self.failure.is_some() && now.since(self.tried_at) >= RETRY_EVERY;
+        let may_change = self.failure.is_some() || self.needs_other_ports;
+        let is_retry_due = may_change && now.since(self.tried_at) >= RETRY_EVERY;
         if stamps != self.stamps || is_retry_due {
             self.stamps = stamps;
             self.tried_at = now;
@@ -259,6 +263,7 @@ impl NextStart {
         }
         try_files(&next.args, &mut self.found, is_no_pipe)?;
         try_place(&next.args).map_err(|stopped| stopped.cause)?;
+        self.needs_other_ports = ports::differ(&self.running.args, &next.args);
         ports::try_new_ports(&self.running.args, self.peer_port, &next.args)
     }
 }

@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 
 use super::addresses::resolve;
 use super::next_start::NextStart;
-use super::tokens_file;
+use super::{ports, tokens_file};
 use crate::access_flags;
 use crate::cli::ServeArgs;
 use crate::cluster::Peering;
@@ -90,6 +90,7 @@ struct VitalsSource {
     links: Option<Arc<dyn Links>>,
     monitor: Monitor,
     is_sole_seed: bool,
+    https_port: Option<u16>,
     encryption_key: Option<String>,
     awaits_encryption: bool,
     store: RocksStore,
@@ -145,6 +146,7 @@ impl VitalsSource {
             refused_accounts: self.access.refused_accounts(),
             secrets: Some(self.next_start.running_secrets()),
             is_sole_seed: self.is_sole_seed,
+            https_port: self.https_port,
             tokens: Some(self.access.tokens().map_or("none".to_owned(), Tokens::digest)),
             encryption_key: self.encryption_key.clone(),
             awaits_encryption: self.awaits_encryption,
@@ -184,13 +186,7 @@ pub(super) fn watch(
         config.access.audit_with(trail);
     }
     let reader = run_long(true, || {
-        VitalsReader::new(
-            args,
-            &config.access,
-            node.reserve_bytes(),
-            prometheus,
-            environment.clone(),
-        )
+        VitalsReader::new(args, config, node.reserve_bytes(), prometheus, environment.clone())
     });
     let encryption_key = node.encryption_key();
     let source = Arc::new(Mutex::new(VitalsSource {
@@ -200,6 +196,7 @@ pub(super) fn watch(
         access: config.access.clone(),
         links: node.peering().map(Peering::links),
         is_sole_seed: node.peering().is_some_and(|peering| peering.is_sole_seed),
+        https_port: ports::https_port(args),
         awaits_encryption: args.encryption_key_file.is_some() && encryption_key.is_none(),
         encryption_key,
         store: node.store(),

@@ -45,7 +45,7 @@ impl<'a> ClientPorts<'a> {
 }
 
 /// A port with a fixed number, as the system would bind it.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 struct FixedPort {
     flag: &'static str,
     address: SocketAddr,
@@ -85,6 +85,17 @@ fn fixed_ports(args: &ServeArgs) -> Vec<FixedPort> {
     ports
 }
 
+/// The port for HTTPS, unless there is none or the system chooses it.
+pub(super) fn https_port(args: &ServeArgs) -> Option<u16> {
+    let port = resolve(ClientPorts::of(args).https?.address).ok()?.port();
+    (port != 0).then_some(port)
+}
+
+/// Whether a start with `next` would listen elsewhere.
+pub(super) fn differ(running: &ServeArgs, next: &ServeArgs) -> bool {
+    fixed_ports(running) != fixed_ports(next)
+}
+
 /// Refuses flags that name one port twice.
 pub(super) fn refuse_repeated(args: &ServeArgs) -> anyhow::Result<()> {
     let ports = fixed_ports(args);
@@ -120,8 +131,9 @@ pub(super) fn try_new_ports(running: &ServeArgs, peer: Option<SocketAddr>, next:
     }
     let clients = ClientPorts::of(next);
     for PortFlag { flag, address } in [clients.tcp].into_iter().chain(clients.http) {
-        let folder = Path::new(address).parent().filter(|_| !address.contains(':'));
-        if folder.is_some_and(|folder| !folder.as_os_str().is_empty() && !folder.is_dir()) {
+        let is_socket = !address.contains(':');
+        let folder = Path::new(address).parent();
+        if is_socket && folder.is_some_and(|folder| !folder.as_os_str().is_empty() && !folder.is_dir()) {
             anyhow::bail!("listen ({address}) failed ({flag}): the socket's folder does not exist");
         }
     }

@@ -11,6 +11,7 @@ use nsquorum_display::{counted, visible};
 use nsquorum_http::Method;
 use nsquorum_node::complaint::complain;
 use nsquorum_node::exit::Exit;
+use nsquorum_node::node_address;
 
 use super::output::{Common, paragraphs, table};
 use super::reaching::{Link, Nodes, PAGE_ROWS, Trouble};
@@ -89,10 +90,17 @@ async fn check_address(node: &Node, link: &Link) -> Finding {
     }
 }
 
-/// A node that also answers without TLS has not shown its certificate yet. It announces no HTTPS port, so this tries
-/// the port of the node that was named, and says nothing unless a handshake fails there.
+/// A node that also answers without TLS has not shown its certificate yet. This says nothing unless a handshake
+/// fails.
 async fn check_certificate(node: &Node, link: &Link) -> Option<Finding> {
-    let address = link.with_tls(node.http_address.as_deref()?)?;
+    let plain = node.http_address.as_deref()?;
+    if !link.is_unverified(plain) {
+        return None;
+    }
+    let address = match node.https_port {
+        Some(port) => node_address::with_tls(plain, port),
+        None => link.with_tls(plain)?,
+    };
     let Err(Trouble::Tls(why)) = link.send(&address, Method::GET, "/ping", Bytes::new()).await else {
         return None;
     };

@@ -102,6 +102,11 @@ impl Link {
         Some(address::with_tls(node, self.0.https_port?)).filter(|_| self.is_downgraded(node))
     }
 
+    /// Whether a node has not shown its certificate, although this command could verify one.
+    pub(crate) fn is_unverified(&self, node: &str) -> bool {
+        self.wants_tls() && !self.0.upgraded.lock().contains_key(node)
+    }
+
     pub(crate) fn token(&self) -> Option<&str> {
         self.0.token.as_deref()
     }
