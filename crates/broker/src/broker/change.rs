@@ -15,6 +15,7 @@ use tokio::sync::oneshot;
 use super::configuring::MissingTopic;
 use super::{ADMIN_TIMEOUT, Broker};
 use crate::operation::{Answer, Operation, OperationResult, level_of};
+use crate::publish::PublishError;
 use crate::refusals::{no_topic, unavailable};
 use crate::sifting::{SearchPlace, Sifted};
 use crate::subscription::PREFETCH_WAIT_MAX;
@@ -82,9 +83,8 @@ impl Broker {
             .topic(topic)
             .is_some_and(|record| metadata.is_stopped(record.group))
         {
-            return Err(ErrorCode::InvalidRequest.because(
-                "the topic is stopped, because its leader lacks acknowledged messages; see `nsquorum status`",
-            ));
+            let why = format!("{}; see `nsquorum status`", PublishError::Stopped);
+            return Err(ErrorCode::InvalidRequest.because(why));
         }
         Ok(())
     }

@@ -101,7 +101,7 @@ impl LeaseTable {
         self.expire_as(now, |_| LeaseOutcome::TimedOut)
     }
 
-    /// The same, but a lease costs no attempt if the node let no client in during its time.
+    /// Removes the leases that have run out. A lease costs no attempt if the node let no client in during its time.
     pub(crate) fn expire_after_lockout(&mut self, now: Monotonic, last_lockout: Option<Monotonic>) -> Vec<LeaseEvent> {
         self.expire_as(now, |lease| {
             if Some(lease.began) <= last_lockout {

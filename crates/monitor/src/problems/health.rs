@@ -119,8 +119,7 @@ fn groups_that_need_full_nodes(status: &ClusterStatus) -> Vec<&str> {
 pub(crate) fn blocked_topics(status: &ClusterStatus) -> BTreeSet<&str> {
     let mut names = BTreeSet::from_iter(groups_that_need_sick_nodes(status));
     names.extend(groups_that_need_full_nodes(status));
-    let is_lost = |group| status.lost_commits.values().any(|groups| groups.contains(&group));
-    let stopped = named_groups(status).filter(|(_, group)| is_lost(group.group) || is_lost(status.metadata.group));
+    let stopped = named_groups(status).filter(|(_, group)| status.is_stopped(group.group));
     names.extend(stopped.map(|(name, _)| name));
     names
 }
