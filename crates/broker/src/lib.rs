@@ -58,7 +58,7 @@ pub use admission::{Admission, Admitted, Arriving, publish_bytes};
 pub use figures::{
     ChannelFigures, FigureBoard, ForwardingFailure, Holder, Incident, KeyFaultFigures, Oldest, Posts, TopicFigures,
 };
-pub use forwarding::{Backlog, FORWARD_CHANNEL};
+pub use forwarding::{Destination, FORWARD_CHANNEL, ForwardFailure, forward_topics};
 pub use hosted_topics::HostedTopics;
 pub use known_channels::ChannelSource;
 pub use late_finishes::LateChannel;
@@ -77,7 +77,7 @@ pub use nsquorum_consensus::{
 #[cfg(any(test, fuzzing))]
 pub use wire::hostile;
 
-pub use broker::{Broker, BrokerConfig, CreateError, Health, OtherNode, Outbox, Poll, Polled, Unforwarded};
+pub use broker::{Broker, BrokerConfig, CreateError, Health, OtherNode, Poll, Polled, Unforwarded};
 pub use client_description::ClientDescription;
 pub use nearness::{DeliveriesByNearness, Nearness, Topology};
 pub use nsquorum_ids::NodeId;

@@ -40,7 +40,7 @@ use crate::compose::{Node, NodeSettings, was_removed};
 use crate::config::Configuration;
 use crate::descriptors::DescriptorShares;
 use crate::exit::Exit;
-use crate::forwarding::{Destination, Forwarding};
+use crate::forwarding::{Forwarding, HttpDestination};
 use crate::metric_help;
 use crate::peer_port;
 use crate::privacy::{fitting_keys, read_cluster_secrets, write_for_owner_only};
@@ -156,7 +156,7 @@ async fn serve(
     certificates::follow(config.tls.clone(), &environment)?;
     let secret = read_cluster_secrets(args).map_err(|error| Stopped::usage(format!("{error:#}")))?;
     operators::recognise(args, &config, secret.as_ref(), &environment)?;
-    let destination = Destination::of(args, &environment)?;
+    let destination = HttpDestination::of(args, &environment)?;
     let listeners = Listeners::open(args, shares)?;
     // Behind the listeners: sockets in the file system are for whom the operator's umask lets in.
     write_for_owner_only();
@@ -262,7 +262,7 @@ async fn stop_serving(node: &Node, stop: StopSource, mut servers: JoinSet<()>) {
 
 async fn start_forwarding(
     broker: &nsquorum_broker::Broker,
-    destination: Option<Destination>,
+    destination: Option<HttpDestination>,
 ) -> anyhow::Result<Option<Forwarding>> {
     let Some(destination) = destination else {
         return Ok(None);

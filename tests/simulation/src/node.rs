@@ -87,11 +87,11 @@ pub(crate) struct RunningNode {
 }
 
 /// Tokio's tasks. Work that may wait for a disk runs in one piece after a while.
-struct NodeSpawn {
-    runtime: Handle,
-    dice: Dice,
-    read_delay: ReadDelay,
-    activity: DiskActivity,
+pub(crate) struct NodeSpawn {
+    pub(crate) runtime: Handle,
+    pub(crate) dice: Dice,
+    pub(crate) read_delay: ReadDelay,
+    pub(crate) activity: DiskActivity,
 }
 
 impl Spawn for NodeSpawn {
@@ -117,7 +117,7 @@ impl Spawn for NodeSpawn {
     }
 }
 
-fn environment(clock: &Arc<TokioClock>, spawn: NodeSpawn) -> Environment {
+pub(crate) fn environment(clock: &Arc<TokioClock>, spawn: NodeSpawn) -> Environment {
     Environment {
         clock: Arc::clone(clock) as Arc<dyn nsquorum_environment::Clock>,
         random: Arc::new(SeededRandom::new(spawn.dice.next())),
@@ -125,7 +125,7 @@ fn environment(clock: &Arc<TokioClock>, spawn: NodeSpawn) -> Environment {
     }
 }
 
-fn broker(environment: Environment, store: MemoryStore, tuning: Tuning) -> Broker {
+pub(crate) fn broker(environment: Environment, store: MemoryStore, tuning: Tuning) -> Broker {
     Broker::new(BrokerConfig {
         new_topics_per_client: 0,
         replicas_max: usize::MAX,
@@ -160,10 +160,15 @@ fn on_loss(is_expected: bool, is_told: Arc<AtomicBool>) -> impl Fn(NodeId, Group
     }
 }
 
+/// A runtime whose time passes only when it is told to.
+pub(crate) fn paused_runtime() -> Runtime {
+    let mut builder = Builder::new_current_thread();
+    builder.enable_time().start_paused(true).build().expect("a runtime")
+}
+
 impl RunningNode {
     pub(crate) fn start(start: Start<'_>) -> Self {
-        let mut builder = Builder::new_current_thread();
-        let runtime = builder.enable_time().start_paused(true).build().expect("a runtime");
+        let runtime = paused_runtime();
         let handle = runtime.handle().clone();
         let entered = runtime.enter();
         let clock = Arc::new(TokioClock::new(start.wall));

@@ -54,7 +54,8 @@ pub(crate) fn begin(is_printed: bool) {
     let subscriber = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(|| LogLine);
-    subscriber.without_time().with_ansi(false).init();
+    // Without the names of modules, moving code leaves the trace's hash as it is.
+    subscriber.with_target(false).without_time().with_ansi(false).init();
     std::panic::set_hook(Box::new(|panic| fail(format_args!("{panic}"))));
 }
 

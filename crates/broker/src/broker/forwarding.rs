@@ -33,7 +33,7 @@ pub struct Unforwarded {
 }
 
 /// The messages of one topic of a forwarding node. They are read without leases, so an outage costs no attempts.
-pub struct Outbox {
+pub(crate) struct Outbox {
     broker: Broker,
     topic: TopicName,
 }
@@ -69,7 +69,7 @@ impl Broker {
     }
 
     /// Of a topic of a forwarding node. Only one forwarder may use it at a time.
-    pub fn outbox(&self, topic: TopicName) -> Outbox {
+    pub(crate) fn outbox(&self, topic: TopicName) -> Outbox {
         Outbox {
             broker: self.clone(),
             topic,
@@ -159,7 +159,7 @@ fn given_key(key: &Bytes) -> Option<Box<[u8]>> {
 
 impl Outbox {
     /// Waits until there are messages, for `time_max` at most. `None` if the topic has no leader yet, or is gone.
-    pub async fn wait(&self, time_max: Duration) -> Option<Backlog> {
+    pub(crate) async fn wait(&self, time_max: Duration) -> Option<Backlog> {
         let environment = self.broker.environment();
         let (answer, answered) = oneshot::channel();
         self.send(OutboxRequest::Wait(OutboxWait {
@@ -171,20 +171,20 @@ impl Outbox {
     }
 
     /// The oldest messages of one run: up to `count_max` and 1 MiB, or one larger message. They stay in the outbox.
-    pub async fn read(&self, count_max: usize) -> Option<ForwardRequest> {
+    pub(crate) async fn read(&self, count_max: usize) -> Option<ForwardRequest> {
         let (answer, answered) = oneshot::channel();
         self.send(OutboxRequest::Read { count_max, answer });
         answered.await.ok()
     }
 
     /// Finishes the messages of a request that was read. The refused ones among them become dead letters.
-    pub fn settle(&self, request: ForwardRequest, refused: Vec<RefusedMessage>) {
+    pub(crate) fn settle(&self, request: ForwardRequest, refused: Vec<RefusedMessage>) {
         self.send(OutboxRequest::Settle { request, refused });
     }
 
     /// The cluster has answered with the newest message that it has of a run. If that is this node's own, the next
     /// request names it. Otherwise another machine forwards under the run, and the run gets a new id here.
-    pub async fn compare(&self, run: u64, newest: MessageMark) {
+    pub(crate) async fn compare(&self, run: u64, newest: MessageMark) {
         let (answer, answered) = oneshot::channel();
         let run = RunId::new(run);
         self.send(OutboxRequest::Compare(Comparison { run, newest, answer }));
@@ -193,7 +193,7 @@ impl Outbox {
     }
 
     /// Notes why the cluster has taken nothing, for the list of problems.
-    pub fn fail(&self, cause: String) {
+    pub(crate) fn fail(&self, cause: String) {
         self.send(OutboxRequest::Fail { cause });
     }
 

@@ -35,7 +35,8 @@ use nsquorum_topic::NewMessage;
 use parking_lot::RwLock;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-pub use forwarding::{Outbox, Unforwarded};
+pub(crate) use forwarding::Outbox;
+pub use forwarding::Unforwarded;
 pub use overview::{Health, OtherNode};
 pub use receiving::{Poll, Polled};
 pub use routes::CreateError;

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use nsquorum_api::forward::{FORWARD, ForwardAnswer, ForwardRequest, MessageMark};
+use nsquorum_api::forward::{FORWARD, ForwardAnswer, ForwardRequest};
+use nsquorum_broker::{Destination, ForwardFailure};
 use nsquorum_display::shortened;
 use nsquorum_environment::Environment;
 use nsquorum_frontend::tls::server_verifier;
@@ -16,14 +17,11 @@ use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use reqwest::{Client, StatusCode};
 use rustls::{ClientConfig, RootCertStore};
 use serde::Deserialize;
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::cli::ServeArgs;
 use crate::credentials::{client_config, read_token};
 use crate::node_address::in_query;
 
-/// Requests of all topics that are under way. Each holds its messages in memory, and a connection.
-const REQUESTS_MAX: usize = 32;
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
 /// Twice the usual `--publish-timeout`. A request gets more time for its bytes.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
@@ -36,16 +34,6 @@ const ANSWER_BYTES_MAX: usize = 4 << 20;
 const CAUSE_CHARS_MAX: usize = 300;
 /// While requests fail, the token and the certificates are read again so often.
 const FILES_READ_EVERY: Duration = Duration::from_secs(5);
-
-/// Why the cluster has not answered for a request's messages. It may have stored them all the same.
-#[derive(Debug)]
-pub(super) enum Failure {
-    /// It was refused for its size.
-    TooLarge(String),
-    /// The request has not named this message as the newest that the cluster has of its run.
-    OtherNewest(MessageMark),
-    Other(String),
-}
 
 /// The files from which the HTTP client is made.
 #[derive(Clone)]
@@ -62,18 +50,15 @@ struct Loaded {
     at: Instant,
 }
 
-/// See the module documentation.
-pub(crate) struct Destination {
+/// Posts the requests of forwarders to the addresses of `--forward-to`.
+pub(crate) struct HttpDestination {
     urls: Vec<String>,
-    /// Random, so that the hosts spread over the cluster's nodes.
-    first_address: usize,
     files: Files,
     loaded: Mutex<Loaded>,
-    turns: Semaphore,
     environment: Environment,
 }
 
-impl Destination {
+impl HttpDestination {
     /// Reads the files. `None` without `--forward-to`.
     pub(crate) fn of(args: &ServeArgs, environment: &Environment) -> anyhow::Result<Option<Self>> {
         if !args.forwards() {
@@ -91,66 +76,11 @@ impl Destination {
             at: Instant::now(),
         };
         Ok(Some(Self {
-            first_address: environment.random.below(urls.len() as u64) as usize,
             urls,
             files,
             loaded: Mutex::new(loaded),
-            turns: Semaphore::new(REQUESTS_MAX),
             environment: environment.clone(),
         }))
-    }
-
-    pub(super) const fn address_count(&self) -> usize {
-        self.urls.len()
-    }
-
-    pub(super) const fn first_address(&self) -> usize {
-        self.first_address
-    }
-
-    /// Waits until another request may be under way.
-    pub(super) async fn turn(&self) -> SemaphorePermit<'_> {
-        self.turns.acquire().await.expect("the semaphore is never closed")
-    }
-
-    /// Takes a renewed token or certificate into use, unless the files were just read.
-    pub(super) async fn read_files_again(&self) {
-        {
-            let mut loaded = self.loaded.lock();
-            if loaded.at.elapsed() < FILES_READ_EVERY {
-                return;
-            }
-            loaded.at = Instant::now();
-        }
-        let files = self.files.clone();
-        match self.environment.run_blocking(move || files.client()).await {
-            Ok(client) => self.loaded.lock().client = client,
-            Err(error) => tracing::warn!("{error:#}; forwarding goes on with what was read before"),
-        }
-    }
-
-    /// Returns an answer only if it accounts for every message.
-    pub(super) async fn send(
-        &self,
-        address: usize,
-        topic: &TopicName,
-        request: &ForwardRequest,
-    ) -> Result<ForwardAnswer, Failure> {
-        let url = &self.urls[address];
-        let at_url = |cause: &str| format!("{url}: {}", shortened(cause, CAUSE_CHARS_MAX));
-        let posted = self.post(url, topic, request).await;
-        let (status, body) = posted.map_err(|error| Failure::Other(at_url(&error.root_cause().to_string())))?;
-        match status {
-            StatusCode::OK => match answer_for(request, &body) {
-                Some(ForwardAnswer {
-                    newest: Some(newest), ..
-                }) => Err(Failure::OtherNewest(newest)),
-                Some(answer) => Ok(answer),
-                None => Err(Failure::Other(at_url("the answer is not that of an nsquorum node"))),
-            },
-            StatusCode::PAYLOAD_TOO_LARGE => Err(Failure::TooLarge(at_url(&refusal_text(status, &body)))),
-            _ => Err(Failure::Other(at_url(&refusal_text(status, &body)))),
-        }
     }
 
     async fn post(
@@ -170,6 +100,53 @@ impl Destination {
             answer.extend_from_slice(&chunk);
         }
         Ok((response.status(), answer))
+    }
+}
+
+impl Destination for HttpDestination {
+    fn address_count(&self) -> usize {
+        self.urls.len()
+    }
+
+    /// Takes a renewed token or certificate into use, unless the files were just read.
+    async fn renew_credentials(&self) {
+        {
+            let mut loaded = self.loaded.lock();
+            if loaded.at.elapsed() < FILES_READ_EVERY {
+                return;
+            }
+            loaded.at = Instant::now();
+        }
+        let files = self.files.clone();
+        match self.environment.run_blocking(move || files.client()).await {
+            Ok(client) => self.loaded.lock().client = client,
+            Err(error) => tracing::warn!("{error:#}; forwarding goes on with what was read before"),
+        }
+    }
+
+    async fn send(
+        &self,
+        address: usize,
+        topic: &TopicName,
+        request: &ForwardRequest,
+    ) -> Result<ForwardAnswer, ForwardFailure> {
+        let url = &self.urls[address];
+        let at_url = |cause: &str| format!("{url}: {}", shortened(cause, CAUSE_CHARS_MAX));
+        let posted = self.post(url, topic, request).await;
+        let (status, body) = posted.map_err(|error| ForwardFailure::Other(at_url(&error.root_cause().to_string())))?;
+        match status {
+            StatusCode::OK => match answer_for(request, &body) {
+                Some(ForwardAnswer {
+                    newest: Some(newest), ..
+                }) => Err(ForwardFailure::OtherNewest(newest)),
+                Some(answer) => Ok(answer),
+                None => Err(ForwardFailure::Other(at_url(
+                    "the answer is not that of an nsquorum node",
+                ))),
+            },
+            StatusCode::PAYLOAD_TOO_LARGE => Err(ForwardFailure::TooLarge(at_url(&refusal_text(status, &body)))),
+            _ => Err(ForwardFailure::Other(at_url(&refusal_text(status, &body)))),
+        }
     }
 }
 

@@ -1,25 +1,17 @@
-//! A node with `--forward-to`: it stores its producers' messages on its own disk, and hands them to a cluster.
-//!
-//! Each topic has a [`forwarder`], which sends one request at a time to the [`destination`]. The cluster recognises a
-//! repeated request, so a forwarder repeats whatever has no answer.
+//! A node with `--forward-to`: the start and the end of its forwarders, and their way to the cluster over HTTP.
 
 mod destination;
-mod forwarder;
-mod retry;
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
 use nsquorum_api::ErrorCode;
-use nsquorum_broker::{Broker, FORWARD_CHANNEL, HostedTopics};
+use nsquorum_broker::{Broker, FORWARD_CHANNEL, forward_topics};
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::Settings;
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::JoinSet;
 
-pub(crate) use self::destination::Destination;
-use self::forwarder::Forwarder;
+pub(crate) use self::destination::HttpDestination;
 use crate::cli::ServeArgs;
 
 /// So long a node that stops goes on forwarding.
@@ -42,15 +34,13 @@ pub(crate) struct Forwarding {
 
 impl Forwarding {
     /// To be called before clients are served.
-    pub(crate) async fn start(broker: Broker, destination: Destination) -> anyhow::Result<Self> {
+    pub(crate) async fn start(broker: Broker, destination: HttpDestination) -> anyhow::Result<Self> {
         for topic in broker.topics() {
             refuse_ordinary_topic(&broker, &topic).await?;
         }
         broker.become_forwarding_node();
         let mut supervisor = JoinSet::new();
-        if let Some(topics) = broker.hosted_topics() {
-            supervisor.spawn(supervise(broker.clone(), topics, Arc::new(destination)));
-        }
+        supervisor.spawn(forward_topics(broker.clone(), destination));
         Ok(Self {
             broker,
             _supervisor: supervisor,
@@ -101,24 +91,4 @@ async fn refuse_ordinary_topic(broker: &Broker, topic: &TopicName) -> anyhow::Re
         bail!("topic {topic} has settings: {ADVICE}");
     }
     Ok(())
-}
-
-/// Keeps one forwarder running for each topic.
-async fn supervise(broker: Broker, mut topics: HostedTopics, destination: Arc<Destination>) {
-    let mut tasks = JoinSet::new();
-    let mut forwarders = BTreeMap::<TopicName, AbortHandle>::new();
-    loop {
-        let present = topics.now();
-        for (_, forwarder) in forwarders.extract_if(.., |topic, _| !present.contains_key(topic)) {
-            forwarder.abort();
-        }
-        while tasks.try_join_next().is_some() {}
-        for topic in present.into_keys() {
-            forwarders.entry(topic).or_insert_with_key(|topic| {
-                let forwarder = Forwarder::new(&broker, topic.clone(), Arc::clone(&destination));
-                tasks.spawn(forwarder.run())
-            });
-        }
-        topics.changed().await;
-    }
 }

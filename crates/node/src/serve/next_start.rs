@@ -22,7 +22,7 @@ use crate::beginning::{Beginning, refuse_member};
 use crate::cli::ServeArgs;
 use crate::compose::was_removed;
 use crate::config::Configuration;
-use crate::forwarding::Destination;
+use crate::forwarding::HttpDestination;
 use crate::peer_port;
 use crate::privacy::{fitting_keys, read_cluster_secrets};
 use crate::stopped::Stopped;
@@ -94,7 +94,7 @@ fn try_files(args: &ServeArgs, found: &mut Found, may_read: fn(&Path) -> bool) -
     if may_read_all(&tls_files(args)) {
         frontend_config(args, &Environment::system())?;
         if may_read_all(&[&args.forward_token_file]) {
-            Destination::of(args, &Environment::system())?;
+            HttpDestination::of(args, &Environment::system())?;
         }
     }
     if let Some(path) = &args.access.admin_tokens_file

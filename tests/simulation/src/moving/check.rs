@@ -8,6 +8,7 @@ use super::consumer::Consumed;
 use super::host::Host;
 use super::invoice::Invoice;
 use super::names::archive;
+use super::producer::Published;
 use crate::replicated::ReplicatedLog;
 
 /// Of a run that has drained.
@@ -35,10 +36,9 @@ impl Evidence<'_> {
 
     /// Only `refuse` refuses, and never the first publish of a good invoice.
     fn check_refusals(&self, host: &Host) -> Result<(), String> {
-        for number in &host.refused {
-            let invoice = host.published[number].invoice;
-            let is_repeat = invoice.serial != *number;
-            if !(self.has_ever_refused && (invoice.is_faulty() || is_repeat)) {
+        for invoice in &host.uplink.refused {
+            let is_repeated = sends_max(&self.hosts[invoice.host as usize], *invoice) > 1;
+            if !(self.has_ever_refused && (invoice.is_faulty() || is_repeated)) {
                 return Err(format!("{invoice:?} is refused without cause"));
             }
         }
@@ -86,33 +86,45 @@ impl Evidence<'_> {
     }
 
     pub(super) fn tally(&self) -> String {
-        let published: usize = self.hosts.iter().map(|host| host.published.len()).sum();
-        let refused: usize = self.hosts.iter().map(|host| host.refused.len()).sum();
-        let unanswered: usize = self.hosts.iter().map(|host| host.unanswered).sum();
-        let renamed: usize = self.hosts.iter().map(|host| host.renamed).sum();
+        let sum = |count: fn(&Host) -> usize| self.hosts.iter().map(count).sum::<usize>();
+        let published = sum(|host| host.ledger.lock().published.len());
         let stored = self.log.messages.len();
+        let refused = sum(|host| host.uplink.refused.len());
+        let lost_answers = sum(|host| host.uplink.lost_answers);
+        let power_cuts = sum(|host| host.power_cuts);
+        let copies = sum(|host| usize::from(host.copied_after.is_some()));
+        let renamed = sum(|host| host.uplink.renamed_runs);
         format!(
-            "{published} published, {stored} stored, {refused} refused, {unanswered} requests unanswered, \
-             {renamed} shared runs"
+            "{published} published, {stored} stored, {refused} refused, {lost_answers} lost answers, \
+             {power_cuts} power cuts, {copies} copied disks, {renamed} renamed runs"
         )
     }
 }
 
-/// Every invoice is stored, no more often than allowed, and the good ones in the host's order.
+/// How often the cluster may take the invoice for a new message: once for each publish, and once more for each that a
+/// copy of the host's disk has.
+fn sends_max(host: &Host, invoice: Invoice) -> usize {
+    let ledger = host.ledger.lock();
+    let count_in = |published: &[Published]| published.iter().filter(|other| other.invoice == invoice).count();
+    count_in(&ledger.published) + count_in(&ledger.published[..host.copied_after.unwrap_or(0)])
+}
+
+/// Every acknowledged invoice is stored, no more often than allowed, and the good ones in the host's order.
 fn check_stored(host: &Host, stored: &BTreeMap<Seq, Invoice>) -> Result<(), String> {
     let mut copies: BTreeMap<Invoice, Vec<Seq>> = BTreeMap::new();
     for (seq, invoice) in stored {
         copies.entry(*invoice).or_default().push(*seq);
     }
+    let all_published = host.ledger.lock().published.clone();
     let mut previous = Seq::default();
-    for (number, published) in &host.published {
+    for (index, published) in all_published.iter().enumerate() {
         let invoice = published.invoice;
-        if invoice.serial != *number {
+        let is_first_publish = invoice.serial == index as u64;
+        if !is_first_publish || !published.is_acknowledged && !copies.contains_key(&invoice) {
             continue;
         }
-        let publishes = host.published.values().filter(|other| other.invoice == invoice);
         let is_deduplicated = published.is_after_switch && invoice.number.is_some();
-        let copies_max = if is_deduplicated { 1 } else { publishes.count() };
+        let copies_max = if is_deduplicated { 1 } else { sends_max(host, invoice) };
         let seqs = copies.get(&invoice).ok_or_else(|| format!("{invoice:?} is lost"))?;
         if seqs.len() > copies_max {
             return Err(format!("{invoice:?} is stored too often: {seqs:?}"));

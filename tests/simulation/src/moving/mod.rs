@@ -6,6 +6,8 @@ mod consumer;
 mod host;
 mod invoice;
 mod names;
+mod producer;
+mod uplink;
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError};
@@ -24,8 +26,10 @@ use crate::trace;
 use crate::world::World;
 
 const HOSTS: u64 = 2;
-/// With their clone. With more, the ordered channel cannot drain in time over a slow network.
+/// With a copy of one of them. With more, the ordered channel cannot drain in time over a slow network.
 const HOSTS_MAX: usize = 3;
+/// A disk is copied after so many ticks, on average.
+const TICKS_PER_COPY: u64 = 1500;
 
 pub(crate) struct Moving {
     dice: Dice,
@@ -41,9 +45,10 @@ pub(crate) struct Moving {
 impl Moving {
     pub(crate) fn new(seed: u64) -> Self {
         let dice = Dice::new(seed, "moving");
+        let share_a_run = dice.percent(50);
         Self {
             administrator: Administrator::new(dice.next()),
-            hosts: (0..HOSTS).map(|id| Host::new(id, dice.next())).collect(),
+            hosts: (0..HOSTS).map(|id| Host::new(id, dice.next(), share_a_run)).collect(),
             dice,
             connection: None,
             consumed: Arc::default(),
@@ -57,24 +62,26 @@ impl Moving {
         self.follow(world);
         self.administrator.act(world, self.is_draining);
         for host in &mut self.hosts {
+            host.ledger.lock().has_keys = self.administrator.has_keys();
             if !self.is_draining {
-                host.produce(world, self.administrator.has_keys());
+                host.cut_power_now_and_then(world.now());
             }
-            host.forward(world);
+            host.work(world);
         }
-        if !self.is_draining && self.hosts.len() < HOSTS_MAX && self.dice.percent(1) {
-            self.clone_a_host();
+        if !self.is_draining && self.hosts.len() < HOSTS_MAX && self.dice.below(TICKS_PER_COPY) == 0 {
+            self.copy_a_host();
         }
         self.keep_consumer_connected(world);
     }
 
-    fn clone_a_host(&mut self) {
+    fn copy_a_host(&mut self) {
         let count = self.hosts.len() as u64;
         let original = self.dice.below(count) as usize;
-        if let Some(clone) = self.hosts[original].clone_if_idle(count) {
-            trace::line(format_args!("moving: host {count} is a clone of host {original}"));
-            self.hosts.push(clone);
-        }
+        trace::line(format_args!(
+            "moving: host {count} gets a copy of the disk of host {original}"
+        ));
+        let copy = self.hosts[original].copy(count);
+        self.hosts.push(copy);
     }
 
     fn follow(&mut self, world: &World) {
@@ -108,14 +115,17 @@ impl Moving {
     /// Goes on without new invoices and refusals. Returns whether all invoices are forwarded and consumed.
     pub(crate) fn drain(&mut self, world: &World) -> bool {
         self.is_draining = true;
-        self.hosts.iter_mut().for_each(Host::redrive);
+        for host in &self.hosts {
+            host.ledger.lock().is_draining = true;
+        }
         self.act(world);
         let Some(state) = self.log.as_ref().map(ReplicatedLog::state) else {
             return false;
         };
         let channel = state.channel_by_name(&billing());
         let is_consumed = channel.is_some_and(|channel| channel.unfinished_below(state.next_seq()) == 0);
-        is_consumed && self.administrator.has_keys() && self.hosts.iter().all(Host::is_empty)
+        let is_forwarded = self.hosts.iter().all(|host| host.ledger.lock().is_drained);
+        is_consumed && is_forwarded && self.administrator.has_keys()
     }
 
     /// Returns how often the run came to each case that is checked.

@@ -27,6 +27,7 @@ fn a_run_with_settings_repeats() {
 fn a_few_seeds_come_to_every_case() {
     comes_to_every_case("--settings=true", "with settings: ");
     comes_to_every_case("--settings=false", "with limits: ");
+    comes_to_every_case("--moving", "moving in: ");
 }
 
 fn comes_to_every_case(settings: &str, heading: &str) {

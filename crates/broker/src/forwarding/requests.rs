@@ -46,11 +46,11 @@ pub(crate) struct ForwardedSource {
 
 /// What a topic of a forwarding node has for the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Backlog {
+pub(crate) struct Backlog {
     /// Whether messages can be read now.
-    pub has_messages: bool,
+    pub(crate) has_messages: bool,
     /// Messages that the cluster has refused.
-    pub dead_letters: u64,
+    pub(crate) dead_letters: u64,
 }
 
 /// What a forwarder asks of a topic's leader, on the same node.

@@ -4,12 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_api::forward::{ForwardRequest, RefusedMessage};
-use nsquorum_broker::{Broker, Outbox};
+use nsquorum_environment::{Clock, Environment, Monotonic};
 use nsquorum_protocol::TopicName;
-use tokio::time::Instant;
+use tokio::sync::Semaphore;
 
-use super::destination::{Destination, Failure};
+use super::destination::{Destination, ForwardFailure};
 use super::retry::Retry;
+use crate::broker::{Broker, Outbox};
+
+/// Requests of all topics that are under way. Each holds its messages in memory, and a connection.
+const REQUESTS_MAX: usize = 32;
 
 /// How often the cluster hears of dead letters. An ephemeral topic ends when it has been idle for so long, and
 /// refuses a publish in that moment. So this is no round time, at which a producer would publish.
@@ -26,21 +30,41 @@ const FAILURES_LOGGED_FROM: usize = 2;
 /// refusal.
 const ASK_LIMIT_ABOVE_BYTES: usize = 1 << 20;
 
-pub(super) struct Forwarder {
-    topic: TopicName,
-    outbox: Outbox,
-    destination: Arc<Destination>,
-    retry: Retry,
-    reported_at: Option<Instant>,
+/// What the forwarders of all topics share.
+pub(super) struct Uplink<D> {
+    destination: D,
+    /// Random, so that the hosts spread over the cluster's nodes.
+    first_address: usize,
+    turns: Semaphore,
 }
 
-impl Forwarder {
-    pub(super) fn new(broker: &Broker, topic: TopicName, destination: Arc<Destination>) -> Self {
+impl<D: Destination> Uplink<D> {
+    pub(super) fn new(destination: D, environment: &Environment) -> Self {
+        Self {
+            first_address: environment.random.below(destination.address_count() as u64) as usize,
+            destination,
+            turns: Semaphore::new(REQUESTS_MAX),
+        }
+    }
+}
+
+pub(super) struct Forwarder<D> {
+    topic: TopicName,
+    outbox: Outbox,
+    uplink: Arc<Uplink<D>>,
+    clock: Arc<dyn Clock>,
+    retry: Retry,
+    reported_at: Option<Monotonic>,
+}
+
+impl<D: Destination> Forwarder<D> {
+    pub(super) fn new(broker: &Broker, topic: TopicName, uplink: Arc<Uplink<D>>) -> Self {
         Self {
             outbox: broker.outbox(topic.clone()),
-            retry: Retry::new(destination.address_count(), destination.first_address()),
+            retry: Retry::new(uplink.destination.address_count(), uplink.first_address),
             topic,
-            destination,
+            uplink,
+            clock: Arc::clone(&broker.environment().clock),
             reported_at: None,
         }
     }
@@ -56,7 +80,10 @@ impl Forwarder {
             };
             leader_pause = FIRST_LEADER_PAUSE;
             let mut dead_letters = 0;
-            if backlog.dead_letters > 0 && self.reported_at.is_none_or(|at| at.elapsed() >= REPORT_EVERY) {
+            let is_report_due = self
+                .reported_at
+                .is_none_or(|at| self.clock.now().since(at) >= REPORT_EVERY);
+            if backlog.dead_letters > 0 && is_report_due {
                 dead_letters = backlog.dead_letters;
             }
             if backlog.has_messages || dead_letters > 0 {
@@ -70,8 +97,9 @@ impl Forwarder {
 
     /// Sends the oldest messages. Returns how long to wait before the next request.
     async fn forward_once(&mut self, dead_letters: u64) -> Duration {
-        let destination = Arc::clone(&self.destination);
-        let _turn = destination.turn().await;
+        let uplink = Arc::clone(&self.uplink);
+        // The semaphore is never closed.
+        let _turn = uplink.turns.acquire().await;
         let mut request = self.outbox.read(self.retry.count_max()).await.unwrap_or_default();
         request.dead_letters = dead_letters;
         if request.messages.is_empty() && dead_letters == 0 {
@@ -80,26 +108,28 @@ impl Forwarder {
         match self.send(&request).await {
             Ok(refused) => {
                 if dead_letters > 0 {
-                    self.reported_at = Some(Instant::now());
+                    self.reported_at = Some(self.clock.now());
                 }
                 self.settle(request, refused);
             }
-            Err(Failure::OtherNewest(newest)) => {
+            Err(ForwardFailure::OtherNewest(newest)) => {
                 self.outbox.compare(request.run, newest).await;
                 return self.retry.was_told_newest();
             }
-            Err(Failure::TooLarge(_)) if request.messages.len() > 1 => self.retry.was_too_large(request.messages.len()),
-            Err(Failure::TooLarge(reason)) if let [message] = &request.messages[..] => {
+            Err(ForwardFailure::TooLarge(_)) if request.messages.len() > 1 => {
+                self.retry.was_too_large(request.messages.len())
+            }
+            Err(ForwardFailure::TooLarge(reason)) if let [message] = &request.messages[..] => {
                 let number = message.number;
                 self.settle(request, vec![RefusedMessage { number, reason }]);
             }
-            Err(Failure::TooLarge(cause) | Failure::Other(cause)) => {
+            Err(ForwardFailure::TooLarge(cause) | ForwardFailure::Other(cause)) => {
                 let pause = self.retry.failed();
                 if self.retry.failures() == FAILURES_LOGGED_FROM {
                     tracing::warn!(topic = %self.topic, cause, "the cluster takes no messages; they wait on this disk");
                 }
                 self.outbox.fail(cause);
-                destination.read_files_again().await;
+                uplink.destination.renew_credentials().await;
                 return pause;
             }
         }
@@ -107,21 +137,21 @@ impl Forwarder {
     }
 
     /// Returns the messages that the cluster refuses. It has all others.
-    async fn send(&self, request: &ForwardRequest) -> Result<Vec<RefusedMessage>, Failure> {
+    async fn send(&self, request: &ForwardRequest) -> Result<Vec<RefusedMessage>, ForwardFailure> {
+        let destination = &self.uplink.destination;
         let address = self.retry.address();
         if let [message] = &request.messages[..]
             && message.body.len() > ASK_LIMIT_ABOVE_BYTES
         {
-            let limits = self
-                .destination
+            let limits = destination
                 .send(address, &self.topic, &ForwardRequest::default())
                 .await?;
             if message.body.len() as u64 > limits.max_msg_size {
                 let reason = RefusedMessage::too_big(message.body.len(), limits.max_msg_size);
-                return Err(Failure::TooLarge(reason));
+                return Err(ForwardFailure::TooLarge(reason));
             }
         }
-        Ok(self.destination.send(address, &self.topic, request).await?.refused)
+        Ok(destination.send(address, &self.topic, request).await?.refused)
     }
 
     fn settle(&mut self, request: ForwardRequest, refused: Vec<RefusedMessage>) {
