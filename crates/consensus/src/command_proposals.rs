@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_ids::{FeatureLevel, LogIndex};
+use nsquorum_ids::{FeatureLevel, LogIndex, NodeIncarnation};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::error::{ConsensusError, Refusal};
 use crate::group::RunningGroup;
-use crate::metadata::{MetadataBatch, MetadataCommand, MetadataState, PendingCommand};
+use crate::metadata::{MetadataBatch, MetadataState, PendingCommand};
 
 /// Metadata commands in one entry.
 const COMMANDS_PER_ENTRY_MAX: usize = 256;
@@ -18,6 +18,7 @@ const PROPOSAL_MAX: Duration = Duration::from_millis(900);
 /// Gathers what waits into one entry, waits until it is applied, answers, and goes on.
 pub(crate) async fn propose_commands(
     group: Arc<RunningGroup>,
+    me: NodeIncarnation,
     metadata: watch::Receiver<Arc<MetadataState>>,
     mut waiting: mpsc::Receiver<PendingCommand>,
 ) {
@@ -33,9 +34,13 @@ pub(crate) async fn propose_commands(
         if commands.is_empty() {
             continue;
         }
+        let mut batch = MetadataBatch::new(commands);
+        if metadata.borrow().feature_level() >= FeatureLevel::HEALTH {
+            batch.leader = Some(me.get());
+        }
         // openraft does not answer on a leader that was cut off. The outcome is unknown then, and the commands are sent
         // again.
-        let result = tokio::time::timeout(PROPOSAL_MAX, propose_batch(&group, commands))
+        let result = tokio::time::timeout(PROPOSAL_MAX, propose_batch(&group, batch))
             .await
             .unwrap_or(Err(ConsensusError::NoLeader));
         for answer in answers {
@@ -55,10 +60,10 @@ fn refuse_unknown(gathered: &mut Vec<PendingCommand>, cluster: FeatureLevel) {
     }
 }
 
-async fn propose_batch(group: &RunningGroup, commands: Vec<MetadataCommand>) -> Result<LogIndex, ConsensusError> {
+async fn propose_batch(group: &RunningGroup, batch: MetadataBatch) -> Result<LogIndex, ConsensusError> {
     let term = group.leading_term().ok_or(ConsensusError::NoLeader)?;
     let (sender, outcome) = oneshot::channel();
-    let proposal = MetadataBatch::new(commands).into_proposal();
+    let proposal = batch.into_proposal();
     group
         .propose(term, proposal, move |result| _ = sender.send(result))
         .await;
@@ -75,6 +80,7 @@ async fn propose_batch(group: &RunningGroup, commands: Vec<MetadataCommand>) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::metadata::MetadataCommand;
 
     #[test]
     fn what_a_node_could_not_apply_is_not_proposed() {

@@ -31,10 +31,12 @@ impl LeaderLocations {
     }
 
     /// A node leads. Ignored if a later term is known already. Returns whether that is new.
+    ///
+    /// A term has a second leader only if nodes run on old copies of their data. The report of that must reach it.
     pub(crate) fn learn(&self, group: GroupId, location: LeaderLocation) -> bool {
         let mut groups = self.0.lock();
         groups.entry(group).or_default().send_if_modified(|known| {
-            let news = known.is_none_or(|known| known.term < location.term);
+            let news = known.is_none_or(|known| known.term <= location.term && known != location);
             if news {
                 *known = Some(location);
             }
@@ -70,6 +72,15 @@ mod tests {
         assert_eq!(*watch.borrow(), Some(at(3, 1)));
         assert!(locations.learn(group, at(4, 2)));
         assert_eq!(*watch.borrow(), Some(at(4, 2)));
+    }
+
+    #[test]
+    fn a_second_leader_of_a_term_replaces_the_first() {
+        let locations = LeaderLocations::default();
+        let group = GroupId::new(1);
+        assert!(locations.learn(group, at(3, 1)));
+        assert!(!locations.learn(group, at(3, 1)));
+        assert!(locations.learn(group, at(3, 2)));
     }
 
     #[test]

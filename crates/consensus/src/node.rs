@@ -199,7 +199,12 @@ impl ClusterNode {
         let channels = context.channels.clone();
         let machine = MetadataMachine::new(published, applied_sender);
         let group = Arc::new(open_metadata(&context, founders, machine).await?);
-        let proposals = propose_commands(Arc::clone(&group), metadata.clone(), asked);
+        let proposals = propose_commands(
+            Arc::clone(&group),
+            options.identity.incarnation,
+            metadata.clone(),
+            asked,
+        );
         environment.spawn.spawn(Box::pin(proposals));
         let (elections_stop, cuts) = (watch::channel(false), Cuts::new(context.clone()));
         let reporters = peers

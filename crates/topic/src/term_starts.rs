@@ -39,7 +39,7 @@ impl TermStart {
         self.leader.map_or(0, NodeIncarnation::get)
     }
 
-    fn contradicts(&self, other: &Self) -> bool {
+    fn is_same_term_begun_otherwise(&self, other: &Self) -> bool {
         let has_other_leader = self.leader.is_some() && other.leader.is_some() && self.leader != other.leader;
         self.term == other.term && (self.index != other.index || has_other_leader)
     }
@@ -87,7 +87,7 @@ impl TermStarts {
     }
 
     /// Names the leader of the last noted entry's term.
-    pub(crate) fn note_leader(&mut self, leader: NodeIncarnation) {
+    pub fn note_leader(&mut self, leader: NodeIncarnation) {
         if let Some(last) = self.0.back_mut() {
             *last = TermStart::from_numbers(last.term.get(), last.index.get(), leader.get());
         }
@@ -99,17 +99,23 @@ impl TermStarts {
         Some(start.term)
     }
 
-    /// Whether an entry of another term was applied at this index. Says nothing of entries behind the last start.
-    pub fn contradicts_entry(&self, index: LogIndex, term: Term) -> bool {
-        let is_applied = self.0.back().is_some_and(|last| index <= last.index);
-        is_applied && self.term_at(index).is_some_and(|applied| applied != term)
+    /// The process that led a term, if the log has named it.
+    pub fn leader_of(&self, term: Term) -> Option<NodeIncarnation> {
+        self.0.iter().rfind(|start| start.term == term)?.leader
+    }
+
+    /// Whether an entry of another term was applied at this index. False after the last start, because the end of that
+    /// term is not known here.
+    pub fn has_other_term_at(&self, index: LogIndex, term: Term) -> bool {
+        let is_known = self.0.back().is_some_and(|last| index <= last.index);
+        is_known && self.term_at(index).is_some_and(|applied| applied != term)
     }
 
     /// Whether a term begins at another index, or has another leader, in the other history.
-    pub fn contradicts(&self, other: &Self) -> bool {
+    pub fn diverges_from(&self, other: &Self) -> bool {
         other
             .iter()
-            .any(|theirs| self.iter().any(|own| own.contradicts(theirs)))
+            .any(|theirs| self.iter().any(|own| own.is_same_term_begun_otherwise(theirs)))
     }
 
     pub(crate) fn encoded_bytes(&self) -> u64 {

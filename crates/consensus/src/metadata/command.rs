@@ -307,6 +307,9 @@ impl MetadataCommand {
 pub(crate) struct MetadataBatch {
     pub(crate) version: u32,
     pub(crate) commands: Vec<MetadataCommand>,
+    /// The incarnation of the leader that has proposed it, from [`FeatureLevel::HEALTH`] on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) leader: Option<u64>,
 }
 
 impl MetadataBatch {
@@ -316,6 +319,7 @@ impl MetadataBatch {
         Self {
             version: Self::VERSION,
             commands,
+            leader: None,
         }
     }
 

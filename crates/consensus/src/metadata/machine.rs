@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use nsquorum_ids::LogIndex;
+use nsquorum_ids::{LogIndex, NodeIncarnation};
 use nsquorum_storage::{Entry, EntryKind, refuse_later_version};
 use nsquorum_topic::TermStarts;
 use tokio::sync::watch;
@@ -37,10 +37,10 @@ impl MetadataMachine {
 
 impl Machine for MetadataMachine {
     fn apply(&mut self, entry: &Entry) -> Result<(), Impossible> {
-        self.fold(entry)?;
         if self.state.note_entry(entry.header().index, entry.header().term) {
             self.publish();
         }
+        self.fold(entry)?;
         self.applied.send_replace(entry.header().index);
         Ok(())
     }
@@ -88,6 +88,9 @@ impl MetadataMachine {
             .map_err(|error| Impossible(format!("a metadata entry was written by a later release: {error}")))?;
         if batch.version != MetadataBatch::VERSION {
             return Err(Impossible(format!("a metadata entry of version {}", batch.version)));
+        }
+        if let Some(leader) = batch.leader {
+            self.state.note_leader(NodeIncarnation::new(leader));
         }
         for command in &batch.commands {
             if let Err(reason) = self.state.apply(command) {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use nsquorum_ids::GroupId;
+use nsquorum_ids::{GroupId, NodeIncarnation, Term};
 use nsquorum_storage::{GroupLog, LogId};
 use nsquorum_topic::TermStarts;
 use openraft::entry::RaftEntry;
@@ -98,19 +98,31 @@ impl LostCommits {
         committed.term.get() == leader.term && known.term == committed.term && known.node.get() != leader.voted_for
     }
 
-    /// Looks at an append of the leader of `term`. That leader is refused from now on if the append gives it away.
-    pub(super) fn check_append(&self, term: u64, request: &AppendEntriesRequest<RaftTypes>, leaders: &TermStarts) {
+    /// Looks at the process that sends as the leader of `term`. A term has one such process, since a node that restarts
+    /// needs a new term to lead.
+    pub(super) fn check_leader(&self, term: u64, sender: NodeIncarnation) {
+        let known = self.applied_terms.borrow().leader_of(Term::new(term));
+        if known.is_some_and(|known| known != sender)
+            && let Some(committed) = self.owed_by(term)
+        {
+            self.refuse(term, committed);
+        }
+    }
+
+    /// Looks at an append of the leader of `term`, which has `sent` its term starts along. That leader is refused from
+    /// now on if the append gives it away.
+    pub(super) fn check_append(&self, term: u64, request: &AppendEntriesRequest<RaftTypes>, sent: &TermStarts) {
         let Some(committed) = self.owed_by(term) else {
             return;
         };
         let own = self.applied_terms.borrow();
-        let is_foreign = |entry: LogId| contradicts(committed, entry) || own.contradicts_entry(entry.index, entry.term);
+        let is_foreign = |entry: LogId| contradicts(committed, entry) || own.has_other_term_at(entry.index, entry.term);
         let mut named = request
             .prev_log_id
             .into_iter()
             .chain(request.entries.iter().map(RaftEntry::log_id));
         if named.any(|entry| is_foreign(from_openraft(&entry)))
-            || own.contradicts(leaders)
+            || own.diverges_from(sent)
             || self.is_second_leader(&request.vote, committed)
         {
             self.refuse(term, committed);
@@ -126,7 +138,7 @@ impl LostCommits {
         let Some(last) = part.meta.last_log_id.as_ref().map(from_openraft) else {
             return;
         };
-        let lacks_it = if contradicts(committed, last) || self.applied_terms.borrow().contradicts(&part.term_starts) {
+        let lacks_it = if contradicts(committed, last) || self.applied_terms.borrow().diverges_from(&part.term_starts) {
             true
         } else if last.index <= committed.index || last.term == committed.term {
             false
@@ -166,7 +178,7 @@ impl LostCommits {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use nsquorum_ids::{LogIndex, Term};
+    use nsquorum_ids::LogIndex;
     use nsquorum_storage::{GroupStore, MemoryStore};
     use nsquorum_topic::TermStart;
 
@@ -199,7 +211,7 @@ mod tests {
         LostCommits::new(log, watch::channel(history(100, 8)).1, Arc::default())
     }
 
-    fn refuses_append(previous: LogId, leaders: &TermStarts) -> bool {
+    fn refuses_append(previous: LogId, sent: &TermStarts) -> bool {
         let request = AppendEntriesRequest {
             vote: VoteOf::new_committed(LEADERS_TERM, 1),
             prev_log_id: Some(to_openraft(previous)),
@@ -207,7 +219,7 @@ mod tests {
             leader_commit: None,
         };
         let replica = replica();
-        replica.check_append(LEADERS_TERM, &request, leaders);
+        replica.check_append(LEADERS_TERM, &request, sent);
         replica.refuses(LEADERS_TERM)
     }
 
@@ -235,6 +247,15 @@ mod tests {
             assert!(refuses_snapshot(foreign));
         }
         assert!(refuses_append(entry(2, 90), &TermStarts::default()));
+    }
+
+    #[test]
+    fn a_second_process_that_leads_a_known_term_is_refused() {
+        for (sender, is_refused) in [(8, false), (9, true)] {
+            let replica = replica();
+            replica.check_leader(2, NodeIncarnation::new(sender));
+            assert_eq!(replica.refuses(2), is_refused);
+        }
     }
 
     #[test]

@@ -10,6 +10,7 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use nsquorum_ids::{GroupId, NodeId};
+use nsquorum_links::PeerIdentity;
 use nsquorum_storage::GroupLog;
 use tokio::sync::mpsc;
 
@@ -87,7 +88,7 @@ impl Serving {
             Ok(request)
         });
         let answer: BoxFuture<'static, RaftAnswer> = match request {
-            Ok(request) => self.answer(from.node, request, arriving),
+            Ok(request) => self.answer(from, request, arriving),
             Err(error) => {
                 tracing::error!(group = self.group.get(), %from, %error, "a peer's request cannot be read");
                 metrics::counter!("nsquorum_peer_frames_refused_total", "why" => "unreadable").increment(1);
@@ -103,8 +104,16 @@ impl Serving {
         })
     }
 
-    fn answer(&self, from: NodeId, request: RaftRequest, arriving: &mut Arriving) -> BoxFuture<'static, RaftAnswer> {
+    fn answer(
+        &self,
+        from: PeerIdentity,
+        request: RaftRequest,
+        arriving: &mut Arriving,
+    ) -> BoxFuture<'static, RaftAnswer> {
         let term = request.term();
+        if matches!(request, RaftRequest::Append { .. } | RaftRequest::Snapshot(_)) {
+            self.lost_commits.check_leader(term, from.incarnation);
+        }
         match &request {
             RaftRequest::Append { request, term_starts } => self.lost_commits.check_append(term, request, term_starts),
             RaftRequest::Snapshot(part) => self.lost_commits.check_snapshot(term, part),
@@ -151,7 +160,7 @@ impl Serving {
             RaftRequest::Transfer(request) => answered(self.replica.transfer(request), |accepted| {
                 RaftAnswer::Transfer { accepted }
             }),
-            RaftRequest::Snapshot(part) => self.take_part(from, part, &mut arriving.snapshot),
+            RaftRequest::Snapshot(part) => self.take_part(from.node, part, &mut arriving.snapshot),
             RaftRequest::Digest(request) => answered(self.replica.digest(request), RaftAnswer::Digest),
         }
     }

@@ -57,7 +57,7 @@ pub(crate) struct Malformed(pub(crate) &'static str);
 pub(crate) enum RaftRequest {
     Append {
         request: AppendEntriesRequest<RaftTypes>,
-        /// The leader's; empty if the replica has accepted an append of this stream.
+        /// Where the sender's latest terms begin. Empty once the replica has accepted an append of this stream.
         term_starts: TermStarts,
     },
     Vote(VoteRequest<RaftTypes>),
@@ -76,7 +76,7 @@ pub(crate) struct SnapshotPart {
     pub(crate) total: u64,
     pub(crate) offset: u64,
     pub(crate) bytes: Bytes,
-    /// The leader's.
+    /// Where the sender's latest terms begin.
     pub(crate) term_starts: TermStarts,
 }
 

@@ -226,3 +226,13 @@ async fn no_snapshot_of_the_metadata_replaces_a_topic_that_its_history_lacks() {
     .await;
     assert_eq!(cluster.cluster(witness).metadata().borrow().topics().count(), 1);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_metadata_name_the_leader_of_their_term() {
+    let cluster = with_short_logs().await;
+    let leader = cluster.cluster(cluster.leader(GroupId::METADATA).await);
+    within(leader.ready()).await.unwrap();
+    let state = serde_json::to_value(&**leader.metadata().borrow()).unwrap();
+    let last_start = state["term_starts"].as_array().unwrap().last().unwrap();
+    assert_eq!(last_start["leader"], leader.identity().incarnation.get());
+}

@@ -82,8 +82,13 @@ impl TopicState {
 
     fn note_applied(&mut self, at: EntryPosition) {
         self.applied = Some((at.index, at.term));
-        if self.version >= VERSION_TERM_STARTS {
-            self.term_starts.note(at.index, at.term);
+        // The first noted term has had its leader's start before.
+        if self.version >= VERSION_TERM_STARTS
+            && self.term_starts.note(at.index, at.term)
+            && let Some(leader) = &self.leader
+            && leader.term == at.term
+        {
+            self.term_starts.note_leader(leader.incarnation);
         }
     }
 

@@ -10,4 +10,5 @@ mod forwarding;
 mod kept_log;
 mod order_keys;
 mod set_ups;
+mod term_starts;
 mod topic;

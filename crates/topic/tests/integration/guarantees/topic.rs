@@ -46,7 +46,7 @@ impl Topic {
         topic
     }
 
-    fn position(&mut self) -> EntryPosition {
+    pub(super) fn position(&mut self) -> EntryPosition {
         self.index += 1;
         EntryPosition {
             index: LogIndex::new(self.index),
