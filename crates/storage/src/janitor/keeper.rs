@@ -20,6 +20,7 @@ use crate::disk_activity::DiskActivity;
 
 /// A manifest that is being written may look damaged once. After so many looks in a row it is.
 const DAMAGED_LOOKS_MAX: u32 = 8;
+const TAIL_BYTES: usize = 16;
 
 /// What somebody else has deleted of the files that the database needs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,6 +49,8 @@ pub(super) trait OpenDatabase {
 struct SeenLog {
     inode: u64,
     bytes: u64,
+    /// Its last bytes. The database writes on where it was, so a log that was cut has its length again after one write.
+    tail: Option<[u8; TAIL_BYTES]>,
 }
 
 pub(super) struct Keeper {
@@ -65,12 +68,18 @@ pub(super) struct Keeper {
     deleted: Arc<Mutex<DeletedFiles>>,
 }
 
-/// The database writes on where it was, so a log that was emptied has its length again after one write.
-fn begins_with_hole(log: &Path) -> bool {
-    const RECORD_HEADER_BYTES: usize = 7;
-    let mut header = [0; RECORD_HEADER_BYTES];
-    let read = File::open(log).and_then(|file| file.read_exact_at(&mut header, 0));
-    read.is_ok() && header == [0; RECORD_HEADER_BYTES]
+/// The bytes of a log before the offset `end`; `None` if it lacks some of them.
+fn tail_before(log: &File, end: u64) -> Option<[u8; TAIL_BYTES]> {
+    let mut tail = [0; TAIL_BYTES];
+    log.read_exact_at(&mut tail, end.checked_sub(TAIL_BYTES as u64)?).ok()?;
+    Some(tail)
+}
+
+/// Finds a log that was emptied before its first look. No record has the type 0.
+fn begins_with_hole(log: &File) -> bool {
+    const RECORD_TYPE_OFFSET: u64 = 6;
+    let mut record_type = [0];
+    log.read_exact_at(&mut record_type, RECORD_TYPE_OFFSET).is_ok() && record_type == [0]
 }
 
 impl Keeper {
@@ -213,16 +222,20 @@ impl Keeper {
     /// Finds write-ahead logs that were replaced or cut short, as a rotation of `*.log` does.
     fn look_at_logs(&mut self, present: &BTreeSet<DatabaseFile>) {
         for log in present.range(DatabaseFile::Log(0)..=DatabaseFile::Log(u64::MAX)) {
-            let Ok(found) = fs::metadata(self.path_of(*log)) else {
+            let Ok(file) = File::open(self.path_of(*log)) else {
                 continue;
             };
+            let Ok(found) = file.metadata() else { continue };
             let seen = SeenLog {
                 inode: found.ino(),
                 bytes: found.len(),
+                tail: tail_before(&file, found.len()),
             };
-            let before = self.logs.insert(*log, seen);
-            let has_changed = before.is_some_and(|before| before.inode != seen.inode || before.bytes > seen.bytes);
-            if has_changed || begins_with_hole(&self.path_of(*log)) {
+            let has_changed = self.logs.insert(*log, seen).is_some_and(|before| {
+                let is_rewritten = before.tail.is_some() && before.tail != tail_before(&file, before.bytes);
+                before.inode != seen.inode || before.bytes > seen.bytes || is_rewritten
+            });
+            if has_changed || begins_with_hole(&file) {
                 self.note_spoiled(*log);
             }
         }
@@ -234,8 +247,8 @@ impl Keeper {
         }
     }
 
-    /// The content of a log is in tables.
-    fn note_flushed(&mut self, log: DatabaseFile) {
+    /// The content of a log is in tables: it was flushed, or the database has released it.
+    fn note_log_saved(&mut self, log: DatabaseFile) {
         if self.unsaved_logs.remove(&log) {
             self.note_saved(&log.to_string());
         }
@@ -289,7 +302,7 @@ impl Keeper {
                     self.known.remove(&file);
                     self.logs.remove(&file);
                     self.spoiled_logs.remove(&file);
-                    self.note_flushed(file);
+                    self.note_log_saved(file);
                     self.graveyard.release(file);
                 }
                 Fate::Needed if !self.save(file, database) => {
@@ -316,7 +329,7 @@ impl Keeper {
         // An empty log outlasts a flush, so this is done at each look until the log is released.
         let is_flushed = database.flush();
         if is_flushed {
-            self.note_flushed(file);
+            self.note_log_saved(file);
         }
         is_flushed
     }
@@ -343,6 +356,24 @@ mod tests {
 
         fn flush(&self) -> bool {
             self.can_flush
+        }
+    }
+
+    #[test]
+    fn a_log_that_is_cut_and_grows_again_between_two_looks_is_spoiled() {
+        let directory = tempfile::tempdir().unwrap();
+        let present = BTreeSet::from([DatabaseFile::Log(7)]);
+        fs::create_dir(directory.path().join(DATABASE_FOLDER)).unwrap();
+        for (kept_bytes, is_spoiled) in [(100, false), (50, true), (1, true)] {
+            let mut keeper = Keeper::new(directory.path());
+            let path = keeper.path_of(DatabaseFile::Log(7));
+            fs::write(&path, [1; 100]).unwrap();
+            keeper.look_at_logs(&present);
+            let log = File::options().write(true).open(path).unwrap();
+            log.set_len(kept_bytes).unwrap();
+            log.write_all_at(&[1; 100], 100).unwrap();
+            keeper.look_at_logs(&present);
+            assert_eq!(keeper.spoiled_logs == present, is_spoiled, "{kept_bytes}");
         }
     }
 

@@ -108,7 +108,7 @@ impl Watched {
         loop {
             match stopped.recv_timeout(self.pause(dead)) {
                 Err(RecvTimeoutError::Timeout) => {}
-                Ok(()) | Err(RecvTimeoutError::Disconnected) => return self.keep_files(probe),
+                Ok(()) | Err(RecvTimeoutError::Disconnected) => return self.look_last(probe),
             }
             if dead == Swept::More {
                 dead = probe.activity().track(|| self.keeper.graveyard.step());
@@ -127,9 +127,7 @@ impl Watched {
                     probe.restore_memtable_sizes();
                 }
                 let writes = probe.writes_begun();
-                probe
-                    .activity()
-                    .track(|| self.synced.look(writes, || probe.writes_begun(), probe.writes_synced()));
+                self.move_mark(probe, writes);
                 let earlier = failed_probe.take();
                 if writes == writes_before && probe.activity().is_probing() {
                     let operation = earlier.unwrap_or_else(|| probe.activity().begin());
@@ -141,6 +139,23 @@ impl Watched {
                 told_since = probe.check_background(told_since, self.space.get());
             }
         }
+    }
+
+    /// Without the last mark, a log that is emptied after the stop could look like one that never had content.
+    fn look_last(&mut self, probe: &Probe) {
+        self.keep_files(probe);
+        // One look finds the length, and the next one writes it.
+        for _ in 0..2 {
+            self.move_mark(probe, probe.writes_begun());
+        }
+    }
+
+    fn move_mark(&mut self, probe: &Probe, writes_begun: u64) {
+        let look = || {
+            self.synced
+                .look(writes_begun, || probe.writes_begun(), probe.writes_synced())
+        };
+        probe.activity().track(look);
     }
 
     fn keep_files(&mut self, probe: &Probe) {

@@ -169,6 +169,16 @@ fn a_log_that_is_deleted_as_soon_as_it_begins_is_missed() {
 }
 
 #[test]
+fn a_log_that_is_emptied_right_after_a_stop_is_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    running(directory.path()).close().unwrap();
+    for log in files(&directory.path().join("db"), ".log") {
+        fs::write(log, "").unwrap();
+    }
+    assert!(nsquorum_storage::inspect::check_before_recovery(directory.path()).is_err());
+}
+
+#[test]
 fn a_log_that_is_rotated_while_the_store_is_closed_comes_back_at_the_start() {
     let directory = tempfile::tempdir().unwrap();
     running(directory.path()).close().unwrap();
