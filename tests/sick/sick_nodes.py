@@ -7,6 +7,9 @@ from cluster import FOR_EVER_MS, Node, metadata_leader, start_cluster
 from sickness import Sickness
 from traffic import SHARED, Traffic
 
+# The exit code of a node whose disk fails.
+WRITE_FAILED = 70
+
 
 def start_in_memory(scene):
     """Other work on the machine's disk must not slow the healthy nodes down."""
@@ -46,6 +49,18 @@ def hung_syncs_restart(scene):
     # No majority can store anything while a healthy node is stopped.
     scene.figure(f"the following times count from a restart of {restarted.name}")
     sickness.watch("node_sick", "disk")
+    sickness.node.delay_disk()
+    sickness.expect_recovery()
+
+
+def hung_syncs_stop(scene):
+    sickness = set_up(scene)
+    sickness.node.delay_disk(sync_ms=FOR_EVER_MS)
+    sickness.watch("node_sick", "disk")
+    code = sickness.node.process.stop()
+    scene.expect(code == WRITE_FAILED, f"the node ended with {code}")
+    sickness.node.start()
+    sickness.expect_no_client_is_held()
     sickness.node.delay_disk()
     sickness.expect_recovery()
 
@@ -100,6 +115,7 @@ SCENES = {
     "kill": kill,
     "hung-syncs": hung_syncs,
     "hung-syncs-restart": hung_syncs_restart,
+    "hung-syncs-stop": hung_syncs_stop,
     "hung-reads": hung_reads,
     "large-packets": large_packets,
     "narrow-link": narrow_link,

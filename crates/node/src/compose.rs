@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use nsquorum_broker::{Broker, BrokerConfig, ChannelSource, LatencySettings, NodeDescription};
-use nsquorum_consensus::{Cluster as _, ClusterNode, ClusterPeers, ConsensusOptions, CopyRate, NodeIdentity};
+use nsquorum_consensus::{
+    Cluster as _, ClusterNode, ClusterPeers, ConsensusOptions, CopyRate, NodeIdentity, Sickness, Verdict,
+};
 use nsquorum_environment::Environment;
 use nsquorum_frontend::Backups;
 use nsquorum_http::Listener;
@@ -20,6 +22,7 @@ use crate::beginning::refuse_member;
 use crate::cli::ServeArgs;
 use crate::cluster::{PeerSetup, Peering};
 use crate::exit::Exit;
+use crate::hanging_disk::{HANGS_AFTER, until_disk_hangs};
 use crate::memory_limit;
 use crate::receipt_key;
 use crate::rejoining::{DamageNotes, delete_former_nodes, rejoin_as_new_node};
@@ -150,6 +153,9 @@ const RETAIN_BYTES_MIN: u64 = 32 << 20;
 
 /// Short, because consumers are still connected and may never leave a moment without a FIN.
 const FLUSH_BEFORE_HAND_OVER: Duration = Duration::from_millis(200);
+
+/// How long a stop waits for a disk for which the node is out of service already.
+const HANGS_STILL_AFTER: Duration = Duration::from_secs(2);
 
 /// How long a removed node still answers.
 const TOLD_WITHIN: Duration = Duration::from_secs(2);
@@ -352,8 +358,27 @@ impl Node {
         self.cluster.hand_over().await;
     }
 
-    /// Stops the groups and closes the store. What was answered OK is on disk already.
+    /// Stops the groups and closes the store, or ends the process if the disk hangs. What was answered OK is on disk
+    /// already.
     pub(crate) async fn stop(self) -> Result<(), Stopped> {
+        let activity = nsquorum_storage::NodeStore::disk_activity(&self.store);
+        let is_known_to_hang = self.cluster.verdict(self.cluster.identity().node) == Verdict::Out(Sickness::Disk);
+        let patience = if is_known_to_hang {
+            HANGS_STILL_AFTER
+        } else {
+            HANGS_AFTER
+        };
+        tokio::select! {
+            stopped = self.stop_in_order() => stopped,
+            () = until_disk_hangs(&activity, patience) => {
+                tracing::error!("the disk hangs, so the node ends without closing its data; check the disk");
+                // Returning would wait for the thread that hangs.
+                Exit::WriteFailed.now()
+            }
+        }
+    }
+
+    async fn stop_in_order(self) -> Result<(), Stopped> {
         self.broker.flush().await;
         self.cluster.stop().await;
         if let Some(peering) = self.peering {

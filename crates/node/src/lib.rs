@@ -16,6 +16,7 @@ pub mod credentials;
 pub mod descriptors;
 pub mod exit;
 pub mod forwarding;
+mod hanging_disk;
 pub mod log_output;
 pub mod machine;
 mod memory_limit;

@@ -6,13 +6,13 @@ use std::time::Duration;
 use nsquorum_consensus::{Cluster as _, ClusterNode};
 use nsquorum_http::Listener;
 
+use crate::hanging_disk::HANGS_AFTER;
+
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// As long as an operation of a disk that hangs.
-const OPENING_MAX: Duration = Duration::from_secs(10);
 
 /// Closes the waiting connections once the store has taken too long to open, if clients have another node to try.
 pub(crate) async fn turn_clients_away_while_opening(clients: &Listener, has_peers: bool) -> Infallible {
-    tokio::time::sleep(OPENING_MAX).await;
+    tokio::time::sleep(HANGS_AFTER).await;
     tracing::warn!("still opening the data directory; if this lasts, check the disk");
     if !has_peers {
         return std::future::pending().await;
