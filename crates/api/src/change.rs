@@ -284,8 +284,8 @@ impl Effect {
         }
         if self.rekeyed > 0 {
             cautions.push(format!(
-                "The new order_key applies to up to {} too. Where it finds no key, a message keeps the key that it was \
-                 published with, if it had one. Later messages wait for a stored one only if both have the same key.",
+                "The topic has up to {}. Where the new order_key finds no key in one, it keeps the key that it was \
+                 published with, or has none. New messages overtake stored ones that have another key or none.",
                 counted(self.rekeyed, "stored message")
             ));
         }

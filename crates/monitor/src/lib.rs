@@ -22,4 +22,4 @@ pub use lists::{fits, limit_of};
 pub use monitor::{ClientSource, Monitor};
 pub use settings::Settings;
 pub use snapshot::{Snapshot, why_forwarding_node_must_stay};
-pub use wire::{ClientRow, SignOnFlags, Vitals};
+pub use wire::{ADMIN_HOSTS_FLAG, ClientRow, SignOnFlags, Vitals};

@@ -52,6 +52,8 @@ pub struct Vitals {
     pub start_failure: Option<String>,
     /// The flags that let callers in, beside those of `tokens` and `limits`. Earlier releases name none.
     pub access_flags: BTreeMap<String, String>,
+    /// The names of its `--admin-hosts` that stand for this node alone.
+    pub own_hosts: Vec<String>,
     /// Where it answers HTTPS, if its flags name a port. Earlier releases do not say.
     pub https_port: Option<u16>,
     /// Its sign-on, if it has one.
@@ -65,6 +67,9 @@ pub struct Vitals {
     /// The shared limits of which 80% or more are used, but for its disk.
     pub near_limits: Vec<LimitUse>,
 }
+
+/// Its value in [`Vitals::access_flags`] is a list with commas.
+pub const ADMIN_HOSTS_FLAG: &str = "--admin-hosts";
 
 /// `--sign-on-proxies` and `--sign-on-header`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use nsquorum_access::ProxyAddresses;
 use nsquorum_frontend::FrontendConfig;
 use nsquorum_http::{Access, RemoteClient};
-use nsquorum_monitor::SignOnFlags;
+use nsquorum_monitor::{ADMIN_HOSTS_FLAG, SignOnFlags};
 use reqwest::header::HeaderName;
 
 use crate::cli::ServeArgs;
@@ -27,26 +27,31 @@ pub(crate) fn sign_on(args: &ServeArgs) -> Option<SignOnFlags> {
     })
 }
 
-/// The names of `--admin-hosts` that are not this node's own: neither its broadcast address nor its host in any domain.
-fn shared_hosts(names: &[String], broadcast_address: &str, hostname: &str) -> Vec<String> {
-    let is_own = |name: &str| {
-        let host = name.split('.').next().unwrap_or(name);
-        let own_host = hostname.split('.').next().unwrap_or(hostname);
-        name.eq_ignore_ascii_case(broadcast_address) || host.eq_ignore_ascii_case(own_host)
-    };
-    let mut names: Vec<String> = names.iter().map(|name| name.trim().to_lowercase()).collect();
-    names.retain(|name| !is_own(name));
-    sorted(&names)
+fn admin_hosts(args: &ServeArgs) -> Vec<String> {
+    args.access
+        .admin_hosts
+        .iter()
+        .map(|name| name.trim().to_lowercase())
+        .collect()
+}
+
+/// The names of `--admin-hosts` that stand for this node alone: its broadcast address, or its host in any domain.
+pub(crate) fn own_hosts(args: &ServeArgs, config: &FrontendConfig) -> Vec<String> {
+    let first_label = |name: &str| name.split('.').next().unwrap_or(name).to_lowercase();
+    let mut names = admin_hosts(args);
+    names.retain(|name| {
+        name.eq_ignore_ascii_case(&config.broadcast_address) || first_label(name) == first_label(&config.hostname)
+    });
+    names
 }
 
 /// Each flag with its value.
 pub(crate) fn to_compare(args: &ServeArgs, config: &FrontendConfig) -> BTreeMap<String, String> {
     let access = &config.access;
-    let hosts = shared_hosts(&args.access.admin_hosts, &config.broadcast_address, &config.hostname);
     let mut flags = BTreeMap::new();
     let mut add = |flag: &str, value: String| flags.insert(flag.to_owned(), value);
     add("--admin-networks", sorted(access.admin_networks()).join(","));
-    add("--admin-hosts", hosts.join(","));
+    add(ADMIN_HOSTS_FLAG, sorted(&admin_hosts(args)).join(","));
     add("--sign-on-proxies", sorted(&args.access.sign_on_proxies).join(","));
     // An address may hold a password, and each node may have an auth server beside it.
     add("--auth-http-address", access.policy().has_auth_server.to_string());
@@ -84,12 +89,6 @@ mod tests {
     use nsquorum_http::AccessSettings;
 
     use super::*;
-
-    #[test]
-    fn the_names_of_a_node_itself_are_no_difference() {
-        let names = ["Queue1.example", " console.example", "q1.internal"].map(str::to_owned);
-        assert_eq!(shared_hosts(&names, "q1.internal", "queue1"), ["console.example"]);
-    }
 
     #[test]
     fn a_proxy_is_trusted_if_the_networks_cover_one_of_its_addresses() {

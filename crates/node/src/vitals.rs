@@ -136,6 +136,7 @@ impl VitalsReader {
             limits,
             findings,
             access_flags: access_flags::to_compare(args, config),
+            own_hosts: access_flags::own_hosts(args, config),
             sign_on: access_flags::sign_on(args),
             ..Vitals::default()
         };

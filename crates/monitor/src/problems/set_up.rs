@@ -11,6 +11,7 @@ use super::cluster::{Naming, about};
 use super::{listed, problem};
 use crate::comparison::Comparison;
 use crate::table::{Now, Table};
+use crate::wire::ADMIN_HOSTS_FLAG;
 
 /// A new tokens file reaches the nodes one after the other, so a shorter difference is no problem.
 const DIFFERENCE_TOLERATED_FOR: Duration = Duration::from_secs(5);
@@ -101,18 +102,34 @@ fn trusted_proxies(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {
     problems
 }
 
+/// A flag's value without the host names that stand for a single node, in which nodes differ as a matter of course.
+fn comparable(flag: &str, value: &str, own_hosts: &BTreeSet<&str>) -> String {
+    if flag != ADMIN_HOSTS_FLAG {
+        return value.to_owned();
+    }
+    let shared: Vec<&str> = value.split(',').filter(|name| !own_hosts.contains(name)).collect();
+    shared.join(",")
+}
+
 /// Advice on the further flags that let callers in. Nodes may differ in these on purpose.
 pub(crate) fn access_advice(table: &Table, now: Now, name: Naming<'_>) -> Vec<Problem> {
     let flags: BTreeSet<&String> = table
         .current_vitals(now)
         .flat_map(|(_, vitals)| vitals.access_flags.keys())
         .collect();
+    let own_hosts: BTreeSet<&str> = table
+        .current_vitals(now)
+        .flat_map(|(_, vitals)| vitals.own_hosts.iter().map(String::as_str))
+        .collect();
     let mut advice = Vec::new();
     for flag in flags {
-        let comparison: Comparison<'_> = table
-            .current_vitals(now)
-            .filter_map(|(node, vitals)| Some((node, vitals.access_flags.get(flag)?.as_str())))
-            .collect();
+        let mut values = Vec::new();
+        for (node, vitals) in table.current_vitals(now) {
+            if let Some(value) = vitals.access_flags.get(flag) {
+                values.push((node, comparable(flag, value, &own_hosts)));
+            }
+        }
+        let comparison: Comparison<'_> = values.iter().map(|(node, value)| (*node, value.as_str())).collect();
         let others = names(comparison.usual_nodes(), name);
         for node in comparison.odd_nodes() {
             let text = format!("{} differs in {flag} from {others}", name(node));

@@ -502,6 +502,19 @@ fn other_differences_in_access_are_advice_unless_a_proxy_is_trusted() {
 }
 
 #[test]
+fn only_host_names_that_stand_for_no_single_node_are_a_difference() {
+    let with_hosts = |own: &str, all: &str| Vitals {
+        own_hosts: vec![own.to_owned()],
+        access_flags: [("--admin-hosts".to_owned(), all.to_owned())].into(),
+        ..Vitals::default()
+    };
+    for (usual, third, differs) in [("a,b", "a,b", false), ("a", "b", false), ("a", "b,console", true)] {
+        let seen = with_vitals(&with_hosts("a", usual), &with_hosts("b", third), 0);
+        assert_eq!(seen.advice.len(), usize::from(differs), "{usual} {third}");
+    }
+}
+
+#[test]
 fn a_warning_of_the_status_is_an_advisory_check() {
     let plain = Vitals {
         awaits_encryption: true,
