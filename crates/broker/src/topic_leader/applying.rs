@@ -10,10 +10,10 @@ use nsquorum_topic::{
     SeqRange, SeqSet,
 };
 
+use super::delivery::Recipient;
 use super::leader::{LeaderOutput, LeadershipEnd, TopicLeader};
-use super::log_sizes::LogBytes;
 use super::pipeline::Done;
-use super::served_channel::Recipient;
+use super::retention::LogBytes;
 use super::served_topic::ServedTopic;
 use crate::publish::PublishError;
 use crate::refusals::explained;
@@ -49,7 +49,7 @@ impl TopicLeader {
             Applied::Accepted(accepted) => {
                 let bytes = LogBytes::of(entry, &batch);
                 topic.window.push(batch, entry.encoded_len());
-                self.retaining
+                self.compaction
                     .applied(header.index, batch_header.first_seq, bytes, &topic.state);
                 let for_one_channel = if is_own {
                     let for_one_channel = self.pipeline.for_one_channel(batch_header.first_seq);

@@ -12,10 +12,10 @@ use nsquorum_environment::Monotonic;
 use nsquorum_ids::{NodeId, NodeIncarnation};
 use nsquorum_topic::SessionId;
 
-use super::batch_content::EventsMark;
 use super::consumers::count_redeliveries;
+use super::delivery::{ChannelConsumers, ConsumerId};
 use super::leader::{Attaching, AwaitedClaims, LeaderOutput, TopicLeader};
-use super::served_channel::{ChannelConsumers, ConsumerId};
+use super::pipeline::EventsMark;
 use crate::known_nodes::PeerLink;
 use crate::topic_input::BodyRoom;
 use crate::wire::{FrameOrder, Framed, FromLeader, ToLeader};

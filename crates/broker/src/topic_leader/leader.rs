@@ -11,18 +11,16 @@ use nsquorum_ids::{NodeId, Term};
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{ChannelIncarnation, Event, Seq, TopicState};
 
-use super::batch_content::Mark;
-use super::judging::Judging;
-use super::node_association::NodeAssociation;
-use super::old_log::Retaining;
+use super::consumers::HttpRequests;
+use super::delivery::{ConsumerId, Recipient};
 use super::operations::{Asker, Operations};
-use super::outbox_state::OutboxState;
-use super::pipeline::Pipeline;
-use super::reader::{Found, Reader, ReaderDone, ReaderJob};
-use super::releasing::Releasing;
-use super::served_channel::{ConsumerId, Recipient};
+use super::outbox::OutboxState;
+use super::outputs::NodeAssociation;
+use super::pipeline::{Mark, Pipeline};
+use super::publish::Deduplication;
+use super::reads::{Found, Reader, ReaderDone, ReaderJob};
+use super::retention::{Compaction, Expiry};
 use super::served_topic::ServedTopic;
-use super::settlements::Settlements;
 use crate::leases::{LeaseOutcome, OrphanedLeases};
 use crate::publish::PublishError;
 use crate::topic_context::{Replicas, TopicContext};
@@ -106,11 +104,11 @@ pub(crate) struct TopicLeader {
     /// The topic is unused, and other lookup services are being asked for its channels. Nothing is proposed until they
     /// have answered.
     pub(super) is_asking_for_channels: bool,
-    pub(super) retaining: Retaining,
-    releasing: Releasing,
-    pub(super) judging: Judging,
+    pub(super) compaction: Compaction,
+    expiry: Expiry,
+    pub(super) deduplication: Deduplication,
     pub(super) operations: Operations,
-    pub(super) settlements: Settlements,
+    pub(super) http_requests: HttpRequests,
     pub(super) outbox: OutboxState,
     /// Consumers whose channel is being created.
     pub(super) attaching: BTreeMap<ChannelName, Vec<Attaching>>,
@@ -151,7 +149,7 @@ impl TopicLeader {
         context.term = term;
         let clocks_read_at = context.clocks_read_at.take().unwrap_or(now);
         let mut leader = Self {
-            retaining: Retaining::new(&state, &context.settings.limits),
+            compaction: Compaction::new(&state, &context.settings.limits),
             pipeline: Pipeline::new(state.next_seq(), context.next.proposal),
             topic: ServedTopic::new(term, state, clocks_read_at),
             context,
@@ -159,10 +157,10 @@ impl TopicLeader {
             awaited: None,
             may_end_sessions: true,
             is_asking_for_channels: false,
-            releasing: Releasing::default(),
-            judging: Judging::default(),
+            expiry: Expiry::default(),
+            deduplication: Deduplication::default(),
             operations: Operations::default(),
-            settlements: Settlements::default(),
+            http_requests: HttpRequests::default(),
             outbox: OutboxState::new(),
             attaching: BTreeMap::new(),
             orphans: Vec::new(),
@@ -328,11 +326,11 @@ impl TopicLeader {
         match (reader, found) {
             _ if self.topic.term != term => {}
             (Reader::Queue(channel, renewals), found) => return self.found_for_queue(channel, renewals, found),
-            (Reader::Retaining, found) => return self.retained_found(found),
+            (Reader::Compaction, found) => return self.retained_found(found),
             (Reader::Outbox, found) => return self.outbox_found(found),
-            (Reader::Judging, Found::Examined(examined)) => return self.examined(examined),
+            (Reader::Deduplication, Found::Examined(looked_up)) => return self.looked_up(looked_up),
             // Nothing of the kind was asked for.
-            (Reader::Judging, _) => {}
+            (Reader::Deduplication, _) => {}
             (Reader::Operation(number), found) => {
                 self.operations
                     .found(number, found, &self.topic, &self.context.ids, self.stepped_at);
@@ -454,7 +452,7 @@ impl TopicLeader {
             self.deliver(channel);
         }
         self.retain(now);
-        self.releasing.step(&self.topic, &mut self.pipeline, now);
+        self.expiry.step(&self.topic, &mut self.pipeline, now);
         self.step_operations(now);
         self.step_outbox(now);
         self.propose(now);
@@ -513,13 +511,13 @@ impl TopicLeader {
             nodes,
             claims,
             confirmation,
-            self.settlements.deadlines.first(),
+            self.http_requests.deadlines.first(),
             self.pipeline.is_held().then(|| self.stepped_at + HOLD_RECHECK),
             self.budget_recheck_at,
             self.outbox.wake_at(),
             self.compares_clocks_at(),
-            self.retaining.next_look(),
-            self.releasing.due_at(&self.topic),
+            self.compaction.next_look(),
+            self.expiry.due_at(&self.topic),
         ]
         .into_iter()
         .flatten()

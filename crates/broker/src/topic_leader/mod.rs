@@ -28,52 +28,22 @@
 
 mod applying;
 mod associations;
-mod batch_content;
-mod channel_bootstrap;
-mod channels;
-mod claims;
 mod consumers;
-mod delivering;
-mod ephemeral;
-mod examining;
-mod figures;
-mod judging;
+mod delivery;
 mod leader;
-mod log_part;
-mod log_sizes;
-mod making_room;
-mod new_channels;
-mod node_association;
-mod old_log;
-mod oldest;
 mod operations;
 mod outbox;
-mod outbox_state;
+mod outputs;
 mod pipeline;
-mod published_deferrals;
-mod publishing;
+mod publish;
 mod questions;
-mod read_ahead;
-mod reader;
-
-mod releasing;
-mod retaining;
-mod rewrite;
-mod schedule;
-mod served_channel;
+mod reads;
+mod reports;
+mod retention;
 mod served_topic;
-mod sessions;
-mod settlements;
-mod settling;
-mod shared_runs;
-mod sieve;
-mod spared;
-mod statistics;
-mod verdict_draft;
-mod window;
 
 #[cfg(test)]
 mod tests;
 
 pub(crate) use leader::{LeaderOutput, LeadershipEnd, TopicLeader};
-pub(crate) use reader::{ReaderDone, ReaderJob};
+pub(crate) use reads::{ReaderDone, ReaderJob};

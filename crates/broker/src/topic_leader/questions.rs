@@ -4,10 +4,10 @@ use nsquorum_environment::Monotonic;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Seq, SessionId};
 
-use super::batch_content::{EventsMark, Mark, Stored};
+use super::delivery::ConsumerId;
 use super::leader::{LeaderOutput, TopicLeader};
 use super::operations::{Asker, Leader};
-use super::served_channel::ConsumerId;
+use super::pipeline::{EventsMark, Mark, Stored};
 use crate::operation::Operation;
 use crate::refusals::unavailable;
 use crate::wire::{Asked, FromLeader, Question, Reply};
@@ -52,7 +52,7 @@ impl TopicLeader {
     pub(super) fn operate(&mut self, operation: Operation, asker: Asker, now: Monotonic) {
         self.context.feature_level = self.context.feature_level.max(operation.feature_level());
         if let Operation::Consume(channel, said) = operation {
-            if let Some(asker) = self.settlements.add(channel, said, asker) {
+            if let Some(asker) = self.http_requests.add(channel, said, asker) {
                 self.operations
                     .answer(asker, Err(unavailable("too many requests wait for this topic")));
             }
@@ -99,7 +99,7 @@ impl TopicLeader {
                 Stored::Events(mark) => {
                     self.send_to_incarnation(mark.proxy, FromLeader::EventsStored { last: mark.last })
                 }
-                Stored::Settled(number) => self.settlements.stored(number),
+                Stored::Settled(number) => self.http_requests.stored(number),
                 Stored::Flush => self.is_flushed = true,
             }
         }

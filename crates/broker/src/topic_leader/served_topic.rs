@@ -6,10 +6,9 @@ use nsquorum_environment::Monotonic;
 use nsquorum_ids::{LogIndex, Term};
 use nsquorum_topic::{Channel, EntryPosition, LogTime, MedianTime, Requests, TopicState};
 
-use super::channels::Channels;
-use super::published_deferrals::PublishedDeferrals;
-use super::spared::Spared;
-use super::window::Window;
+use super::delivery::{Channels, PublishedDeferrals};
+use super::operations::DryRunExclusions;
+use super::reads::Window;
 
 #[derive(Debug)]
 pub(super) struct ServedTopic {
@@ -22,7 +21,7 @@ pub(super) struct ServedTopic {
     pub(super) deferrals: PublishedDeferrals,
     pub(super) window: Window,
     pub(super) deliveries: u64,
-    pub(super) spared: Spared,
+    pub(super) excluded: DryRunExclusions,
     /// What the state would remember if all nodes knew how.
     pub(super) unlogged_requests: Requests,
     clock_start: LogTime,
@@ -45,7 +44,7 @@ impl ServedTopic {
             state,
             window: Window::default(),
             deliveries: 0,
-            spared: Spared::default(),
+            excluded: DryRunExclusions::default(),
             unlogged_requests: Requests::default(),
         }
     }

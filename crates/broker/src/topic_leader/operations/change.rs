@@ -14,8 +14,8 @@ use super::sweep::Sweep;
 use crate::operation::{Answer, parse_set_up, values, values_before, values_of_set_up};
 use crate::refusals::{explained, no_channel, unavailable};
 use crate::repeated_actions::{click_of, is_repeated};
-use crate::topic_leader::batch_content::CommandResult;
-use crate::topic_leader::reader::Reader;
+use crate::topic_leader::pipeline::CommandResult;
+use crate::topic_leader::reads::Reader;
 use crate::topic_leader::served_topic::ServedTopic;
 
 #[derive(Debug)]

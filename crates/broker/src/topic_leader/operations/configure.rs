@@ -6,7 +6,7 @@ use nsquorum_topic::{ChannelSetUp, Event, SetUp, Setting, TopicState};
 
 use super::step::Leader;
 use crate::refusals::{check_unprotected, unavailable};
-use crate::topic_leader::new_channels::limit_refusal;
+use crate::topic_leader::delivery::limit_refusal;
 
 /// `None` if the topic is protected and all is as asked: a script may set the same again.
 pub(super) fn configure(change: &TopicChange, set_up: SetUp, leader: &Leader<'_>) -> Result<Option<Event>, Error> {

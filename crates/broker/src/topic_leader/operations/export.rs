@@ -8,8 +8,7 @@ use super::search::{BODY_BYTES_MAX, FAILURES_MAX};
 use super::step::{Leader, Next};
 use crate::operation::Answer;
 use crate::refusals::unavailable;
-use crate::topic_leader::log_part::LogPart;
-use crate::topic_leader::reader::{FetchRequest, Found, Reader, ReaderJob};
+use crate::topic_leader::reads::{FetchRequest, Found, LogPart, Reader, ReaderJob};
 
 #[derive(Debug)]
 pub(super) struct Export {

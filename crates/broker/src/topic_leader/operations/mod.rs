@@ -6,6 +6,7 @@
 
 mod change;
 mod configure;
+mod dry_runs;
 mod export;
 mod plan;
 mod search;
@@ -22,17 +23,15 @@ use nsquorum_topic::{MessageIds, SessionId};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-use change::RunningChange;
-use export::Export;
-use search::Search;
-pub(super) use step::Leader;
-use step::Next;
-
-use super::batch_content::CommandResult;
-use super::log_part::ReadError;
-use super::reader::{Found, Reader, ReaderJob};
+use self::change::RunningChange;
+pub(super) use self::dry_runs::DryRunExclusions;
+use self::export::Export;
+use self::search::Search;
+pub(super) use self::step::Leader;
+use self::step::Next;
+use super::pipeline::CommandResult;
+use super::reads::{Found, ReadError, Reader, ReaderJob, TextSearch};
 use super::served_topic::ServedTopic;
-use super::sieve::Sieve;
 use crate::operation::{Answer, Operation, OperationResult};
 use crate::refusals::{no_topic, unavailable};
 use crate::sifting::{SearchPlace, Sifted};
@@ -273,8 +272,8 @@ impl Asked {
                 Some(Err(error)) if attempts.len() > search::FAILURES_MAX as usize => {
                     Err(unavailable(format!("the log cannot be read: {error}")))
                 }
-                _ => Ok(match Sieve::new(text, place, leader.topic, &leader.context.ids) {
-                    Some(sieve) => Next::Read(ReaderJob::Sift(leader.topic.term, reader, Box::new(sieve))),
+                _ => Ok(match TextSearch::new(text, place, leader.topic, &leader.context.ids) {
+                    Some(search) => Next::Read(ReaderJob::Sift(leader.topic.term, reader, Box::new(search))),
                     None => Next::Answer(Answer::Sifted(Sifted::default())),
                 }),
             },

@@ -10,7 +10,7 @@ use super::step::Leader;
 use super::sweep::{Sweep, SweepKind};
 use crate::operation::parse_set_up;
 use crate::refusals::{check_unprotected, explained, no_channel, unavailable};
-use crate::topic_leader::new_channels::limit_refusal;
+use crate::topic_leader::delivery::limit_refusal;
 
 #[derive(Debug)]
 pub(super) enum Plan {
@@ -51,11 +51,11 @@ pub(super) fn plan(change: &TopicChange, bound: Option<Bound>, leader: &Leader<'
         TopicChange::EmptyTopic => {
             check_unprotected(state)?;
             // The event has no bound: it drops every message that is ahead of it in the pipeline, applied or not.
-            let (end, is_judging) = (
+            let (end, has_undecided) = (
                 leader.id(leader.pipeline.admitted_end()),
-                leader.pipeline.to_judge().next().is_some(),
+                leader.pipeline.awaiting_verdicts().next().is_some(),
             );
-            if bound.is_some_and(|bound| bound.end != end.0 || is_judging) {
+            if bound.is_some_and(|bound| bound.end != end.0 || has_undecided) {
                 return Err(outdated());
             }
             Event::EmptyTopic

@@ -9,8 +9,7 @@ use nsquorum_topic::{
 
 use super::step::Next;
 use crate::refusals::no_channel;
-use crate::topic_leader::log_part::LogPart;
-use crate::topic_leader::reader::{FetchRequest, Found, Reader, ReaderJob};
+use crate::topic_leader::reads::{FetchRequest, Found, LogPart, Reader, ReaderJob};
 use crate::topic_leader::served_topic::ServedTopic;
 
 const ANSWER_BYTES_MAX: usize = 5 << 20;

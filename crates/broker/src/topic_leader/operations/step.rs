@@ -12,9 +12,8 @@ use tokio::sync::oneshot;
 use crate::operation::{Answer, values};
 use crate::refusals::explained;
 use crate::topic_context::TopicContext;
-use crate::topic_leader::batch_content::CommandResult;
-use crate::topic_leader::pipeline::Pipeline;
-use crate::topic_leader::reader::ReaderJob;
+use crate::topic_leader::pipeline::{CommandResult, Pipeline};
+use crate::topic_leader::reads::ReaderJob;
 use crate::topic_leader::served_topic::ServedTopic;
 
 /// The parts of a leader that requests use.

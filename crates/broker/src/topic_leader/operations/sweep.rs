@@ -30,7 +30,7 @@ pub(super) struct Sweep {
     end: Seq,
     left: u64,
     /// Messages that the dry run has left out, or that have died since.
-    spared: SeqSet,
+    excluded: SeqSet,
     /// It takes no others.
     only: Option<SeqSet>,
 }
@@ -57,7 +57,7 @@ impl Sweep {
             from: Seq::default(),
             end: topic.state.readable_end(),
             left: count.unwrap_or(u64::MAX),
-            spared: SeqSet::default(),
+            excluded: SeqSet::default(),
             only: None,
         };
         let seq_of = |id: &Id| leader.context.ids.seq_of(id.0);
@@ -90,20 +90,20 @@ impl Sweep {
         }
         let Some(bound) = bound else { return Ok(sweep) };
         let forgotten = || ErrorCode::Changed.because("the topic's leader does not know the preview any more");
-        sweep.spared = topic.spared.get(bound.spared).ok_or_else(forgotten)?;
+        sweep.excluded = topic.excluded.get(bound.spared).ok_or_else(forgotten)?;
         sweep.end = sweep.end.min(Seq::new(bound.end));
         if let Some(dead) = dead.filter(|_| kind != SweepKind::Drop) {
             let later = dead.died_since(bound.deaths);
             let later =
                 later.ok_or_else(|| ErrorCode::Changed.because("too many messages have died since the preview"))?;
-            later.for_each(|seq| _ = sweep.spared.add(seq));
+            later.for_each(|seq| _ = sweep.excluded.add(seq));
         }
         Ok(sweep)
     }
 
     /// What consumers hold or have just answered, and the dead letters among waiting messages.
     fn left_out(&self, place: &Channel, leader: &Leader<'_>) -> SeqSet {
-        let (id, mut left_out) = (place.incarnation(), self.spared.clone());
+        let (id, mut left_out) = (place.incarnation(), self.excluded.clone());
         let held = leader
             .topic
             .channels
@@ -155,7 +155,7 @@ impl Sweep {
                 .fold((0, first), |(count, _), seq| (count + 1, seq.next()))
         };
         (bound.end, bound.deaths) = (end.get(), place.as_view().map_or(0, |dead| dead.total()));
-        bound.spared = leader.topic.spared.remember(leader.topic.term, left_out);
+        bound.spared = leader.topic.excluded.remember(leader.topic.term, left_out);
         Impact {
             messages,
             first,

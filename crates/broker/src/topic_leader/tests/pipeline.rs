@@ -11,9 +11,9 @@ use tokio::sync::oneshot;
 use super::{at_ms, channel, message};
 use crate::publish::PublishError;
 use crate::topic_input::{BodyRoom, Publish};
-use crate::topic_leader::batch_content::CommandResult;
-use crate::topic_leader::batch_content::{EventsMark, Mark, Stored};
-use crate::topic_leader::pipeline::{BUSY_FINISHES_MAX, FINISH_LINGER, Pipeline, REFUSAL_PAUSE, Ready};
+use crate::topic_leader::pipeline::{
+    BUSY_FINISHES_MAX, CommandResult, EventsMark, FINISH_LINGER, Mark, Pipeline, REFUSAL_PAUSE, Ready, Stored,
+};
 
 const NOW: Monotonic = Monotonic::from_nanos(1_000_000_000);
 const BYTES_MAX: usize = 1 << 20;

@@ -1,0 +1,215 @@
+//! A channel at its leader: the messages that wait, those in flight, and its consumers.
+//!
+//! - [`queue`] says which message is the next. It joins [`unread`], the channel's way through the log, and
+//!   [`set_aside`], what does not come by reading: returned, requeued and [`deferred`] messages, and [`waiting_sets`]
+//!   of very many. On an ordered channel [`key_order`] holds back what is not the first of its key.
+//! - [`channel_consumers`] says who gets it.
+//! - [`in_flight`]: who holds which message; [`polled`]: until when, if it was received over HTTP.
+//! - [`pace`] keeps the rate, and [`isolation`] makes a last attempt alone.
+//!
+//! A message is in exactly one of these places, or on its way into the log (a FIN or a requeue in the pipeline).
+
+mod channel_consumers;
+mod deferred;
+mod in_flight;
+mod isolation;
+mod key_order;
+mod pace;
+mod polled;
+mod queue;
+mod set_aside;
+mod unread;
+mod waiting_sets;
+
+use std::collections::btree_map::Entry;
+use std::time::Duration;
+
+use nsquorum_environment::Monotonic;
+use nsquorum_protocol::ChannelName;
+use nsquorum_topic::{Channel, Seq, SeqSet, TopicState};
+
+use self::in_flight::MessagesInFlight;
+use self::pace::Pace;
+use self::polled::PolledLeases;
+use self::queue::ChannelQueue;
+use crate::latency::LatencyWindow;
+use crate::leases::{DeliveryToken, LeaseOutcome, OrphanedLeases};
+use crate::shared_budget::{BudgetShare, SharedBudget};
+use crate::subscription::SubscriptionId;
+
+pub(in crate::topic_leader) use channel_consumers::{ChannelConsumers, Consumer, ConsumerId, Recipient};
+pub(in crate::topic_leader) use in_flight::InFlight;
+pub(in crate::topic_leader) use queue::{Next, Room};
+
+#[derive(Debug)]
+pub(in crate::topic_leader) struct ServedChannel {
+    pub(in crate::topic_leader) name: ChannelName,
+    pub(in crate::topic_leader) queue: ChannelQueue,
+    /// How many queues it had before this one.
+    pub(in crate::topic_leader) renewals: u32,
+    pub(in crate::topic_leader) in_flight: MessagesInFlight,
+    in_flight_share: BudgetShare,
+    pub(in crate::topic_leader) consumers: ChannelConsumers,
+    /// What was measured so far; `None` as long as there is nothing.
+    pub(in crate::topic_leader) latency: Option<LatencyWindow>,
+    pub(in crate::topic_leader) pace: Pace,
+    pub(in crate::topic_leader) polled: PolledLeases,
+    /// The reserved consumer has got its message.
+    pub(in crate::topic_leader) is_trying_alone: bool,
+    /// It reads although no consumer has room, to learn what is parked behind its dead letters.
+    pub(in crate::topic_leader) looks_ahead: bool,
+}
+
+impl ServedChannel {
+    /// A channel as it is in the state now, without consumers.
+    pub(in crate::topic_leader) fn new(channel: &Channel, state: &TopicState) -> Self {
+        Self {
+            name: channel.name().clone(),
+            queue: ChannelQueue::new(channel, state),
+            renewals: 0,
+            in_flight: MessagesInFlight::default(),
+            in_flight_share: BudgetShare::default(),
+            consumers: ChannelConsumers::default(),
+            latency: None,
+            pace: Pace::new(state.time()),
+            polled: PolledLeases::default(),
+            is_trying_alone: false,
+            looks_ahead: channel.rules().is_ordered,
+        }
+    }
+
+    /// Makes the queue anew from the state. `leaving` are the messages on their way into the log.
+    pub(in crate::topic_leader) fn renew_queue(
+        &mut self,
+        channel: &Channel,
+        state: &TopicState,
+        leaving: impl Iterator<Item = Seq>,
+    ) {
+        self.queue = ChannelQueue::new(channel, state);
+        self.renewals = self.renewals.wrapping_add(1);
+        for seq in self.in_flight.keys().copied().chain(leaving) {
+            self.queue.take_away(seq, state);
+        }
+    }
+
+    /// A message has died in the channel of which this is the view. It may still be here from an earlier death.
+    pub(in crate::topic_leader) fn add_dead_letter(&mut self, seq: Seq, state: &TopicState) {
+        self.queue.take_away(seq, state);
+        if !self.in_flight.contains_key(&seq) {
+            let mut numbers = SeqSet::default();
+            numbers.add(seq);
+            self.queue.revive(&numbers);
+        }
+    }
+
+    /// Tells the node's budget how many messages are in flight. Returns how many may be.
+    pub(in crate::topic_leader) fn report_in_flight(&mut self, budget: &SharedBudget) -> u64 {
+        budget.report(&mut self.in_flight_share, self.in_flight.len() as u64)
+    }
+
+    pub(in crate::topic_leader) fn may_go_on(&mut self) -> bool {
+        self.consumers.have_room() || self.looks_ahead || self.consumers.reserved_name().is_some()
+    }
+
+    /// An ephemeral channel lives as long as a consumer is attached.
+    pub(in crate::topic_leader) fn is_unused_ephemeral(&self) -> bool {
+        self.name.is_ephemeral() && self.consumers.is_empty()
+    }
+
+    /// Drops all messages below `up_to`, also those in flight. Consumers have room for others at once.
+    pub(in crate::topic_leader) fn empty(&mut self, up_to: Seq) {
+        self.queue.empty(up_to);
+        self.in_flight.clear();
+        self.polled = PolledLeases::default();
+        self.in_flight_share.set(0);
+        self.consumers.emptied();
+    }
+
+    /// Puts a message in flight that a consumer has from an earlier leader. False if this leader has delivered it, or
+    /// if it is finished.
+    pub(in crate::topic_leader) fn hold(&mut self, seq: Seq, held: InFlight, state: &TopicState) -> bool {
+        let is_there = !self.in_flight.contains_key(&seq) && self.queue.take_away(seq, state);
+        if is_there {
+            self.in_flight.insert(seq, held);
+        }
+        is_there
+    }
+
+    /// Takes a delivery over from a poll, under the token `leased`. False if the poll does not hold it.
+    pub(in crate::topic_leader) fn lease(
+        &mut self,
+        token: &DeliveryToken,
+        leased: DeliveryToken,
+        [lease, lease_max]: [Duration; 2],
+        now: Monotonic,
+    ) -> bool {
+        let Some(held) = self.in_flight.get_mut(&token.seq) else {
+            return false;
+        };
+        if held.is(token) {
+            self.polled.table.begin(leased, now, now + lease, now + lease_max);
+            self.polled
+                .add_holder(token.seq, self.consumers.name_of(held.consumer), lease);
+            self.consumers.handed_over(held.consumer);
+            (held.consumer, held.delivery) = (ConsumerId::local(SubscriptionId::POLLED), leased.delivery);
+        }
+        held.is(&leased)
+    }
+
+    /// The `client_id` of whoever holds a message; empty if that is not known.
+    pub(in crate::topic_leader) fn holder_name(&self, seq: Seq) -> &str {
+        let connected = || Some(self.consumers.name_of(self.in_flight.get(&seq)?.consumer));
+        self.polled.holder(seq).or_else(connected).unwrap_or_default()
+    }
+
+    /// A delivery has ended, and its consumer has room for another. Returns it, unless the message is not held by it.
+    pub(in crate::topic_leader) fn release(
+        &mut self,
+        token: &DeliveryToken,
+        outcome: LeaseOutcome,
+    ) -> Option<InFlight> {
+        let Entry::Occupied(found) = self.in_flight.entry(token.seq) else {
+            return None;
+        };
+        if !found.get().is(token) {
+            return None;
+        }
+        let held = found.remove();
+        self.polled.remove(token.seq);
+        self.consumers.released(held.consumer, outcome);
+        if outcome == LeaseOutcome::Returned {
+            self.queue.give_back(token.seq, held.attempts_before());
+        }
+        Some(held)
+    }
+
+    /// Takes back deliveries that were lost on their way. The attempt does not count. Returns how many there were.
+    pub(in crate::topic_leader) fn take_back(&mut self, is_lost: impl Fn(Seq, &InFlight) -> bool) -> u64 {
+        let mut count = 0;
+        for (seq, held) in self.in_flight.extract_if(.., |seq, held| is_lost(*seq, held)) {
+            self.queue.give_back(seq, held.attempts_before());
+            count += 1;
+        }
+        self.in_flight_share.set(self.in_flight.len() as u64);
+        count
+    }
+
+    /// A consumer's connection has gone. What was never written to the socket keeps its place; what was stays in flight
+    /// until its own deadline.
+    pub(in crate::topic_leader) fn take_back_unwritten(&mut self, id: ConsumerId, leases: &OrphanedLeases) {
+        let is_unwritten = |seq, held: &InFlight| held.consumer == id && !leases.holds(seq, held.delivery);
+        let is_held = |token: &&DeliveryToken| {
+            let held = self.in_flight.get(&token.seq);
+            held.is_some_and(|held| held.consumer == id && held.delivery == token.delivery)
+        };
+        // Usually all that the consumer still holds was written. Then skip the scan of all messages in flight.
+        if self.consumers.held_by(id) == Some(leases.tokens().filter(is_held).count() as u64) {
+            debug_assert!(!self.in_flight.iter().any(|(seq, held)| is_unwritten(*seq, held)));
+            return;
+        }
+        let unwritten = self.take_back(is_unwritten);
+        for _ in 0..unwritten {
+            self.consumers.released(id, LeaseOutcome::Returned);
+        }
+    }
+}

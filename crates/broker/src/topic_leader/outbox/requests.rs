@@ -1,0 +1,337 @@
+//! At a forwarding node: hands a topic's messages to its forwarder in their order, and finishes or buries them.
+//!
+//! The channel `forward` has no consumers and no leases. A message stays unfinished until the cluster has answered for
+//! it, and whatever is read twice the cluster skips.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
+use nsquorum_api::forward::{ForwardRequest, ForwardedMessage, MESSAGES_MAX, OVERHEAD_BYTES_MAX, RefusedMessage};
+use nsquorum_environment::Monotonic;
+use nsquorum_topic::{
+    Attempts, Channel, ChannelSetUp, Event, Failure, Key, MessageView, RequeueCause, RunId, Seq, SeqRange, SetUp,
+    Setting,
+};
+use tokio::sync::oneshot;
+use tokio::sync::oneshot::error::TryRecvError;
+
+use super::clone_detection::fingerprint;
+use super::state::Reading;
+use crate::forwarding::{Backlog, OutboxRequest, forward_channel};
+use crate::topic_leader::leader::{LeaderOutput, LeadershipEnd, TopicLeader};
+use crate::topic_leader::reads::{FetchRequest, Found, LogPart, Reader, ReaderJob};
+
+/// Of a request with several messages. nginx takes no more by default.
+const REQUEST_BYTES_MAX: usize = 1 << 20;
+
+/// Nothing is read while so many finished numbers wait for an entry.
+const FINISHES_WAITING_MAX: usize = 8 * MESSAGES_MAX;
+
+impl TopicLeader {
+    pub(in crate::topic_leader) fn outbox_request(&mut self, request: OutboxRequest, now: Monotonic) {
+        match request {
+            OutboxRequest::Wait(wait) => self.outbox.waiting = Some(wait),
+            OutboxRequest::Read { count_max, answer } => self.read_outbox(count_max, answer),
+            OutboxRequest::Settle { request, refused } => self.settle_outbox(&request, &refused, now),
+            OutboxRequest::Compare(comparison) => self.compare_newest(comparison),
+            OutboxRequest::Fail { cause } => {
+                let since = self.outbox.failing.take().map_or(now, |(since, _)| since);
+                self.outbox.failing = Some((since, cause));
+                self.trim_ephemeral_outbox();
+            }
+        }
+    }
+
+    /// Answers the forwarder if there are messages, or if it has waited long enough.
+    pub(in crate::topic_leader) fn step_outbox(&mut self, now: Monotonic) {
+        let Some(wait) = self.outbox.waiting.take() else {
+            return;
+        };
+        let is_ready = self.prepare_outbox(wait.new_run);
+        let has_messages = is_ready && self.next_to_forward(1).len() == 1;
+        if is_ready && self.is_outbox_empty() {
+            self.outbox.failing = None;
+        }
+        if !has_messages && now < wait.until {
+            self.outbox.waiting = Some(wait);
+            return;
+        }
+        if is_ready && self.context.settings.name.is_ephemeral() && self.is_outbox_empty() && self.pipeline.is_idle() {
+            self.pipeline.command(Event::DeleteTopic, None);
+        }
+        let dead = self
+            .outbox_channel()
+            .and_then(|channel| self.topic.state.dead_letters(channel));
+        // The forwarder may be gone; ignore the error, here and below.
+        _ = wait.answer.send(Backlog {
+            has_messages,
+            dead_letters: dead.map_or(0, |dead| dead.numbers().len()),
+        });
+    }
+
+    pub(in crate::topic_leader) fn outbox_channel(&self) -> Option<&Channel> {
+        self.topic.state.channel_by_name(&forward_channel())
+    }
+
+    /// Whether the topic has no unfinished message but dead letters.
+    fn is_outbox_empty(&self) -> bool {
+        let state = &self.topic.state;
+        self.outbox_channel().is_some_and(|channel| {
+            let dead = state.dead_letters(channel).map_or(0, |dead| dead.numbers().len());
+            state.held_count() == 0 && channel.unfinished_below(state.readable_end()) == dead
+        })
+    }
+
+    /// Gives the topic its channel and an open run. Returns whether it has both.
+    fn prepare_outbox(&mut self, new_run: RunId) -> bool {
+        if let Some(preparing) = &mut self.outbox.preparing {
+            if matches!(preparing.try_recv(), Err(TryRecvError::Empty)) {
+                return false;
+            }
+            self.outbox.preparing = None;
+        }
+        if self.outbox.shared_run.is_some() {
+            self.rename_shared_run(new_run);
+            return false;
+        }
+        let state = &self.topic.state;
+        let is_ephemeral = self.context.settings.name.is_ephemeral();
+        let event = match self.outbox_channel() {
+            // The topic ends with its last channel.
+            None if is_ephemeral && !state.never_had_channel() => return false,
+            None if is_ephemeral => Event::CreateChannel {
+                name: forward_channel(),
+            },
+            Some(channel) if is_ephemeral || channel.view().is_some() => {
+                if state.run_of(state.next_seq()).is_some() {
+                    return true;
+                }
+                Event::BeginRun { run: new_run }
+            }
+            // Only a channel with max_attempts has dead letters.
+            _ => Event::SetUp(SetUp {
+                channels: vec![ChannelSetUp {
+                    name: forward_channel(),
+                    changes: vec![Setting::MaxAttempts(Some(Some(Attempts::new(1))))],
+                }],
+                ..SetUp::default()
+            }),
+        };
+        let (answer, applied) = oneshot::channel();
+        self.pipeline.command(event, Some(answer));
+        self.outbox.preparing = Some(applied);
+        false
+    }
+
+    /// The numbers of the oldest messages that are neither finished nor dead, all of one run.
+    fn next_to_forward(&mut self, count_max: usize) -> Vec<Seq> {
+        if std::mem::take(&mut self.outbox.must_rewind) {
+            self.outbox.cursor = Seq::default();
+        }
+        let state = &self.topic.state;
+        let mut seqs = Vec::new();
+        let Some(channel) = state.channel_by_name(&forward_channel()) else {
+            return seqs;
+        };
+        if channel.is_paused() || self.pipeline.finishes_waiting() > FINISHES_WAITING_MAX {
+            return seqs;
+        }
+        let dead = state.dead_letters(channel).map(|dead| dead.numbers());
+        let is_dead = |seq: Seq| dead.is_some_and(|dead| dead.contains(seq));
+        let mut seq = channel.next_unfinished(self.outbox.cursor);
+        while is_dead(seq) {
+            seq = channel.next_unfinished(seq.next());
+        }
+        self.outbox.cursor = seq.min(state.readable_end());
+        let run = state.run_of(seq);
+        while seq < state.readable_end() && seqs.len() < count_max && run.is_some() && state.run_of(seq) == run {
+            if !is_dead(seq) {
+                seqs.push(seq);
+            }
+            seq = channel.next_unfinished(seq.next());
+        }
+        seqs
+    }
+
+    fn read_outbox(&mut self, count_max: usize, answer: oneshot::Sender<ForwardRequest>) {
+        let seqs = self.next_to_forward(count_max.min(MESSAGES_MAX));
+        let recent: Vec<MessageView> = seqs.iter().map_while(|seq| self.topic.window.message(*seq)).collect();
+        if seqs.is_empty() || !recent.is_empty() {
+            _ = answer.send(self.request_of(recent));
+            return;
+        }
+        self.fetch_for_outbox(&seqs, Reading::Request(answer));
+    }
+
+    pub(in crate::topic_leader) fn fetch_for_outbox(&mut self, seqs: &[Seq], reading: Reading) {
+        self.outbox.reading = Some(reading);
+        self.outputs.push(LeaderOutput::Read(ReaderJob::Fetch(FetchRequest {
+            term: self.topic.term,
+            reader: Reader::Outbox,
+            parts: LogPart::with(seqs, &self.topic.state),
+            end: self.topic.applied_end,
+        })));
+    }
+
+    /// Messages have been read from the log, or cannot be read.
+    pub(in crate::topic_leader) fn outbox_found(&mut self, found: Found) -> ControlFlow<LeadershipEnd> {
+        let mut messages = Vec::new();
+        let mut damage = None;
+        match found {
+            Found::Messages(found) => messages = found,
+            Found::Failed {
+                wanted, again, error, ..
+            } => {
+                // Otherwise it was finished, or written into the log again, while it was being read.
+                let is_in_place = self.topic.state.retained_at(wanted).map(|part| part.index) == again;
+                let channel = self.outbox_channel();
+                if is_in_place && channel.is_some_and(|channel| !channel.is_finished(wanted)) {
+                    self.give_up_unreadable(wanted, &error.to_string());
+                    damage = Some(error);
+                }
+            }
+            // Nothing of the kind was asked for.
+            Found::Ahead { .. } | Found::Examined(_) | Found::Row(_) | Found::Sifted(_) => {}
+        }
+        match self.outbox.reading.take() {
+            Some(Reading::Request(answer)) => _ = answer.send(self.request_of(messages)),
+            Some(Reading::Comparison(comparison)) if !messages.is_empty() || damage.is_some() => {
+                self.compare_with(comparison, messages.first());
+            }
+            // The forwarder will ask again.
+            Some(Reading::Comparison(_)) | None => {}
+        }
+        match damage {
+            Some(error) => self.unreadable(&error),
+            None => ControlFlow::Continue(()),
+        }
+    }
+
+    /// As many of these messages, from the first on, as one request takes.
+    fn request_of(&mut self, messages: Vec<MessageView>) -> ForwardRequest {
+        let mut request = ForwardRequest::default();
+        let Some(run) = messages.first().and_then(|first| self.topic.state.run_of(first.seq)) else {
+            return request;
+        };
+        request.run = run.get();
+        request.newest = self.outbox.newest_of(run);
+        let clock = self.topic.clock(self.stepped_at);
+        let key = |key: Option<Key>| key.map(|key| key.bytes().clone()).unwrap_or_default();
+        let mut bytes = OVERHEAD_BYTES_MAX;
+        for message in messages {
+            if !message.is_intact() {
+                if request.messages.is_empty() {
+                    self.give_up_unreadable(message.seq, "its body does not match its checksum");
+                }
+                break;
+            }
+            let due = self.topic.state.due_of(message.seq);
+            let delay_ns = due.map_or(0, |due| due.get().saturating_sub(clock.get()));
+            let message = ForwardedMessage {
+                number: message.seq.get(),
+                fingerprint: fingerprint(&message),
+                defer_ms: u32::try_from(delay_ns.div_ceil(1_000_000)).unwrap_or(u32::MAX),
+                crc32c: message.crc32c,
+                dedup_key: key(message.keys.dedup),
+                order_key: key(message.keys.order),
+                body: message.body,
+            };
+            bytes += message.encoded_len();
+            if bytes > REQUEST_BYTES_MAX && !request.messages.is_empty() {
+                break;
+            }
+            request.messages.push(message);
+        }
+        request
+    }
+
+    /// Buries the oldest message, so that it does not hold up all later ones.
+    fn give_up_unreadable(&mut self, seq: Seq, why: &str) {
+        self.bury(seq, &format!("this node cannot read it: {why}"));
+        self.advance_outbox_to(seq.next());
+    }
+
+    fn settle_outbox(&mut self, request: &ForwardRequest, refused: &[RefusedMessage], now: Monotonic) {
+        self.outbox.failing = None;
+        let Some(last) = request.messages.last().map(|last| Seq::new(last.number)) else {
+            return;
+        };
+        let state = &self.topic.state;
+        let Some(channel) = state.channel_by_name(&forward_channel()) else {
+            return;
+        };
+        let run = RunId::new(request.run);
+        // The topic may have been deleted and created again while the request was under way.
+        if last >= state.readable_end() || state.run_of(last) != Some(run) {
+            return;
+        }
+        let refused_numbers: BTreeSet<u64> = refused.iter().map(|message| message.number).collect();
+        for message in &request.messages {
+            let seq = Seq::new(message.number);
+            if !refused_numbers.contains(&message.number) && !channel.is_finished(seq) {
+                self.pipeline.finish(channel.incarnation(), seq, now);
+            }
+        }
+        self.remember_newest(run, request.newest_after(&refused_numbers));
+        for message in refused {
+            self.bury(Seq::new(message.number), &message.reason);
+        }
+        self.advance_outbox_to(last.next());
+    }
+
+    /// An ephemeral topic has no dead letters, and drops the message.
+    fn bury(&mut self, seq: Seq, reason: &str) {
+        let state = &self.topic.state;
+        let Some(found) = state.channel_by_name(&forward_channel()) else {
+            return;
+        };
+        let channel = found.incarnation();
+        if found.is_finished(seq) {
+            return;
+        }
+        if found.view().is_none() {
+            return self.pipeline.finish(channel, seq, self.stepped_at);
+        }
+        let reason = Failure::cut(reason);
+        self.pipeline.requeue(Event::NoteFailure { channel, seq, reason });
+        self.pipeline.requeue(Event::Requeue {
+            channel,
+            seq,
+            attempts: Attempts::new(1),
+            not_before: None,
+            cause: RequeueCause::Buried,
+            consumer: Box::default(),
+        });
+    }
+
+    /// Also tells the channel's queue, which would otherwise keep the newest entries in memory for its consumers.
+    fn advance_outbox_to(&mut self, end: Seq) {
+        self.outbox.cursor = self.outbox.cursor.max(end);
+        let channel = self.outbox_channel().map(Channel::incarnation);
+        if let Some(served) = channel.and_then(|channel| self.topic.channels.get_mut(channel)) {
+            served.empty(end);
+        }
+    }
+
+    /// While the cluster takes nothing, an ephemeral topic keeps only its newest messages.
+    fn trim_ephemeral_outbox(&mut self) {
+        if !self.context.settings.name.is_ephemeral() {
+            return;
+        }
+        let Some(channel) = self.outbox_channel() else {
+            return;
+        };
+        let depth_max = self.context.settings.limits.ephemeral_depth_max;
+        let kept_from = Seq::new(self.topic.state.readable_end().get().saturating_sub(depth_max));
+        let Some(dropped) = SeqRange::until(channel.next_unfinished(self.outbox.cursor), kept_from) else {
+            return;
+        };
+        let finish = Event::Finish {
+            channel: channel.incarnation(),
+            ranges: vec![dropped],
+        };
+        metrics::counter!("nsquorum_ephemeral_messages_dropped_total").increment(dropped.count());
+        self.pipeline.command(finish, None);
+        self.advance_outbox_to(kept_from);
+    }
+}

@@ -1,0 +1,251 @@
+//! The content of one batch, and who waits for it.
+
+use std::collections::BTreeMap;
+
+use nsquorum_api::Error;
+use nsquorum_ids::Term;
+use nsquorum_topic::{
+    Attempts, BatchBuilder, ChannelIncarnation, Decision, Event, Keys, LogTime, RequestMark, RequeueCause, Seq,
+    SeqRange, SessionId,
+};
+use tokio::sync::oneshot;
+
+use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
+use crate::publish::{PublishError, PublishResult};
+use crate::topic_input::Publish;
+
+/// What becomes of a publish that was judged.
+#[derive(Debug)]
+pub(in crate::topic_leader) struct Verdict {
+    /// For each message its keys, or `None` if it is not stored. Messages beyond the end are not stored either.
+    pub(in crate::topic_leader) keys: Vec<Option<Keys>>,
+    /// What goes into the log with them.
+    pub(in crate::topic_leader) events: Vec<Event>,
+    /// The answer, once its batch is applied.
+    pub(in crate::topic_leader) result: PublishResult,
+}
+
+impl Verdict {
+    /// Nothing is stored.
+    pub(in crate::topic_leader) const fn only(result: PublishResult) -> Self {
+        Self {
+            keys: Vec::new(),
+            events: Vec::new(),
+            result,
+        }
+    }
+
+    pub(in crate::topic_leader) fn stored_count(&self) -> usize {
+        self.keys.iter().flatten().count()
+    }
+}
+
+/// What apply has decided of an event, if it decides anything.
+pub(in crate::topic_leader) type CommandResult = Result<Option<Decision>, Error>;
+
+/// A change that has to be answered.
+#[derive(Debug)]
+pub(in crate::topic_leader) enum Request {
+    Publish {
+        publish: Publish,
+        bytes: usize,
+        /// `None`: all of its messages are stored, without keys.
+        verdict: Option<Box<Verdict>>,
+    },
+    Command {
+        event: Event,
+        /// Of an administrator's request that the log is to remember.
+        mark: Option<RequestMark>,
+        answer: Option<oneshot::Sender<CommandResult>>,
+    },
+    /// Writes nothing into its batch. That the batch is applied proves that this node still leads.
+    Confirmation(oneshot::Sender<()>),
+}
+
+impl Request {
+    /// How many numbers it takes.
+    pub(in crate::topic_leader) fn message_count(&self) -> u64 {
+        match self {
+            Self::Publish {
+                verdict: Some(verdict), ..
+            } => verdict.stored_count() as u64,
+            Self::Publish { publish, .. } => publish.messages.len() as u64,
+            Self::Command { .. } | Self::Confirmation(_) => 0,
+        }
+    }
+
+    pub(in crate::topic_leader) fn fail(self, publish: PublishError, admin: Error) {
+        // The receiver may be gone; ignore the error.
+        match self {
+            Self::Publish { publish: request, .. } => request.answer_client(Err(publish)),
+            Self::Command {
+                answer: Some(answer), ..
+            } => drop(answer.send(Err(admin))),
+            Self::Command { answer: None, .. } | Self::Confirmation(_) => {}
+        }
+    }
+}
+
+/// Whom the leader tells that something is in the log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::topic_leader) enum Stored {
+    Publish {
+        session: SessionId,
+        number: u64,
+        result: PublishResult,
+    },
+    Events(EventsMark),
+    /// All that had been put into the pipeline before its flush.
+    Flush,
+    /// The events of the consumer's request with this number.
+    Settled(u64),
+}
+
+/// All events of a node's proxy up to this number have been put into the pipeline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::topic_leader) struct EventsMark {
+    pub(in crate::topic_leader) proxy: SessionId,
+    pub(in crate::topic_leader) last: u64,
+}
+
+/// A place among the events; reported when all events before it are in the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::topic_leader) enum Mark {
+    Node(EventsMark),
+    Flush,
+    Settled(u64),
+}
+
+impl From<Mark> for Stored {
+    fn from(mark: Mark) -> Self {
+        match mark {
+            Mark::Node(mark) => Self::Events(mark),
+            Mark::Flush => Self::Flush,
+            Mark::Settled(number) => Self::Settled(number),
+        }
+    }
+}
+
+/// The contents of one batch.
+#[derive(Debug, Default)]
+pub(in crate::topic_leader) struct BatchContent {
+    pub(in crate::topic_leader) requests: Vec<Request>,
+    pub(in crate::topic_leader) finishes: BTreeMap<ChannelIncarnation, Vec<Seq>>,
+    /// With the failure reasons.
+    pub(in crate::topic_leader) requeues: Vec<Event>,
+    /// With this batch, all events up to these are in the log.
+    pub(in crate::topic_leader) marks: Vec<Mark>,
+}
+
+pub(in crate::topic_leader) fn deferred_in(publish: &Publish) -> u64 {
+    publish.messages.iter().filter(|message| message.defer_ms > 0).count() as u64
+}
+
+/// The place of a publish in a session.
+pub(in crate::topic_leader) fn number_of(publish: &Publish) -> Option<(SessionId, u64)> {
+    let origin = publish.messages.first()?.origin?;
+    Some((origin.session(), origin.number))
+}
+
+impl BatchContent {
+    /// The finished numbers and requeues as lease events again. Their delivery numbers are lost and not needed: by a
+    /// requeue's attempts the next leader sees whether it is in the log already.
+    pub(in crate::topic_leader) fn lease_events(&self, term: Term, now: LogTime) -> Vec<LeaseEvent> {
+        let event = |channel, seq, attempts, outcome| LeaseEvent {
+            token: DeliveryToken {
+                channel,
+                seq,
+                attempts,
+                term,
+                delivery: 0,
+            },
+            outcome,
+        };
+        let finished = self.finishes.iter().flat_map(|(channel, seqs)| {
+            seqs.iter()
+                .map(|seq| event(*channel, *seq, Attempts::default(), LeaseOutcome::Finished))
+        });
+        let requeued = self.requeues.iter().filter_map(|requeue| match requeue {
+            Event::Requeue {
+                channel,
+                seq,
+                attempts,
+                not_before,
+                cause,
+                ..
+            } => {
+                let outcome = match cause {
+                    RequeueCause::Requeue => LeaseOutcome::Requeued {
+                        delay_ms: not_before.map_or(0, |not_before| {
+                            let delay_ms = not_before.get().saturating_sub(now.get()).div_ceil(1_000_000);
+                            u32::try_from(delay_ms).unwrap_or(u32::MAX)
+                        }),
+                    },
+                    RequeueCause::Buried => LeaseOutcome::Buried,
+                    RequeueCause::Timeout => LeaseOutcome::TimedOut,
+                    RequeueCause::Disconnect => LeaseOutcome::Disconnected,
+                };
+                Some(event(*channel, *seq, *attempts, outcome))
+            }
+            _ => None,
+        });
+        finished.chain(requeued).collect()
+    }
+
+    pub(in crate::topic_leader) fn build(&self, header_room: usize) -> BatchBuilder {
+        let mut builder = BatchBuilder::with_header_room(header_room);
+        for request in &self.requests {
+            match request {
+                Request::Command { event, mark, .. } => {
+                    if let Some(mark) = mark {
+                        builder.push_event(&Event::Request(mark.clone()));
+                    }
+                    builder.push_event(event);
+                }
+                Request::Confirmation(_) => {}
+                Request::Publish {
+                    publish,
+                    verdict: Some(verdict),
+                    ..
+                } => {
+                    verdict.events.iter().for_each(|event| builder.push_event(event));
+                    for (message, keys) in publish.messages.iter().zip(&verdict.keys) {
+                        keys.iter().for_each(|keys| builder.push_with_keys(message, keys));
+                    }
+                }
+                Request::Publish { publish, .. } => {
+                    for message in &publish.messages {
+                        builder.push_message(message);
+                    }
+                }
+            }
+        }
+        for (channel, seqs) in &self.finishes {
+            builder.push_event(&Event::Finish {
+                channel: *channel,
+                ranges: ranges_of(seqs),
+            });
+        }
+        for event in &self.requeues {
+            builder.push_event(event);
+        }
+        builder
+    }
+}
+
+/// The numbers as ascending ranges.
+fn ranges_of(seqs: &[Seq]) -> Vec<SeqRange> {
+    let mut sorted = seqs.to_vec();
+    sorted.sort_unstable();
+    let mut ranges: Vec<SeqRange> = Vec::new();
+    for seq in sorted {
+        match ranges.last_mut() {
+            Some(range) if seq <= range.last() => {}
+            Some(range) if seq == range.last().next() => {
+                *range = SeqRange::new(range.first(), seq).expect("the range grows upwards");
+            }
+            _ => ranges.push(SeqRange::single(seq)),
+        }
+    }
+    ranges
+}

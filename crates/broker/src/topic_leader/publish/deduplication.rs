@@ -1,0 +1,179 @@
+//! Which messages of a publish are new.
+//!
+//! A key is known if the index has it, or if this leader has admitted it and the index may not show it yet. Every
+//! verdict rides through the pipeline, also one that stores nothing: only an applied batch proves that this node still
+//! led, and that the first publish of a key is stored. A leader that ends forgets all verdicts.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use nsquorum_ids::FeatureLevel;
+use nsquorum_topic::{Key, Seq, SessionVerdict, TopicState};
+
+use super::verdict_draft::{Holder, Observations, PublishInputs, VerdictDraft};
+use crate::publish::{PublishError, Receipt};
+use crate::topic_input::Publish;
+use crate::topic_leader::pipeline::{Pipeline, Verdict};
+use crate::topic_leader::reads::{KeyLookup, PublishKeys, PublishToLookUp, ReadError};
+
+/// One examination takes publishes until they have so many bytes, so that the first of them do not wait long.
+const EXAMINED_BYTES_MAX: usize = 1 << 20;
+
+/// The same for messages: each costs a lookup.
+const EXAMINED_MESSAGES_MAX: usize = 2048;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Job {
+    #[default]
+    None,
+    Running,
+    /// Its publishes have left the pipeline.
+    Obsolete,
+}
+
+/// See the module documentation.
+#[derive(Debug, Default)]
+pub(in crate::topic_leader) struct Deduplication {
+    /// Keys that were admitted, and not yet applied when the last examination began.
+    admitted: BTreeMap<Key, Holder>,
+    /// The same, by their numbers.
+    in_order: VecDeque<(Seq, Key)>,
+    job: Job,
+    pub(in crate::topic_leader) observations: Observations,
+}
+
+/// Whether a publish for one channel is refused: the log does not note its channel, and an import sends equal bodies to
+/// several.
+pub(in crate::topic_leader) fn refuses_one_channel(state: &TopicState) -> bool {
+    state.settings().has_key_rule() || state.kept().is_some()
+}
+
+impl Deduplication {
+    /// The next examination, if none runs and publishes wait for one.
+    pub(in crate::topic_leader) fn begin(
+        &mut self,
+        pipeline: &Pipeline,
+        state: &TopicState,
+        level: FeatureLevel,
+    ) -> Option<KeyLookup> {
+        if self.job != Job::None {
+            return None;
+        }
+        while let Some((_, key)) = self.in_order.pop_front_if(|(seq, _)| *seq < state.next_seq()) {
+            self.admitted.remove(&key);
+        }
+        let (mut publishes, mut bytes, mut count) = (Vec::new(), 0, 0);
+        for publish in pipeline.awaiting_verdicts() {
+            bytes += publish.messages.iter().map(|message| message.body.len()).sum::<usize>();
+            count += publish.messages.len();
+            publishes.push(PublishToLookUp {
+                messages: publish.messages.clone(),
+                given: publish.given.clone(),
+                forwarding: publish.forwarding.clone(),
+            });
+            if bytes >= EXAMINED_BYTES_MAX || count >= EXAMINED_MESSAGES_MAX {
+                break;
+            }
+        }
+        if publishes.is_empty() {
+            return None;
+        }
+        self.job = Job::Running;
+        let settings = state.settings().clone();
+        Some(KeyLookup {
+            settings,
+            publishes,
+            level,
+            has_second_keys: state.may_have_second_keys(),
+        })
+    }
+
+    /// The examination has ended. Returns whether its publishes still wait for it.
+    pub(in crate::topic_leader) fn end(&mut self) -> bool {
+        std::mem::take(&mut self.job) == Job::Running
+    }
+
+    /// The publishes that waited have left the pipeline, which numbers on from `admitted_end`.
+    pub(in crate::topic_leader) fn forget_from(&mut self, admitted_end: Seq) {
+        if self.job == Job::Running {
+            self.job = Job::Obsolete;
+        }
+        while let Some((_, key)) = self.in_order.pop_back_if(|(seq, _)| *seq >= admitted_end) {
+            self.admitted.remove(&key);
+        }
+    }
+
+    /// Judges the first publish that waits in the pipeline.
+    pub(in crate::topic_leader) fn decide(
+        &mut self,
+        looked_up: PublishKeys,
+        pipeline: &mut Pipeline,
+        known: &mut PublishInputs<'_>,
+    ) -> Result<(), Arc<ReadError>> {
+        let Some(publish) = pipeline.awaiting_verdicts().next() else {
+            return Ok(());
+        };
+        let origin = publish.messages.first().and_then(|message| message.origin);
+        let is_stored = origin.is_some_and(|origin| known.state.session_verdict(&origin) == SessionVerdict::Stored);
+        let verdict = if is_stored {
+            Verdict::only(Ok(receipt_of_stored(&looked_up, known)))
+        } else if publish.is_behind_refusal() {
+            Verdict::only(Err(PublishError::BehindRefusal))
+        } else if publish.only.is_some() && refuses_one_channel(known.state) {
+            Verdict::only(Err(PublishError::TopicHasSettings))
+        } else {
+            self.verdict(publish, looked_up, pipeline.admitted_end(), known)?
+        };
+        pipeline.give_verdict(verdict);
+        Ok(())
+    }
+
+    /// New messages begin at `begin`.
+    fn verdict(
+        &mut self,
+        publish: &Publish,
+        looked_up: PublishKeys,
+        begin: Seq,
+        known: &mut PublishInputs<'_>,
+    ) -> Result<Verdict, Arc<ReadError>> {
+        let mut draft = VerdictDraft::new(known, &self.admitted, begin, self.observations);
+        let result = match publish.forwarded() {
+            Some(forwarded) => draft.decide_forwarded(&publish.messages, looked_up, forwarded)?,
+            None => draft.decide_whole(&publish.messages, looked_up)?,
+        };
+        let Ok(receipt) = result else {
+            return Ok(Verdict::only(result));
+        };
+        let (verdict, changes) = draft.finish(receipt);
+        self.observations = changes.observations;
+        known.room_bytes = known.room_bytes.saturating_sub(changes.bytes);
+        self.remember(changes.holders);
+        Ok(verdict)
+    }
+
+    fn remember(&mut self, new: BTreeMap<Key, Holder>) {
+        let mut in_order: Vec<(Seq, Key)> = new.iter().map(|(key, holder)| (holder.seq, key.clone())).collect();
+        in_order.sort_unstable_by_key(|(seq, _)| *seq);
+        self.in_order.extend(in_order);
+        self.admitted.extend(new);
+    }
+}
+
+/// For a publish that its session has stored: only its answer was lost. Of several messages nobody knows any more
+/// which were duplicates.
+fn receipt_of_stored(looked_up: &PublishKeys, known: &PublishInputs<'_>) -> Receipt {
+    let [Ok(looked_up)] = &looked_up[..] else {
+        return Receipt::Unchecked;
+    };
+    let second = looked_up
+        .second
+        .as_ref()
+        .filter(|second| matches!(second.is_same, Ok(true)));
+    match second.or(looked_up.first.as_ref()).and_then(|lookup| lookup.row) {
+        Some(row) => Receipt::Checked {
+            id: known.id(Seq::new(row.seq)),
+            duplicates: 0,
+        },
+        None => Receipt::Unchecked,
+    }
+}

@@ -1,0 +1,344 @@
+//! The verdict on one publish while it is made, message by message. Nothing of it counts before it is finished.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use nsquorum_api::{Id, Timestamp};
+use nsquorum_keys::Caution;
+use nsquorum_storage::KeyRow;
+use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
+use nsquorum_topic::{
+    DedupConflict, Event, Key, KeyError, KeyFault, Keys, MessageIds, NewMessage, NewestAccepted, Seq, SeqSet,
+    TopicState,
+};
+
+use crate::figures::Incident;
+use crate::forwarding::Forwarded;
+use crate::publish::{BadMessage, ForwardRefusal, PublishError, PublishResult, Receipt};
+use crate::stats::KeyCounts;
+use crate::topic_leader::delivery::Channels;
+use crate::topic_leader::pipeline::Verdict;
+use crate::topic_leader::reads::{IndexAnswer, KeysOfMessage, PublishKeys, ReadError, Unkeyed, is_same};
+
+/// An admitted message that has a dedup key. The pipeline holds its body anyway.
+#[derive(Debug)]
+pub(in crate::topic_leader) struct Holder {
+    pub(in crate::topic_leader) seq: Seq,
+    body: Bytes,
+    keys: Keys,
+}
+
+/// What a leader tells operators of its verdicts.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::topic_leader) struct Observations {
+    pub(in crate::topic_leader) counts: KeyCounts,
+    /// The last message that was stored with a doubtful key.
+    pub(in crate::topic_leader) doubtful: Option<Incident>,
+    /// The last deferred duplicate of a message in flight. That is how some frameworks retry, and then they finish it.
+    pub(in crate::topic_leader) dropped_retry: Option<Incident>,
+}
+
+/// What a verdict reads of the topic.
+#[derive(Debug)]
+pub(in crate::topic_leader) struct PublishInputs<'a> {
+    pub(in crate::topic_leader) state: &'a TopicState,
+    pub(in crate::topic_leader) channels: &'a Channels,
+    pub(in crate::topic_leader) ids: &'a MessageIds,
+    /// Of the kept log, now.
+    pub(in crate::topic_leader) age: std::time::Duration,
+    /// What is left of `max_bytes`. The publish that uses it up may have more.
+    pub(in crate::topic_leader) room_bytes: u64,
+}
+
+impl PublishInputs<'_> {
+    pub(in crate::topic_leader) fn id(&self, seq: Seq) -> Id {
+        Id(self.ids.of(seq))
+    }
+
+    /// A row counts while its message is kept, not released, and younger than the window.
+    fn seq_if_current(&self, row: KeyRow) -> Option<Seq> {
+        let seq = Seq::new(row.seq);
+        let is_young = self.age.saturating_sub(row.age) < self.state.settings().dedup_window();
+        (seq >= self.state.kept_from() && is_young && !self.state.is_released(seq)).then_some(seq)
+    }
+}
+
+/// The earlier message that has a key.
+struct Earlier {
+    seq: Seq,
+    is_same: Result<bool, Arc<ReadError>>,
+}
+
+/// What becomes of one message.
+enum Fate {
+    /// It is stored with this number, now or before.
+    Accepted(Seq),
+    Refused(PublishError),
+}
+
+/// See the module documentation.
+pub(in crate::topic_leader) struct VerdictDraft<'a> {
+    known: &'a PublishInputs<'a>,
+    /// The keys of earlier publishes that the index may not show yet.
+    admitted: &'a BTreeMap<Key, Holder>,
+    /// The number of its first new message.
+    begin: Seq,
+    /// The number of its next new message.
+    next: Seq,
+    keys: Vec<Option<Keys>>,
+    events: Vec<Event>,
+    duplicates: u32,
+    changes: Changes,
+}
+
+/// What a verdict that stores its publish changes at the leader.
+pub(in crate::topic_leader) struct Changes {
+    /// The dedup keys of the new messages.
+    pub(in crate::topic_leader) holders: BTreeMap<Key, Holder>,
+    /// What the new messages count towards `max_bytes`.
+    pub(in crate::topic_leader) bytes: u64,
+    pub(in crate::topic_leader) observations: Observations,
+}
+
+impl<'a> VerdictDraft<'a> {
+    pub(in crate::topic_leader) const fn new(
+        known: &'a PublishInputs<'a>,
+        admitted: &'a BTreeMap<Key, Holder>,
+        begin: Seq,
+        observations: Observations,
+    ) -> Self {
+        Self {
+            known,
+            admitted,
+            begin,
+            next: begin,
+            keys: Vec::new(),
+            events: Vec::new(),
+            duplicates: 0,
+            changes: Changes {
+                holders: BTreeMap::new(),
+                bytes: 0,
+                observations,
+            },
+        }
+    }
+
+    /// Judges a producer's publish, which is stored whole or not at all.
+    pub(in crate::topic_leader) fn decide_whole(
+        &mut self,
+        messages: &[NewMessage],
+        looked_up: PublishKeys,
+    ) -> Result<PublishResult, Arc<ReadError>> {
+        let mut first = None;
+        let mut is_checked = true;
+        let refusal = |index: usize, why: PublishError, key_part: String| {
+            if messages.len() == 1 || !why.is_of_message() {
+                return why;
+            }
+            let place = u32::try_from(index + 1).unwrap_or(u32::MAX);
+            PublishError::InBatch(Box::new(BadMessage { place, why, key_part }))
+        };
+        for (index, (message, looked_up)) in messages.iter().zip(looked_up).enumerate() {
+            let looked_up = match looked_up {
+                Ok(looked_up) => looked_up,
+                Err(Unkeyed { index, why }) => {
+                    // Other details may quote the body, which does not belong in a log.
+                    let names_part = matches!(
+                        why.error,
+                        KeyError::Missing | KeyError::OrderMissing | KeyError::Ambiguous
+                    );
+                    let key_part = if names_part { why.detail } else { String::new() };
+                    return Ok(Err(refusal(index, why.error.into(), key_part)));
+                }
+            };
+            is_checked &= looked_up.first.is_some();
+            match self.judge_message(message, looked_up)? {
+                Fate::Accepted(seq) => _ = first.get_or_insert(seq),
+                // The key's holder is in this same publish, so its id will never exist.
+                Fate::Refused(PublishError::KeyReused(id)) if id >= self.known.id(self.begin) => {
+                    return Ok(Err(refusal(index, PublishError::KeyReusedWithin, String::new())));
+                }
+                Fate::Refused(why) => return Ok(Err(refusal(index, why, String::new()))),
+            }
+        }
+        Ok(Ok(match first {
+            Some(first) if is_checked => Receipt::Checked {
+                id: self.known.id(first),
+                duplicates: self.duplicates,
+            },
+            _ => Receipt::Unchecked,
+        }))
+    }
+
+    /// Judges a forwarded request. Messages that were accepted before are skipped, and a bad one is refused alone.
+    pub(in crate::topic_leader) fn decide_forwarded(
+        &mut self,
+        messages: &[NewMessage],
+        looked_up: PublishKeys,
+        forwarded: &Forwarded,
+    ) -> Result<PublishResult, Arc<ReadError>> {
+        let known_newest = self.known.state.newest_of(forwarded.run);
+        // The accepted numbers may be those of a clone, unless the sender has the newest of them too.
+        if let Some(newest) = known_newest
+            && newest != forwarded.newest
+        {
+            self.keys.resize(messages.len(), None);
+            return Ok(Ok(Receipt::OtherNewest(newest)));
+        }
+        let mut newest = forwarded.newest;
+        let accepted_before = self.known.state.accepted_of(forwarded.run);
+        let mut accepted = SeqSet::default();
+        let mut refused = Vec::new();
+        for ((message, looked_up), source) in messages.iter().zip(looked_up).zip(&forwarded.sources) {
+            if accepted_before.is_some_and(|numbers| numbers.contains(source.number)) {
+                self.keys.push(None);
+                continue;
+            }
+            let fate = match looked_up {
+                Ok(looked_up) => self.judge_message(message, looked_up)?,
+                Err(unkeyed) => Fate::Refused(unkeyed.why.error.into()),
+            };
+            match fate {
+                Fate::Accepted(_) => {
+                    accepted.add(source.number);
+                    if source.number > newest.number {
+                        newest = NewestAccepted {
+                            number: source.number,
+                            fingerprint: source.fingerprint,
+                        };
+                    }
+                }
+                Fate::Refused(why) if why.is_of_message() => {
+                    let number = source.number.get();
+                    refused.push(ForwardRefusal { number, why });
+                    self.keys.push(None);
+                }
+                Fate::Refused(why) => return Ok(Err(why)),
+            }
+        }
+        if !accepted.is_empty() {
+            self.events.push(Event::Forwarded {
+                run: forwarded.run,
+                account: forwarded.account,
+                newest,
+                ranges: accepted.ranges().collect(),
+            });
+        }
+        Ok(Ok(Receipt::Forwarded(refused)))
+    }
+
+    /// The verdict that stores the messages which were judged to be new.
+    pub(in crate::topic_leader) fn finish(self, receipt: Receipt) -> (Verdict, Changes) {
+        let verdict = Verdict {
+            keys: self.keys,
+            events: self.events,
+            result: Ok(receipt),
+        };
+        (verdict, self.changes)
+    }
+
+    /// A refusal changes nothing.
+    fn judge_message(&mut self, message: &NewMessage, mut looked_up: KeysOfMessage) -> Result<Fate, Arc<ReadError>> {
+        // A stored conflicting copy is looked for first: the original's key may have expired, or the topic may refuse
+        // conflicts by now.
+        let under_second = self.earlier(looked_up.second.as_ref(), message, &looked_up.keys);
+        if let Some(earlier) = &under_second
+            && earlier.is_same.clone()?
+        {
+            return Ok(self.duplicate(message, earlier.seq));
+        }
+        let Some(earlier) = self.earlier(looked_up.first.as_ref(), message, &looked_up.keys) else {
+            let fault = looked_up.fault.map(KeyFault::NoKey);
+            return Ok(self.store(message, looked_up, fault));
+        };
+        Ok(match self.known.state.settings().dedup_conflict() {
+            DedupConflict::Ignore => {
+                let counts = &mut self.changes.observations.counts;
+                counts.ignored_conflicts += u64::from(matches!(earlier.is_same, Ok(false)));
+                self.duplicate(message, earlier.seq)
+            }
+            _ if earlier.is_same? => self.duplicate(message, earlier.seq),
+            DedupConflict::Refuse => Fate::Refused(PublishError::KeyReused(self.known.id(earlier.seq))),
+            DedupConflict::Store => {
+                looked_up.first = looked_up.second.take();
+                if under_second.is_some() {
+                    // A producer has given this very key to another message, which keeps it.
+                    looked_up.first = None;
+                }
+                looked_up.keys.dedup = looked_up.first.as_ref().map(|lookup| lookup.key.clone());
+                self.store(message, looked_up, Some(KeyFault::Reused))
+            }
+        })
+    }
+
+    fn earlier(&self, lookup: Option<&IndexAnswer>, message: &NewMessage, keys: &Keys) -> Option<Earlier> {
+        let lookup = lookup?;
+        if let Some(holder) = self.changes.holders.get(&lookup.key).or(self.admitted.get(&lookup.key)) {
+            let settings = self.known.state.settings();
+            return Some(Earlier {
+                seq: holder.seq,
+                is_same: Ok(is_same(settings, (&holder.body, &holder.keys), (&message.body, keys))),
+            });
+        }
+        Some(Earlier {
+            seq: self.known.seq_if_current(lookup.row?)?,
+            is_same: lookup.is_same.clone(),
+        })
+    }
+
+    fn store(&mut self, message: &NewMessage, looked_up: KeysOfMessage, fault: Option<KeyFault>) -> Fate {
+        let settings = self.known.state.settings();
+        let max_defer = settings.max_defer();
+        if max_defer.is_some_and(|max| u128::from(message.defer_ms) > max.as_millis()) {
+            return Fate::Refused(PublishError::DeferTooLong);
+        }
+        if self.known.room_bytes == 0 {
+            return Fate::Refused(PublishError::TopicFull);
+        }
+        let seq = self.next;
+        self.next = seq.next();
+        self.changes.bytes += (message.body.len() + MESSAGE_ROW_BYTES) as u64;
+        self.changes.observations.counts.without_key += u64::from(settings.misses_a_key(&looked_up.keys));
+        for caution in &looked_up.cautions {
+            let counts = &mut self.changes.observations.counts;
+            match caution {
+                Caution::Mislabelled => counts.mislabelled += 1,
+                Caution::SellerWithoutScheme | Caution::SeveralSellerIds => counts.weak_sellers += 1,
+            }
+        }
+        if looked_up.is_doubtful {
+            self.changes.observations.counts.doubtful += 1;
+            self.changes.observations.doubtful = Some(self.incident(message, seq));
+        }
+        self.events.extend(fault.map(|fault| Event::KeyFault { seq, fault }));
+        if let Some(lookup) = looked_up.first {
+            let holder = Holder {
+                seq,
+                body: message.body.clone(),
+                keys: looked_up.keys.clone(),
+            };
+            self.changes.holders.insert(lookup.key, holder);
+        }
+        self.keys.push(Some(looked_up.keys));
+        Fate::Accepted(seq)
+    }
+
+    fn duplicate(&mut self, message: &NewMessage, seq: Seq) -> Fate {
+        let mut channels = self.known.channels.iter();
+        if message.defer_ms > 0 && channels.any(|(_, served)| served.in_flight.contains_key(&seq)) {
+            self.changes.observations.dropped_retry = Some(self.incident(message, seq));
+        }
+        self.changes.observations.counts.duplicates += 1;
+        self.duplicates = self.duplicates.saturating_add(1);
+        self.keys.push(None);
+        Fate::Accepted(seq)
+    }
+
+    fn incident(&self, message: &NewMessage, seq: Seq) -> Incident {
+        Incident {
+            id: self.known.id(seq),
+            at: Timestamp(message.published_at.get()),
+        }
+    }
+}

@@ -1,0 +1,325 @@
+//! Messages from the log, for channels that lag and for messages that came back.
+//!
+//! A reader begins at an index point and follows the acceptance rule. A void entry has the same numbers as a later,
+//! accepted one, so numbers alone would lead to messages that were never answered `OK`. It never reads beyond the last
+//! applied entry, because later ones may not be committed.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use nsquorum_consensus::TopicLog;
+use nsquorum_ids::LogIndex;
+use nsquorum_storage::{Entry, EntryKind, StorageError};
+use nsquorum_topic::{Acceptance, BatchView, BatchWalk, MessageView, Seq, TopicState};
+
+/// Bytes that one read takes from the log.
+pub(in crate::topic_leader) const READ_BYTES_MAX: usize = 1 << 20;
+
+/// Bytes of bodies after which a fetch ends within a part.
+const PART_BYTES_MAX: usize = 2 * READ_BYTES_MAX;
+
+/// Where reading goes on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ReadPosition {
+    pub(in crate::topic_leader) index: LogIndex,
+    pub(in crate::topic_leader) batches: BatchWalk,
+}
+
+/// Where a message is in the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LogPosition {
+    /// Where it was published: at or behind this position.
+    Original(ReadPosition),
+    /// In this entry, where it was written again with all that are unfinished below `end`.
+    Again { index: LogIndex, end: Seq },
+}
+
+impl LogPosition {
+    /// Where a reader that wants an unfinished message begins.
+    pub(in crate::topic_leader) fn of(seq: Seq, state: &TopicState) -> Self {
+        if let Some(part) = state.retained_at(seq) {
+            let end = part.range.last().next();
+            return Self::Again { index: part.index, end };
+        }
+        let point = state
+            .index_point(seq)
+            .expect("an unfinished message lies at or after an index point");
+        Self::Original(ReadPosition {
+            index: point.index,
+            batches: BatchWalk::at_point(&point),
+        })
+    }
+
+    const fn index(self) -> LogIndex {
+        match self {
+            Self::Original(position) => position.index,
+            Self::Again { index, .. } => index,
+        }
+    }
+
+    /// The entry in which it was written again.
+    pub(in crate::topic_leader) const fn again(self) -> Option<LogIndex> {
+        match self {
+            Self::Original(_) => None,
+            Self::Again { index, .. } => Some(index),
+        }
+    }
+}
+
+/// Why a read failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReadError {
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error("entry {index} of the log: {what}")]
+    Damaged { index: u64, what: String },
+}
+
+/// The log between two index points, or an entry with messages that were written again; and what is wanted from there.
+#[derive(Clone, Debug)]
+pub(crate) struct LogPart {
+    pub(in crate::topic_leader) from: LogPosition,
+    /// `None`: the last part.
+    to: Option<LogIndex>,
+    /// The one that is needed before the others.
+    first: Seq,
+    /// Ascending; never empty.
+    wanted: Vec<Seq>,
+}
+
+impl LogPart {
+    /// The parts that have these messages, in the order in which they are needed.
+    pub(in crate::topic_leader) fn with(seqs: &[Seq], state: &TopicState) -> Vec<Self> {
+        let mut parts: Vec<Self> = Vec::new();
+        let mut places: BTreeMap<(LogIndex, Option<LogIndex>), usize> = BTreeMap::new();
+        for seq in seqs {
+            let from = LogPosition::of(*seq, state);
+            let place = *places.entry((from.index(), from.again())).or_insert(parts.len());
+            if place == parts.len() {
+                let to = match from {
+                    LogPosition::Original(_) => state.index_point_after(*seq).map(|point| point.index),
+                    LogPosition::Again { index, .. } => Some(index.next()),
+                };
+                let wanted = Vec::new();
+                parts.push(Self {
+                    from,
+                    to,
+                    first: *seq,
+                    wanted,
+                });
+            }
+            parts[place].wanted.push(*seq);
+        }
+        for part in &mut parts {
+            part.wanted.sort_unstable();
+        }
+        parts
+    }
+}
+
+/// From where a reader takes entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::topic_leader) enum Source {
+    Memory,
+    Disk,
+}
+
+/// What a fetch has found so far.
+#[derive(Default)]
+pub(in crate::topic_leader) struct Fetched<'a> {
+    pub(in crate::topic_leader) messages: Vec<MessageView>,
+    pub(in crate::topic_leader) read_bytes: usize,
+    body_bytes: usize,
+    /// Gets the messages instead.
+    visitor: Option<&'a mut dyn FnMut(MessageView)>,
+}
+
+impl Fetched<'_> {
+    fn push(&mut self, message: MessageView) {
+        if let Some(visit) = &mut self.visitor {
+            return visit(message);
+        }
+        self.body_bytes += message.body.len();
+        self.messages.push(detached(message));
+    }
+}
+
+impl LogPart {
+    /// Shows all wanted messages in their order, and keeps none. Returns the bytes that were read.
+    pub(in crate::topic_leader) fn visit(
+        &self,
+        log: &dyn TopicLog,
+        end: LogIndex,
+        visitor: &mut dyn FnMut(MessageView),
+    ) -> Result<usize, ReadError> {
+        let mut found = Fetched {
+            visitor: Some(visitor),
+            ..Fetched::default()
+        };
+        self.read(log, Source::Disk, end, &mut found)
+            .map_err(|(_, error)| error)?;
+        Ok(found.read_bytes)
+    }
+
+    /// Returns false if the disk is needed. A failure names the first message that was not found.
+    pub(in crate::topic_leader) fn read(
+        &self,
+        log: &dyn TopicLog,
+        source: Source,
+        end: LogIndex,
+        found: &mut Fetched<'_>,
+    ) -> Result<bool, (Seq, ReadError)> {
+        let end = self.to.map_or(end, |to| to.min(end));
+        let mut walk = match self.from {
+            LogPosition::Original(position) => position,
+            LogPosition::Again { index, .. } => return self.read_again(log, source, index, found),
+        };
+        let mut wanted = self.wanted.iter().copied().peekable();
+        while let Some(next) = wanted.peek().copied() {
+            if walk.index >= end {
+                return Err((next, missing(next, end)));
+            }
+            let Some(entries) = read(log, source, walk.index, end).map_err(|error| (next, error))? else {
+                return Ok(false);
+            };
+            for entry in entries {
+                let Some(next) = wanted.peek().copied() else { break };
+                found.read_bytes += entry.encoded_len();
+                let Some(batch) = step(&mut walk, &entry).map_err(|error| (next, error))? else {
+                    continue;
+                };
+                while let Some(message) = wanted.peek().and_then(|seq| message_of(&batch, *seq)) {
+                    wanted.next();
+                    // Between thinned index points a part may have gigabytes.
+                    match (found.body_bytes < PART_BYTES_MAX, message.seq.cmp(&self.first)) {
+                        (true, _) | (false, Ordering::Equal) => {}
+                        (false, Ordering::Less) => continue,
+                        (false, Ordering::Greater) => return Ok(true),
+                    }
+                    found.push(message);
+                }
+                // Numbers rise: what is below this batch does not come any more.
+                if let Some(next) = wanted.peek().filter(|seq| **seq < batch.header().end_seq()) {
+                    return Err((*next, missing(*next, walk.index)));
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    fn read_again(
+        &self,
+        log: &dyn TopicLog,
+        source: Source,
+        index: LogIndex,
+        found: &mut Fetched<'_>,
+    ) -> Result<bool, (Seq, ReadError)> {
+        let first = *self.wanted.first().expect("a part is never empty");
+        let read = read_again(log, source, index).map_err(|error| (first, error))?;
+        let Some((mut messages, read_bytes)) = read else {
+            return Ok(false);
+        };
+        found.read_bytes += read_bytes;
+        messages.retain(|message| self.wanted.binary_search(&message.seq).is_ok());
+        let is_missing = |seq: &&Seq| messages.binary_search_by_key(*seq, |message| message.seq).is_err();
+        if let Some(seq) = self.wanted.iter().find(is_missing) {
+            return Err((*seq, missing(*seq, index.next())));
+        }
+        messages.into_iter().for_each(|message| found.push(message));
+        Ok(true)
+    }
+}
+
+pub(in crate::topic_leader) fn missing(seq: Seq, before: LogIndex) -> ReadError {
+    ReadError::Damaged {
+        index: before.get(),
+        what: format!("message {seq} is not in the log before it"),
+    }
+}
+
+/// A message that does not hold the whole entry in memory.
+fn detached(message: MessageView) -> MessageView {
+    MessageView {
+        body: Bytes::copy_from_slice(&message.body),
+        keys: message.keys.detached(),
+        ..message
+    }
+}
+
+pub(in crate::topic_leader) fn read(
+    log: &dyn TopicLog,
+    source: Source,
+    from: LogIndex,
+    end: LogIndex,
+) -> Result<Option<Vec<Entry>>, ReadError> {
+    let entries = match (log.read_cached(from, end, READ_BYTES_MAX), source) {
+        (Some(entries), _) => entries,
+        (None, Source::Memory) => return Ok(None),
+        // What lies before a damaged entry can be read.
+        (None, Source::Disk) => match log.read(from, end, READ_BYTES_MAX) {
+            Ok(entries) => entries,
+            Err(_) => log.read(from, from.next(), READ_BYTES_MAX)?,
+        },
+    };
+    // A log that was purged begins later.
+    if entries.first().is_none_or(|first| first.header().index != from) {
+        return Err(ReadError::Damaged {
+            index: from.get(),
+            what: "missing".into(),
+        });
+    }
+    Ok(Some(entries))
+}
+
+/// The messages that an entry has again, and the bytes that were read. The state has it, so it counts.
+pub(in crate::topic_leader) fn read_again(
+    log: &dyn TopicLog,
+    source: Source,
+    index: LogIndex,
+) -> Result<Option<(Vec<MessageView>, usize)>, ReadError> {
+    let Some(entries) = read(log, source, index, index.next())? else {
+        return Ok(None);
+    };
+    let entry = &entries[0];
+    let batch = batch_of(entry)?;
+    let messages = batch.retained().map(MessageView::from).collect();
+    Ok(Some((messages, entry.encoded_len())))
+}
+
+/// The batch of an applied entry; `None` if the disk is needed.
+pub(in crate::topic_leader) fn batch_at(
+    log: &dyn TopicLog,
+    source: Source,
+    index: LogIndex,
+) -> Option<Result<BatchView, ReadError>> {
+    Some(
+        read(log, source, index, index.next())
+            .transpose()?
+            .and_then(|entries| batch_of(&entries[0])),
+    )
+}
+
+fn batch_of(entry: &Entry) -> Result<BatchView, ReadError> {
+    BatchView::parse(entry.payload()).map_err(|error| ReadError::Damaged {
+        index: entry.header().index.get(),
+        what: error.to_string(),
+    })
+}
+
+/// Moves over one entry; the batch if it counts.
+pub(in crate::topic_leader) fn step(walk: &mut ReadPosition, entry: &Entry) -> Result<Option<BatchView>, ReadError> {
+    let header = entry.header();
+    walk.index = header.index.next();
+    if header.kind != EntryKind::TopicBatch {
+        return Ok(None);
+    }
+    let batch = batch_of(entry)?;
+    let accepted = walk.batches.step(header.term, &batch.header()) == Acceptance::Accepted;
+    Ok(accepted.then_some(batch))
+}
+
+pub(in crate::topic_leader) fn message_of(batch: &BatchView, seq: Seq) -> Option<MessageView> {
+    let offset = seq.get().checked_sub(batch.header().first_seq.get())?;
+    batch.message(u32::try_from(offset).ok()?)
+}

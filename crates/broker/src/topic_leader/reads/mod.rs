@@ -1,0 +1,18 @@
+//! Gets messages and keys from memory or from the log.
+
+mod jobs;
+mod key_lookup;
+mod log_part;
+mod read_ahead;
+mod text_search;
+mod window;
+
+pub(super) use self::jobs::{FetchRequest, Found, ReadRequest, Reader, ReaderKind};
+pub(crate) use self::jobs::{ReaderDone, ReaderJob};
+pub(super) use self::key_lookup::{
+    IndexAnswer, KeyLookup, KeysOfMessage, PublishKeys, PublishToLookUp, Unkeyed, is_same,
+};
+pub(super) use self::log_part::{LogPart, LogPosition, ReadError, ReadPosition};
+pub(super) use self::read_ahead::{ReadAhead, bytes_of};
+pub(super) use self::text_search::TextSearch;
+pub(super) use self::window::Window;

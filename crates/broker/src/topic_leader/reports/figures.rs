@@ -1,0 +1,153 @@
+//! The figures of a topic that operators watch. Nothing here reads the log.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use nsquorum_api::Timestamp;
+use nsquorum_environment::{Monotonic, WallTime};
+use nsquorum_topic::Seq;
+
+use super::oldest::LOOKED_AT_MAX;
+use crate::figures::{ChannelFigures, Holder, KeyFaultFigures, Oldest, TopicFigures};
+use crate::stats::ChannelStats;
+use crate::topic_leader::delivery::ServedChannel;
+use crate::topic_leader::leader::TopicLeader;
+
+/// Consumers of a channel of which the oldest message is told.
+const HOLDERS_MAX: usize = 200;
+
+impl TopicLeader {
+    /// `wall` is what the nodes' clocks show `now`.
+    pub(crate) fn figures(&self, now: Monotonic, wall: WallTime, with_holders: bool) -> TopicFigures {
+        let (state, stats) = (&self.topic.state, self.stats(None, None, now));
+        let of_channel = |stats: &ChannelStats| {
+            let channel = state
+                .channel_by_name(&stats.name)
+                .filter(|found| found.as_view().is_none())?;
+            let served = self.topic.channels.get(channel.incarnation())?;
+            let dead = state.dead_letters(channel).map(|dead| dead.numbers());
+            let dead_ones = dead.into_iter().flat_map(|dead| dead.iter()).take(LOOKED_AT_MAX);
+            let parked = dead_ones
+                .map_while(|seq| served.queue.behind(seq))
+                .sum::<u64>()
+                .min(stats.depth);
+            let consumer = served.consumers.iter().next();
+            let (rules, clock) = (channel.rules(), self.topic.clock(now));
+            let is_at_limit = rules
+                .max_in_flight
+                .is_some_and(|max| stats.in_flight_count >= max.into());
+            let failed = channel.exceptions().next();
+            let behind_failed = channel
+                .exceptions()
+                .take(LOOKED_AT_MAX)
+                .map_while(|(seq, _)| served.queue.behind(seq));
+            let interval = Duration::from_nanos(rules.rate.map_or(0, |rate| rate.interval_ns()));
+            let [oldest, oldest_delayed] = match stats.depth - parked + stats.in_flight_count {
+                0 => [Oldest::Nothing; 2],
+                _ => self.oldest(channel, served, (clock, wall)),
+            };
+            Some(ChannelFigures {
+                name: stats.name.to_string(),
+                incarnation: channel.incarnation().get(),
+                paused: stats.paused,
+                waiting: stats.depth,
+                in_flight: stats.in_flight_count,
+                deferred: stats.deferred_count,
+                dead: dead.map_or(0, |dead| dead.len()),
+                parked,
+                may_have_more_parked: dead.is_some_and(|dead| !dead.is_empty())
+                    && stats.depth > parked
+                    && served.queue.has_unread_keys(channel, state),
+                retrying: Some(channel.exceptions().len() as u64),
+                oldest_failed: failed.map_or(Oldest::Nothing, |(seq, _)| self.since(seq, None, served, (clock, wall))),
+                behind_failed: behind_failed.sum(),
+                patience_seconds: (interval + served.polled.longest).as_secs(),
+                has_schedule: rules.retry.is_some(),
+                is_limited: stats.depth > stats.blocked_count.unwrap_or(0)
+                    && (is_at_limit || rules.rate.and(served.pace.resumes_at).is_some()),
+                withdrawn: channel.withdrawn().len(),
+                is_full: served.queue.is_full(),
+                consumers: stats.consumer_count,
+                consumer: consumer.map(|(_, consumer)| consumer.options.client.name().to_owned()),
+                finishes: channel.finish_count(),
+                returns: stats.requeue_count + stats.timeout_count + channel.disconnect_count(),
+                oldest,
+                oldest_delayed,
+                oldest_blocked: self.oldest_blocked(channel, served, (clock, wall)),
+                holders: if with_holders { self.holders(served) } else { Vec::new() },
+            })
+        };
+        let first_held = Seq::new(state.next_seq().get() - stats.depth);
+        let is_needed = state.purge_index() < self.topic.applied_end;
+        let mut key_rules = state
+            .settings()
+            .dedup_key()
+            .into_iter()
+            .chain(state.settings().order_key());
+        TopicFigures {
+            term: self.topic.term.get(),
+            paused: stats.paused,
+            protected: state.settings().is_protected(),
+            has_dedup_key: state.settings().dedup_key().is_some(),
+            published: stats.message_count,
+            held: stats.depth,
+            oldest: if stats.depth > 0 {
+                Oldest::Unread(self.id_of(first_held))
+            } else {
+                Oldest::Nothing
+            },
+            next_id: self.id_of(state.next_seq()).0,
+            bytes: match state.settings().max_bytes() {
+                None if is_needed => self.compaction.log_bytes(),
+                _ => state.needed_bytes(),
+            },
+            max_bytes: state.settings().max_bytes(),
+            outlives_key: self.outlives_key(),
+            entries: self.topic.applied_end.get().saturating_sub(state.purge_index().get()),
+            duplicates: stats.keys.map(|keys| keys.duplicates),
+            ignored_conflicts: stats.keys.map_or(0, |keys| keys.ignored_conflicts),
+            doubtful_key: self.deduplication.observations.doubtful,
+            joined_key_rule: key_rules.find(|rule| rule.looks_like_two()).map(ToString::to_string),
+            dropped_retry: self.deduplication.observations.dropped_retry,
+            key_faults: self.key_faults(),
+            forwarding_failure: self.outbox.failure(now, wall),
+            channels: stats.channels.iter().filter_map(of_channel).collect(),
+        }
+    }
+
+    fn key_faults(&self) -> Option<KeyFaultFigures> {
+        let faults = self.topic.state.key_faults();
+        let (_, last) = faults.recent().next()?;
+        Some(KeyFaultFigures {
+            count: faults.count(),
+            recent: faults.recent().map(|(seq, _)| self.id_of(seq)).collect(),
+            last_cause: last.to_string(),
+            last_at: Timestamp(faults.last_at().get()),
+        })
+    }
+
+    /// Looks at the unfinished message that is due last.
+    fn outlives_key(&self) -> bool {
+        let (state, window) = (&self.topic.state, self.topic.state.settings().dedup_window());
+        let Some(kept) = state.kept().filter(|_| state.settings().dedup_key().is_some()) else {
+            return false;
+        };
+        let mut latest = state.deferred().rev().take(LOOKED_AT_MAX);
+        latest
+            .find(|(_, seq)| state.channels().any(|channel| !channel.is_finished(*seq)))
+            .is_some_and(|(due, seq)| seq < kept.expired_below(window, due))
+    }
+
+    fn holders(&self, served: &ServedChannel) -> Vec<Holder> {
+        let mut oldest = BTreeMap::new();
+        for (seq, held) in served.in_flight.iter().take(LOOKED_AT_MAX) {
+            oldest.entry(held.consumer).or_insert(*seq);
+        }
+        let holders = oldest.into_iter().take(HOLDERS_MAX).map(|(consumer, seq)| Holder {
+            node: consumer.node.unwrap_or(self.context.settings.session.node).get(),
+            subscription: consumer.subscription.0,
+            id: self.id_of(seq),
+        });
+        holders.collect()
+    }
+}

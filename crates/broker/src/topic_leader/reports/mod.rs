@@ -1,0 +1,5 @@
+//! Computes figures.
+
+mod figures;
+mod oldest;
+mod statistics;

@@ -1,0 +1,102 @@
+//! Statistics of a topic.
+
+use nsquorum_environment::Monotonic;
+use nsquorum_ids::NodeId;
+use nsquorum_protocol::ChannelName;
+
+use crate::latency::summary;
+use crate::stats::{ChannelStats, TopicStats};
+use crate::topic_leader::delivery::ServedChannel;
+use crate::topic_leader::leader::TopicLeader;
+
+impl TopicLeader {
+    /// What a node shows; `None` is this one. Tools add up all nodes, so each message and each client must be shown
+    /// once. The leader's node shows the counts, and every node shows the clients that are connected to it.
+    pub(in crate::topic_leader) fn stats(
+        &self,
+        only: Option<&ChannelName>,
+        at: Option<NodeId>,
+        now: Monotonic,
+    ) -> TopicStats {
+        let mut stats = TopicStats {
+            name: self.context.settings.name.clone(),
+            is_leader: true,
+            depth: 0,
+            message_count: 0,
+            message_bytes: 0,
+            paused: false,
+            channels: Vec::new(),
+            latency: None,
+            keys: self
+                .topic
+                .state
+                .settings()
+                .has_key_rule()
+                .then_some(self.deduplication.observations.counts),
+        };
+        let topic = &self.topic;
+        let measured = |channels: &mut dyn Iterator<Item = &ServedChannel>| {
+            let windows = channels.filter_map(|served| served.latency.as_ref());
+            self.context
+                .settings
+                .latency
+                .as_ref()
+                .map(|settings| summary(settings, windows, now))
+        };
+        // Without a channel nothing can be finished, and nsqd shows nothing.
+        if !topic.channels.is_empty() {
+            stats.latency = measured(&mut topic.channels.iter().map(|(_, served)| served));
+        }
+        let state = &topic.state;
+        stats.message_count = state.message_count();
+        stats.message_bytes = state.message_bytes();
+        stats.paused = state.paused_at().is_some();
+        stats.depth = match state.channels().next() {
+            None => state.next_seq().get() - state.purge_floor().get(),
+            Some(_) => state.next_seq().get() - state.readable_end().get(),
+        };
+        for channel in state.channels() {
+            if only.is_some_and(|only| only != channel.name()) {
+                continue;
+            }
+            let Some(served) = topic.channels.get(channel.incarnation()) else {
+                continue;
+            };
+            let in_flight_count = served.in_flight.len() as u64;
+            // Messages that are being requeued count already as what they will be. Otherwise the channel would seem to
+            // be empty for a moment.
+            let deferred_count =
+                served.queue.deferred_count(channel, &topic.deferrals) + self.pipeline.deferring(channel.incarnation());
+            let finishing = self.pipeline.finishing(channel.incarnation());
+            let dead = state.dead_letters(channel).map_or(0, |dead| dead.numbers().len());
+            let unfinished = channel.unfinished_below(state.readable_end()) - dead;
+            let depth = unfinished.saturating_sub(in_flight_count + deferred_count + finishing);
+            stats.channels.push(ChannelStats {
+                name: channel.name().clone(),
+                depth,
+                blocked_count: served.queue.blocked_count().map(|count| count.min(depth)),
+                in_flight_count,
+                deferred_count,
+                message_count: channel.message_count(state.readable_end()),
+                requeue_count: channel.requeue_count(),
+                timeout_count: channel.timeout_count(),
+                late_finish_count: channel.late_finishes().count,
+                deliveries: served.consumers.deliveries(),
+                paused: channel.is_paused(),
+                consumer_count: (served.consumers.len() + served.polled.holder_count()) as u64,
+                clients: served
+                    .consumers
+                    .iter()
+                    .filter(|(id, _)| id.node == at)
+                    .map(|(id, consumer)| consumer.stats(id))
+                    .collect(),
+                latency: measured(&mut std::iter::once(served)),
+            });
+        }
+        stats.channels.sort_by(|a, b| a.name.cmp(&b.name));
+        match at {
+            None => stats,
+            Some(_) => stats.elsewhere(),
+        }
+    }
+}
