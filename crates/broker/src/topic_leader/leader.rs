@@ -12,17 +12,18 @@ use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{ChannelIncarnation, Event, Seq, TopicState};
 
 use super::consumers::HttpRequests;
-use super::delivery::{ConsumerId, Recipient};
+use super::delivery::{ConsumerId, Recipient, ServedChannel};
 use super::operations::{Asker, Operations};
 use super::outbox::OutboxState;
 use super::outputs::NodeAssociation;
 use super::pipeline::{Mark, Pipeline};
 use super::publish::Deduplication;
-use super::reads::{Found, Reader, ReaderDone, ReaderJob};
+use super::reads::{Fetcher, QueueId, ReadFailure, ReadResult, ReaderDone, ReaderJob, ReaderKind};
 use super::retention::{Compaction, Expiry};
 use super::served_topic::ServedTopic;
 use crate::leases::{LeaseOutcome, OrphanedLeases};
 use crate::publish::PublishError;
+use crate::read_cache::ReadCache;
 use crate::topic_context::{Replicas, TopicContext};
 use crate::topic_input::{ClientRequest, ClientState, LocalConsumer};
 use crate::wire::{Framed, FromLeader, Subscriber};
@@ -322,57 +323,59 @@ impl TopicLeader {
 
     /// Takes the result of a reader.
     pub(crate) fn reader_done(&mut self, done: ReaderDone) -> ControlFlow<LeadershipEnd> {
-        let ReaderDone { term, reader, found } = done;
-        match (reader, found) {
-            _ if self.topic.term != term => {}
-            (Reader::Queue(channel, renewals), found) => return self.found_for_queue(channel, renewals, found),
-            (Reader::Compaction, found) => return self.retained_found(found),
-            (Reader::Outbox, found) => return self.outbox_found(found),
-            (Reader::Deduplication, Found::Examined(looked_up)) => return self.looked_up(looked_up),
-            // Nothing of the kind was asked for.
-            (Reader::Deduplication, _) => {}
-            (Reader::Operation(number), found) => {
-                self.operations
-                    .found(number, found, &self.topic, &self.context.ids, self.stepped_at);
+        if done.term != self.topic.term {
+            return ControlFlow::Continue(());
+        }
+        let (topic, ids, now) = (&self.topic, &self.context.ids, self.stepped_at);
+        match done.result {
+            ReadResult::Read(queue, batches) => {
+                return self.found_for_queue(queue, ReaderKind::Read, batches, |served, batches, cache| {
+                    served.queue.read_done(batches.read, batches.resume, cache);
+                });
             }
+            ReadResult::Fetch(Fetcher::Queue(queue), messages) => {
+                return self.found_for_queue(queue, ReaderKind::Fetch, messages, |served, messages, cache| {
+                    served.queue.fetch_done(messages, cache);
+                });
+            }
+            ReadResult::Fetch(Fetcher::Compaction, messages) => return self.retained_found(messages),
+            ReadResult::Fetch(Fetcher::Outbox, messages) => return self.outbox_found(messages),
+            ReadResult::Keys(keys) => return self.looked_up(keys),
+            ReadResult::Fetch(Fetcher::Operation(operation), messages) => {
+                self.operations.fetch_done(operation, messages, topic, ids, now);
+            }
+            ReadResult::Key { operation, row } => self.operations.lookup_done(operation, row, &topic.state),
+            ReadResult::Search { operation, sifted } => self.operations.search_done(operation, sifted),
         }
         ControlFlow::Continue(())
     }
 
-    fn found_for_queue(
+    fn found_for_queue<T>(
         &mut self,
-        channel: ChannelIncarnation,
-        renewals: u32,
-        found: Found,
+        queue: QueueId,
+        kind: ReaderKind,
+        result: Result<T, ReadFailure>,
+        take: impl FnOnce(&mut ServedChannel, T, &ReadCache),
     ) -> ControlFlow<LeadershipEnd> {
         let topic = &mut self.topic;
-        let Some(served) = topic
-            .channels
-            .get_mut(channel)
-            .filter(|served| served.renewals == renewals)
-        else {
+        let served = topic.channels.get_mut(queue.channel);
+        let Some(served) = served.filter(|served| served.renewals == queue.renewals) else {
             return ControlFlow::Continue(());
         };
-        let queue = &mut served.queue;
-        match found {
-            Found::Ahead { read, resume } => queue.read_done(read, resume, &self.context.read_cache),
-            Found::Messages(messages) => queue.fetch_done(messages, &self.context.read_cache),
-            Found::Failed { kind, wanted, .. } if !queue.wants(wanted, &topic.state) => queue.read_failed(kind),
-            // It was written into the log again meanwhile, and is read there.
-            Found::Failed {
-                kind, wanted, again, ..
-            } if topic.state.retained_at(wanted).map(|part| part.index) != again => queue.read_failed(kind),
-            Found::Failed {
-                kind, wanted, error, ..
-            } => {
-                // If there is no other replica, deliver what can be read.
-                queue.leave_out(kind, wanted, &topic.state, &topic.window);
-                self.unreadable(&error)?;
+        match result {
+            Ok(found) => take(served, found, &self.context.read_cache),
+            Err(failure) if !served.queue.wants(failure.wanted, &topic.state) || failure.has_moved(&topic.state) => {
+                served.queue.read_failed(kind);
             }
-            // Nothing of the kind was asked for.
-            Found::Examined(_) | Found::Row(_) | Found::Sifted(_) => {}
+            Err(failure) => {
+                // If there is no other replica, deliver what can be read.
+                served
+                    .queue
+                    .leave_out(kind, failure.wanted, &topic.state, &topic.window);
+                self.unreadable(&failure.error)?;
+            }
         }
-        self.dispatch(channel);
+        self.dispatch(queue.channel);
         ControlFlow::Continue(())
     }
 
@@ -411,8 +414,8 @@ impl TopicLeader {
 
     /// Whether this node proposes to many topics, and how distant a majority is, as last looked at.
     pub(crate) fn set_load(&mut self, is_busy: bool, round_trip: Option<Duration>) {
-        self.pipeline.round_trip = round_trip;
-        self.pipeline.is_node_busy = is_busy;
+        self.pipeline.set_round_trip(round_trip);
+        self.pipeline.set_node_busy(is_busy);
     }
 
     /// Bytes of recent entries held.

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{LogIndex, Term};
-use nsquorum_topic::{Channel, EntryPosition, LogTime, MedianTime, Requests, TopicState};
+use nsquorum_topic::{Channel, EntryPosition, LogTime, MedianTime, Requests, Seq, TopicState};
 
 use super::delivery::{Channels, PublishedDeferrals};
 use super::operations::DryRunExclusions;
-use super::reads::Window;
+use super::reads::{FetchRequest, Fetcher, LogPart, ReaderJob, Window};
 
 #[derive(Debug)]
 pub(super) struct ServedTopic {
@@ -72,6 +72,16 @@ impl ServedTopic {
     pub(super) fn next_due(&self) -> Option<LogTime> {
         let times = [self.deferrals.next_due(), self.channels.next_alarm()];
         times.into_iter().flatten().min()
+    }
+
+    /// The job that reads these messages from the log.
+    pub(super) fn fetch(&self, fetcher: Fetcher, seqs: &[Seq]) -> ReaderJob {
+        ReaderJob::Fetch(FetchRequest {
+            term: self.term,
+            fetcher,
+            parts: LogPart::with(seqs, &self.state),
+            end: self.applied_end,
+        })
     }
 
     /// Moves the state over entries that say nothing to a topic (memberships): the group does not report them.

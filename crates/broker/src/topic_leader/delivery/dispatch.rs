@@ -10,7 +10,7 @@ use super::served_channel::{ConsumerId, InFlight, Next, Recipient, Room, ServedC
 use crate::leases::{Delivery, DeliveryToken};
 use crate::subscription::SubscriptionEvent;
 use crate::topic_leader::leader::{LeaderOutput, TopicLeader};
-use crate::topic_leader::reads::{FetchRequest, ReadRequest, Reader, ReaderJob};
+use crate::topic_leader::reads::{FetchRequest, Fetcher, QueueId, ReadRequest, ReaderJob};
 use crate::topic_leader::served_topic::ServedTopic;
 use crate::wire::FromLeader;
 
@@ -75,7 +75,11 @@ impl TopicLeader {
             return;
         }
         self.is_short_of_room |= !room.in_state;
-        let (rules, reader) = (found.rules(), Reader::Queue(channel, served.renewals));
+        let rules = found.rules();
+        let queue = QueueId {
+            channel,
+            renewals: served.renewals,
+        };
         let allowed = rules.max_in_flight.map_or(budget, |max| budget.min(max.into()));
         let (mut burst, mut stop, mut alone) = (0, Next::Nothing, served.isolate(found, self.stepped_at));
         while (served.in_flight.len() as u64) < allowed
@@ -146,23 +150,24 @@ impl TopicLeader {
         if rules.rate.is_some() {
             self.topic.channels.renew_alarm(channel);
         }
-        self.go_on(stop, channel, reader);
+        self.go_on(stop, queue);
     }
 
     /// Starts the read, or schedules the later turn, that a channel needs before it can deliver again.
-    fn go_on(&mut self, stop: Next, channel: ChannelIncarnation, reader: Reader) {
+    fn go_on(&mut self, stop: Next, queue: QueueId) {
+        let channel = queue.channel;
         let (term, end) = (self.topic.term, self.topic.applied_end);
         let job = match stop {
             Next::Read { from, wanted } => ReaderJob::Read(ReadRequest {
                 term,
-                reader,
+                queue,
                 from,
                 wanted,
                 end,
             }),
             Next::Fetch(parts) => ReaderJob::Fetch(FetchRequest {
                 term,
-                reader,
+                fetcher: Fetcher::Queue(queue),
                 parts,
                 end,
             }),

@@ -15,7 +15,6 @@ use crate::operation::{Answer, parse_set_up, values, values_before, values_of_se
 use crate::refusals::{explained, no_channel, unavailable};
 use crate::repeated_actions::{click_of, is_repeated};
 use crate::topic_leader::pipeline::CommandResult;
-use crate::topic_leader::reads::Reader;
 use crate::topic_leader::served_topic::ServedTopic;
 
 #[derive(Debug)]
@@ -61,7 +60,7 @@ impl RunningChange {
     }
 
     /// The steps before the first event.
-    pub(super) fn begin(&mut self, reader: Reader, leader: &mut Leader<'_>) -> Result<Next, Error> {
+    pub(super) fn begin(&mut self, operation: u64, leader: &mut Leader<'_>) -> Result<Next, Error> {
         // The set-up that the topic was created with may be this very request.
         if leader.pipeline.is_setting_up() {
             return Ok(Next::Claims);
@@ -73,7 +72,7 @@ impl RunningChange {
             return Ok(Next::Claims);
         }
         if let (Plan::Search(search), TopicChange::Seek { to, .. }) = (&mut self.rest, &mut self.change) {
-            if let Some(next) = search.step(reader, leader.topic, leader.now)? {
+            if let Some(next) = search.step(operation, leader.topic, leader.now)? {
                 return Ok(next);
             }
             let target = search.seek_target(&leader.topic.state);

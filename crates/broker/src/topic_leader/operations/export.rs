@@ -8,7 +8,7 @@ use super::search::{BODY_BYTES_MAX, FAILURES_MAX};
 use super::step::{Leader, Next};
 use crate::operation::Answer;
 use crate::refusals::unavailable;
-use crate::topic_leader::reads::{FetchRequest, Found, LogPart, Reader, ReaderJob};
+use crate::topic_leader::reads::{FetchResult, Fetcher};
 
 #[derive(Debug)]
 pub(super) struct Export {
@@ -29,15 +29,15 @@ impl Export {
         }
     }
 
-    pub(super) fn found(&mut self, found: Found) {
-        match found {
-            Found::Messages(messages) if messages.iter().all(MessageView::is_intact) => self.messages = messages,
-            Found::Failed { error, .. } => self.failures.push(error.to_string()),
-            _ => self.failures.push("a message is damaged".to_owned()),
+    pub(super) fn fetch_done(&mut self, messages: FetchResult) {
+        match messages {
+            Ok(messages) if messages.iter().all(MessageView::is_intact) => self.messages = messages,
+            Ok(_) => self.failures.push("a message is damaged".to_owned()),
+            Err(failure) => self.failures.push(failure.error.to_string()),
         }
     }
 
-    pub(super) fn step(&mut self, reader: Reader, leader: &Leader<'_>) -> Result<Next, Error> {
+    pub(super) fn step(&mut self, operation: u64, leader: &Leader<'_>) -> Result<Next, Error> {
         let (state, ids) = (&leader.topic.state, &leader.context.ids);
         if let Some(why) = self.failures.get(FAILURES_MAX as usize) {
             return Err(unavailable(format!("the log cannot be read: {why}")));
@@ -62,13 +62,7 @@ impl Export {
             let first = Some(self.asked).filter(is_readable).unwrap_or(self.asked.max(oldest));
             let seqs = Vec::from_iter((0..MESSAGES_MAX).map(|count| first.plus(count)).take_while(is_readable));
             if !seqs.is_empty() {
-                let (term, parts, end) = (leader.topic.term, LogPart::with(&seqs, state), leader.topic.applied_end);
-                return Ok(Next::Read(ReaderJob::Fetch(FetchRequest {
-                    term,
-                    reader,
-                    parts,
-                    end,
-                })));
+                return Ok(Next::Read(leader.topic.fetch(Fetcher::Operation(operation), &seqs)));
             }
         }
         let mut page = Page {

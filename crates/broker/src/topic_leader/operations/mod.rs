@@ -19,7 +19,8 @@ use std::time::Duration;
 use nsquorum_api::{Error, ErrorCode, Read};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
-use nsquorum_topic::{MessageIds, SessionId};
+use nsquorum_storage::{KeyRow, StorageError};
+use nsquorum_topic::{MessageIds, SessionId, TopicState};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
@@ -30,7 +31,7 @@ use self::search::Search;
 pub(super) use self::step::Leader;
 use self::step::Next;
 use super::pipeline::CommandResult;
-use super::reads::{Found, ReadError, Reader, ReaderJob, TextSearch};
+use super::reads::{FetchResult, ReadError, ReaderJob, TextSearch};
 use super::served_topic::ServedTopic;
 use crate::operation::{Answer, Operation, OperationResult};
 use crate::refusals::{no_topic, unavailable};
@@ -55,10 +56,21 @@ pub(super) enum Asker {
 enum Work {
     Read(Read),
     Search(Box<Search>),
-    /// With what its attempts came to.
+    /// A text search, with the result of each attempt.
     Find(String, SearchPlace, Vec<Result<Sifted, ReadError>>),
     Export(Export),
     Change(Box<RunningChange>),
+}
+
+impl Work {
+    /// Of a peek, or of a seek that looks for the message of its time.
+    fn search(&mut self) -> Option<&mut Search> {
+        match self {
+            Self::Search(search) => Some(search),
+            Self::Change(change) => change.search(),
+            Self::Read(_) | Self::Find(..) | Self::Export(_) => None,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -153,18 +165,38 @@ impl Operations {
         self.has_more
     }
 
-    /// The reader of a request is done.
-    pub(super) fn found(&mut self, number: u64, found: Found, topic: &ServedTopic, ids: &MessageIds, now: Monotonic) {
-        let Some(asked) = self.queues.iter_mut().flatten().find(|asked| asked.number == number) else {
-            return;
-        };
+    /// The work of a request whose reader is done, unless the request has ended meanwhile.
+    fn resume(&mut self, number: u64) -> Option<&mut Work> {
+        let asked = self.queues.iter_mut().flatten().find(|asked| asked.number == number)?;
         asked.awaited = Awaited::Nothing;
-        match (&mut asked.work, found) {
-            (Work::Find(.., attempts), Found::Sifted(sifted)) => attempts.push(sifted),
-            (Work::Export(export), found) => export.found(found),
-            (Work::Search(search), found) => search.found(found, topic, ids, now),
-            (Work::Change(change), found) => _ = change.search().map(|search| search.found(found, topic, ids, now)),
-            (Work::Read(_) | Work::Find(..), _) => {}
+        Some(&mut asked.work)
+    }
+
+    pub(super) fn fetch_done(
+        &mut self,
+        number: u64,
+        messages: FetchResult,
+        topic: &ServedTopic,
+        ids: &MessageIds,
+        now: Monotonic,
+    ) {
+        let Some(work) = self.resume(number) else { return };
+        if let Work::Export(export) = work {
+            export.fetch_done(messages);
+        } else if let Some(search) = work.search() {
+            search.fetch_done(messages, topic, ids, now);
+        }
+    }
+
+    pub(super) fn lookup_done(&mut self, number: u64, row: Result<Option<KeyRow>, StorageError>, state: &TopicState) {
+        if let Some(search) = self.resume(number).and_then(Work::search) {
+            search.lookup_done(row, state);
+        }
+    }
+
+    pub(super) fn search_done(&mut self, number: u64, sifted: Result<Sifted, ReadError>) {
+        if let Some(Work::Find(.., attempts)) = self.resume(number) {
+            attempts.push(sifted);
         }
     }
 
@@ -254,28 +286,40 @@ impl Asked {
     }
 
     fn next(&mut self, applied: Option<CommandResult>, leader: &mut Leader<'_>) -> Result<Next, Error> {
-        let reader = Reader::Operation(self.number);
+        let operation = self.number;
         match (&mut self.work, applied) {
             (Work::Change(change), Some(applied)) => change.applied(applied, leader),
             _ if leader.topic.state.is_deleted() => Err(no_topic()),
             _ if self.deadline <= leader.now => Err(unavailable(
                 "it has waited or searched too long; a search is shorter from an id",
             )),
-            (Work::Change(change), None) => change.begin(reader, leader),
+            (Work::Change(change), None) => change.begin(operation, leader),
             // A leader that was replaced would miss the newest messages and settings.
             (Work::Find(..) | Work::Export(_) | Work::Read(Read::Settings), _) if !leader.is_confirmed => {
                 Ok(Next::Claims)
             }
-            (Work::Export(export), _) => export.step(reader, leader),
+            (Work::Export(export), _) => export.step(operation, leader),
             (Work::Find(text, place, attempts), _) => match attempts.last() {
                 Some(Ok(sifted)) => Ok(Next::Answer(Answer::Sifted(sifted.clone()))),
                 Some(Err(error)) if attempts.len() > search::FAILURES_MAX as usize => {
                     Err(unavailable(format!("the log cannot be read: {error}")))
                 }
-                _ => Ok(match TextSearch::new(text, place, leader.topic, &leader.context.ids) {
-                    Some(search) => Next::Read(ReaderJob::Sift(leader.topic.term, reader, Box::new(search))),
-                    None => Next::Answer(Answer::Sifted(Sifted::default())),
-                }),
+                _ => Ok(
+                    match TextSearch::new(
+                        text,
+                        place,
+                        &leader.topic.state,
+                        leader.topic.applied_end,
+                        &leader.context.ids,
+                    ) {
+                        Some(search) => Next::Read(ReaderJob::Search {
+                            term: leader.topic.term,
+                            operation,
+                            search: Box::new(search),
+                        }),
+                        None => Next::Answer(Answer::Sifted(Sifted::default())),
+                    },
+                ),
             },
             (Work::Read(Read::Settings), _) => Ok(Next::Answer(Answer::Settings(leader.settings(None)))),
             (Work::Read(_), _) if !leader.has_claims => Ok(Next::Claims),
@@ -283,7 +327,7 @@ impl Asked {
                 self.work = Work::Search(Box::new(Search::new(peek, &leader.topic.state, &leader.context.ids)?));
                 self.next(None, leader)
             }
-            (Work::Search(search), _) => match search.step(reader, leader.topic, leader.now)? {
+            (Work::Search(search), _) => match search.step(operation, leader.topic, leader.now)? {
                 Some(next) => Ok(next),
                 None => Ok(Next::Answer(Answer::Messages(search.take_messages()?))),
             },

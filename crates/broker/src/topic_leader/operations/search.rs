@@ -3,13 +3,14 @@
 
 use nsquorum_api::{Death, Error, ErrorCode, FailureReason, Id, Message, MessageState, Peek, Position, Timestamp};
 use nsquorum_environment::Monotonic;
+use nsquorum_storage::{KeyRow, StorageError};
 use nsquorum_topic::{
     Channel, ChannelIncarnation, LogTime, MessageIds, MessageView, Refusal, RequeueCause, Seq, TopicState,
 };
 
 use super::step::Next;
 use crate::refusals::no_channel;
-use crate::topic_leader::reads::{FetchRequest, Found, LogPart, Reader, ReaderJob};
+use crate::topic_leader::reads::{FetchResult, Fetcher, ReaderJob};
 use crate::topic_leader::served_topic::ServedTopic;
 
 const ANSWER_BYTES_MAX: usize = 5 << 20;
@@ -128,13 +129,17 @@ impl Search {
     }
 
     /// `None` when it is done.
-    pub(super) fn step(&mut self, reader: Reader, topic: &ServedTopic, now: Monotonic) -> Result<Option<Next>, Error> {
+    pub(super) fn step(&mut self, operation: u64, topic: &ServedTopic, now: Monotonic) -> Result<Option<Next>, Error> {
         let (term, state) = (topic.term, &topic.state);
         if self.failures.0 > FAILURES_MAX {
             return Err(ErrorCode::Unavailable.because(format!("the log cannot be read: {}", self.failures.1)));
         }
         if let Some(key) = &self.key {
-            return Ok(Some(Next::Read(ReaderJob::LookUp(term, reader, key.clone()))));
+            return Ok(Some(Next::Read(ReaderJob::LookUpKey {
+                term,
+                operation,
+                key: key.clone(),
+            })));
         }
         let channel = self
             .channel
@@ -172,12 +177,7 @@ impl Search {
             self.from = from;
             return Ok((from < self.end).then_some(Next::Yield));
         }
-        Ok(Some(Next::Read(ReaderJob::Fetch(FetchRequest {
-            term,
-            reader,
-            parts: LogPart::with(&seqs, state),
-            end: topic.applied_end,
-        }))))
+        Ok(Some(Next::Read(topic.fetch(Fetcher::Operation(operation), &seqs))))
     }
 
     /// The first readable number from `from` on that may be in the wanted state.
@@ -206,24 +206,21 @@ impl Search {
         }
     }
 
-    pub(in crate::topic_leader) fn found(
-        &mut self,
-        found: Found,
-        topic: &ServedTopic,
-        ids: &MessageIds,
-        now: Monotonic,
-    ) {
-        let messages = match found {
-            Found::Messages(messages) => messages,
-            Found::Row(Ok(row)) => {
+    pub(super) fn lookup_done(&mut self, row: Result<Option<KeyRow>, StorageError>, state: &TopicState) {
+        match row {
+            Ok(row) => {
                 self.key = None;
                 let seq = row.map(|row| Seq::new(row.seq));
-                return self.only(seq.filter(|seq| *seq >= topic.state.kept_from()));
+                self.only(seq.filter(|seq| *seq >= state.kept_from()));
             }
-            Found::Row(Err(error)) => return self.fail(&error),
-            Found::Failed { error, .. } => return self.fail(&error),
-            // Nothing of the kind was asked for.
-            Found::Ahead { .. } | Found::Examined(_) | Found::Sifted(_) => return,
+            Err(error) => self.fail(&error),
+        }
+    }
+
+    pub(super) fn fetch_done(&mut self, messages: FetchResult, topic: &ServedTopic, ids: &MessageIds, now: Monotonic) {
+        let messages = match messages {
+            Ok(messages) => messages,
+            Err(failure) => return self.fail(&failure.error),
         };
         for message in messages {
             if !message.is_intact() {

@@ -19,7 +19,7 @@ use super::clone_detection::fingerprint;
 use super::state::Reading;
 use crate::forwarding::{Backlog, OutboxRequest, forward_channel};
 use crate::topic_leader::leader::{LeaderOutput, LeadershipEnd, TopicLeader};
-use crate::topic_leader::reads::{FetchRequest, Found, LogPart, Reader, ReaderJob};
+use crate::topic_leader::reads::{FetchResult, Fetcher};
 
 /// Of a request with several messages. nginx takes no more by default.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
@@ -165,33 +165,26 @@ impl TopicLeader {
 
     pub(in crate::topic_leader) fn fetch_for_outbox(&mut self, seqs: &[Seq], reading: Reading) {
         self.outbox.reading = Some(reading);
-        self.outputs.push(LeaderOutput::Read(ReaderJob::Fetch(FetchRequest {
-            term: self.topic.term,
-            reader: Reader::Outbox,
-            parts: LogPart::with(seqs, &self.topic.state),
-            end: self.topic.applied_end,
-        })));
+        self.outputs
+            .push(LeaderOutput::Read(self.topic.fetch(Fetcher::Outbox, seqs)));
     }
 
     /// Messages have been read from the log, or cannot be read.
-    pub(in crate::topic_leader) fn outbox_found(&mut self, found: Found) -> ControlFlow<LeadershipEnd> {
+    pub(in crate::topic_leader) fn outbox_found(&mut self, found: FetchResult) -> ControlFlow<LeadershipEnd> {
         let mut messages = Vec::new();
         let mut damage = None;
         match found {
-            Found::Messages(found) => messages = found,
-            Found::Failed {
-                wanted, again, error, ..
-            } => {
+            Ok(found) => messages = found,
+            Err(failure) => {
                 // Otherwise it was finished, or written into the log again, while it was being read.
-                let is_in_place = self.topic.state.retained_at(wanted).map(|part| part.index) == again;
-                let channel = self.outbox_channel();
-                if is_in_place && channel.is_some_and(|channel| !channel.is_finished(wanted)) {
-                    self.give_up_unreadable(wanted, &error.to_string());
-                    damage = Some(error);
+                let is_unfinished = self
+                    .outbox_channel()
+                    .is_some_and(|channel| !channel.is_finished(failure.wanted));
+                if is_unfinished && !failure.has_moved(&self.topic.state) {
+                    self.give_up_unreadable(failure.wanted, &failure.error.to_string());
+                    damage = Some(failure.error);
                 }
             }
-            // Nothing of the kind was asked for.
-            Found::Ahead { .. } | Found::Examined(_) | Found::Row(_) | Found::Sifted(_) => {}
         }
         match self.outbox.reading.take() {
             Some(Reading::Request(answer)) => _ = answer.send(self.request_of(messages)),

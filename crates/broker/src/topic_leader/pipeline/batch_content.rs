@@ -1,15 +1,13 @@
 //! The content of one batch, and who waits for it.
 
-use std::collections::BTreeMap;
-
 use nsquorum_api::Error;
 use nsquorum_ids::Term;
 use nsquorum_topic::{
-    Attempts, BatchBuilder, ChannelIncarnation, Decision, Event, Keys, LogTime, RequestMark, RequeueCause, Seq,
-    SeqRange, SessionId,
+    Attempts, BatchBuilder, Decision, Event, Keys, LogTime, RequestMark, RequeueCause, Seq, SeqRange, SessionId,
 };
 use tokio::sync::oneshot;
 
+use super::finishes::FinishesByChannel;
 use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::publish::{PublishError, PublishResult};
 use crate::topic_input::Publish;
@@ -130,7 +128,7 @@ impl From<Mark> for Stored {
 #[derive(Debug, Default)]
 pub(in crate::topic_leader) struct BatchContent {
     pub(in crate::topic_leader) requests: Vec<Request>,
-    pub(in crate::topic_leader) finishes: BTreeMap<ChannelIncarnation, Vec<Seq>>,
+    pub(super) finishes: FinishesByChannel,
     /// With the failure reasons.
     pub(in crate::topic_leader) requeues: Vec<Event>,
     /// With this batch, all events up to these are in the log.

@@ -6,13 +6,12 @@
 //! numbers that the applied state says.
 //!
 //! So publishes are stored in the order in which they were *admitted* here, and their numbers are known from then on.
-//! A publish whose keys have to be [judged](super::judging) waits before that, with everything behind it. So does
+//! A publish that needs a verdict on its keys waits before that, with everything behind it. So does
 //! everything behind a change of settings or the release of a key, until that is applied.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use nsquorum_consensus::BUSY_LINGER;
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::Term;
 use nsquorum_protocol::ChannelName;
@@ -21,17 +20,12 @@ use nsquorum_topic::{BatchBuilder, ChannelIncarnation, Event, LogTime, RequestMa
 use tokio::sync::oneshot;
 
 use super::batch_content::{BatchContent, CommandResult, Mark, Request, Stored, Verdict, deferred_in, number_of};
+use super::finishes::WaitingFinishes;
 use crate::leases::LeaseEvent;
 use crate::publish::{PublishError, Receipt};
 use crate::refusals::{no_topic, unavailable};
 use crate::topic_input::{Publish, PublishAnswer};
 
-/// FINs without publishes wait this long, so that several share one sync. Nobody waits for a FIN, and the next publish
-/// takes them along. Without this each FIN of a slow consumer would be a sync of its own, which the next publish would
-/// wait for.
-pub(in crate::topic_leader) const FINISH_LINGER: Duration = Duration::from_millis(5);
-/// On a busy node so many FINs wait for [`BUSY_LINGER`]. More are worth an entry, and too many to lose in a crash.
-pub(in crate::topic_leader) const BUSY_FINISHES_MAX: usize = 16;
 /// How long nothing is proposed after a refusal. A lease that has run out takes a moment to come back, and trying in a
 /// loop would keep a core busy.
 pub(in crate::topic_leader) const REFUSAL_PAUSE: Duration = Duration::from_millis(5);
@@ -39,8 +33,6 @@ pub(in crate::topic_leader) const REFUSAL_PAUSE: Duration = Duration::from_milli
 const DISTANT_PROPOSALS_MAX: usize = 8;
 const PROPOSALS_PER_ROUND_TRIP: u32 = 6;
 
-/// Finished numbers that do not wait any longer.
-const FINISHES_WAITING_MAX: usize = 4096;
 /// Finished numbers plus requeues of one batch. Its publishes plus commands have the same bound.
 const EVENTS_PER_BATCH_MAX: usize = 65_536;
 
@@ -77,18 +69,11 @@ pub(in crate::topic_leader) struct Pipeline {
     is_configuring: bool,
     /// The number that the next admitted message gets.
     admitted_end: Seq,
-    finishes: BTreeMap<ChannelIncarnation, Vec<Seq>>,
-    finish_count: usize,
-    finishes_since: Option<Monotonic>,
-    /// Somebody waits for the FINs.
-    is_hurried: bool,
-    /// A cut is being made: FINs stay out of the batches.
-    is_held: bool,
+    finishes: WaitingFinishes,
     /// Confirmations and events that go with the FINs.
     with_finishes: Vec<Request>,
-    pub(in crate::topic_leader) is_node_busy: bool,
     /// To the nearest majority, if that is distant.
-    pub(in crate::topic_leader) round_trip: Option<Duration>,
+    round_trip: Option<Duration>,
     /// When the batch was proposed that was accepted in this step.
     accepted_since: Option<Monotonic>,
     /// From proposal to acceptance, of the last batch.
@@ -192,14 +177,23 @@ impl Pipeline {
         });
     }
 
+    /// While a backup's cut is made, FINs stay out of the batches.
     pub(in crate::topic_leader) fn hold(&mut self, is_held: bool) {
-        if std::mem::replace(&mut self.is_held, is_held) {
-            self.hurry();
-        }
+        self.finishes.hold(is_held);
     }
 
     pub(in crate::topic_leader) const fn is_held(&self) -> bool {
-        self.is_held
+        self.finishes.is_held()
+    }
+
+    /// Whether this node proposes to many topics.
+    pub(in crate::topic_leader) const fn set_node_busy(&mut self, is_busy: bool) {
+        self.finishes.set_node_busy(is_busy);
+    }
+
+    /// To the nearest majority, if that is distant.
+    pub(in crate::topic_leader) const fn set_round_trip(&mut self, round_trip: Option<Duration>) {
+        self.round_trip = round_trip;
     }
 
     fn counted(&mut self, publish: Publish) -> Request {
@@ -359,14 +353,12 @@ impl Pipeline {
     }
 
     pub(in crate::topic_leader) fn finish(&mut self, channel: ChannelIncarnation, seq: Seq, now: Monotonic) {
-        self.finishes.entry(channel).or_default().push(seq);
-        self.finish_count += 1;
-        self.finishes_since.get_or_insert(now);
+        self.finishes.add(channel, seq, now);
     }
 
     /// Finished numbers that are in no batch yet.
     pub(in crate::topic_leader) const fn finishes_waiting(&self) -> usize {
-        self.finish_count
+        self.finishes.count()
     }
 
     pub(in crate::topic_leader) fn requeue(&mut self, event: Event) {
@@ -434,7 +426,7 @@ impl Pipeline {
     /// Remembers that the events so far are those before `mark`. Returns it at once if all of them are in the log, or
     /// changed nothing.
     pub(in crate::topic_leader) fn mark(&mut self, mark: Mark) -> Option<Mark> {
-        if self.finish_count > 0 || !self.requeues.is_empty() {
+        if self.finishes.count() > 0 || !self.requeues.is_empty() {
             self.marks.push(mark);
         } else if let Some(last) = self.under_way.back_mut() {
             last.content.marks.push(mark);
@@ -446,12 +438,12 @@ impl Pipeline {
 
     /// Proposes waiting FINs without delay.
     pub(in crate::topic_leader) fn hurry(&mut self) {
-        self.is_hurried = self.finish_count > 0;
+        self.finishes.hurry();
     }
 
-    /// The same if those of some channel are awaited.
+    /// Proposes waiting FINs at once if a channel is blocked on them.
     pub(in crate::topic_leader) fn hurry_if(&mut self, is_awaited: impl Fn(ChannelIncarnation, &[Seq]) -> bool) {
-        self.is_hurried = self.is_hurried || self.finishes.iter().any(|(channel, seqs)| is_awaited(*channel, seqs));
+        self.finishes.hurry_if(is_awaited);
     }
 
     /// Whether a publish of many messages waits or is under way.
@@ -468,7 +460,7 @@ impl Pipeline {
     pub(in crate::topic_leader) fn finishing(&self, channel: ChannelIncarnation) -> u64 {
         let proposed = self.under_way.iter().map(|proposed| &proposed.content.finishes);
         let of_channel = proposed
-            .chain([&self.finishes])
+            .chain([self.finishes.by_channel()])
             .filter_map(|finishes| finishes.get(&channel));
         of_channel.map(Vec::len).sum::<usize>() as u64
     }
@@ -479,7 +471,7 @@ impl Pipeline {
         let finishes = proposed
             .clone()
             .map(|content| &content.finishes)
-            .chain([&self.finishes]);
+            .chain([self.finishes.by_channel()]);
         let requeues = proposed.flat_map(|content| &content.requeues).chain(&self.requeues);
         let requeued = requeues.filter_map(move |event| match event {
             Event::Requeue { channel: of, seq, .. } if *of == channel => Some(*seq),
@@ -506,14 +498,10 @@ impl Pipeline {
         if self.under_way.len() >= under_way_max || self.is_gathering() {
             return self.fills_link_at().map(|at| at.max(self.not_before));
         }
-        let urgent = self.has_urgent().then_some(Monotonic::START);
-        let may_wait_long = self.is_node_busy && self.finish_count <= BUSY_FINISHES_MAX;
-        let linger = if may_wait_long { BUSY_LINGER } else { FINISH_LINGER };
-        let lingered = urgent.or(self
-            .finishes_since
-            .filter(|_| !self.is_held)
-            .map(|since| since + linger))?;
-        Some(lingered.max(self.not_before))
+        if self.has_urgent() {
+            return Some(self.not_before);
+        }
+        Some(self.finishes.due_at()?.max(self.not_before))
     }
 
     /// When a further batch may go to a distant majority. If the last one took two round trips, processors or disks are
@@ -551,9 +539,7 @@ impl Pipeline {
     }
 
     fn has_urgent(&self) -> bool {
-        !self.requests.is_empty()
-            || !self.requeues.is_empty()
-            || !self.is_held && (self.is_hurried || self.finish_count >= FINISHES_WAITING_MAX)
+        !self.requests.is_empty() || !self.requeues.is_empty() || self.finishes.are_urgent()
     }
 
     /// The next batch, if something waits that should go now.  `under_way_max` holds between near nodes.
@@ -635,14 +621,14 @@ impl Pipeline {
                 return content;
             }
         }
-        let room = if self.is_held {
+        let room = if self.finishes.is_held() {
             EVENTS_PER_BATCH_MAX
         } else {
             self.take_finishes(&mut content)
         };
         let requeues = self.requeues.len().min(room);
         content.requeues.extend(self.requeues.drain(..requeues));
-        if self.finish_count == 0 && self.requeues.is_empty() {
+        if self.finishes.count() == 0 && self.requeues.is_empty() {
             content.marks = std::mem::take(&mut self.marks);
         }
         content
@@ -650,28 +636,9 @@ impl Pipeline {
 
     /// Returns for how many more events the batch has room.
     fn take_finishes(&mut self, content: &mut BatchContent) -> usize {
-        let mut room = EVENTS_PER_BATCH_MAX;
-        if self.finish_count <= room {
-            room -= self.finish_count;
-            content.finishes = std::mem::take(&mut self.finishes);
-        } else {
-            while let Some((channel, mut seqs)) = self.finishes.pop_first() {
-                if seqs.len() > room {
-                    let rest = seqs.split_off(room);
-                    self.finishes.insert(channel, rest);
-                }
-                room -= seqs.len();
-                if !seqs.is_empty() {
-                    content.finishes.insert(channel, seqs);
-                }
-                if room == 0 {
-                    break;
-                }
-            }
-        }
-        self.finish_count = self.finishes.values().map(Vec::len).sum();
-        if self.finish_count == 0 {
-            (self.finishes_since, self.is_hurried) = (None, false);
+        let room = EVENTS_PER_BATCH_MAX.saturating_sub(self.finishes.count());
+        content.finishes = self.finishes.take(EVENTS_PER_BATCH_MAX);
+        if self.finishes.count() == 0 {
             content.requests.append(&mut self.with_finishes);
         }
         room
@@ -796,11 +763,7 @@ impl Pipeline {
         }
         // Their events wait again, and so do later marks: none is told before its events are in the log.
         self.marks.extend(content.marks);
-        for (channel, seqs) in content.finishes {
-            self.finish_count += seqs.len();
-            self.finishes.entry(channel).or_default().extend(seqs);
-        }
-        self.hurry();
+        self.finishes.put_back(content.finishes);
     }
 
     /// The leadership has ended, and another node may lead. Returns the publishes of this node's clients, in their
@@ -808,7 +771,7 @@ impl Pipeline {
     pub(in crate::topic_leader) fn hand_over(self, term: Term, now: LogTime) -> (Vec<Publish>, Vec<LeaseEvent>) {
         let waiting = BatchContent {
             requests: self.requests.into_iter().chain(self.awaiting_verdict).collect(),
-            finishes: self.finishes,
+            finishes: self.finishes.into_all(),
             requeues: self.requeues.into(),
             marks: Vec::new(),
         };

@@ -178,8 +178,10 @@ impl TopicLeader {
             .deduplication
             .begin(&self.pipeline, &self.topic.state, self.context.feature_level)
         {
-            self.outputs
-                .push(LeaderOutput::Read(ReaderJob::Examine(self.topic.term, lookup)));
+            self.outputs.push(LeaderOutput::Read(ReaderJob::LookUpKeys {
+                term: self.topic.term,
+                lookup,
+            }));
         }
         self.pipeline.hurry_if(|channel, seqs| {
             self.topic

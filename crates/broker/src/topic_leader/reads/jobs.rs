@@ -4,7 +4,7 @@ use nsquorum_consensus::TopicLog;
 use nsquorum_ids::{LogIndex, Term};
 use nsquorum_keys::key_as_printed;
 use nsquorum_storage::{KeyRow, StorageError};
-use nsquorum_topic::{ChannelIncarnation, MessageView, Seq};
+use nsquorum_topic::{ChannelIncarnation, MessageView, Seq, TopicState};
 
 use super::key_lookup::{KeyLookup, PublishKeys};
 use super::log_part::{
@@ -14,15 +14,19 @@ use super::read_ahead::ReadAhead;
 use super::text_search::TextSearch;
 use crate::sifting::Sifted;
 
-/// Who gets what a job finds.
+/// The queue of a channel. What an earlier queue of the channel has asked for would mislead a later one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reader {
-    /// The queue of a channel, by how many it had before: what an earlier one asked for would mislead this one.
-    Queue(ChannelIncarnation, u32),
-    /// Whoever writes old messages into the log again.
+pub(crate) struct QueueId {
+    pub(in crate::topic_leader) channel: ChannelIncarnation,
+    /// How many queues the channel had before this one.
+    pub(in crate::topic_leader) renewals: u32,
+}
+
+/// Who gets the messages that a fetch finds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fetcher {
+    Queue(QueueId),
     Compaction,
-    Deduplication,
-    /// The forwarder of a forwarding node.
     Outbox,
     /// An administrator's request, by its number.
     Operation(u64),
@@ -31,9 +35,8 @@ pub(crate) enum Reader {
 /// Read on from `from`, up to the applied end, about a mebibyte.
 #[derive(Clone, Debug)]
 pub(crate) struct ReadRequest {
-    /// Who asks.
     pub(in crate::topic_leader) term: Term,
-    pub(in crate::topic_leader) reader: Reader,
+    pub(in crate::topic_leader) queue: QueueId,
     pub(in crate::topic_leader) from: LogPosition,
     /// Batches that end at or below it are read and not kept.
     pub(in crate::topic_leader) wanted: Seq,
@@ -44,25 +47,37 @@ pub(crate) struct ReadRequest {
 /// Read single messages: as many as about a mebibyte of the log has, the first one in any case.
 #[derive(Clone, Debug)]
 pub(crate) struct FetchRequest {
-    /// Who asks.
     pub(in crate::topic_leader) term: Term,
-    pub(in crate::topic_leader) reader: Reader,
+    pub(in crate::topic_leader) fetcher: Fetcher,
     pub(in crate::topic_leader) parts: Vec<LogPart>,
+    /// One past the last applied entry.
     pub(in crate::topic_leader) end: LogIndex,
 }
 
-/// What a reader does.
+/// What a reader does. Each job names the term of the leadership that asks.
 #[derive(Clone, Debug)]
 pub(crate) enum ReaderJob {
     Read(ReadRequest),
     Fetch(FetchRequest),
-    Examine(Term, KeyLookup),
-    /// Look up one dedup key, which may be written as commands print it.
-    LookUp(Term, Reader, Vec<u8>),
-    Sift(Term, Reader, Box<TextSearch>),
+    /// Find the keys of publishes, and look them up.
+    LookUpKeys {
+        term: Term,
+        lookup: KeyLookup,
+    },
+    /// Look up one dedup key for an administrator's request. The key may be written as commands print it.
+    LookUpKey {
+        term: Term,
+        operation: u64,
+        key: Vec<u8>,
+    },
+    Search {
+        term: Term,
+        operation: u64,
+        search: Box<TextSearch>,
+    },
 }
 
-/// The two kinds of jobs; a channel has at most one of each under way.
+/// The two kinds of jobs of a channel, which has at most one of each under way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReaderKind {
     Read,
@@ -74,31 +89,49 @@ pub(crate) enum ReaderKind {
 pub(crate) struct ReaderDone {
     /// The leadership that asked. The result is of no use to a later one.
     pub(in crate::topic_leader) term: Term,
-    pub(in crate::topic_leader) reader: Reader,
-    pub(in crate::topic_leader) found: Found,
+    pub(in crate::topic_leader) result: ReadResult,
 }
 
-/// What a reader found.
+/// One variant for each kind of [`ReaderJob`].
 #[derive(Debug)]
-pub(crate) enum Found {
-    Ahead {
-        read: Vec<ReadAhead>,
-        /// Where reading may go on.
-        resume: Option<ReadPosition>,
+pub(crate) enum ReadResult {
+    Read(QueueId, Result<Batches, ReadFailure>),
+    Fetch(Fetcher, FetchResult),
+    Keys(Result<Vec<PublishKeys>, StorageError>),
+    Key {
+        operation: u64,
+        row: Result<Option<KeyRow>, StorageError>,
     },
-    Messages(Vec<MessageView>),
-    Examined(Result<Vec<PublishKeys>, StorageError>),
-    Row(Result<Option<KeyRow>, StorageError>),
-    Sifted(Result<Sifted, ReadError>),
-    /// `wanted` is the first message that could not be read. It may have been finished, or written again, and its log
-    /// purged, meanwhile.
-    Failed {
-        kind: ReaderKind,
-        wanted: Seq,
-        /// The entry in which it had been written again.
-        again: Option<LogIndex>,
-        error: ReadError,
+    Search {
+        operation: u64,
+        sifted: Result<Sifted, ReadError>,
     },
+}
+
+/// What a [`ReadRequest`] has found.
+#[derive(Debug)]
+pub(crate) struct Batches {
+    pub(in crate::topic_leader) read: Vec<ReadAhead>,
+    /// Where reading may go on.
+    pub(in crate::topic_leader) resume: Option<ReadPosition>,
+}
+
+pub(crate) type FetchResult = Result<Vec<MessageView>, ReadFailure>;
+
+/// A message that could not be read. It may have been finished, or written again, and its log purged, meanwhile.
+#[derive(Debug)]
+pub(crate) struct ReadFailure {
+    pub(in crate::topic_leader) wanted: Seq,
+    /// The entry in which it had been written again.
+    again: Option<LogIndex>,
+    pub(in crate::topic_leader) error: ReadError,
+}
+
+impl ReadFailure {
+    /// Whether the message was written into the log again while it was being read, and is to be read there.
+    pub(in crate::topic_leader) fn has_moved(&self, state: &TopicState) -> bool {
+        state.retained_at(self.wanted).map(|part| part.index) != self.again
+    }
 }
 
 impl ReaderJob {
@@ -113,55 +146,48 @@ impl ReaderJob {
             .expect("only a reader without the disk gives up")
     }
 
-    fn run(&self, log: &dyn TopicLog, source: Source) -> Option<ReaderDone> {
+    const fn term(&self) -> Term {
         match self {
+            Self::Read(ReadRequest { term, .. })
+            | Self::Fetch(FetchRequest { term, .. })
+            | Self::LookUpKeys { term, .. }
+            | Self::LookUpKey { term, .. }
+            | Self::Search { term, .. } => *term,
+        }
+    }
+
+    fn run(&self, log: &dyn TopicLog, source: Source) -> Option<ReaderDone> {
+        let result = match self {
             Self::Read(request) => {
-                let found = request.run(log, source).unwrap_or_else(|error| {
-                    Some(Found::Failed {
-                        kind: ReaderKind::Read,
-                        wanted: request.wanted,
-                        again: request.from.again(),
-                        error,
-                    })
-                })?;
-                Some(ReaderDone {
-                    term: request.term,
-                    reader: request.reader,
-                    found,
-                })
+                let batches = request.run(log, source).map_err(|error| ReadFailure {
+                    wanted: request.wanted,
+                    again: request.from.again(),
+                    error,
+                });
+                ReadResult::Read(request.queue, batches.transpose()?)
             }
-            Self::Fetch(request) => {
-                let found = request.run(log, source)?;
-                Some(ReaderDone {
-                    term: request.term,
-                    reader: request.reader,
-                    found,
-                })
-            }
-            Self::Examine(term, lookup) => lookup.run(log, source).map(|looked_up| ReaderDone {
-                term: *term,
-                reader: Reader::Deduplication,
-                found: Found::Examined(looked_up),
-            }),
-            Self::LookUp(term, reader, key) => (source == Source::Disk).then(|| ReaderDone {
-                term: *term,
-                reader: *reader,
-                found: Found::Row(match log.key(key) {
+            Self::Fetch(request) => ReadResult::Fetch(request.fetcher, request.run(log, source)?),
+            Self::LookUpKeys { lookup, .. } => ReadResult::Keys(lookup.run(log, source)?),
+            Self::LookUpKey { .. } | Self::Search { .. } if source == Source::Memory => return None,
+            Self::LookUpKey { operation, key, .. } => ReadResult::Key {
+                operation: *operation,
+                row: match log.key(key) {
                     Ok(None) => log.key(&key_as_printed(&String::from_utf8_lossy(key))),
                     row => row,
-                }),
-            }),
-            Self::Sift(term, reader, search) => (source == Source::Disk).then(|| ReaderDone {
-                term: *term,
-                reader: *reader,
-                found: Found::Sifted(search.run(log)),
-            }),
-        }
+                },
+            },
+            Self::Search { operation, search, .. } => ReadResult::Search {
+                operation: *operation,
+                sifted: search.run(log),
+            },
+        };
+        let term = self.term();
+        Some(ReaderDone { term, result })
     }
 }
 
 impl ReadRequest {
-    fn run(&self, log: &dyn TopicLog, source: Source) -> Result<Option<Found>, ReadError> {
+    fn run(&self, log: &dyn TopicLog, source: Source) -> Result<Option<Batches>, ReadError> {
         let mut walk = match self.from {
             LogPosition::Original(position) => position,
             LogPosition::Again { index, end } => return self.run_again(log, source, index, end),
@@ -182,7 +208,7 @@ impl ReadRequest {
         if batches.is_empty() {
             return Err(missing(self.wanted, self.end));
         }
-        Ok(Some(Found::Ahead {
+        Ok(Some(Batches {
             read: batches,
             resume: Some(walk),
         }))
@@ -194,14 +220,14 @@ impl ReadRequest {
         source: Source,
         index: LogIndex,
         end: Seq,
-    ) -> Result<Option<Found>, ReadError> {
+    ) -> Result<Option<Batches>, ReadError> {
         let Some((messages, _)) = read_again(log, source, index)? else {
             return Ok(None);
         };
         if !messages.iter().any(|message| message.seq == self.wanted) {
             return Err(missing(self.wanted, index.next()));
         }
-        Ok(Some(Found::Ahead {
+        Ok(Some(Batches {
             read: vec![ReadAhead::Again { messages, end }],
             resume: None,
         }))
@@ -209,7 +235,7 @@ impl ReadRequest {
 }
 
 impl FetchRequest {
-    fn run(&self, log: &dyn TopicLog, source: Source) -> Option<Found> {
+    fn run(&self, log: &dyn TopicLog, source: Source) -> Option<FetchResult> {
         let mut found = Fetched::default();
         for part in &self.parts {
             let failure = match part.read(log, source, self.end, &mut found) {
@@ -223,13 +249,12 @@ impl FetchRequest {
                 break;
             }
             let (wanted, error) = failure?;
-            return Some(Found::Failed {
-                kind: ReaderKind::Fetch,
+            return Some(Err(ReadFailure {
                 wanted,
                 again: part.from.again(),
                 error,
-            });
+            }));
         }
-        Some(Found::Messages(found.messages))
+        Some(Ok(found.messages))
     }
 }

@@ -7,7 +7,9 @@ mod read_ahead;
 mod text_search;
 mod window;
 
-pub(super) use self::jobs::{FetchRequest, Found, ReadRequest, Reader, ReaderKind};
+pub(super) use self::jobs::{
+    FetchRequest, FetchResult, Fetcher, QueueId, ReadFailure, ReadRequest, ReadResult, ReaderKind,
+};
 pub(crate) use self::jobs::{ReaderDone, ReaderJob};
 pub(super) use self::key_lookup::{
     IndexAnswer, KeyLookup, KeysOfMessage, PublishKeys, PublishToLookUp, Unkeyed, is_same,

@@ -12,7 +12,6 @@ use nsquorum_topic::{MessageIds, MessageView, Seq, TopicState};
 
 use super::log_part::{LogPart, ReadError};
 use crate::sifting::{SearchPlace, Sifted};
-use crate::topic_leader::served_topic::ServedTopic;
 
 /// Each of these bounds a step to some tens of milliseconds.
 const KEYS_MAX: usize = 1 << 17;
@@ -42,10 +41,10 @@ impl TextSearch {
     pub(in crate::topic_leader) fn new(
         text: &str,
         place: &SearchPlace,
-        topic: &ServedTopic,
+        state: &TopicState,
+        applied_end: LogIndex,
         ids: &MessageIds,
     ) -> Option<Self> {
-        let state = &topic.state;
         let (oldest, input) = match place {
             SearchPlace::Keys(_) | SearchPlace::Numbers(_) | SearchPlace::Similar(_) => (
                 state.settings().dedup_key().map(|_| state.kept_from())?,
@@ -57,7 +56,7 @@ impl TextSearch {
                 let first = state.next_readable(Seq::new(end.get().saturating_sub(NUMBERS_MAX)));
                 let readable = std::iter::successors(first, |seq| state.next_readable(seq.next()));
                 let seqs: Vec<Seq> = readable.take_while(|seq| *seq < end).collect();
-                (oldest, Input::Parts(LogPart::with(&seqs, state), topic.applied_end))
+                (oldest, Input::Parts(LogPart::with(&seqs, state), applied_end))
             }
         };
         Some(Self {

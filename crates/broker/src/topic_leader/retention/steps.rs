@@ -11,7 +11,7 @@ use nsquorum_topic::{Event, SeqRange};
 
 use super::compaction::NextStep;
 use crate::topic_leader::leader::{LeaderOutput, LeadershipEnd, TopicLeader};
-use crate::topic_leader::reads::{FetchRequest, Found, LogPart, Reader, ReaderJob};
+use crate::topic_leader::reads::{FetchResult, Fetcher, ReadFailure};
 
 impl TopicLeader {
     /// Begins a run if it is time for one, or goes on with it.
@@ -36,26 +36,20 @@ impl TopicLeader {
                 self.pipeline.command(event, Some(stored));
             }
             Some(NextStep::Read(seqs)) => {
-                self.outputs.push(LeaderOutput::Read(ReaderJob::Fetch(FetchRequest {
-                    term: topic.term,
-                    reader: Reader::Compaction,
-                    parts: LogPart::with(&seqs, &topic.state),
-                    end: topic.applied_end,
-                })));
+                self.outputs
+                    .push(LeaderOutput::Read(topic.fetch(Fetcher::Compaction, &seqs)));
             }
         }
     }
 
     /// Messages have been read for a run, or cannot be read.
-    pub(in crate::topic_leader) fn retained_found(&mut self, found: Found) -> ControlFlow<LeadershipEnd> {
+    pub(in crate::topic_leader) fn retained_found(&mut self, found: FetchResult) -> ControlFlow<LeadershipEnd> {
         match found {
-            Found::Messages(messages) => self.compaction.found(messages),
-            // Nothing of the kind was asked for.
-            Found::Ahead { .. } | Found::Examined(_) | Found::Row(_) | Found::Sifted(_) => {}
-            Found::Failed { wanted, .. } if self.topic.state.needed_within(SeqRange::single(wanted)).is_empty() => {
+            Ok(messages) => self.compaction.found(messages),
+            Err(ReadFailure { wanted, .. }) if self.topic.state.needed_within(SeqRange::single(wanted)).is_empty() => {
                 self.compaction.is_gone(wanted);
             }
-            Found::Failed { error, .. } => {
+            Err(ReadFailure { error, .. }) => {
                 self.compaction.failed(self.stepped_at);
                 self.unreadable(&error)?;
             }

@@ -248,7 +248,7 @@ impl History {
                 match job {
                     ReaderJob::Read(_) => self.reads += 1,
                     ReaderJob::Fetch(_) => self.fetches += 1,
-                    ReaderJob::Examine(..) | ReaderJob::LookUp(..) | ReaderJob::Sift(..) => {}
+                    ReaderJob::LookUpKeys { .. } | ReaderJob::LookUpKey { .. } | ReaderJob::Search { .. } => {}
                 }
                 self.jobs.push(job);
             }

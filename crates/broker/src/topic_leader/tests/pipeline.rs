@@ -532,7 +532,7 @@ fn a_pause_and_the_end_of_a_channel_stand_behind_messages_for_one_channel_and_no
 fn on_a_busy_node_a_few_finished_numbers_wait_longer_unless_somebody_waits_for_them() {
     let busy = || {
         let mut pipeline = started();
-        pipeline.is_node_busy = true;
+        pipeline.set_node_busy(true);
         (1..=BUSY_FINISHES_MAX as u64).for_each(|seq| pipeline.finish(FIRST, Seq::new(seq), NOW));
         pipeline
     };
@@ -585,7 +585,7 @@ fn no_publish_overtakes_a_refused_command_that_drops_messages() {
 #[test]
 fn eight_batches_fill_a_slow_link_until_one_takes_two_round_trips() {
     let (mut pipeline, ms) = (started(), std::time::Duration::from_millis);
-    pipeline.round_trip = Some(ms(12));
+    pipeline.set_round_trip(Some(ms(12)));
     let goes_at = |pipeline: &mut Pipeline, at| {
         drop(publish(pipeline, &["a"]));
         pipeline.next(NOW + ms(at), 2, BYTES_MAX, 0).is_some()

@@ -195,7 +195,7 @@ impl History {
         let place = self.dice.place(self.rig.jobs.len());
         if let Some(job) = place.and_then(|place| self.rig.jobs.remove(place)) {
             self.rig.group.log.chunk = self.pick(&[1, 3, 50]);
-            let is_lookup = matches!(job, ReaderJob::Examine(..));
+            let is_lookup = matches!(job, ReaderJob::LookUpKeys { .. });
             self.found.push((job.run_from_disk(&self.rig.group.log), is_lookup));
         }
     }

@@ -1,0 +1,122 @@
+//! The FINs that wait for a batch, and how long they may.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use nsquorum_consensus::BUSY_LINGER;
+use nsquorum_environment::Monotonic;
+use nsquorum_topic::{ChannelIncarnation, Seq};
+
+/// FINs without publishes wait this long, so that several share one sync. Nobody waits for a FIN, and the next publish
+/// takes them along. Without this each FIN of a slow consumer would be a sync of its own, which the next publish would
+/// wait for.
+pub(in crate::topic_leader) const FINISH_LINGER: Duration = Duration::from_millis(5);
+/// On a busy node so many FINs wait for [`BUSY_LINGER`]. More are worth an entry, and too many to lose in a crash.
+pub(in crate::topic_leader) const BUSY_FINISHES_MAX: usize = 16;
+/// Finished numbers that do not wait any longer.
+const FINISHES_WAITING_MAX: usize = 4096;
+
+pub(super) type FinishesByChannel = BTreeMap<ChannelIncarnation, Vec<Seq>>;
+
+#[derive(Debug, Default)]
+pub(super) struct WaitingFinishes {
+    by_channel: FinishesByChannel,
+    count: usize,
+    /// When the oldest one came.
+    since: Option<Monotonic>,
+    /// Somebody waits for them.
+    is_hurried: bool,
+    /// A backup's cut is being made, so they stay out of the batches.
+    is_held: bool,
+    is_node_busy: bool,
+}
+
+impl WaitingFinishes {
+    pub(super) fn add(&mut self, channel: ChannelIncarnation, seq: Seq, now: Monotonic) {
+        self.by_channel.entry(channel).or_default().push(seq);
+        self.count += 1;
+        self.since.get_or_insert(now);
+    }
+
+    pub(super) const fn count(&self) -> usize {
+        self.count
+    }
+
+    pub(super) const fn by_channel(&self) -> &FinishesByChannel {
+        &self.by_channel
+    }
+
+    pub(super) fn into_all(self) -> FinishesByChannel {
+        self.by_channel
+    }
+
+    pub(super) const fn set_node_busy(&mut self, is_busy: bool) {
+        self.is_node_busy = is_busy;
+    }
+
+    /// What has waited for a hold does not linger afterwards.
+    pub(super) const fn hold(&mut self, is_held: bool) {
+        if std::mem::replace(&mut self.is_held, is_held) {
+            self.hurry();
+        }
+    }
+
+    pub(super) const fn is_held(&self) -> bool {
+        self.is_held
+    }
+
+    pub(super) const fn hurry(&mut self) {
+        self.is_hurried = self.count > 0;
+    }
+
+    pub(super) fn hurry_if(&mut self, is_awaited: impl Fn(ChannelIncarnation, &[Seq]) -> bool) {
+        self.is_hurried = self.is_hurried || self.by_channel.iter().any(|(channel, seqs)| is_awaited(*channel, seqs));
+    }
+
+    /// Whether they need a batch at once.
+    pub(super) const fn are_urgent(&self) -> bool {
+        !self.is_held && (self.is_hurried || self.count >= FINISHES_WAITING_MAX)
+    }
+
+    /// When they have lingered long enough for a batch of their own.
+    pub(super) fn due_at(&self) -> Option<Monotonic> {
+        if self.is_held {
+            return None;
+        }
+        let may_wait_long = self.is_node_busy && self.count <= BUSY_FINISHES_MAX;
+        let linger = if may_wait_long { BUSY_LINGER } else { FINISH_LINGER };
+        Some(self.since? + linger)
+    }
+
+    /// Takes up to `count_max` of them for a batch.
+    pub(super) fn take(&mut self, count_max: usize) -> FinishesByChannel {
+        if self.count <= count_max {
+            self.count = 0;
+            self.since = None;
+            self.is_hurried = false;
+            return std::mem::take(&mut self.by_channel);
+        }
+        self.count -= count_max;
+        let mut taken = FinishesByChannel::new();
+        let mut room = count_max;
+        while room > 0
+            && let Some((channel, mut seqs)) = self.by_channel.pop_first()
+        {
+            if seqs.len() > room {
+                self.by_channel.insert(channel, seqs.split_off(room));
+            }
+            room -= seqs.len();
+            taken.insert(channel, seqs);
+        }
+        taken
+    }
+
+    /// Takes back those of a batch that is not in the log. They have lingered already.
+    pub(super) fn put_back(&mut self, finishes: FinishesByChannel) {
+        for (channel, seqs) in finishes {
+            self.count += seqs.len();
+            self.by_channel.entry(channel).or_default().extend(seqs);
+        }
+        self.hurry();
+    }
+}
