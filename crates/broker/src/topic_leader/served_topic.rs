@@ -1,13 +1,11 @@
-//! The topic as its leader serves it: the leader's copy of the state, the channels, and the log clock.
+//! The topic as its leader serves it: the leader's copy of the state, the newest entries, and the log clock.
 
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{LogIndex, Term};
-use nsquorum_topic::{Channel, EntryPosition, LogTime, MedianTime, Requests, Seq, TopicState};
+use nsquorum_topic::{Channel, EntryPosition, LogTime, MedianTime, Seq, TopicState};
 
-use super::delivery::{Channels, PublishedDeferrals};
-use super::operations::DryRunExclusions;
 use super::reads::{FetchRequest, Fetcher, LogPart, ReaderJob, Window};
 
 #[derive(Debug)]
@@ -17,13 +15,12 @@ pub(super) struct ServedTopic {
     pub(super) state: Box<TopicState>,
     /// One past the last applied entry: readers stop there.
     pub(super) applied_end: LogIndex,
-    pub(super) channels: Channels,
-    pub(super) deferrals: PublishedDeferrals,
     pub(super) window: Window,
-    pub(super) deliveries: u64,
-    pub(super) excluded: DryRunExclusions,
-    /// What the state would remember if all nodes knew how.
-    pub(super) unlogged_requests: Requests,
+    /// Whether a majority has confirmed the leadership lately. If not, nothing is delivered, because another node may
+    /// lead.
+    pub(super) is_confirmed: bool,
+    /// When the leader last took a step. It stands for the present in calls that are given no time.
+    pub(super) stepped_at: Monotonic,
     clock_start: LogTime,
     clock_started_at: Monotonic,
 }
@@ -32,20 +29,17 @@ impl ServedTopic {
     /// The topic as the LeaderStart has left it, for which the wall clocks were read at `clocks_read_at`. Applying it
     /// may have taken a while. A log clock that lagged by that would let the next leader deliver what is deferred too
     /// early. The wall clocks cannot tell how long it was: those of more nodes may be known by now.
-    pub(super) fn new(term: Term, state: Box<TopicState>, clocks_read_at: Monotonic) -> Self {
+    pub(super) fn new(term: Term, state: Box<TopicState>, clocks_read_at: Monotonic, now: Monotonic) -> Self {
         let clock_start = state.time();
         Self {
             term,
             clock_start,
             clock_started_at: clocks_read_at,
             applied_end: state.applied().map_or(LogIndex::new(0), |(index, _)| index.next()),
-            channels: Channels::new(&state),
-            deferrals: PublishedDeferrals::new(&state, clock_start),
             state,
             window: Window::default(),
-            deliveries: 0,
-            excluded: DryRunExclusions::default(),
-            unlogged_requests: Requests::default(),
+            is_confirmed: true,
+            stepped_at: now,
         }
     }
 
@@ -66,12 +60,6 @@ impl ServedTopic {
     pub(super) fn when(&self, time: LogTime) -> Monotonic {
         let ahead = time.get().saturating_sub(self.clock_start.get());
         self.clock_started_at + Duration::from_nanos(ahead)
-    }
-
-    /// The log clock at which the next deferred message may be due, a published one or one that came back.
-    pub(super) fn next_due(&self) -> Option<LogTime> {
-        let times = [self.deferrals.next_due(), self.channels.next_alarm()];
-        times.into_iter().flatten().min()
     }
 
     /// The job that reads these messages from the log.

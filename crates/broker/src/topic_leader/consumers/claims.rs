@@ -13,27 +13,35 @@ use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
 use nsquorum_topic::{Attempts, ChannelIncarnation, Seq, SessionId, TopicState};
 
-use super::subscriptions::count_redeliveries;
+use super::ephemeral::delete_unused_ephemeral_channels;
+use super::lease_events::{acknowledge_events, count_redeliveries, lease_event};
+use super::{Attaching, Consumers, Orphans};
 use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::subscription::SubscriptionId;
 use crate::topic_input::{ClientState, LocalConsumer};
-use crate::topic_leader::delivery::{Consumer, ConsumerId, InFlight, Recipient};
-use crate::topic_leader::leader::{Attaching, Orphans, TopicLeader};
+use crate::topic_leader::delivery::{Channels, Consumer, ConsumerId, Dispatcher, InFlight, Recipient};
 use crate::topic_leader::pipeline::EventsMark;
-use crate::topic_leader::served_topic::ServedTopic;
+use crate::topic_leader::shared::Shared;
 use crate::wire::{Claim, FromLeader, Subscriber};
 
 /// How many messages each consumer holds.
 type HeldCounts = BTreeMap<(ChannelIncarnation, ConsumerId), u64>;
 
-impl TopicLeader {
-    /// Takes over this node's own clients. Returns the consumers that were never attached.
-    pub(in crate::topic_leader) fn take_clients(&mut self, clients: ClientState, now: Monotonic) -> Vec<LocalConsumer> {
-        self.reclaim(None, &clients.held, &clients.events, now);
-        let (held, mut newcomers) = (self.held_at(None), Vec::new());
+impl Consumers {
+    /// Takes over this node's own consumers. Returns the consumers that were never attached.
+    pub(in crate::topic_leader) fn take_clients(
+        &mut self,
+        clients: ClientState,
+        dispatcher: &mut Dispatcher,
+        shared: &mut Shared<'_>,
+        now: Monotonic,
+    ) -> Vec<LocalConsumer> {
+        reclaim(None, &clients.held, &clients.events, dispatcher, shared, now);
+        let held = held_at(None, dispatcher);
+        let mut newcomers = Vec::new();
         for consumer in clients.consumers {
             match consumer.incarnation {
-                Some(channel) => self.rejoin_local(channel, consumer, &held),
+                Some(channel) => rejoin_local(channel, consumer, &held, dispatcher, shared),
                 None => newcomers.push(consumer),
             }
         }
@@ -42,179 +50,280 @@ impl TopicLeader {
                 self.orphans.push(Orphans { channel, leases });
             }
         }
-        for publish in clients.publishes {
-            self.publish(publish);
-        }
         newcomers
     }
 
-    fn rejoin_local(&mut self, channel: ChannelIncarnation, consumer: LocalConsumer, held: &HeldCounts) {
-        let id = ConsumerId::local(consumer.id);
-        let recipient = Recipient::Connection(consumer.deliveries);
-        self.rejoin(channel, id, held, |held| {
-            Consumer::new(consumer.options, recipient, consumer.ready, held).with_unwritten(consumer.unwritten_bytes)
-        });
-    }
-
-    /// Counts what the consumers at a node hold. Once for all of them: there may be thousands, and a million messages.
-    fn held_at(&self, node: Option<NodeId>) -> HeldCounts {
-        let mut counts = HeldCounts::new();
-        for (channel, served) in self.topic.channels.iter() {
-            for held in served.in_flight.values().filter(|held| held.consumer.node == node) {
-                *counts.entry((channel, held.consumer)).or_default() += 1;
+    /// The leadership ends: adds this node's own consumers, and what they hold, to `clients`.
+    pub(in crate::topic_leader) fn hand_over(&mut self, channels: Channels, clients: &mut ClientState) {
+        for (channel, served) in channels.into_iter() {
+            let local = served.in_flight.iter().filter(|(_, held)| held.consumer.node.is_none());
+            clients
+                .held
+                .extend(local.map(|(seq, held)| (held.consumer.subscription, held.token(channel, *seq))));
+            clients
+                .orphans
+                .extend(Some(served.polled.table.disconnect()).filter(|leases| !leases.is_empty()));
+            for (id, consumer) in served.consumers.into_iter() {
+                let ready = consumer.ready();
+                let unwritten_bytes = consumer.unwritten_bytes();
+                if let Recipient::Connection(deliveries) = consumer.recipient {
+                    clients.consumers.push(LocalConsumer {
+                        id: id.subscription,
+                        channel: served.name.clone(),
+                        incarnation: Some(channel),
+                        ready,
+                        unwritten_bytes,
+                        options: consumer.options,
+                        deliveries,
+                        answer: None,
+                    });
+                }
             }
         }
-        counts
+        for attaching in std::mem::take(&mut self.attaching).into_values().flatten() {
+            if let Attaching::Local(consumer) = attaching {
+                clients.consumers.push(consumer);
+            }
+        }
+        clients
+            .orphans
+            .extend(self.orphans.drain(..).map(|orphans| orphans.leases));
     }
 
-    /// Attaches a consumer again, with what it holds. Drops it if its channel was deleted.
-    fn rejoin(
+    /// Drops a node's consumers. What they held returns, and the attempt does not count, because it is not known
+    /// whether they saw the messages.
+    pub(in crate::topic_leader) fn give_up(
         &mut self,
-        channel: ChannelIncarnation,
-        id: ConsumerId,
-        held: &HeldCounts,
-        consumer: impl FnOnce(u64) -> Consumer,
+        node: NodeId,
+        cause: &'static str,
+        dispatcher: &mut Dispatcher,
+        shared: &mut Shared<'_>,
     ) {
-        if self.topic.channels.get(channel).is_some() {
-            let held = held.get(&(channel, id)).copied().unwrap_or(0);
-            self.add_consumer(channel, id, consumer(held));
+        self.remove_consumers(node, dispatcher);
+        for (_, served) in dispatcher.channels_mut().iter_mut() {
+            let count = served.take_back(|_, held| held.consumer.node == Some(node));
+            count_redeliveries(cause, count);
+        }
+        has_claimed(node, dispatcher, shared);
+        delete_unused_ephemeral_channels(dispatcher, shared);
+        dispatcher.dispatch_all(shared);
+    }
+
+    fn remove_consumers(&mut self, node: NodeId, dispatcher: &mut Dispatcher) {
+        for id in dispatcher.channels().consumers_at(node) {
+            dispatcher.channels_mut().detach(id);
+        }
+        for waiting in self.attaching.values_mut() {
+            waiting.retain(|attaching| !matches!(attaching, Attaching::Node(of, _) if *of == node));
         }
     }
 
     /// Takes a part of another node's claim. Nothing happens before the last one.
-    pub(in crate::topic_leader) fn claim(&mut self, proxy: SessionId, part: Claim, now: Monotonic) {
+    pub(in crate::topic_leader) fn claim(
+        &mut self,
+        proxy: SessionId,
+        part: Claim,
+        dispatcher: &mut Dispatcher,
+        shared: &mut Shared<'_>,
+        now: Monotonic,
+    ) {
         let id = proxy.node;
-        let association = self.associations.get_mut(&id);
+        let association = shared.outputs.association(id);
         let Some(claim) = association.and_then(|association| association.claim(part)) else {
             return;
         };
         metrics::counter!("nsquorum_claims_total").increment(1);
-        self.remove_consumers(id);
-        self.reclaim(Some(id), &claim.held, &claim.events, now);
+        self.remove_consumers(id, dispatcher);
+        reclaim(Some(id), &claim.held, &claim.events, dispatcher, shared, now);
         if !claim.events.is_empty() {
             // These have waited at another leader already.
-            self.pipeline.hurry();
-            self.mark(EventsMark {
-                proxy,
-                last: claim.last_event,
-            });
+            shared.pipeline.hurry();
+            let last = claim.last_event;
+            acknowledge_events(EventsMark { proxy, last }, shared);
         }
-        let held = self.held_at(Some(id));
+        let held = held_at(Some(id), dispatcher);
         for subscriber in claim.subscribers {
-            self.rejoin_of(id, subscriber, &held, now);
+            self.rejoin_of(id, subscriber, &held, dispatcher, shared, now);
         }
-        self.has_claimed(id);
-        self.delete_unused_ephemeral_channels();
-        self.dispatch_all();
+        has_claimed(id, dispatcher, shared);
+        delete_unused_ephemeral_channels(dispatcher, shared);
+        dispatcher.dispatch_all(shared);
     }
 
-    fn rejoin_of(&mut self, node: NodeId, subscriber: Subscriber, held: &HeldCounts, now: Monotonic) {
-        let Some(channel) = subscriber.incarnation else {
-            return self.subscribe(Attaching::Node(node, subscriber), now);
-        };
-        let subscription = subscriber.subscription;
-        if self.topic.channels.get(channel).is_some() {
-            let id = ConsumerId::at(node, subscription);
-            let recipient = Recipient::Node(node);
-            self.rejoin(channel, id, held, |held| {
-                Consumer::new(subscriber.options, recipient, subscriber.ready, held)
-                    .with_unwritten(subscriber.unwritten_bytes)
-            });
-        } else {
-            self.send(node, FromLeader::Ended { subscription });
-        }
-    }
-
-    /// Puts in flight what a node's consumers hold, and applies the events about the rest.
-    fn reclaim(
+    fn rejoin_of(
         &mut self,
-        node: Option<NodeId>,
-        held: &[(SubscriptionId, DeliveryToken)],
-        events: &[LeaseEvent],
+        node: NodeId,
+        subscriber: Subscriber,
+        held: &HeldCounts,
+        dispatcher: &mut Dispatcher,
+        shared: &mut Shared<'_>,
         now: Monotonic,
     ) {
-        // An earlier leader does not hear when a lease that it has kept is settled. So its word counts only while no
-        // leader after it has settled anything.
-        let term = self.topic.term.get();
-        let is_first = node.is_none() || self.awaited.is_some();
-        let is_current = |token: &DeliveryToken| is_first && token.term.get() == term - 1;
-        let counts = |token: &DeliveryToken| token.delivery & DeliveryToken::LEASED == 0 || is_current(token);
-        let mut confirmed: BTreeSet<(ChannelIncarnation, Seq)> = BTreeSet::new();
-        for (subscription, token) in held {
+        let Some(channel) = subscriber.incarnation else {
+            return self.subscribe(Attaching::Node(node, subscriber), dispatcher, shared, now);
+        };
+        let subscription = subscriber.subscription;
+        if dispatcher.channels().get(channel).is_some() {
+            let id = ConsumerId::at(node, subscription);
+            let recipient = Recipient::Node(node);
+            let held = held.get(&(channel, id)).copied().unwrap_or(0);
+            let consumer = Consumer::new(subscriber.options, recipient, subscriber.ready, held);
+            dispatcher.add_consumer(channel, id, consumer.with_unwritten(subscriber.unwritten_bytes), shared);
+        } else {
+            shared.outputs.send(node, FromLeader::Ended { subscription });
+        }
+    }
+}
+
+fn rejoin_local(
+    channel: ChannelIncarnation,
+    local: LocalConsumer,
+    held: &HeldCounts,
+    dispatcher: &mut Dispatcher,
+    shared: &mut Shared<'_>,
+) {
+    // A consumer whose channel was deleted is dropped.
+    if dispatcher.channels().get(channel).is_some() {
+        let id = ConsumerId::local(local.id);
+        let held = held.get(&(channel, id)).copied().unwrap_or(0);
+        let consumer = Consumer::new(
+            local.options,
+            Recipient::Connection(local.deliveries),
+            local.ready,
+            held,
+        );
+        dispatcher.add_consumer(channel, id, consumer.with_unwritten(local.unwritten_bytes), shared);
+    }
+}
+
+/// Counts what the consumers at a node hold. Once for all of them: there may be thousands, and a million messages.
+fn held_at(node: Option<NodeId>, dispatcher: &Dispatcher) -> HeldCounts {
+    let mut counts = HeldCounts::new();
+    for (channel, served) in dispatcher.channels().iter() {
+        for held in served.in_flight.values().filter(|held| held.consumer.node == node) {
+            *counts.entry((channel, held.consumer)).or_default() += 1;
+        }
+    }
+    counts
+}
+
+/// Puts in flight what a node's consumers hold, and applies the events about the rest.
+fn reclaim(
+    node: Option<NodeId>,
+    held: &[(SubscriptionId, DeliveryToken)],
+    events: &[LeaseEvent],
+    dispatcher: &mut Dispatcher,
+    shared: &mut Shared<'_>,
+    now: Monotonic,
+) {
+    // An earlier leader does not hear when a lease that it has kept is settled. So its word counts only while no
+    // leader after it has settled anything.
+    let term = shared.topic.term.get();
+    let is_first = node.is_none() || dispatcher.awaits_claims();
+    let is_current = |token: &DeliveryToken| is_first && token.term.get() == term - 1;
+    let counts = |token: &DeliveryToken| token.delivery & DeliveryToken::LEASED == 0 || is_current(token);
+    let mut confirmed: BTreeSet<(ChannelIncarnation, Seq)> = BTreeSet::new();
+    for (subscription, token) in held {
+        let consumer = ConsumerId {
+            node,
+            subscription: *subscription,
+        };
+        let served = dispatcher.channels_mut().get_mut(token.channel);
+        let is_claimed = match served.and_then(|served| served.in_flight.get_mut(&token.seq)) {
+            Some(held) if held.is(token) => {
+                held.consumer = consumer;
+                true
+            }
+            Some(_) => false,
+            None => {
+                let is_possible = counts(token) && !is_outdated(&shared.topic.state, token);
+                is_possible
+                    && put_in_flight(
+                        dispatcher.channels_mut(),
+                        &shared.topic.state,
+                        consumer,
+                        token,
+                        is_current(token),
+                    )
+            }
+        };
+        if is_claimed {
+            confirmed.insert((token.channel, token.seq));
+        } else {
+            metrics::counter!("nsquorum_claims_late_total").increment(1);
+        }
+    }
+    for event in events {
+        let token = &event.token;
+        // This leader does not know deliveries of an earlier one yet. One that was never written to a socket needs
+        // no entry here.
+        if token.term < shared.topic.term && event.outcome != LeaseOutcome::Returned {
             let consumer = ConsumerId {
                 node,
-                subscription: *subscription,
+                subscription: SubscriptionId(0),
             };
-            let served = self.topic.channels.get_mut(token.channel);
-            let is_claimed = match served.and_then(|served| served.in_flight.get_mut(&token.seq)) {
-                Some(held) if held.is(token) => {
-                    held.consumer = consumer;
-                    true
-                }
-                Some(_) => false,
-                None => {
-                    let is_possible = counts(token) && !is_outdated(&self.topic.state, token);
-                    is_possible && put_in_flight(&mut self.topic, consumer, token, is_current(token))
-                }
-            };
-            if is_claimed {
-                confirmed.insert((token.channel, token.seq));
-            } else {
-                metrics::counter!("nsquorum_claims_late_total").increment(1);
+            let is_finish = event.outcome == LeaseOutcome::Finished;
+            if is_finish || counts(token) && !is_requeued(&shared.topic.state, token) {
+                put_in_flight(
+                    dispatcher.channels_mut(),
+                    &shared.topic.state,
+                    consumer,
+                    token,
+                    is_current(token),
+                );
             }
         }
-        for event in events {
-            let token = &event.token;
-            // This leader does not know deliveries of an earlier one yet. One that was never written to a socket needs
-            // no entry here.
-            if token.term < self.topic.term && event.outcome != LeaseOutcome::Returned {
-                let consumer = ConsumerId {
-                    node,
-                    subscription: SubscriptionId(0),
-                };
-                let is_finish = event.outcome == LeaseOutcome::Finished;
-                if is_finish || counts(token) && !is_requeued(&self.topic.state, token) {
-                    put_in_flight(&mut self.topic, consumer, token, is_current(token));
-                }
-            }
-            self.lease_event(event, now);
-        }
-        self.return_unconfirmed(node, &confirmed);
+        lease_event(event, dispatcher, shared, now);
     }
+    return_unconfirmed(node, &confirmed, dispatcher);
+}
 
-    /// Takes back deliveries that were on their way to a node and are not in its claim: they were lost.
-    fn return_unconfirmed(&mut self, node: Option<NodeId>, confirmed: &BTreeSet<(ChannelIncarnation, Seq)>) {
-        for (channel, served) in self.topic.channels.iter_mut() {
-            let is_lost = |seq, held: &InFlight| held.consumer.node == node && !confirmed.contains(&(channel, seq));
-            count_redeliveries("lost_frame", served.take_back(is_lost));
-        }
+/// Takes back deliveries that were on their way to a node and are not in its claim: they were lost.
+fn return_unconfirmed(
+    node: Option<NodeId>,
+    confirmed: &BTreeSet<(ChannelIncarnation, Seq)>,
+    dispatcher: &mut Dispatcher,
+) {
+    for (channel, served) in dispatcher.channels_mut().iter_mut() {
+        let is_lost = |seq, held: &InFlight| held.consumer.node == node && !confirmed.contains(&(channel, seq));
+        count_redeliveries("lost_frame", served.take_back(is_lost));
     }
+}
 
-    /// This node's claim is no longer awaited.
-    pub(in crate::topic_leader) fn has_claimed(&mut self, node: NodeId) {
-        if let Some(awaited) = &mut self.awaited {
-            awaited.nodes.remove(&node);
-            self.deliver_if_all_have_claimed();
-        }
-    }
+/// This node's claim is no longer awaited.
+fn has_claimed(node: NodeId, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>) {
+    dispatcher.stop_awaiting_claim_of(node);
+    deliver_if_all_have_claimed(dispatcher, shared);
+}
 
-    pub(in crate::topic_leader) fn deliver_if_all_have_claimed(&mut self) {
-        if self.awaited.take_if(|awaited| awaited.nodes.is_empty()).is_some() {
-            self.begin_to_deliver();
-        }
+pub(in crate::topic_leader) fn deliver_if_all_have_claimed(dispatcher: &mut Dispatcher, shared: &mut Shared<'_>) {
+    if dispatcher.end_complete_wait() {
+        begin_to_deliver(dispatcher, shared);
     }
+}
 
-    pub(in crate::topic_leader) fn begin_to_deliver(&mut self) {
-        for (id, served) in self.topic.channels.iter_mut() {
-            self.topic
-                .state
-                .channel(id)
-                .into_iter()
-                .for_each(|channel| served.resume_isolation(channel));
+fn begin_to_deliver(dispatcher: &mut Dispatcher, shared: &mut Shared<'_>) {
+    for (id, served) in dispatcher.channels_mut().iter_mut() {
+        if let Some(channel) = shared.topic.state.channel(id) {
+            served.resume_isolation(channel);
         }
-        self.delete_unused_ephemeral_channels();
-        self.dispatch_all();
     }
+    delete_unused_ephemeral_channels(dispatcher, shared);
+    dispatcher.dispatch_all(shared);
+}
+
+/// Begins to deliver without the claims that have not come in time.
+pub(in crate::topic_leader) fn give_up_late_claims(
+    dispatcher: &mut Dispatcher,
+    shared: &mut Shared<'_>,
+    now: Monotonic,
+) {
+    let Some(missing) = dispatcher.end_overdue_wait(now) else {
+        return;
+    };
+    tracing::warn!(topic = %shared.context.settings.name, ?missing, "delivering without the claims of all nodes");
+    metrics::counter!("nsquorum_claims_missing_total").increment(missing.len() as u64);
+    begin_to_deliver(dispatcher, shared);
 }
 
 /// Whether the log knows already that this delivery, or a later one, came back.
@@ -238,9 +347,14 @@ fn is_outdated(state: &TopicState, token: &DeliveryToken) -> bool {
 
 /// Puts an earlier leader's delivery in flight, unless this leader has delivered the message itself. It `is_current`
 /// if no leader can have delivered the message since.
-fn put_in_flight(topic: &mut ServedTopic, consumer: ConsumerId, token: &DeliveryToken, is_current: bool) -> bool {
-    let state = &topic.state;
-    let (Some(served), Some(channel)) = (topic.channels.get_mut(token.channel), state.channel(token.channel)) else {
+fn put_in_flight(
+    channels: &mut Channels,
+    state: &TopicState,
+    consumer: ConsumerId,
+    token: &DeliveryToken,
+    is_current: bool,
+) -> bool {
+    let (Some(served), Some(channel)) = (channels.get_mut(token.channel), state.channel(token.channel)) else {
         return false;
     };
     let mut held = InFlight::claimed(consumer, token);

@@ -2,70 +2,94 @@
 
 use std::collections::BTreeMap;
 
-use nsquorum_environment::Monotonic;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::ChannelIncarnation;
 use tokio::sync::oneshot;
 
 use crate::operation::{Consumption, OperationResult};
-use crate::topic_leader::delivery::Schedule;
-use crate::topic_leader::operations::Asker;
+use crate::refusals::unavailable;
+use crate::topic_leader::outputs::{Asker, Outputs};
+use crate::topic_leader::pipeline::{Mark, Pipeline};
 
 /// With a reason each they make an entry of 5 MiB.
 const ITEMS_MAX: usize = 16_384;
 
-/// A request that is carried out, and is answered when that is in the log.
+/// What a consumer has said about a channel.
 #[derive(Debug)]
-pub(in crate::topic_leader) struct Storing {
-    pub(in crate::topic_leader) asker: Asker,
-    pub(in crate::topic_leader) channel: Option<ChannelIncarnation>,
-    pub(in crate::topic_leader) result: OperationResult,
-    pub(in crate::topic_leader) items: usize,
+pub(super) struct Arrived {
+    pub(super) channel: ChannelName,
+    pub(super) said: Consumption,
+    pub(super) asker: Asker,
+}
+
+/// A request that is carried out, and is not answered yet.
+#[derive(Debug)]
+pub(super) struct CarriedOut {
+    pub(super) asker: Asker,
+    pub(super) channel: Option<ChannelIncarnation>,
+    pub(super) result: OperationResult,
+    pub(super) items: usize,
+}
+
+#[derive(Debug)]
+struct Storing {
+    request: CarriedOut,
     /// Whether its events are in the log.
-    pub(in crate::topic_leader) is_stored: bool,
+    is_stored: bool,
     /// Also an answer without events is true only if this node still led.
-    pub(in crate::topic_leader) confirmed: oneshot::Receiver<()>,
+    confirmed: oneshot::Receiver<()>,
 }
 
 #[derive(Debug, Default)]
-pub(in crate::topic_leader) struct HttpRequests {
-    pub(in crate::topic_leader) arrived: Vec<(ChannelName, Consumption, Asker)>,
+pub(super) struct HttpRequests {
+    arrived: Vec<Arrived>,
     /// By their numbers.
-    pub(in crate::topic_leader) storing: BTreeMap<u64, Storing>,
-    pub(in crate::topic_leader) last_number: u64,
+    storing: BTreeMap<u64, Storing>,
+    last_number: u64,
     /// Of all requests here.
-    pub(in crate::topic_leader) items: usize,
-    /// When the next lease of each channel may run out.
-    pub(in crate::topic_leader) deadlines: Schedule<Monotonic>,
+    items: usize,
 }
 
 impl HttpRequests {
-    /// Gives the asker back if there is no room.
-    pub(in crate::topic_leader) fn add(
-        &mut self,
-        channel: ChannelName,
-        said: Consumption,
-        asker: Asker,
-    ) -> Option<Asker> {
+    /// Refuses the request if there is no room.
+    pub(super) fn add(&mut self, request: Arrived, outputs: &mut Outputs) {
         if self.items >= ITEMS_MAX {
-            return Some(asker);
+            return outputs.answer(request.asker, Err(unavailable("too many requests wait for this topic")));
         }
-        self.items += said.items();
-        self.arrived.push((channel, said, asker));
-        None
+        self.items += request.said.items();
+        self.arrived.push(request);
     }
 
-    pub(in crate::topic_leader) fn stored(&mut self, number: u64) {
-        self.storing
-            .entry(number)
-            .and_modify(|storing| storing.is_stored = true);
+    /// Each of them must come back to [`answer`](Self::answer) or [`answer_when_stored`](Self::answer_when_stored).
+    pub(super) fn take_arrived(&mut self) -> Vec<Arrived> {
+        std::mem::take(&mut self.arrived)
     }
 
-    /// The oldest request, if it can be answered.
-    pub(in crate::topic_leader) fn pop_stored(&mut self) -> Option<Storing> {
+    pub(super) fn answer(&mut self, request: CarriedOut, outputs: &mut Outputs) {
+        self.items -= request.items;
+        outputs.answer(request.asker, request.result);
+    }
+
+    pub(super) fn answer_when_stored(&mut self, request: CarriedOut, pipeline: &mut Pipeline) {
+        self.last_number += 1;
+        let storing = Storing {
+            request,
+            is_stored: pipeline.mark(Mark::Settled(self.last_number)).is_some(),
+            confirmed: pipeline.confirm(),
+        };
+        self.storing.insert(self.last_number, storing);
+    }
+
+    pub(super) fn stored(&mut self, number: u64) {
+        if let Some(storing) = self.storing.get_mut(&number) {
+            storing.is_stored = true;
+        }
+    }
+
+    /// The oldest request, if it can be [answered](Self::answer).
+    pub(super) fn pop_stored(&mut self) -> Option<CarriedOut> {
         let mut first = self.storing.first_entry().filter(|first| first.get().is_stored)?;
         first.get_mut().confirmed.try_recv().ok()?;
-        self.items -= first.get().items;
-        Some(first.remove())
+        Some(first.remove().request)
     }
 }

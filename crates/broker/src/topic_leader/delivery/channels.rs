@@ -131,7 +131,7 @@ impl Channels {
     }
 
     /// When the next message that came back may be due.
-    pub(in crate::topic_leader) fn next_alarm(&self) -> Option<LogTime> {
+    pub(super) fn next_alarm(&self) -> Option<LogTime> {
         self.alarms.first()
     }
 
@@ -146,14 +146,11 @@ impl Channels {
     }
 
     /// An ephemeral channel has not too many messages before the topic ends at `end`.
-    pub(in crate::topic_leader) fn overflows_at(&mut self, channel: ChannelIncarnation, end: Seq) {
+    pub(super) fn overflows_at(&mut self, channel: ChannelIncarnation, end: Seq) {
         self.overflows.set(channel, Some(end));
     }
 
-    pub(in crate::topic_leader) fn for_each_ephemeral(
-        &mut self,
-        mut change: impl FnMut(ChannelIncarnation, &mut ServedChannel),
-    ) {
+    pub(super) fn for_each_ephemeral(&mut self, mut change: impl FnMut(ChannelIncarnation, &mut ServedChannel)) {
         for id in self.overflows.channels() {
             if let Some(served) = self.channels.get_mut(&id) {
                 change(id, served);

@@ -1,64 +1,90 @@
 //! Messages on their way to consumers with room.
 
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
 use nsquorum_topic::{Attempts, CLIENTS_ATTEMPTS_MAX, Channel, ChannelIncarnation, Event, MessageView, RequeueCause};
 
-use super::served_channel::{ConsumerId, InFlight, Next, Recipient, Room, ServedChannel};
+use super::Dispatcher;
+use super::served_channel::{Consumer, ConsumerId, InFlight, Next, Recipient, Room, ServedChannel};
 use crate::leases::{Delivery, DeliveryToken};
 use crate::subscription::SubscriptionEvent;
-use crate::topic_leader::leader::{LeaderOutput, TopicLeader};
-use crate::topic_leader::reads::{FetchRequest, Fetcher, QueueId, ReadRequest, ReaderJob};
-use crate::topic_leader::served_topic::ServedTopic;
+use crate::topic_leader::outputs::LeadershipEnd;
+use crate::topic_leader::reads::{
+    Batches, FetchRequest, FetchResult, Fetcher, QueueId, ReadFailure, ReadRequest, ReaderJob, ReaderKind,
+};
+use crate::topic_leader::shared::Shared;
 use crate::wire::FromLeader;
-
-/// Messages that are released in one step: published ones, and those of each channel that came back.
-const DUE_PER_STEP: usize = 65_536;
 
 /// How often a channel retries while the in-flight budget is used up. Other topics free it without notice.
 const BUDGET_RECHECK: Duration = Duration::from_millis(250);
 
-impl TopicLeader {
-    /// Lets messages go whose time has come.
-    pub(in crate::topic_leader) fn release_due(&mut self, now: Monotonic) {
-        let clock = self.topic.clock(now);
-        if self.topic.deferrals.release(clock, DUE_PER_STEP) {
-            self.dispatch_all();
+impl Dispatcher {
+    /// Attaches a consumer, unless the channel was deleted.
+    pub(in crate::topic_leader) fn add_consumer(
+        &mut self,
+        channel: ChannelIncarnation,
+        id: ConsumerId,
+        consumer: Consumer,
+        shared: &mut Shared<'_>,
+    ) {
+        let wants_messages = consumer.ready() > 0;
+        self.channels.attach(channel, id, consumer);
+        if wants_messages {
+            self.dispatch(channel, shared);
         }
-        for channel in self.topic.channels.alarmed(clock) {
-            let topic = &mut self.topic;
-            let tail = topic.state.next_seq();
-            if let Some(served) = topic.channels.get_mut(channel) {
-                served.queue.release_due(clock, tail, DUE_PER_STEP);
-                served.pace.resumes_at = None;
-            }
-            topic.channels.renew_alarm(channel);
-            self.dispatch(channel);
-        }
-        self.has_more_due = self.topic.next_due().is_some_and(|due| due <= clock);
     }
 
-    pub(in crate::topic_leader) fn dispatch_all(&mut self) {
+    /// A consumer has sent `RDY`.
+    pub(in crate::topic_leader) fn set_ready(&mut self, id: ConsumerId, count: u32, shared: &mut Shared<'_>) {
+        let Some(channel) = self.channels.of(id) else { return };
+        if let Some(served) = self.channels.get_mut(channel) {
+            served.consumers.set_ready(id, count);
+        }
+        self.dispatch(channel, shared);
+    }
+
+    /// Deliveries of so many bytes do not wait for the consumer any more.
+    pub(in crate::topic_leader) fn written(&mut self, id: ConsumerId, bytes: u64, shared: &mut Shared<'_>) {
+        let Some(channel) = self.channels.of(id) else { return };
+        if let Some(served) = self.channels.get_mut(channel) {
+            served.consumers.written(id, bytes);
+        }
+        self.dispatch(channel, shared);
+    }
+
+    /// Delivers nothing to a node's consumers for now. They keep what they hold.
+    pub(in crate::topic_leader) fn suspend(&mut self, node: NodeId) {
+        for (_, served) in self.channels.iter_mut() {
+            served.consumers.suspend(node);
+        }
+    }
+
+    pub(in crate::topic_leader) fn dispatch_all(&mut self, shared: &mut Shared<'_>) {
         self.is_short_of_room = false;
-        for channel in self.topic.channels.with_room() {
-            self.dispatch(channel);
+        for channel in self.channels.with_room() {
+            self.dispatch(channel, shared);
         }
     }
 
     /// Delivers what a channel can. One with a rate waits for the next step, because only a step knows the time.
-    pub(in crate::topic_leader) fn dispatch(&mut self, channel: ChannelIncarnation) {
-        match self.topic.state.channel(channel).and_then(|found| found.rules().rate) {
-            Some(_) => _ = self.unfinished_bursts.insert(channel),
-            None => self.deliver(channel),
+    pub(in crate::topic_leader) fn dispatch(&mut self, channel: ChannelIncarnation, shared: &mut Shared<'_>) {
+        let found = shared.topic.state.channel(channel);
+        if found.is_some_and(|found| found.rules().rate.is_some()) {
+            self.postpone(channel);
+        } else {
+            self.deliver(channel, shared);
         }
     }
 
     /// Delivers while a consumer has room, within the channel's limits, the burst limit and the in-flight budget.
-    pub(in crate::topic_leader) fn deliver(&mut self, channel: ChannelIncarnation) {
-        let (topic, context) = (&mut self.topic, &self.context);
-        let (Some(found), clock) = (topic.state.channel(channel), topic.clock(self.stepped_at)) else {
+    pub(super) fn deliver(&mut self, channel: ChannelIncarnation, shared: &mut Shared<'_>) {
+        let topic = shared.topic;
+        let context = shared.context;
+        let clock = topic.clock(topic.stepped_at);
+        let Some(found) = topic.state.channel(channel) else {
             return;
         };
         // Beyond this bound no new messages are delivered. Those that came back are, because finishing them makes the
@@ -67,11 +93,11 @@ impl TopicLeader {
             in_state: topic.has_room(found, context.settings.limits.state_bytes_max),
             for_blocked: &context.blocked_budget,
         };
-        let Some(served) = topic.channels.get_mut(channel) else {
+        let Some(served) = self.channels.get_mut(channel) else {
             return;
         };
         let budget = served.report_in_flight(&context.in_flight_budget);
-        if self.awaited.is_some() || !self.is_confirmed || context.is_stopped || found.is_paused() {
+        if self.awaited.is_some() || !topic.is_confirmed || context.is_stopped || found.is_paused() {
             return;
         }
         self.is_short_of_room |= !room.in_state;
@@ -81,7 +107,9 @@ impl TopicLeader {
             renewals: served.renewals,
         };
         let allowed = rules.max_in_flight.map_or(budget, |max| budget.min(max.into()));
-        let (mut burst, mut stop, mut alone) = (0, Next::Nothing, served.isolate(found, self.stepped_at));
+        let mut burst = 0;
+        let mut stop = Next::Nothing;
+        let mut alone = served.isolate(found, topic.stepped_at);
         while (served.in_flight.len() as u64) < allowed
             && (alone.is_some() || served.consumers.have_room())
             && rules.rate.is_none_or(|rate| served.pace.allows(rate, clock))
@@ -89,7 +117,7 @@ impl TopicLeader {
             let next = match alone {
                 _ if burst >= context.settings.limits.burst_max => Next::More,
                 Some(_) => served.queue.next_lone(found, &topic.state, &topic.window),
-                None => served.queue.next(&topic.state, &topic.window, &topic.deferrals, room),
+                None => served.queue.next(&topic.state, &topic.window, &self.deferrals, room),
             };
             let Next::Message { message, attempts } = next else {
                 stop = next;
@@ -99,7 +127,7 @@ impl TopicLeader {
             let seq = message.seq;
             if rules.max_attempts.is_some_and(|limit| attempts >= limit) {
                 // The limit was lowered. Apply makes it a dead letter.
-                self.pipeline.requeue(Event::Requeue {
+                shared.pipeline.requeue(Event::Requeue {
                     channel,
                     seq,
                     attempts,
@@ -109,22 +137,18 @@ impl TopicLeader {
                 });
             } else if alone.is_none() && found.goes_alone(seq, attempts) {
                 served.queue.keep_for_lone_attempt(seq, attempts);
-                alone = served.isolate(found, self.stepped_at);
+                alone = served.isolate(found, topic.stepped_at);
             } else {
-                topic.deliveries += 1;
+                self.delivery_count += 1;
                 let token = DeliveryToken {
                     channel,
                     seq,
                     attempts: attempts.next(),
                     term: topic.term,
-                    delivery: topic.deliveries,
+                    delivery: self.delivery_count,
                 };
                 if let Some((to, frame)) = hand_out(served, found, alone.take(), token, message) {
-                    let frame = self
-                        .associations
-                        .get_mut(&to)
-                        .and_then(|association| association.frame(frame));
-                    self.outputs.extend(frame.map(|frame| LeaderOutput::Send { to, frame }));
+                    shared.outputs.send(to, frame);
                 }
             }
         }
@@ -139,24 +163,25 @@ impl TopicLeader {
                 .dead_letters(found)
                 .is_some_and(|dead| !dead.numbers().is_empty());
         if served.looks_ahead && served.consumers.is_empty() {
-            stop = served.queue.next(&topic.state, &topic.window, &topic.deferrals, room);
+            stop = served.queue.next(&topic.state, &topic.window, &self.deferrals, room);
             if let Next::Message { message, attempts } = &stop {
                 served.queue.give_back(message.seq, *attempts);
             }
         }
-        if served.is_in_doubt(self.stepped_at) {
-            self.hold_back(channel);
+        if served.is_in_doubt(topic.stepped_at) {
+            self.hold_back(channel, topic.stepped_at);
         }
         if rules.rate.is_some() {
-            self.topic.channels.renew_alarm(channel);
+            self.channels.renew_alarm(channel);
         }
-        self.go_on(stop, queue);
+        self.go_on(stop, queue, shared);
     }
 
     /// Starts the read, or schedules the later turn, that a channel needs before it can deliver again.
-    fn go_on(&mut self, stop: Next, queue: QueueId) {
+    fn go_on(&mut self, stop: Next, queue: QueueId, shared: &mut Shared<'_>) {
         let channel = queue.channel;
-        let (term, end) = (self.topic.term, self.topic.applied_end);
+        let term = shared.topic.term;
+        let end = shared.topic.applied_end;
         let job = match stop {
             Next::Read { from, wanted } => ReaderJob::Read(ReadRequest {
                 term,
@@ -171,25 +196,79 @@ impl TopicLeader {
                 parts,
                 end,
             }),
-            Next::More => {
-                self.unfinished_bursts.insert(channel);
-                return;
-            }
-            Next::Full => return self.hold_back(channel),
+            Next::More => return self.postpone(channel),
+            Next::Full => return self.hold_back(channel, shared.topic.stepped_at),
             Next::Nothing | Next::Message { .. } => return,
         };
-        self.outputs.push(LeaderOutput::Read(job));
+        shared.outputs.read(job);
     }
 
-    fn hold_back(&mut self, channel: ChannelIncarnation) {
+    fn hold_back(&mut self, channel: ChannelIncarnation, now: Monotonic) {
         self.held_back.insert(channel);
-        self.budget_recheck_at.get_or_insert(self.stepped_at + BUDGET_RECHECK);
+        self.budget_recheck_at.get_or_insert(now + BUDGET_RECHECK);
     }
 
-    pub(in crate::topic_leader) fn trim_window(&mut self) {
-        let ServedTopic { window, channels, .. } = &mut self.topic;
-        window.trim(self.context.window_bytes_max, |end| channels.need_below(end));
+    /// A queue's reader has found the next entries, or has failed.
+    pub(in crate::topic_leader) fn read_done(
+        &mut self,
+        queue: QueueId,
+        batches: Result<Batches, ReadFailure>,
+        shared: &mut Shared<'_>,
+    ) -> ControlFlow<LeadershipEnd> {
+        let Some(served) = self.channel_with(queue) else {
+            return ControlFlow::Continue(());
+        };
+        match batches {
+            Ok(batches) => served
+                .queue
+                .read_done(batches.read, batches.resume, &shared.context.read_cache),
+            Err(failure) => read_failed(served, ReaderKind::Read, &failure, shared)?,
+        }
+        self.dispatch(queue.channel, shared);
+        ControlFlow::Continue(())
     }
+
+    /// A queue's reader has found single messages, or has failed.
+    pub(in crate::topic_leader) fn fetch_done(
+        &mut self,
+        queue: QueueId,
+        messages: FetchResult,
+        shared: &mut Shared<'_>,
+    ) -> ControlFlow<LeadershipEnd> {
+        let Some(served) = self.channel_with(queue) else {
+            return ControlFlow::Continue(());
+        };
+        match messages {
+            Ok(messages) => served.queue.fetch_done(messages, &shared.context.read_cache),
+            Err(failure) => read_failed(served, ReaderKind::Fetch, &failure, shared)?,
+        }
+        self.dispatch(queue.channel, shared);
+        ControlFlow::Continue(())
+    }
+
+    /// `None` if the channel was deleted, or has another queue by now.
+    fn channel_with(&mut self, queue: QueueId) -> Option<&mut ServedChannel> {
+        let served = self.channels.get_mut(queue.channel)?;
+        (served.renewals == queue.renewals).then_some(served)
+    }
+}
+
+fn read_failed(
+    served: &mut ServedChannel,
+    kind: ReaderKind,
+    failure: &ReadFailure,
+    shared: &mut Shared<'_>,
+) -> ControlFlow<LeadershipEnd> {
+    let topic = shared.topic;
+    if !served.queue.wants(failure.wanted, &topic.state) || failure.has_moved(&topic.state) {
+        served.queue.read_failed(kind);
+        return ControlFlow::Continue(());
+    }
+    // If there is no other replica, deliver what can be read.
+    served
+        .queue
+        .leave_out(kind, failure.wanted, &topic.state, &topic.window);
+    shared.unreadable(&failure.error)
 }
 
 /// Gives a message to the consumer whose turn it is, or to `alone`. Returns the frame for a consumer at another node.

@@ -88,19 +88,19 @@ impl PublishedDeferrals {
     }
 
     /// How many have become due so far.
-    pub(in crate::topic_leader) fn released_count(&self) -> u64 {
+    pub(super) fn released_count(&self) -> u64 {
         self.before + self.recent.len() as u64
     }
 
     /// Those that became due when `count` others had; `None` if that is too long ago.
-    pub(in crate::topic_leader) fn due_since(&self, count: u64) -> Option<impl Iterator<Item = Seq> + '_> {
+    pub(super) fn due_since(&self, count: u64) -> Option<impl Iterator<Item = Seq> + '_> {
         let place = usize::try_from(count.checked_sub(self.before)?).ok()?;
         Some(self.recent.iter().skip(place).map(|(_, seq)| *seq))
     }
 
     /// Forgets messages that no channel needs any more, if they have become many. They would be kept until they are
     /// due, and somebody may empty the channels again and again.
-    pub(in crate::topic_leader) fn forget_superfluous(&mut self, state: &TopicState) {
+    pub(super) fn forget_superfluous(&mut self, state: &TopicState) {
         // The state forgets those that are due, too, perhaps a moment before they are released here.
         let has_due = self.next_due().is_some_and(|due| due <= state.time());
         if has_due || self.by_due.len() <= 2 * state.deferred().len() + SUPERFLUOUS_MAX {

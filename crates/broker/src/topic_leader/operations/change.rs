@@ -14,6 +14,7 @@ use super::sweep::Sweep;
 use crate::operation::{Answer, parse_set_up, values, values_before, values_of_set_up};
 use crate::refusals::{explained, no_channel, unavailable};
 use crate::repeated_actions::{click_of, is_repeated};
+use crate::topic_leader::delivery::Channels;
 use crate::topic_leader::pipeline::CommandResult;
 use crate::topic_leader::served_topic::ServedTopic;
 
@@ -68,11 +69,11 @@ impl RunningChange {
         if let Some(answer) = self.answer_repetition(leader) {
             return answer;
         }
-        if !leader.has_claims && !self.change.is_of_nsqd() {
+        if leader.dispatcher.awaits_claims() && !self.change.is_of_nsqd() {
             return Ok(Next::Claims);
         }
         if let (Plan::Search(search), TopicChange::Seek { to, .. }) = (&mut self.rest, &mut self.change) {
-            if let Some(next) = search.step(operation, leader.topic, leader.now)? {
+            if let Some(next) = search.step(operation, leader.topic, leader.dispatcher, leader.now)? {
                 return Ok(next);
             }
             let target = search.seek_target(&leader.topic.state);
@@ -97,7 +98,7 @@ impl RunningChange {
             return Err(ErrorCode::Changed.because("dead letters were redriven or finished since the preview"));
         }
         self.effect.as_of = self.options.as_of.or(Some(bound));
-        self.effect.consumers = self.consumers(leader.topic);
+        self.effect.consumers = self.consumers(leader.dispatcher.channels());
         match plan {
             Plan::Search(_) => {
                 self.rest = plan;
@@ -110,7 +111,10 @@ impl RunningChange {
             Plan::Sweep(sweep) => {
                 if let (TopicChange::Retry(_, None), Some(served)) = (
                     &self.change,
-                    leader.topic.channels.get_mut(ChannelIncarnation::new(bound.channel)),
+                    leader
+                        .dispatcher
+                        .channels_mut()
+                        .get_mut(ChannelIncarnation::new(bound.channel)),
                 ) {
                     served.queue.retry_unrecorded();
                 }
@@ -163,14 +167,14 @@ impl RunningChange {
     /// A release discards nothing if the key has expired since its check. What was [withheld](withhold) for it is
     /// then offered again.
     fn keep_dead_letters(&mut self, seq: Seq, leader: &mut Leader<'_>) {
-        let ServedTopic { state, channels, .. } = &mut *leader.topic;
+        let state = &leader.topic.state;
         for channel in state.dead_in(seq) {
             self.effect.channels.retain(|name| name != channel.name().as_str());
             if let Some(view) = channel.view()
-                && let Some(served) = channels.get_mut(view)
+                && let Some(served) = leader.dispatcher.channels_mut().get_mut(view)
             {
                 served.add_dead_letter(seq, state);
-                leader.to_deliver.insert(view);
+                leader.dispatcher.postpone(view);
             }
         }
     }
@@ -181,7 +185,8 @@ impl RunningChange {
 
     /// For a request that has taken effect already, or whose click in nsqadmin has.
     fn answer_repetition(&mut self, leader: &Leader<'_>) -> Option<Result<Next, Error>> {
-        let (topic, now) = (&*leader.topic, leader.topic.clock(leader.now));
+        let topic = leader.topic;
+        let now = topic.clock(leader.now);
         if let Some(Executed { mark, impact, .. }) = self.executed(topic) {
             (self.impact, self.effect.repeated) = (*impact, true);
             if let Ok(Some(set_up)) = parse_set_up(&leader.context.settings.name, &self.change) {
@@ -195,7 +200,7 @@ impl RunningChange {
                 ))),
             });
         }
-        let known = [topic.state.requests(), &topic.unlogged_requests];
+        let known = [topic.state.requests(), &*leader.unlogged_requests];
         known
             .iter()
             .any(|executed| is_repeated(&self.mark, executed, now))
@@ -274,8 +279,8 @@ impl RunningChange {
         }
     }
 
-    fn consumers(&self, topic: &ServedTopic) -> u64 {
-        let channels = topic.channels.iter().map(|(_, served)| served);
+    fn consumers(&self, channels: &Channels) -> u64 {
+        let channels = channels.iter().map(|(_, served)| served);
         let named = channels.filter(|served| self.change.channel().is_none_or(|name| *name == served.name));
         named.map(|served| served.consumers.iter().count() as u64).sum()
     }
@@ -292,14 +297,11 @@ impl RunningChange {
     }
 
     fn propose(&self, event: Event, leader: &mut Leader<'_>) -> Next {
-        withhold(&event, leader.topic);
+        withhold(&event, &leader.topic.state, leader.dispatcher.channels_mut());
         let is_logged = leader.context.feature_level >= FeatureLevel::REQUESTS;
         if !is_logged {
             let now = leader.topic.clock(leader.now);
-            leader
-                .topic
-                .unlogged_requests
-                .record(self.mark.clone(), now, self.impact);
+            leader.unlogged_requests.record(self.mark.clone(), now, self.impact);
         }
         let (answer, applied) = oneshot::channel();
         leader
@@ -338,7 +340,7 @@ impl RunningChange {
 }
 
 /// Takes the event's messages out of their queues, so that none is delivered before the event is applied.
-fn withhold(event: &Event, ServedTopic { state, channels, .. }: &mut ServedTopic) {
+fn withhold(event: &Event, state: &TopicState, channels: &mut Channels) {
     if let Event::ReleaseKey { seq, .. } = event {
         for view in state.dead_in(*seq).filter_map(|channel| channel.view()) {
             channels.get_mut(view).map(|served| served.queue.take_away(*seq, state));

@@ -8,16 +8,15 @@ use nsquorum_topic::SeqSet;
 
 const DRY_RUNS_MAX: usize = 16;
 
-/// See the module documentation.
 #[derive(Debug, Default)]
-pub(in crate::topic_leader) struct DryRunExclusions {
+pub(super) struct DryRunExclusions {
     sets: VecDeque<(u64, SeqSet)>,
     count: u32,
 }
 
 impl DryRunExclusions {
     /// Returns the name of the set; 0 for an empty one.
-    pub(in crate::topic_leader) fn remember(&mut self, term: Term, numbers: SeqSet) -> u64 {
+    pub(super) fn remember(&mut self, term: Term, numbers: SeqSet) -> u64 {
         if numbers.is_empty() {
             return 0;
         }
@@ -28,7 +27,7 @@ impl DryRunExclusions {
         name
     }
 
-    pub(in crate::topic_leader) fn get(&self, name: u64) -> Option<SeqSet> {
+    pub(super) fn get(&self, name: u64) -> Option<SeqSet> {
         let known = self
             .sets
             .iter()

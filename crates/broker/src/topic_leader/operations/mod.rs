@@ -1,8 +1,11 @@
-//! What administrators change and read.
+//! Carries out what administrators change and read.
+//!
+//! It may change the delivery, the pipeline and the outputs.
 //!
 //! A change waits for earlier changes of its channel and of the whole topic, so it is checked against a state that has
 //! them. Reads wait for each other, and so do the steps of searches for a text. [`change`] carries a change out, by the
-//! [`plan`] for its kind; [`search`] finds messages; [`sweep`] goes through many of them.
+//! [`plan`] for its kind; [`search`] finds messages; [`sweep`] goes through many of them;
+//! [`dry_runs`] remembers which messages a preview has left out.
 
 mod change;
 mod configure;
@@ -18,39 +21,31 @@ use std::time::Duration;
 
 use nsquorum_api::{Error, ErrorCode, Read};
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::NodeId;
 use nsquorum_storage::{KeyRow, StorageError};
-use nsquorum_topic::{MessageIds, SessionId, TopicState};
+use nsquorum_topic::{Requests, TopicState};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use self::change::RunningChange;
-pub(super) use self::dry_runs::DryRunExclusions;
+use self::dry_runs::DryRunExclusions;
 use self::export::Export;
 use self::search::Search;
-pub(super) use self::step::Leader;
-use self::step::Next;
+use self::step::{Leader, Next};
+use super::delivery::Dispatcher;
+use super::outputs::{Asker, Outputs};
 use super::pipeline::CommandResult;
 use super::reads::{FetchResult, ReadError, ReaderJob, TextSearch};
-use super::served_topic::ServedTopic;
+use super::shared::Shared;
 use crate::operation::{Answer, Operation, OperationResult};
 use crate::refusals::{no_topic, unavailable};
 use crate::sifting::{SearchPlace, Sifted};
-use crate::wire::{Reply, earlier};
 
-/// Of each queue.
-const WAITING_MAX: [usize; 3] = [256, 4096, 64];
+const READS_WAITING_MAX: usize = 256;
+const CHANGES_WAITING_MAX: usize = 4096;
+const SEARCHES_WAITING_MAX: usize = 64;
 
 /// Whoever asked gives up a little later. A change is not begun after that, and a search ends.
 const TIME_MAX: Duration = Duration::from_millis(4500);
-
-/// Who waits for an answer.
-#[derive(Debug)]
-pub(super) enum Asker {
-    Client(oneshot::Sender<OperationResult>),
-    /// Another node, by the number of its question; with the question if it has the form of an earlier release.
-    Node(SessionId, u64, Option<earlier::Question>),
-}
 
 #[derive(Debug)]
 enum Work {
@@ -95,35 +90,43 @@ struct Asked {
     awaits_cut: bool,
 }
 
-/// See the module documentation.
+/// The requests of administrators that wait or are being carried out.
 #[derive(Debug, Default)]
 pub(super) struct Operations {
-    /// Reads, changes, and steps of searches.
-    queues: [VecDeque<Asked>; 3],
+    reads: VecDeque<Asked>,
+    changes: VecDeque<Asked>,
+    /// Steps of text searches, and pages of exports.
+    searches: VecDeque<Asked>,
     count: u64,
-    /// For other nodes.
-    replies: Vec<(SessionId, u64, Reply)>,
     has_more: bool,
+    dry_runs: DryRunExclusions,
+    /// What the state would remember if all nodes knew how.
+    unlogged_requests: Requests,
 }
 
 impl Operations {
-    pub(super) fn add(&mut self, operation: Operation, asker: Asker, me: NodeId, now: Monotonic) {
+    pub(super) fn add(&mut self, operation: Operation, asker: Asker, shared: &mut Shared<'_>, now: Monotonic) {
         let node = match &asker {
-            Asker::Client(_) => me,
+            Asker::Client(_) => shared.context.settings.session.node,
             Asker::Node(proxy, ..) => proxy.node,
         };
-        let (queue, work) = match operation {
-            Operation::Barrier => return self.answer(asker, Ok(Answer::Barrier)),
+        let work = match operation {
+            Operation::Barrier => return shared.outputs.answer(asker, Ok(Answer::Barrier)),
             Operation::Consume(..) => unreachable!("consumers do not wait behind administrators"),
-            Operation::Read(read) => (0, Work::Read(read)),
-            Operation::Export(from) => (2, Work::Export(Export::new(from))),
-            Operation::Find(text, place) => (2, Work::Find(text, place, Vec::new())),
-            Operation::Change(change, options) => {
-                (1, Work::Change(Box::new(RunningChange::new(change, options, node))))
-            }
+            Operation::Read(read) => Work::Read(read),
+            Operation::Export(from) => Work::Export(Export::new(from)),
+            Operation::Find(text, place) => Work::Find(text, place, Vec::new()),
+            Operation::Change(change, options) => Work::Change(Box::new(RunningChange::new(change, options, node))),
         };
-        if self.queues[queue].len() >= WAITING_MAX[queue] {
-            return self.answer(asker, Err(unavailable("too many requests wait for this topic")));
+        let (queue, waiting_max) = match work {
+            Work::Read(_) | Work::Search(_) => (&mut self.reads, READS_WAITING_MAX),
+            Work::Change(_) => (&mut self.changes, CHANGES_WAITING_MAX),
+            Work::Find(..) | Work::Export(_) => (&mut self.searches, SEARCHES_WAITING_MAX),
+        };
+        if queue.len() >= waiting_max {
+            return shared
+                .outputs
+                .answer(asker, Err(unavailable("too many requests wait for this topic")));
         }
         let sees_finishes = match &work {
             Work::Read(Read::Messages(peek)) => peek.channel.is_some(),
@@ -131,7 +134,7 @@ impl Operations {
             _ => false,
         };
         self.count += 1;
-        self.queues[queue].push_back(Asked {
+        queue.push_back(Asked {
             number: self.count,
             awaits_cut: matches!(work, Work::Change(_)),
             work,
@@ -145,21 +148,6 @@ impl Operations {
         });
     }
 
-    pub(super) fn answer(&mut self, asker: Asker, result: OperationResult) {
-        match asker {
-            // The client may be gone; ignore the error.
-            Asker::Client(answer) => drop(answer.send(result)),
-            Asker::Node(proxy, number, None) => self.replies.push((proxy, number, Reply::Operation(result))),
-            Asker::Node(proxy, number, Some(asked)) => {
-                self.replies.push((proxy, number, Reply::Earlier(asked.reply(result))))
-            }
-        }
-    }
-
-    pub(super) fn take_replies(&mut self) -> Vec<(SessionId, u64, Reply)> {
-        std::mem::take(&mut self.replies)
-    }
-
     /// Whether [`step`](Self::step) has more to do at once.
     pub(super) const fn has_more(&self) -> bool {
         self.has_more
@@ -167,7 +155,8 @@ impl Operations {
 
     /// The work of a request whose reader is done, unless the request has ended meanwhile.
     fn resume(&mut self, number: u64) -> Option<&mut Work> {
-        let asked = self.queues.iter_mut().flatten().find(|asked| asked.number == number)?;
+        let mut all = self.reads.iter_mut().chain(&mut self.changes).chain(&mut self.searches);
+        let asked = all.find(|asked| asked.number == number)?;
         asked.awaited = Awaited::Nothing;
         Some(&mut asked.work)
     }
@@ -176,15 +165,20 @@ impl Operations {
         &mut self,
         number: u64,
         messages: FetchResult,
-        topic: &ServedTopic,
-        ids: &MessageIds,
-        now: Monotonic,
+        dispatcher: &Dispatcher,
+        shared: &Shared<'_>,
     ) {
         let Some(work) = self.resume(number) else { return };
         if let Work::Export(export) = work {
             export.fetch_done(messages);
         } else if let Some(search) = work.search() {
-            search.fetch_done(messages, topic, ids, now);
+            search.fetch_done(
+                messages,
+                shared.topic,
+                dispatcher,
+                &shared.context.ids,
+                shared.topic.stepped_at,
+            );
         }
     }
 
@@ -200,19 +194,28 @@ impl Operations {
         }
     }
 
-    /// Goes on until every request has to wait. Returns what is to be read for them.
-    pub(super) fn step(&mut self, leader: &mut Leader<'_>) -> Vec<ReaderJob> {
-        let mut jobs = Vec::new();
+    /// Goes on until every request has to wait.
+    pub(super) fn step(&mut self, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>, now: Monotonic) {
+        let mut leader = Leader {
+            context: shared.context,
+            topic: shared.topic,
+            pipeline: shared.pipeline,
+            dispatcher,
+            dry_runs: &mut self.dry_runs,
+            unlogged_requests: &mut self.unlogged_requests,
+            now,
+        };
         self.has_more = false;
-        for queue in 0..self.queues.len() {
-            let (mut place, mut busy) = (0, BTreeSet::<String>::new());
-            while let Some(asked) = self.queues[queue].get_mut(place) {
+        for queue in [&mut self.reads, &mut self.changes, &mut self.searches] {
+            let mut place = 0;
+            let mut busy = BTreeSet::<String>::new();
+            while let Some(asked) = queue.get_mut(place) {
                 let has_turn = asked
                     .channel()
                     .map_or(busy.is_empty(), |channel| !busy.contains(channel));
-                if has_turn && let Some(result) = asked.step(leader, &mut jobs, &mut self.has_more) {
-                    let asked = self.queues[queue].remove(place).expect("it was just looked at");
-                    self.answer(asked.asker, result);
+                if has_turn && let Some(result) = asked.step(&mut leader, shared.outputs, &mut self.has_more) {
+                    let asked = queue.remove(place).expect("it was just looked at");
+                    shared.outputs.answer(asked.asker, result);
                     continue;
                 }
                 if !matches!(asked.awaited, Awaited::Confirmation(..)) {
@@ -222,7 +225,6 @@ impl Operations {
                 place += 1;
             }
         }
-        jobs
     }
 }
 
@@ -234,12 +236,7 @@ impl Asked {
     }
 
     /// Returns the answer, once there is one.
-    fn step(
-        &mut self,
-        leader: &mut Leader<'_>,
-        jobs: &mut Vec<ReaderJob>,
-        has_more: &mut bool,
-    ) -> Option<OperationResult> {
+    fn step(&mut self, leader: &mut Leader<'_>, outputs: &mut Outputs, has_more: &mut bool) -> Option<OperationResult> {
         self.awaits_cut &= leader.pipeline.is_held();
         if self.awaits_cut {
             return None;
@@ -269,7 +266,7 @@ impl Asked {
             }
             Ok(Next::Read(job)) => {
                 self.awaited = Awaited::Reader;
-                jobs.push(job);
+                outputs.read(job);
                 return None;
             }
             Ok(Next::Yield) => {
@@ -295,7 +292,7 @@ impl Asked {
             )),
             (Work::Change(change), None) => change.begin(operation, leader),
             // A leader that was replaced would miss the newest messages and settings.
-            (Work::Find(..) | Work::Export(_) | Work::Read(Read::Settings), _) if !leader.is_confirmed => {
+            (Work::Find(..) | Work::Export(_) | Work::Read(Read::Settings), _) if !leader.topic.is_confirmed => {
                 Ok(Next::Claims)
             }
             (Work::Export(export), _) => export.step(operation, leader),
@@ -322,12 +319,12 @@ impl Asked {
                 ),
             },
             (Work::Read(Read::Settings), _) => Ok(Next::Answer(Answer::Settings(leader.settings(None)))),
-            (Work::Read(_), _) if !leader.has_claims => Ok(Next::Claims),
+            (Work::Read(_), _) if leader.dispatcher.awaits_claims() => Ok(Next::Claims),
             (Work::Read(Read::Messages(peek)), _) => {
                 self.work = Work::Search(Box::new(Search::new(peek, &leader.topic.state, &leader.context.ids)?));
                 self.next(None, leader)
             }
-            (Work::Search(search), _) => match search.step(operation, leader.topic, leader.now)? {
+            (Work::Search(search), _) => match search.step(operation, leader.topic, leader.dispatcher, leader.now)? {
                 Some(next) => Ok(next),
                 None => Ok(Next::Answer(Answer::Messages(search.take_messages()?))),
             },

@@ -190,7 +190,7 @@ fn release_key(id: Id, force: bool, leader: &Leader<'_>) -> Result<Event, Error>
 
 /// One that is on its way back is in no queue yet, and would be delivered again before an event is applied.
 fn is_held(channel: ChannelIncarnation, seq: Seq, leader: &Leader<'_>) -> bool {
-    let served = leader.topic.channels.get(channel);
+    let served = leader.dispatcher.channels().get(channel);
     served.is_some_and(|served| served.in_flight.contains_key(&seq))
         || leader.pipeline.leaving(channel).any(|leaving| leaving == seq)
 }

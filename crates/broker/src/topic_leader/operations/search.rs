@@ -10,6 +10,7 @@ use nsquorum_topic::{
 
 use super::step::Next;
 use crate::refusals::no_channel;
+use crate::topic_leader::delivery::Dispatcher;
 use crate::topic_leader::reads::{FetchResult, Fetcher, ReaderJob};
 use crate::topic_leader::served_topic::ServedTopic;
 
@@ -28,7 +29,7 @@ const FETCH_MAX: usize = 4096;
 pub(super) const FAILURES_MAX: u32 = 2;
 
 #[derive(Debug)]
-pub(in crate::topic_leader) struct Search {
+pub(super) struct Search {
     channel: Option<ChannelIncarnation>,
     state: Option<MessageState>,
     /// A dedup key that has yet to be looked up.
@@ -129,7 +130,13 @@ impl Search {
     }
 
     /// `None` when it is done.
-    pub(super) fn step(&mut self, operation: u64, topic: &ServedTopic, now: Monotonic) -> Result<Option<Next>, Error> {
+    pub(super) fn step(
+        &mut self,
+        operation: u64,
+        topic: &ServedTopic,
+        dispatcher: &Dispatcher,
+        now: Monotonic,
+    ) -> Result<Option<Next>, Error> {
         let (term, state) = (topic.term, &topic.state);
         if self.failures.0 > FAILURES_MAX {
             return Err(ErrorCode::Unavailable.because(format!("the log cannot be read: {}", self.failures.1)));
@@ -159,16 +166,15 @@ impl Search {
         let (mut seqs, mut from) = (Vec::new(), self.from);
         for _ in 0..LOOKED_AT_MAX {
             let next = self
-                .candidate(from, channel, topic)
+                .candidate(from, channel, topic, dispatcher)
                 .filter(|seq| *seq < self.end && seqs.len() < count_max);
             let Some(seq) = next else {
                 from = self.end;
                 break;
             };
-            if self
-                .state
-                .is_none_or(|wanted| channel.is_some_and(|channel| state_of(seq, channel, topic, now) == wanted))
-            {
+            if self.state.is_none_or(|wanted| {
+                channel.is_some_and(|channel| state_of(seq, channel, topic, dispatcher, now) == wanted)
+            }) {
                 seqs.push(seq);
             }
             from = seq.next();
@@ -181,7 +187,13 @@ impl Search {
     }
 
     /// The first readable number from `from` on that may be in the wanted state.
-    fn candidate(&self, from: Seq, channel: Option<&Channel>, topic: &ServedTopic) -> Option<Seq> {
+    fn candidate(
+        &self,
+        from: Seq,
+        channel: Option<&Channel>,
+        topic: &ServedTopic,
+        dispatcher: &Dispatcher,
+    ) -> Option<Seq> {
         let state = &topic.state;
         let Some(channel) = channel.filter(|_| !self.is_exact && from < self.end) else {
             return state.next_readable(from);
@@ -191,8 +203,8 @@ impl Search {
             None | Some(MessageState::Waiting) => Some(channel.next_unfinished(from)),
             Some(MessageState::Dead) => state.dead_letters(channel)?.numbers().iter_from(from).next(),
             Some(MessageState::InFlight) => {
-                let held = topic
-                    .channels
+                let held = dispatcher
+                    .channels()
                     .get(channel.incarnation())?
                     .in_flight
                     .range(from..)
@@ -200,7 +212,7 @@ impl Search {
                 held.map(|(seq, _)| *seq)
             }
             Some(MessageState::Deferred) => {
-                let published = topic.deferrals.waiting().iter_from(from).next();
+                let published = dispatcher.deferrals().waiting().iter_from(from).next();
                 published.into_iter().chain(channel.next_exception(from)).min()
             }
         }
@@ -217,7 +229,14 @@ impl Search {
         }
     }
 
-    pub(super) fn fetch_done(&mut self, messages: FetchResult, topic: &ServedTopic, ids: &MessageIds, now: Monotonic) {
+    pub(super) fn fetch_done(
+        &mut self,
+        messages: FetchResult,
+        topic: &ServedTopic,
+        dispatcher: &Dispatcher,
+        ids: &MessageIds,
+        now: Monotonic,
+    ) {
         let messages = match messages {
             Ok(messages) => messages,
             Err(failure) => return self.fail(&failure.error),
@@ -233,7 +252,7 @@ impl Search {
             let is_later = self.since.take() < Some(message.published_at);
             self.first.get_or_insert((message.seq, is_later));
             let channel = self.channel.and_then(|id| topic.state.channel(id));
-            let message = shown(&message, channel, topic, ids, now);
+            let message = shown(&message, channel, topic, dispatcher, ids, now);
             self.bytes += text_bytes_max(&message);
             if self.bytes >= ANSWER_BYTES_MAX {
                 self.left = 0;
@@ -260,8 +279,8 @@ fn text_bytes_max(message: &Message) -> usize {
     550 + message.body.len() * 4 / 3 + texts.map(|text| 6 * text.len()).sum::<usize>()
 }
 
-fn state_of(seq: Seq, channel: &Channel, topic: &ServedTopic, now: Monotonic) -> MessageState {
-    let served = topic.channels.get(channel.incarnation());
+fn state_of(seq: Seq, channel: &Channel, topic: &ServedTopic, dispatcher: &Dispatcher, now: Monotonic) -> MessageState {
+    let served = dispatcher.channels().get(channel.incarnation());
     let not_before = channel.exception(seq).and_then(|exception| exception.not_before);
     if channel.is_finished(seq) {
         MessageState::Finished
@@ -273,7 +292,7 @@ fn state_of(seq: Seq, channel: &Channel, topic: &ServedTopic, now: Monotonic) ->
         MessageState::Dead
     } else if served.is_some_and(|served| served.in_flight.contains_key(&seq)) {
         MessageState::InFlight
-    } else if not_before > Some(topic.clock(now)) || topic.deferrals.waiting().contains(seq) {
+    } else if not_before > Some(topic.clock(now)) || dispatcher.deferrals().waiting().contains(seq) {
         MessageState::Deferred
     } else {
         MessageState::Waiting
@@ -284,16 +303,24 @@ fn shown(
     message: &MessageView,
     channel: Option<&Channel>,
     topic: &ServedTopic,
+    dispatcher: &Dispatcher,
     ids: &MessageIds,
     now: Monotonic,
 ) -> Message {
     let seq = message.seq;
-    let state = channel.map(|channel| state_of(seq, channel, topic, now));
+    let state = channel.map(|channel| state_of(seq, channel, topic, dispatcher, now));
     let death = channel.and_then(|channel| topic.state.dead_letters(channel)?.death(seq));
     let attempts = channel.zip(state).and_then(|(channel, state)| match state {
         MessageState::Finished => None,
         MessageState::Dead => death.map(|death| death.attempts),
-        MessageState::InFlight => Some(topic.channels.get(channel.incarnation())?.in_flight.get(&seq)?.attempts),
+        MessageState::InFlight => Some(
+            dispatcher
+                .channels()
+                .get(channel.incarnation())?
+                .in_flight
+                .get(&seq)?
+                .attempts,
+        ),
         MessageState::Waiting | MessageState::Deferred => Some(
             channel
                 .exception(seq)
@@ -331,7 +358,7 @@ fn shown(
         parked: channel
             .filter(|_| state == Some(MessageState::Dead))
             .and_then(|channel| {
-                let queue = &topic.channels.get(channel.incarnation())?.queue;
+                let queue = &dispatcher.channels().get(channel.incarnation())?.queue;
                 queue
                     .behind(seq)
                     .filter(|count| *count > 0 || !queue.has_unread_keys(channel, &topic.state))

@@ -1,34 +1,31 @@
 //! What a step of a request is given, and how it ends.
 
-use std::collections::BTreeSet;
-
 use nsquorum_api::{Error, Id, TopicSettings};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Channel, ChannelIncarnation, Event, Refusal, Seq, SeqRange};
+use nsquorum_topic::{Channel, ChannelIncarnation, Event, Refusal, Requests, Seq, SeqRange};
 use tokio::sync::oneshot;
 
+use super::dry_runs::DryRunExclusions;
 use crate::operation::{Answer, values};
 use crate::refusals::explained;
 use crate::topic_context::TopicContext;
+use crate::topic_leader::delivery::Dispatcher;
 use crate::topic_leader::pipeline::{CommandResult, Pipeline};
 use crate::topic_leader::reads::ReaderJob;
 use crate::topic_leader::served_topic::ServedTopic;
 
 /// The parts of a leader that requests use.
 #[derive(Debug)]
-pub(in crate::topic_leader) struct Leader<'a> {
-    pub(in crate::topic_leader) topic: &'a mut ServedTopic,
-    pub(in crate::topic_leader) pipeline: &'a mut Pipeline,
-    pub(in crate::topic_leader) context: &'a TopicContext,
-    /// Channels that deliver in the next step.
-    pub(in crate::topic_leader) to_deliver: &'a mut BTreeSet<ChannelIncarnation>,
-    /// Before all claims are here, messages that consumers hold look as if they were waiting.
-    pub(in crate::topic_leader) has_claims: bool,
-    /// Whether a majority has confirmed the leadership lately.
-    pub(in crate::topic_leader) is_confirmed: bool,
-    pub(in crate::topic_leader) now: Monotonic,
+pub(super) struct Leader<'a> {
+    pub(super) context: &'a TopicContext,
+    pub(super) topic: &'a ServedTopic,
+    pub(super) pipeline: &'a mut Pipeline,
+    pub(super) dispatcher: &'a mut Dispatcher,
+    pub(super) dry_runs: &'a mut DryRunExclusions,
+    pub(super) unlogged_requests: &'a mut Requests,
+    pub(super) now: Monotonic,
 }
 
 /// What a request needs next.

@@ -44,7 +44,8 @@ impl Sweep {
         bound: Option<Bound>,
         leader: &Leader<'_>,
     ) -> Result<Self, Error> {
-        let (topic, channel) = (&*leader.topic, leader.source_of(name).ok_or_else(no_channel)?);
+        let topic = leader.topic;
+        let channel = leader.source_of(name).ok_or_else(no_channel)?;
         let (dead, (id, count)) = (topic.state.dead_letters(channel), selection.id_and_count());
         let mut sweep = Self {
             kind,
@@ -82,7 +83,7 @@ impl Sweep {
             let seq = seq.ok_or_else(|| {
                 ErrorCode::MessageNotFound.because(format!("{id} is no dead letter of {}", channel.name()))
             })?;
-            let view = channel.view().and_then(|view| topic.channels.get(view));
+            let view = channel.view().and_then(|view| leader.dispatcher.channels().get(view));
             if view.is_some_and(|view| view.in_flight.contains_key(&seq)) {
                 return Err(ErrorCode::InFlight.because(format!("a consumer of the dead letters holds {id}")));
             }
@@ -90,7 +91,7 @@ impl Sweep {
         }
         let Some(bound) = bound else { return Ok(sweep) };
         let forgotten = || ErrorCode::Changed.because("the topic's leader does not know the preview any more");
-        sweep.excluded = topic.excluded.get(bound.spared).ok_or_else(forgotten)?;
+        sweep.excluded = leader.dry_runs.get(bound.spared).ok_or_else(forgotten)?;
         sweep.end = sweep.end.min(Seq::new(bound.end));
         if let Some(dead) = dead.filter(|_| kind != SweepKind::Drop) {
             let later = dead.died_since(bound.deaths);
@@ -105,8 +106,8 @@ impl Sweep {
     fn left_out(&self, place: &Channel, leader: &Leader<'_>) -> SeqSet {
         let (id, mut left_out) = (place.incarnation(), self.excluded.clone());
         let held = leader
-            .topic
-            .channels
+            .dispatcher
+            .channels()
             .get(id)
             .into_iter()
             .flat_map(|served| served.in_flight.keys().copied());
@@ -155,7 +156,7 @@ impl Sweep {
                 .fold((0, first), |(count, _), seq| (count + 1, seq.next()))
         };
         (bound.end, bound.deaths) = (end.get(), place.as_view().map_or(0, |dead| dead.total()));
-        bound.spared = leader.topic.excluded.remember(leader.topic.term, left_out);
+        bound.spared = leader.dry_runs.remember(leader.topic.term, left_out);
         Impact {
             messages,
             first,

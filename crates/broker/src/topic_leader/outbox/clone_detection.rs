@@ -8,22 +8,22 @@ use nsquorum_api::forward::MessageMark;
 use nsquorum_topic::{Event, MessageView, RunId, Seq, SeqRange};
 use tokio::sync::oneshot;
 
-use super::state::{Confirmed, Reading};
+use super::{Confirmed, Outbox, Reading, channel_of};
 use crate::forwarding::{Comparison, as_stored};
-use crate::topic_leader::leader::TopicLeader;
+use crate::topic_leader::shared::Shared;
 
 /// Two clones may get equal bodies, but not in the same nanosecond.
-pub(in crate::topic_leader) fn fingerprint(message: &MessageView) -> u64 {
+pub(super) fn fingerprint(message: &MessageView) -> u64 {
     message.published_at.get() ^ (u64::from(message.crc32c) << 32)
 }
 
-impl TopicLeader {
+impl Outbox {
     /// Keeps the mark of the newest accepted message, also in the log: once that is finished, its body is gone.
-    pub(in crate::topic_leader) fn remember_newest(&mut self, run: RunId, newest: MessageMark) {
-        self.outbox.confirmed = Some(Confirmed { run, newest });
+    pub(super) fn remember_newest(&mut self, run: RunId, newest: MessageMark, shared: &mut Shared<'_>) {
+        self.confirmed = Some(Confirmed { run, newest });
         let newest = as_stored(newest);
         if let Some(range) = SeqRange::until(Seq::new(1), newest.number.next()) {
-            self.pipeline.note_with_finishes(Event::Forwarded {
+            shared.pipeline.note_with_finishes(Event::Forwarded {
                 run,
                 account: 0,
                 newest,
@@ -32,58 +32,58 @@ impl TopicLeader {
         }
     }
 
-    pub(in crate::topic_leader) fn compare_newest(&mut self, comparison: Comparison) {
-        let Some(channel) = self.outbox_channel() else {
+    pub(super) fn compare_newest(&mut self, comparison: Comparison, shared: &mut Shared<'_>) {
+        let Some(channel) = channel_of(shared.topic) else {
             return;
         };
         let seq = Seq::new(comparison.newest.number);
-        let state = &self.topic.state;
+        let state = &shared.topic.state;
         if seq >= state.readable_end() || state.run_of(seq) != Some(comparison.run) {
-            self.end_comparison(comparison, false);
+            self.end_comparison(comparison, false, shared);
         } else if channel.is_finished(seq) {
             let is_own = state.newest_of(comparison.run) == Some(as_stored(comparison.newest));
             // As after a restore of the cluster. If nothing before it can be sent again, its owner does not matter.
             let is_harmless = channel.next_unfinished(Seq::default()) > seq;
-            self.end_comparison(comparison, is_own || is_harmless);
-        } else if let Some(own) = self.topic.window.message(seq) {
-            self.compare_with(comparison, Some(&own));
+            self.end_comparison(comparison, is_own || is_harmless, shared);
+        } else if let Some(own) = shared.topic.window.message(seq) {
+            self.compare_with(comparison, Some(&own), shared);
         } else {
-            self.fetch_for_outbox(&[seq], Reading::Comparison(comparison));
+            self.fetch(&[seq], Reading::Comparison(comparison), shared);
         }
     }
 
     /// `own` is this node's message with the number, unless it cannot be read. In doubt a repeat beats a loss.
-    pub(in crate::topic_leader) fn compare_with(&mut self, comparison: Comparison, own: Option<&MessageView>) {
+    pub(super) fn compare_with(&mut self, comparison: Comparison, own: Option<&MessageView>, shared: &Shared<'_>) {
         let is_own = own.is_some_and(|own| fingerprint(own) == comparison.newest.fingerprint);
-        self.end_comparison(comparison, is_own);
+        self.end_comparison(comparison, is_own, shared);
     }
 
-    fn end_comparison(&mut self, comparison: Comparison, may_keep_run: bool) {
+    fn end_comparison(&mut self, comparison: Comparison, may_keep_run: bool, shared: &Shared<'_>) {
         let Comparison { run, newest, answer } = comparison;
         if may_keep_run {
-            self.outbox.confirmed = Some(Confirmed { run, newest });
+            self.confirmed = Some(Confirmed { run, newest });
         } else {
             tracing::warn!(
-                topic = %self.context.settings.name,
+                topic = %shared.context.settings.name,
                 "another machine forwards with a copy of this node's data; messages that waited here when the copy \
                  was made may be stored twice, unless the topic has a dedup_key"
             );
-            self.outbox.shared_run = Some(run);
+            self.shared_run = Some(run);
         }
         // The forwarder may be gone.
         _ = answer.send(());
     }
 
-    pub(in crate::topic_leader) fn rename_shared_run(&mut self, new: RunId) {
+    pub(super) fn rename_shared_run(&mut self, new: RunId, shared: &mut Shared<'_>) {
         // A finish that a crash loses would send its message again, under an id that the cluster does not know it by.
-        if self.pipeline.finishes_waiting() > 0 {
-            self.pipeline.hurry();
+        if shared.pipeline.finishes_waiting() > 0 {
+            shared.pipeline.hurry();
             return;
         }
-        if let Some(old) = self.outbox.shared_run.take() {
+        if let Some(old) = self.shared_run.take() {
             let (answer, applied) = oneshot::channel();
-            self.pipeline.command(Event::RenameRun { old, new }, Some(answer));
-            self.outbox.preparing = Some(applied);
+            shared.pipeline.command(Event::RenameRun { old, new }, Some(answer));
+            self.preparing = Some(applied);
         }
     }
 }

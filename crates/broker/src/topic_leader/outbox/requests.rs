@@ -1,7 +1,4 @@
-//! At a forwarding node: hands a topic's messages to its forwarder in their order, and finishes or buries them.
-//!
-//! The channel `forward` has no consumers and no leases. A message stays unfinished until the cluster has answered for
-//! it, and whatever is read twice the cluster skips.
+//! The forwarder's requests: waiting for messages, reading them, and finishing or burying them.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -16,10 +13,12 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::clone_detection::fingerprint;
-use super::state::Reading;
+use super::{Outbox, Reading, channel_of};
 use crate::forwarding::{Backlog, OutboxRequest, forward_channel};
-use crate::topic_leader::leader::{LeaderOutput, LeadershipEnd, TopicLeader};
+use crate::topic_leader::delivery::Dispatcher;
+use crate::topic_leader::outputs::{LeaderOutput, LeadershipEnd};
 use crate::topic_leader::reads::{FetchResult, Fetcher};
+use crate::topic_leader::shared::Shared;
 
 /// Of a request with several messages. nginx takes no more by default.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
@@ -27,41 +26,45 @@ const REQUEST_BYTES_MAX: usize = 1 << 20;
 /// Nothing is read while so many finished numbers wait for an entry.
 const FINISHES_WAITING_MAX: usize = 8 * MESSAGES_MAX;
 
-impl TopicLeader {
-    pub(in crate::topic_leader) fn outbox_request(&mut self, request: OutboxRequest, now: Monotonic) {
+impl Outbox {
+    pub(in crate::topic_leader) fn request(
+        &mut self,
+        request: OutboxRequest,
+        dispatcher: &mut Dispatcher,
+        shared: &mut Shared<'_>,
+        now: Monotonic,
+    ) {
         match request {
-            OutboxRequest::Wait(wait) => self.outbox.waiting = Some(wait),
-            OutboxRequest::Read { count_max, answer } => self.read_outbox(count_max, answer),
-            OutboxRequest::Settle { request, refused } => self.settle_outbox(&request, &refused, now),
-            OutboxRequest::Compare(comparison) => self.compare_newest(comparison),
+            OutboxRequest::Wait(wait) => self.waiting = Some(wait),
+            OutboxRequest::Read { count_max, answer } => self.read(count_max, answer, dispatcher, shared),
+            OutboxRequest::Settle { request, refused } => self.settle(&request, &refused, dispatcher, shared, now),
+            OutboxRequest::Compare(comparison) => self.compare_newest(comparison, shared),
             OutboxRequest::Fail { cause } => {
-                let since = self.outbox.failing.take().map_or(now, |(since, _)| since);
-                self.outbox.failing = Some((since, cause));
-                self.trim_ephemeral_outbox();
+                let since = self.failing.take().map_or(now, |(since, _)| since);
+                self.failing = Some((since, cause));
+                self.trim_if_ephemeral(dispatcher, shared);
             }
         }
     }
 
     /// Answers the forwarder if there are messages, or if it has waited long enough.
-    pub(in crate::topic_leader) fn step_outbox(&mut self, now: Monotonic) {
-        let Some(wait) = self.outbox.waiting.take() else {
+    pub(in crate::topic_leader) fn step(&mut self, shared: &mut Shared<'_>, now: Monotonic) {
+        let Some(wait) = self.waiting.take() else {
             return;
         };
-        let is_ready = self.prepare_outbox(wait.new_run);
-        let has_messages = is_ready && self.next_to_forward(1).len() == 1;
-        if is_ready && self.is_outbox_empty() {
-            self.outbox.failing = None;
+        let is_ready = self.prepare(wait.new_run, shared);
+        let has_messages = is_ready && self.next_to_forward(1, shared).len() == 1;
+        if is_ready && is_empty(shared) {
+            self.failing = None;
         }
         if !has_messages && now < wait.until {
-            self.outbox.waiting = Some(wait);
+            self.waiting = Some(wait);
             return;
         }
-        if is_ready && self.context.settings.name.is_ephemeral() && self.is_outbox_empty() && self.pipeline.is_idle() {
-            self.pipeline.command(Event::DeleteTopic, None);
+        if is_ready && shared.context.settings.name.is_ephemeral() && is_empty(shared) && shared.pipeline.is_idle() {
+            shared.pipeline.command(Event::DeleteTopic, None);
         }
-        let dead = self
-            .outbox_channel()
-            .and_then(|channel| self.topic.state.dead_letters(channel));
+        let dead = channel_of(shared.topic).and_then(|channel| shared.topic.state.dead_letters(channel));
         // The forwarder may be gone; ignore the error, here and below.
         _ = wait.answer.send(Backlog {
             has_messages,
@@ -69,34 +72,21 @@ impl TopicLeader {
         });
     }
 
-    pub(in crate::topic_leader) fn outbox_channel(&self) -> Option<&Channel> {
-        self.topic.state.channel_by_name(&forward_channel())
-    }
-
-    /// Whether the topic has no unfinished message but dead letters.
-    fn is_outbox_empty(&self) -> bool {
-        let state = &self.topic.state;
-        self.outbox_channel().is_some_and(|channel| {
-            let dead = state.dead_letters(channel).map_or(0, |dead| dead.numbers().len());
-            state.held_count() == 0 && channel.unfinished_below(state.readable_end()) == dead
-        })
-    }
-
     /// Gives the topic its channel and an open run. Returns whether it has both.
-    fn prepare_outbox(&mut self, new_run: RunId) -> bool {
-        if let Some(preparing) = &mut self.outbox.preparing {
+    fn prepare(&mut self, new_run: RunId, shared: &mut Shared<'_>) -> bool {
+        if let Some(preparing) = &mut self.preparing {
             if matches!(preparing.try_recv(), Err(TryRecvError::Empty)) {
                 return false;
             }
-            self.outbox.preparing = None;
+            self.preparing = None;
         }
-        if self.outbox.shared_run.is_some() {
-            self.rename_shared_run(new_run);
+        if self.shared_run.is_some() {
+            self.rename_shared_run(new_run, shared);
             return false;
         }
-        let state = &self.topic.state;
-        let is_ephemeral = self.context.settings.name.is_ephemeral();
-        let event = match self.outbox_channel() {
+        let state = &shared.topic.state;
+        let is_ephemeral = shared.context.settings.name.is_ephemeral();
+        let event = match channel_of(shared.topic) {
             // The topic ends with its last channel.
             None if is_ephemeral && !state.never_had_channel() => return false,
             None if is_ephemeral => Event::CreateChannel {
@@ -118,31 +108,31 @@ impl TopicLeader {
             }),
         };
         let (answer, applied) = oneshot::channel();
-        self.pipeline.command(event, Some(answer));
-        self.outbox.preparing = Some(applied);
+        shared.pipeline.command(event, Some(answer));
+        self.preparing = Some(applied);
         false
     }
 
     /// The numbers of the oldest messages that are neither finished nor dead, all of one run.
-    fn next_to_forward(&mut self, count_max: usize) -> Vec<Seq> {
-        if std::mem::take(&mut self.outbox.must_rewind) {
-            self.outbox.cursor = Seq::default();
+    fn next_to_forward(&mut self, count_max: usize, shared: &Shared<'_>) -> Vec<Seq> {
+        if std::mem::take(&mut self.must_rewind) {
+            self.cursor = Seq::default();
         }
-        let state = &self.topic.state;
+        let state = &shared.topic.state;
         let mut seqs = Vec::new();
         let Some(channel) = state.channel_by_name(&forward_channel()) else {
             return seqs;
         };
-        if channel.is_paused() || self.pipeline.finishes_waiting() > FINISHES_WAITING_MAX {
+        if channel.is_paused() || shared.pipeline.finishes_waiting() > FINISHES_WAITING_MAX {
             return seqs;
         }
         let dead = state.dead_letters(channel).map(|dead| dead.numbers());
         let is_dead = |seq: Seq| dead.is_some_and(|dead| dead.contains(seq));
-        let mut seq = channel.next_unfinished(self.outbox.cursor);
+        let mut seq = channel.next_unfinished(self.cursor);
         while is_dead(seq) {
             seq = channel.next_unfinished(seq.next());
         }
-        self.outbox.cursor = seq.min(state.readable_end());
+        self.cursor = seq.min(state.readable_end());
         let run = state.run_of(seq);
         while seq < state.readable_end() && seqs.len() < count_max && run.is_some() && state.run_of(seq) == run {
             if !is_dead(seq) {
@@ -153,72 +143,88 @@ impl TopicLeader {
         seqs
     }
 
-    fn read_outbox(&mut self, count_max: usize, answer: oneshot::Sender<ForwardRequest>) {
-        let seqs = self.next_to_forward(count_max.min(MESSAGES_MAX));
-        let recent: Vec<MessageView> = seqs.iter().map_while(|seq| self.topic.window.message(*seq)).collect();
+    fn read(
+        &mut self,
+        count_max: usize,
+        answer: oneshot::Sender<ForwardRequest>,
+        dispatcher: &mut Dispatcher,
+        shared: &mut Shared<'_>,
+    ) {
+        let seqs = self.next_to_forward(count_max.min(MESSAGES_MAX), shared);
+        let recent: Vec<MessageView> = seqs.iter().map_while(|seq| shared.topic.window.message(*seq)).collect();
         if seqs.is_empty() || !recent.is_empty() {
-            _ = answer.send(self.request_of(recent));
+            _ = answer.send(self.request_of(recent, dispatcher, shared));
             return;
         }
-        self.fetch_for_outbox(&seqs, Reading::Request(answer));
+        self.fetch(&seqs, Reading::Request(answer), shared);
     }
 
-    pub(in crate::topic_leader) fn fetch_for_outbox(&mut self, seqs: &[Seq], reading: Reading) {
-        self.outbox.reading = Some(reading);
-        self.outputs
-            .push(LeaderOutput::Read(self.topic.fetch(Fetcher::Outbox, seqs)));
+    pub(super) fn fetch(&mut self, seqs: &[Seq], reading: Reading, shared: &mut Shared<'_>) {
+        self.reading = Some(reading);
+        shared
+            .outputs
+            .push(LeaderOutput::Read(shared.topic.fetch(Fetcher::Outbox, seqs)));
     }
 
     /// Messages have been read from the log, or cannot be read.
-    pub(in crate::topic_leader) fn outbox_found(&mut self, found: FetchResult) -> ControlFlow<LeadershipEnd> {
+    pub(in crate::topic_leader) fn fetch_done(
+        &mut self,
+        found: FetchResult,
+        dispatcher: &mut Dispatcher,
+        shared: &mut Shared<'_>,
+    ) -> ControlFlow<LeadershipEnd> {
         let mut messages = Vec::new();
         let mut damage = None;
         match found {
             Ok(found) => messages = found,
             Err(failure) => {
                 // Otherwise it was finished, or written into the log again, while it was being read.
-                let is_unfinished = self
-                    .outbox_channel()
-                    .is_some_and(|channel| !channel.is_finished(failure.wanted));
-                if is_unfinished && !failure.has_moved(&self.topic.state) {
-                    self.give_up_unreadable(failure.wanted, &failure.error.to_string());
+                let is_unfinished =
+                    channel_of(shared.topic).is_some_and(|channel| !channel.is_finished(failure.wanted));
+                if is_unfinished && !failure.has_moved(&shared.topic.state) {
+                    self.give_up_unreadable(failure.wanted, &failure.error.to_string(), dispatcher, shared);
                     damage = Some(failure.error);
                 }
             }
         }
-        match self.outbox.reading.take() {
-            Some(Reading::Request(answer)) => _ = answer.send(self.request_of(messages)),
+        match self.reading.take() {
+            Some(Reading::Request(answer)) => _ = answer.send(self.request_of(messages, dispatcher, shared)),
             Some(Reading::Comparison(comparison)) if !messages.is_empty() || damage.is_some() => {
-                self.compare_with(comparison, messages.first());
+                self.compare_with(comparison, messages.first(), shared);
             }
             // The forwarder will ask again.
             Some(Reading::Comparison(_)) | None => {}
         }
         match damage {
-            Some(error) => self.unreadable(&error),
+            Some(error) => shared.unreadable(&error),
             None => ControlFlow::Continue(()),
         }
     }
 
     /// As many of these messages, from the first on, as one request takes.
-    fn request_of(&mut self, messages: Vec<MessageView>) -> ForwardRequest {
+    fn request_of(
+        &mut self,
+        messages: Vec<MessageView>,
+        dispatcher: &mut Dispatcher,
+        shared: &mut Shared<'_>,
+    ) -> ForwardRequest {
         let mut request = ForwardRequest::default();
-        let Some(run) = messages.first().and_then(|first| self.topic.state.run_of(first.seq)) else {
+        let Some(run) = messages.first().and_then(|first| shared.topic.state.run_of(first.seq)) else {
             return request;
         };
         request.run = run.get();
-        request.newest = self.outbox.newest_of(run);
-        let clock = self.topic.clock(self.stepped_at);
+        request.newest = self.newest_of(run);
+        let clock = shared.topic.clock(shared.topic.stepped_at);
         let key = |key: Option<Key>| key.map(|key| key.bytes().clone()).unwrap_or_default();
         let mut bytes = OVERHEAD_BYTES_MAX;
         for message in messages {
             if !message.is_intact() {
                 if request.messages.is_empty() {
-                    self.give_up_unreadable(message.seq, "its body does not match its checksum");
+                    self.give_up_unreadable(message.seq, "its body does not match its checksum", dispatcher, shared);
                 }
                 break;
             }
-            let due = self.topic.state.due_of(message.seq);
+            let due = shared.topic.state.due_of(message.seq);
             let delay_ns = due.map_or(0, |due| due.get().saturating_sub(clock.get()));
             let message = ForwardedMessage {
                 number: message.seq.get(),
@@ -239,17 +245,24 @@ impl TopicLeader {
     }
 
     /// Buries the oldest message, so that it does not hold up all later ones.
-    fn give_up_unreadable(&mut self, seq: Seq, why: &str) {
-        self.bury(seq, &format!("this node cannot read it: {why}"));
-        self.advance_outbox_to(seq.next());
+    fn give_up_unreadable(&mut self, seq: Seq, why: &str, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>) {
+        bury(seq, &format!("this node cannot read it: {why}"), shared);
+        self.advance_to(seq.next(), dispatcher, shared);
     }
 
-    fn settle_outbox(&mut self, request: &ForwardRequest, refused: &[RefusedMessage], now: Monotonic) {
-        self.outbox.failing = None;
+    fn settle(
+        &mut self,
+        request: &ForwardRequest,
+        refused: &[RefusedMessage],
+        dispatcher: &mut Dispatcher,
+        shared: &mut Shared<'_>,
+        now: Monotonic,
+    ) {
+        self.failing = None;
         let Some(last) = request.messages.last().map(|last| Seq::new(last.number)) else {
             return;
         };
-        let state = &self.topic.state;
+        let state = &shared.topic.state;
         let Some(channel) = state.channel_by_name(&forward_channel()) else {
             return;
         };
@@ -262,61 +275,36 @@ impl TopicLeader {
         for message in &request.messages {
             let seq = Seq::new(message.number);
             if !refused_numbers.contains(&message.number) && !channel.is_finished(seq) {
-                self.pipeline.finish(channel.incarnation(), seq, now);
+                shared.pipeline.finish(channel.incarnation(), seq, now);
             }
         }
-        self.remember_newest(run, request.newest_after(&refused_numbers));
+        self.remember_newest(run, request.newest_after(&refused_numbers), shared);
         for message in refused {
-            self.bury(Seq::new(message.number), &message.reason);
+            bury(Seq::new(message.number), &message.reason, shared);
         }
-        self.advance_outbox_to(last.next());
-    }
-
-    /// An ephemeral topic has no dead letters, and drops the message.
-    fn bury(&mut self, seq: Seq, reason: &str) {
-        let state = &self.topic.state;
-        let Some(found) = state.channel_by_name(&forward_channel()) else {
-            return;
-        };
-        let channel = found.incarnation();
-        if found.is_finished(seq) {
-            return;
-        }
-        if found.view().is_none() {
-            return self.pipeline.finish(channel, seq, self.stepped_at);
-        }
-        let reason = Failure::cut(reason);
-        self.pipeline.requeue(Event::NoteFailure { channel, seq, reason });
-        self.pipeline.requeue(Event::Requeue {
-            channel,
-            seq,
-            attempts: Attempts::new(1),
-            not_before: None,
-            cause: RequeueCause::Buried,
-            consumer: Box::default(),
-        });
+        self.advance_to(last.next(), dispatcher, shared);
     }
 
     /// Also tells the channel's queue, which would otherwise keep the newest entries in memory for its consumers.
-    fn advance_outbox_to(&mut self, end: Seq) {
-        self.outbox.cursor = self.outbox.cursor.max(end);
-        let channel = self.outbox_channel().map(Channel::incarnation);
-        if let Some(served) = channel.and_then(|channel| self.topic.channels.get_mut(channel)) {
+    fn advance_to(&mut self, end: Seq, dispatcher: &mut Dispatcher, shared: &Shared<'_>) {
+        self.cursor = self.cursor.max(end);
+        let channel = channel_of(shared.topic).map(Channel::incarnation);
+        if let Some(served) = channel.and_then(|channel| dispatcher.channels_mut().get_mut(channel)) {
             served.empty(end);
         }
     }
 
     /// While the cluster takes nothing, an ephemeral topic keeps only its newest messages.
-    fn trim_ephemeral_outbox(&mut self) {
-        if !self.context.settings.name.is_ephemeral() {
+    fn trim_if_ephemeral(&mut self, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>) {
+        if !shared.context.settings.name.is_ephemeral() {
             return;
         }
-        let Some(channel) = self.outbox_channel() else {
+        let Some(channel) = channel_of(shared.topic) else {
             return;
         };
-        let depth_max = self.context.settings.limits.ephemeral_depth_max;
-        let kept_from = Seq::new(self.topic.state.readable_end().get().saturating_sub(depth_max));
-        let Some(dropped) = SeqRange::until(channel.next_unfinished(self.outbox.cursor), kept_from) else {
+        let depth_max = shared.context.settings.limits.ephemeral_depth_max;
+        let kept_from = Seq::new(shared.topic.state.readable_end().get().saturating_sub(depth_max));
+        let Some(dropped) = SeqRange::until(channel.next_unfinished(self.cursor), kept_from) else {
             return;
         };
         let finish = Event::Finish {
@@ -324,7 +312,41 @@ impl TopicLeader {
             ranges: vec![dropped],
         };
         metrics::counter!("nsquorum_ephemeral_messages_dropped_total").increment(dropped.count());
-        self.pipeline.command(finish, None);
-        self.advance_outbox_to(kept_from);
+        shared.pipeline.command(finish, None);
+        self.advance_to(kept_from, dispatcher, shared);
     }
+}
+
+/// Whether the topic has no unfinished message but dead letters.
+fn is_empty(shared: &Shared<'_>) -> bool {
+    let state = &shared.topic.state;
+    channel_of(shared.topic).is_some_and(|channel| {
+        let dead = state.dead_letters(channel).map_or(0, |dead| dead.numbers().len());
+        state.held_count() == 0 && channel.unfinished_below(state.readable_end()) == dead
+    })
+}
+
+/// An ephemeral topic has no dead letters, and drops the message.
+fn bury(seq: Seq, reason: &str, shared: &mut Shared<'_>) {
+    let state = &shared.topic.state;
+    let Some(found) = state.channel_by_name(&forward_channel()) else {
+        return;
+    };
+    let channel = found.incarnation();
+    if found.is_finished(seq) {
+        return;
+    }
+    if found.view().is_none() {
+        return shared.pipeline.finish(channel, seq, shared.topic.stepped_at);
+    }
+    let reason = Failure::cut(reason);
+    shared.pipeline.requeue(Event::NoteFailure { channel, seq, reason });
+    shared.pipeline.requeue(Event::Requeue {
+        channel,
+        seq,
+        attempts: Attempts::new(1),
+        not_before: None,
+        cause: RequeueCause::Buried,
+        consumer: Box::default(),
+    });
 }

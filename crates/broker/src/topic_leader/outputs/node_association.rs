@@ -17,7 +17,7 @@ pub(in crate::topic_leader) struct NodeAssociation {
     /// How many there were in this leadership.
     count: u64,
     /// They outlast associations, as their publishes do.
-    pub(in crate::topic_leader) publishers: RemotePublishers,
+    pub(super) publishers: RemotePublishers,
 }
 
 impl NodeAssociation {

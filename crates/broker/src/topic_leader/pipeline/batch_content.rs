@@ -12,7 +12,7 @@ use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::publish::{PublishError, PublishResult};
 use crate::topic_input::Publish;
 
-/// What becomes of a publish that was judged.
+/// What becomes of a publish whose keys were looked up.
 #[derive(Debug)]
 pub(in crate::topic_leader) struct Verdict {
     /// For each message its keys, or `None` if it is not stored. Messages beyond the end are not stored either.
@@ -33,7 +33,7 @@ impl Verdict {
         }
     }
 
-    pub(in crate::topic_leader) fn stored_count(&self) -> usize {
+    pub(super) fn stored_count(&self) -> usize {
         self.keys.iter().flatten().count()
     }
 }
@@ -126,7 +126,7 @@ impl From<Mark> for Stored {
 
 /// The contents of one batch.
 #[derive(Debug, Default)]
-pub(in crate::topic_leader) struct BatchContent {
+pub(super) struct BatchContent {
     pub(in crate::topic_leader) requests: Vec<Request>,
     pub(super) finishes: FinishesByChannel,
     /// With the failure reasons.
@@ -135,7 +135,7 @@ pub(in crate::topic_leader) struct BatchContent {
     pub(in crate::topic_leader) marks: Vec<Mark>,
 }
 
-pub(in crate::topic_leader) fn deferred_in(publish: &Publish) -> u64 {
+pub(super) fn deferred_in(publish: &Publish) -> u64 {
     publish.messages.iter().filter(|message| message.defer_ms > 0).count() as u64
 }
 
@@ -190,7 +190,7 @@ impl BatchContent {
         finished.chain(requeued).collect()
     }
 
-    pub(in crate::topic_leader) fn build(&self, header_room: usize) -> BatchBuilder {
+    pub(super) fn build(&self, header_room: usize) -> BatchBuilder {
         let mut builder = BatchBuilder::with_header_room(header_room);
         for request in &self.requests {
             match request {

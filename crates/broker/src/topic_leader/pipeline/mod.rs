@@ -1,4 +1,9 @@
 //! Turns requests into batches, in order.
+//!
+//! It changes nothing but itself.
+//! - [`proposals`] has what waits and what is under way, and proposes it again after a refusal.
+//! - [`finishes`] holds `FIN`s back for a moment, so that many share one batch.
+//! - [`batch_content`] remembers whom to answer when a batch is applied.
 
 mod batch_content;
 mod finishes;

@@ -247,7 +247,7 @@ impl Pipeline {
         }
     }
 
-    /// The publishes that can be judged now, in their order.
+    /// The publishes that can get their verdict now, in their order.
     pub(in crate::topic_leader) fn awaiting_verdicts(&self) -> impl Iterator<Item = &Publish> {
         self.awaiting_verdict.iter().map_while(|request| match request {
             Request::Publish { publish, .. } if !self.is_configuring => Some(publish),

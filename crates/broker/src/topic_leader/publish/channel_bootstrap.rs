@@ -5,49 +5,45 @@
 //! takes care of that, because everything that reaches the log goes through it. If it dies before the channels are
 //! created, the next leader finds the topic unused and asks again.
 
-use nsquorum_ids::{FeatureLevel, Term};
+use nsquorum_consensus::FirstSetUp;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::Event;
 
-use crate::topic_leader::leader::{LeaderOutput, TopicLeader};
+use super::Publishing;
+use crate::topic_leader::outputs::LeaderOutput;
+use crate::topic_leader::shared::Shared;
 
-impl TopicLeader {
-    /// A leadership begins. If the topic was created with a set-up that no leader has applied, that goes before all
-    /// else, and holds everything back until it is applied.
-    pub(in crate::topic_leader) fn propose_first_set_up(&mut self) {
-        let Some(first) = self.context.first_set_up.take() else {
-            return;
-        };
-        if self.topic.state.is_set_up() || self.topic.state.is_deleted() {
-            return;
-        }
-        if let Some(set_up) = first.set_up() {
-            // The metadata take a set-up only at this level.
-            self.context.feature_level = self.context.feature_level.max(FeatureLevel::MOVING_IN);
-            self.pipeline
-                .marked_command(Event::SetUp(set_up), Some(first.mark()), None);
-        }
+/// A leadership begins. If the topic was created with a set-up that no leader has applied, that goes before all else,
+/// and holds everything back until it is applied. Returns whether it was proposed.
+pub(in crate::topic_leader) fn propose_first_set_up(first: &FirstSetUp, shared: &mut Shared<'_>) -> bool {
+    if shared.topic.state.is_set_up() || shared.topic.state.is_deleted() {
+        return false;
     }
+    let Some(set_up) = first.set_up() else { return false };
+    shared
+        .pipeline
+        .marked_command(Event::SetUp(set_up), Some(first.mark()), None);
+    true
+}
 
+impl Publishing {
     /// A leadership begins. If the topic is unused, nothing is proposed before its channels are known.
-    pub(in crate::topic_leader) fn ask_for_channels(&mut self) {
-        if self.context.settings.asks_for_channels && self.topic.state.is_untouched() {
+    pub(in crate::topic_leader) fn ask_for_channels(&mut self, shared: &mut Shared<'_>) {
+        if shared.context.settings.asks_for_channels && shared.topic.state.is_untouched() {
             self.is_asking_for_channels = true;
-            let term = self.topic.term;
-            self.outputs.push(LeaderOutput::AskForChannels { term });
+            let term = shared.topic.term;
+            shared.outputs.push(LeaderOutput::AskForChannels { term });
         }
     }
 
     /// Takes the answer to [`LeaderOutput::AskForChannels`]. Ephemeral channels belong to consumers that are elsewhere,
     /// as in nsqd.
-    pub(crate) fn channels_known(&mut self, term: Term, channels: Vec<ChannelName>) {
-        if self.topic.term != term {
-            return;
-        }
+    pub(in crate::topic_leader) fn channels_known(&mut self, channels: Vec<ChannelName>, shared: &mut Shared<'_>) {
         self.is_asking_for_channels = false;
         let lasting = channels.into_iter().filter(|name| !name.is_ephemeral());
-        let lasting: Vec<ChannelName> = lasting.take(self.context.settings.limits.channels_max).collect();
-        self.pipeline
+        let lasting: Vec<ChannelName> = lasting.take(shared.context.settings.limits.channels_max).collect();
+        shared
+            .pipeline
             .commands_first(lasting.into_iter().map(|name| Event::CreateChannel { name }));
     }
 }

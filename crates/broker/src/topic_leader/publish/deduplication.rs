@@ -16,11 +16,11 @@ use crate::topic_input::Publish;
 use crate::topic_leader::pipeline::{Pipeline, Verdict};
 use crate::topic_leader::reads::{KeyLookup, PublishKeys, PublishToLookUp, ReadError};
 
-/// One examination takes publishes until they have so many bytes, so that the first of them do not wait long.
-const EXAMINED_BYTES_MAX: usize = 1 << 20;
+/// One lookup takes publishes until they have so many bytes, so that the first of them do not wait long.
+const LOOKUP_BYTES_MAX: usize = 1 << 20;
 
 /// The same for messages: each costs a lookup.
-const EXAMINED_MESSAGES_MAX: usize = 2048;
+const LOOKUP_MESSAGES_MAX: usize = 2048;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Job {
@@ -33,8 +33,8 @@ enum Job {
 
 /// See the module documentation.
 #[derive(Debug, Default)]
-pub(in crate::topic_leader) struct Deduplication {
-    /// Keys that were admitted, and not yet applied when the last examination began.
+pub(super) struct Deduplication {
+    /// Keys that were admitted, and not yet applied when the last lookup began.
     admitted: BTreeMap<Key, Holder>,
     /// The same, by their numbers.
     in_order: VecDeque<(Seq, Key)>,
@@ -44,12 +44,12 @@ pub(in crate::topic_leader) struct Deduplication {
 
 /// Whether a publish for one channel is refused: the log does not note its channel, and an import sends equal bodies to
 /// several.
-pub(in crate::topic_leader) fn refuses_one_channel(state: &TopicState) -> bool {
+pub(super) fn refuses_one_channel(state: &TopicState) -> bool {
     state.settings().has_key_rule() || state.kept().is_some()
 }
 
 impl Deduplication {
-    /// The next examination, if none runs and publishes wait for one.
+    /// The next lookup, if none runs and publishes wait for one.
     pub(in crate::topic_leader) fn begin(
         &mut self,
         pipeline: &Pipeline,
@@ -71,7 +71,7 @@ impl Deduplication {
                 given: publish.given.clone(),
                 forwarding: publish.forwarding.clone(),
             });
-            if bytes >= EXAMINED_BYTES_MAX || count >= EXAMINED_MESSAGES_MAX {
+            if bytes >= LOOKUP_BYTES_MAX || count >= LOOKUP_MESSAGES_MAX {
                 break;
             }
         }
@@ -88,13 +88,13 @@ impl Deduplication {
         })
     }
 
-    /// The examination has ended. Returns whether its publishes still wait for it.
+    /// The lookup has ended. Returns whether its publishes still wait for it.
     pub(in crate::topic_leader) fn end(&mut self) -> bool {
         std::mem::take(&mut self.job) == Job::Running
     }
 
     /// The publishes that waited have left the pipeline, which numbers on from `admitted_end`.
-    pub(in crate::topic_leader) fn forget_from(&mut self, admitted_end: Seq) {
+    pub(super) fn forget_from(&mut self, admitted_end: Seq) {
         if self.job == Job::Running {
             self.job = Job::Obsolete;
         }
@@ -103,8 +103,8 @@ impl Deduplication {
         }
     }
 
-    /// Judges the first publish that waits in the pipeline.
-    pub(in crate::topic_leader) fn decide(
+    /// Decides on the first publish that waits in the pipeline.
+    pub(super) fn decide(
         &mut self,
         looked_up: PublishKeys,
         pipeline: &mut Pipeline,

@@ -41,14 +41,14 @@ pub(in crate::topic_leader) struct Observations {
 
 /// What a verdict reads of the topic.
 #[derive(Debug)]
-pub(in crate::topic_leader) struct PublishInputs<'a> {
+pub(super) struct PublishInputs<'a> {
     pub(in crate::topic_leader) state: &'a TopicState,
     pub(in crate::topic_leader) channels: &'a Channels,
     pub(in crate::topic_leader) ids: &'a MessageIds,
     /// Of the kept log, now.
     pub(in crate::topic_leader) age: std::time::Duration,
     /// What is left of `max_bytes`. The publish that uses it up may have more.
-    pub(in crate::topic_leader) room_bytes: u64,
+    pub(super) room_bytes: u64,
 }
 
 impl PublishInputs<'_> {
@@ -78,7 +78,7 @@ enum Fate {
 }
 
 /// See the module documentation.
-pub(in crate::topic_leader) struct VerdictDraft<'a> {
+pub(super) struct VerdictDraft<'a> {
     known: &'a PublishInputs<'a>,
     /// The keys of earlier publishes that the index may not show yet.
     admitted: &'a BTreeMap<Key, Holder>,
@@ -93,7 +93,7 @@ pub(in crate::topic_leader) struct VerdictDraft<'a> {
 }
 
 /// What a verdict that stores its publish changes at the leader.
-pub(in crate::topic_leader) struct Changes {
+pub(super) struct Changes {
     /// The dedup keys of the new messages.
     pub(in crate::topic_leader) holders: BTreeMap<Key, Holder>,
     /// What the new messages count towards `max_bytes`.
@@ -125,7 +125,7 @@ impl<'a> VerdictDraft<'a> {
     }
 
     /// Judges a producer's publish, which is stored whole or not at all.
-    pub(in crate::topic_leader) fn decide_whole(
+    pub(super) fn decide_whole(
         &mut self,
         messages: &[NewMessage],
         looked_up: PublishKeys,
@@ -172,7 +172,7 @@ impl<'a> VerdictDraft<'a> {
     }
 
     /// Judges a forwarded request. Messages that were accepted before are skipped, and a bad one is refused alone.
-    pub(in crate::topic_leader) fn decide_forwarded(
+    pub(super) fn decide_forwarded(
         &mut self,
         messages: &[NewMessage],
         looked_up: PublishKeys,

@@ -54,7 +54,7 @@ pub(crate) struct Unkeyed {
     pub(in crate::topic_leader) why: NoKey,
 }
 
-/// What an examination needs of a publish.
+/// What a lookup needs of a publish.
 #[derive(Clone, Debug)]
 pub(in crate::topic_leader) struct PublishToLookUp {
     pub(in crate::topic_leader) messages: Vec<NewMessage>,
@@ -82,7 +82,7 @@ impl KeyLookup {
     }
 
     /// A lookup that fails ends it: its key must never be taken for new. An error is about the first publish; a later
-    /// one is left to the next examination. `None` if it is too much for this source.
+    /// one is left to the next lookup. `None` if it is too much for this source.
     pub(in crate::topic_leader) fn run(
         &self,
         log: &dyn TopicLog,
@@ -136,7 +136,7 @@ impl KeyLookup {
         expected
     }
 
-    /// The rules judge the keys that are `given`. `sent` has all that the producer gave.
+    /// The rules apply to the keys that are `given`. `sent` has all that the producer gave.
     fn keys_of(&self, message: &NewMessage, given: &GivenKeys, sent: &GivenKeys) -> Result<KeysOfMessage, NoKey> {
         let found = self.settings.keys_of(&message.body, given, self.level);
         let MessageKeys {

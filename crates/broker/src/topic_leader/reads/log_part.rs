@@ -14,7 +14,7 @@ use nsquorum_storage::{Entry, EntryKind, StorageError};
 use nsquorum_topic::{Acceptance, BatchView, BatchWalk, MessageView, Seq, TopicState};
 
 /// Bytes that one read takes from the log.
-pub(in crate::topic_leader) const READ_BYTES_MAX: usize = 1 << 20;
+pub(super) const READ_BYTES_MAX: usize = 1 << 20;
 
 /// Bytes of bodies after which a fetch ends within a part.
 const PART_BYTES_MAX: usize = 2 * READ_BYTES_MAX;
@@ -129,7 +129,7 @@ pub(in crate::topic_leader) enum Source {
 #[derive(Default)]
 pub(in crate::topic_leader) struct Fetched<'a> {
     pub(in crate::topic_leader) messages: Vec<MessageView>,
-    pub(in crate::topic_leader) read_bytes: usize,
+    pub(super) read_bytes: usize,
     body_bytes: usize,
     /// Gets the messages instead.
     visitor: Option<&'a mut dyn FnMut(MessageView)>,
@@ -147,7 +147,7 @@ impl Fetched<'_> {
 
 impl LogPart {
     /// Shows all wanted messages in their order, and keeps none. Returns the bytes that were read.
-    pub(in crate::topic_leader) fn visit(
+    pub(super) fn visit(
         &self,
         log: &dyn TopicLog,
         end: LogIndex,
@@ -273,7 +273,7 @@ pub(in crate::topic_leader) fn read(
 }
 
 /// The messages that an entry has again, and the bytes that were read. The state has it, so it counts.
-pub(in crate::topic_leader) fn read_again(
+pub(super) fn read_again(
     log: &dyn TopicLog,
     source: Source,
     index: LogIndex,
@@ -288,11 +288,7 @@ pub(in crate::topic_leader) fn read_again(
 }
 
 /// The batch of an applied entry; `None` if the disk is needed.
-pub(in crate::topic_leader) fn batch_at(
-    log: &dyn TopicLog,
-    source: Source,
-    index: LogIndex,
-) -> Option<Result<BatchView, ReadError>> {
+pub(super) fn batch_at(log: &dyn TopicLog, source: Source, index: LogIndex) -> Option<Result<BatchView, ReadError>> {
     Some(
         read(log, source, index, index.next())
             .transpose()?
@@ -319,7 +315,7 @@ pub(in crate::topic_leader) fn step(walk: &mut ReadPosition, entry: &Entry) -> R
     Ok(accepted.then_some(batch))
 }
 
-pub(in crate::topic_leader) fn message_of(batch: &BatchView, seq: Seq) -> Option<MessageView> {
+pub(super) fn message_of(batch: &BatchView, seq: Seq) -> Option<MessageView> {
     let offset = seq.get().checked_sub(batch.header().first_seq.get())?;
     batch.message(u32::try_from(offset).ok()?)
 }

@@ -1,4 +1,10 @@
 //! Gets messages and keys from memory or from the log.
+//!
+//! It changes nothing but itself. What needs the disk is one of the [`jobs`], which the shell runs on another thread.
+//! - [`window`] has the newest batches in memory, and [`log_part`] reads older ones.
+//! - [`read_ahead`] holds what was read for one queue.
+//! - [`key_lookup`] gets the keys of a publish, and the earlier messages with those keys.
+//! - [`text_search`] looks for a text in messages.
 
 mod jobs;
 mod key_lookup;
@@ -8,7 +14,7 @@ mod text_search;
 mod window;
 
 pub(super) use self::jobs::{
-    FetchRequest, FetchResult, Fetcher, QueueId, ReadFailure, ReadRequest, ReadResult, ReaderKind,
+    Batches, FetchRequest, FetchResult, Fetcher, QueueId, ReadFailure, ReadRequest, ReadResult, ReaderKind,
 };
 pub(crate) use self::jobs::{ReaderDone, ReaderJob};
 pub(super) use self::key_lookup::{

@@ -7,24 +7,24 @@ use nsquorum_api::Timestamp;
 use nsquorum_environment::{Monotonic, WallTime};
 use nsquorum_topic::Seq;
 
+use super::Reports;
 use super::oldest::LOOKED_AT_MAX;
 use crate::figures::{ChannelFigures, Holder, KeyFaultFigures, Oldest, TopicFigures};
 use crate::stats::ChannelStats;
 use crate::topic_leader::delivery::ServedChannel;
-use crate::topic_leader::leader::TopicLeader;
 
 /// Consumers of a channel of which the oldest message is told.
 const HOLDERS_MAX: usize = 200;
 
-impl TopicLeader {
+impl Reports<'_> {
     /// `wall` is what the nodes' clocks show `now`.
-    pub(crate) fn figures(&self, now: Monotonic, wall: WallTime, with_holders: bool) -> TopicFigures {
+    pub(in crate::topic_leader) fn figures(&self, now: Monotonic, wall: WallTime, with_holders: bool) -> TopicFigures {
         let (state, stats) = (&self.topic.state, self.stats(None, None, now));
         let of_channel = |stats: &ChannelStats| {
             let channel = state
                 .channel_by_name(&stats.name)
                 .filter(|found| found.as_view().is_none())?;
-            let served = self.topic.channels.get(channel.incarnation())?;
+            let served = self.dispatcher.channels().get(channel.incarnation())?;
             let dead = state.dead_letters(channel).map(|dead| dead.numbers());
             let dead_ones = dead.into_iter().flat_map(|dead| dead.iter()).take(LOOKED_AT_MAX);
             let parked = dead_ones
@@ -98,7 +98,7 @@ impl TopicLeader {
             },
             next_id: self.id_of(state.next_seq()).0,
             bytes: match state.settings().max_bytes() {
-                None if is_needed => self.compaction.log_bytes(),
+                None if is_needed => self.retention.log_bytes(),
                 _ => state.needed_bytes(),
             },
             max_bytes: state.settings().max_bytes(),
@@ -106,9 +106,9 @@ impl TopicLeader {
             entries: self.topic.applied_end.get().saturating_sub(state.purge_index().get()),
             duplicates: stats.keys.map(|keys| keys.duplicates),
             ignored_conflicts: stats.keys.map_or(0, |keys| keys.ignored_conflicts),
-            doubtful_key: self.deduplication.observations.doubtful,
+            doubtful_key: self.publishing.observations().doubtful,
             joined_key_rule: key_rules.find(|rule| rule.looks_like_two()).map(ToString::to_string),
-            dropped_retry: self.deduplication.observations.dropped_retry,
+            dropped_retry: self.publishing.observations().dropped_retry,
             key_faults: self.key_faults(),
             forwarding_failure: self.outbox.failure(now, wall),
             channels: stats.channels.iter().filter_map(of_channel).collect(),

@@ -4,17 +4,17 @@ use nsquorum_api::{Id, Timestamp};
 use nsquorum_environment::WallTime;
 use nsquorum_topic::{Channel, LogTime, Seq, SeqRange};
 
+use super::Reports;
 use crate::figures::Oldest;
 use crate::topic_leader::delivery::ServedChannel;
-use crate::topic_leader::leader::TopicLeader;
 
 /// Messages of a channel that are looked at for one figure.
-pub(in crate::topic_leader) const LOOKED_AT_MAX: usize = 10_000;
+pub(super) const LOOKED_AT_MAX: usize = 10_000;
 /// Ranges that are searched for a message among deferred ones. They double from 64 to a million numbers.
 const RANGES_MAX: u32 = 64;
 
-impl TopicLeader {
-    pub(in crate::topic_leader) fn id_of(&self, seq: Seq) -> Id {
+impl Reports<'_> {
+    pub(super) fn id_of(&self, seq: Seq) -> Id {
         Id(self.context.ids.of(seq))
     }
 
@@ -27,20 +27,15 @@ impl TopicLeader {
             SeqRange::until(first, from).map_or(vec![end], |range| {
                 channel
                     .unfinished_within(range)
-                    .split_off_missing(self.topic.deferrals.known())
+                    .split_off_missing(self.dispatcher.deferrals().known())
                     .take_first(LOOKED_AT_MAX)
             })
         })
     }
 
     /// The first message that was due at once, and the delayed one that has been due longest.
-    pub(in crate::topic_leader) fn oldest(
-        &self,
-        channel: &Channel,
-        served: &ServedChannel,
-        times: (LogTime, WallTime),
-    ) -> [Oldest; 2] {
-        let (state, deferrals, queue) = (&self.topic.state, &self.topic.deferrals, &served.queue);
+    pub(super) fn oldest(&self, channel: &Channel, served: &ServedChannel, times: (LogTime, WallTime)) -> [Oldest; 2] {
+        let (state, deferrals, queue) = (&self.topic.state, self.dispatcher.deferrals(), &served.queue);
         let (end, dead) = (state.readable_end(), state.dead_letters(channel));
         let may_go = |seq| {
             !channel.is_finished(seq)
@@ -86,7 +81,7 @@ impl TopicLeader {
     }
 
     /// The first message that is due, and waits behind an earlier one of its key.
-    pub(in crate::topic_leader) fn oldest_blocked(
+    pub(super) fn oldest_blocked(
         &self,
         channel: &Channel,
         served: &ServedChannel,
@@ -107,20 +102,24 @@ impl TopicLeader {
             .take(LOOKED_AT_MAX);
         let at_once = read.find(|seq| is_blocked(*seq));
         let at_once = at_once.map_or(Oldest::Nothing, |seq| self.since(seq, None, served, times));
-        let mut due = self.topic.deferrals.recent().take_while(|(due, _)| *due <= times.0);
+        let mut due = self
+            .dispatcher
+            .deferrals()
+            .recent()
+            .take_while(|(due, _)| *due <= times.0);
         let deferred = due.find(|(_, seq)| is_blocked(*seq));
         at_once.or_older(deferred.map_or(Oldest::Nothing, |(due, seq)| self.since(seq, Some(due), served, times)))
     }
 
     /// A message with `due`, or else with the time at which it was first due.
-    pub(in crate::topic_leader) fn since(
+    pub(super) fn since(
         &self,
         seq: Seq,
         due: Option<LogTime>,
         served: &ServedChannel,
         (clock, wall): (LogTime, WallTime),
     ) -> Oldest {
-        let since = match due.or_else(|| Some(self.topic.deferrals.recent().find(|(_, of)| *of == seq)?.0)) {
+        let since = match due.or_else(|| Some(self.dispatcher.deferrals().recent().find(|(_, of)| *of == seq)?.0)) {
             Some(due) => Some(wall.as_nanos().saturating_sub(clock.get().saturating_sub(due.get()))),
             None => {
                 let held = served

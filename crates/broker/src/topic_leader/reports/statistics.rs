@@ -4,12 +4,12 @@ use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
 use nsquorum_protocol::ChannelName;
 
+use super::Reports;
 use crate::latency::summary;
 use crate::stats::{ChannelStats, TopicStats};
 use crate::topic_leader::delivery::ServedChannel;
-use crate::topic_leader::leader::TopicLeader;
 
-impl TopicLeader {
+impl Reports<'_> {
     /// What a node shows; `None` is this one. Tools add up all nodes, so each message and each client must be shown
     /// once. The leader's node shows the counts, and every node shows the clients that are connected to it.
     pub(in crate::topic_leader) fn stats(
@@ -32,9 +32,9 @@ impl TopicLeader {
                 .state
                 .settings()
                 .has_key_rule()
-                .then_some(self.deduplication.observations.counts),
+                .then_some(self.publishing.observations().counts),
         };
-        let topic = &self.topic;
+        let topic = self.topic;
         let measured = |channels: &mut dyn Iterator<Item = &ServedChannel>| {
             let windows = channels.filter_map(|served| served.latency.as_ref());
             self.context
@@ -44,8 +44,8 @@ impl TopicLeader {
                 .map(|settings| summary(settings, windows, now))
         };
         // Without a channel nothing can be finished, and nsqd shows nothing.
-        if !topic.channels.is_empty() {
-            stats.latency = measured(&mut topic.channels.iter().map(|(_, served)| served));
+        if !self.dispatcher.channels().is_empty() {
+            stats.latency = measured(&mut self.dispatcher.channels().iter().map(|(_, served)| served));
         }
         let state = &topic.state;
         stats.message_count = state.message_count();
@@ -59,14 +59,14 @@ impl TopicLeader {
             if only.is_some_and(|only| only != channel.name()) {
                 continue;
             }
-            let Some(served) = topic.channels.get(channel.incarnation()) else {
+            let Some(served) = self.dispatcher.channels().get(channel.incarnation()) else {
                 continue;
             };
             let in_flight_count = served.in_flight.len() as u64;
             // Messages that are being requeued count already as what they will be. Otherwise the channel would seem to
             // be empty for a moment.
-            let deferred_count =
-                served.queue.deferred_count(channel, &topic.deferrals) + self.pipeline.deferring(channel.incarnation());
+            let deferred_count = served.queue.deferred_count(channel, self.dispatcher.deferrals())
+                + self.pipeline.deferring(channel.incarnation());
             let finishing = self.pipeline.finishing(channel.incarnation());
             let dead = state.dead_letters(channel).map_or(0, |dead| dead.numbers().len());
             let unfinished = channel.unfinished_below(state.readable_end()) - dead;

@@ -150,7 +150,7 @@ impl Compaction {
     }
 
     /// Begins anew if a change of `max_bytes` needs other bounds.
-    pub(in crate::topic_leader) fn follow_settings(&mut self, state: &TopicState, limits: &LeaderLimits) {
+    pub(super) fn follow_settings(&mut self, state: &TopicState, limits: &LeaderLimits) {
         if self.run.is_none() && self.bytes_min != bytes_min(state, limits) {
             *self = Self::new(state, limits);
         }
@@ -293,16 +293,16 @@ fn bytes_min(state: &TopicState, limits: &LeaderLimits) -> u64 {
 
 /// What a run needs next.
 #[derive(Debug)]
-pub(in crate::topic_leader) enum NextStep {
+pub(super) enum NextStep {
     /// Propose this, and tell the sender when it is applied.
     Store(Event, oneshot::Sender<CommandResult>),
-    /// Read these messages, and say what was [found](Retaining::found).
+    /// Read these messages, and say what was [found](Compaction::found).
     Read(Vec<Seq>),
 }
 
 impl Compaction {
     /// When the log is to be looked at, if nothing is applied before.
-    pub(in crate::topic_leader) fn next_look(&self) -> Option<Monotonic> {
+    pub(super) fn next_look(&self) -> Option<Monotonic> {
         if self.run.is_some() {
             return None;
         }
@@ -316,7 +316,7 @@ impl Compaction {
 
     /// Nothing can be written again at the moment. A run ends as soon as its reader is done, and another one begins
     /// later.
-    pub(in crate::topic_leader) fn put_off(&mut self, now: Monotonic) {
+    pub(super) fn put_off(&mut self, now: Monotonic) {
         if let Some(run) = self.run.take_if(|run| !matches!(run.stage, Stage::Reading)) {
             self.is_looked_at = false;
             if run.is_closing {
@@ -330,7 +330,7 @@ impl Compaction {
     }
 
     /// Goes on with a run.
-    pub(in crate::topic_leader) fn next_step(&mut self, state: &TopicState, now: Monotonic) -> Option<NextStep> {
+    pub(super) fn next_step(&mut self, state: &TopicState, now: Monotonic) -> Option<NextStep> {
         let run = self.run.as_mut()?;
         match run.is_ready() {
             ControlFlow::Continue(true) => {}

@@ -9,7 +9,7 @@ use crate::topic_leader::pipeline::{CommandResult, Pipeline};
 use crate::topic_leader::served_topic::ServedTopic;
 
 #[derive(Debug, Default)]
-pub(in crate::topic_leader) struct Expiry {
+pub(super) struct Expiry {
     /// A release that is not applied yet.
     under_way: Option<oneshot::Receiver<CommandResult>>,
 }

@@ -18,7 +18,7 @@ struct Mark {
 
 /// Bytes of some entries, and of the new messages in them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in crate::topic_leader) struct LogBytes {
+pub(super) struct LogBytes {
     pub(in crate::topic_leader) all: u64,
     pub(in crate::topic_leader) messages: u64,
 }
@@ -36,7 +36,7 @@ impl LogBytes {
 /// The log that a topic needs, from [`TopicState::purge_index`] on. Exact but for one mark where this leader applied
 /// it. What was there before may be longer.
 #[derive(Debug, Default)]
-pub(in crate::topic_leader) struct LogSizes {
+pub(super) struct LogSizes {
     /// Indexes, numbers and bytes ascend.
     marks: VecDeque<Mark>,
     total: LogBytes,
@@ -88,7 +88,7 @@ impl LogSizes {
     }
 
     /// The log before an entry is not needed any more.
-    pub(in crate::topic_leader) fn forget_before(&mut self, index: LogIndex) {
+    pub(super) fn forget_before(&mut self, index: LogIndex) {
         while self.marks.get(1).is_some_and(|second| second.index <= index) {
             self.marks.pop_front();
         }
@@ -113,7 +113,7 @@ impl LogSizes {
     }
 
     /// The highest known number that has at least so many bytes of log from it on.
-    pub(in crate::topic_leader) fn with_bytes_behind(&self, bytes: u64) -> Option<Seq> {
+    pub(super) fn with_bytes_behind(&self, bytes: u64) -> Option<Seq> {
         let place = self
             .marks
             .partition_point(|mark| self.total.all - mark.before.all >= bytes);

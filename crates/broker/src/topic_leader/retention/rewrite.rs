@@ -16,25 +16,25 @@ const REJECTED_MAX: usize = 4;
 
 /// Unfinished messages that may be worth writing again.
 #[derive(Debug)]
-pub(in crate::topic_leader) struct Rewrite {
+pub(super) struct Rewrite {
     pub(in crate::topic_leader) range: SeqRange,
     pub(in crate::topic_leader) wanted: SeqSet,
     pub(in crate::topic_leader) test: Test,
     /// Only a topic that refuses publishes has no time for that.
-    pub(in crate::topic_leader) must_be_weighed: bool,
+    pub(super) must_be_weighed: bool,
 }
 
 /// What the written bytes are held against.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::topic_leader) struct Test {
+pub(super) struct Test {
     /// What the range takes now.
-    pub(in crate::topic_leader) old_bytes: u64,
+    pub(super) old_bytes: u64,
     /// Whether the topic refuses publishes.
     pub(in crate::topic_leader) is_full: bool,
 }
 
 impl Test {
-    pub(in crate::topic_leader) const fn is_passed_by(self, written: u64) -> bool {
+    pub(super) const fn is_passed_by(self, written: u64) -> bool {
         let freed = self.old_bytes.saturating_sub(written);
         let factor = if self.is_full { WRITTEN_PER_FREED_WHEN_FULL } else { 1 };
         freed > 0 && written <= freed.saturating_mul(factor)
@@ -43,7 +43,7 @@ impl Test {
 
 /// What the wanted messages of a range take.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::topic_leader) struct Weight {
+pub(super) struct Weight {
     range: SeqRange,
     count: u64,
     pub(in crate::topic_leader) bytes: u64,
@@ -76,7 +76,7 @@ impl Weight {
 
 /// The latest weights that have failed the test. They keep the same messages from being read again and again.
 #[derive(Debug, Default)]
-pub(in crate::topic_leader) struct Rejected(VecDeque<Weight>);
+pub(super) struct Rejected(VecDeque<Weight>);
 
 impl Rejected {
     pub(in crate::topic_leader) fn add(&mut self, weight: Weight) {
@@ -87,18 +87,14 @@ impl Rejected {
     }
 
     /// Whether it fails the test even if the messages that were finished since were the largest.
-    pub(in crate::topic_leader) fn rules_out(&self, rewrite: &Rewrite) -> bool {
+    pub(super) fn rules_out(&self, rewrite: &Rewrite) -> bool {
         let mut weights = self.0.iter();
         weights.any(|weight| !rewrite.test.is_passed_by(weight.least_bytes_of(&rewrite.wanted)))
     }
 }
 
 /// The first messages of `unread`. Those that are no longer `needed` are removed from it.
-pub(in crate::topic_leader) fn next_to_read(
-    unread: &mut SeqSet,
-    count_max: usize,
-    needed: impl Fn(SeqRange) -> SeqSet,
-) -> Vec<Seq> {
+pub(super) fn next_to_read(unread: &mut SeqSet, count_max: usize, needed: impl Fn(SeqRange) -> SeqSet) -> Vec<Seq> {
     loop {
         let mut next: Vec<Seq> = unread.iter().take(count_max).collect();
         let ends = next.first().zip(next.last());

@@ -8,10 +8,7 @@ use super::rewrite::{Rewrite, Test};
 
 /// The rewrite of all messages before the backlog, which consumers may finish soon. `part_counts` says how many
 /// messages the parts have that this leader has written again, by their last numbers.
-pub(in crate::topic_leader) fn rewrite_for_room(
-    state: &TopicState,
-    part_counts: &BTreeMap<Seq, u64>,
-) -> Option<Rewrite> {
+pub(super) fn rewrite_for_room(state: &TopicState, part_counts: &BTreeMap<Seq, u64>) -> Option<Rewrite> {
     let is_full = state.needed_bytes() >= state.settings().max_bytes()?;
     let end = end_before_backlog(state)?;
     let range = SeqRange::until(state.purge_floor(), end)?;
@@ -75,7 +72,7 @@ fn end_before_backlog(state: &TopicState) -> Option<Seq> {
 }
 
 /// The first message after everything that the slowest channel has finished.
-pub(in crate::topic_leader) fn backlog_begin(state: &TopicState) -> Option<Seq> {
+pub(super) fn backlog_begin(state: &TopicState) -> Option<Seq> {
     let begin = |channel: &Channel| channel.finished_above_floor_last().map_or(channel.floor(), Seq::next);
     state.channels().map(begin).min()
 }

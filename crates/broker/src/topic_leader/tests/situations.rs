@@ -684,7 +684,7 @@ fn what_is_finished_by_its_holder_is_measured_from_its_publish() {
     assert_eq!(take(&mut history, id), [1, 2, 3]);
     let clock = |history: &mut History| {
         let leader = history.leader.leader().expect("leading");
-        leader.topic.clock(history.now).get()
+        leader.topic().clock(history.now).get()
     };
     let published_at = super::message("x".to_owned()).published_at.get();
     let mut taken = Vec::new();
@@ -797,8 +797,8 @@ fn what_is_for_other_channels_takes_no_room_in_one_that_nobody_serves() {
     }
     let leader = history.leader.leader().expect("leading");
     let ranges = leader
-        .topic
-        .channels
+        .dispatcher()
+        .channels()
         .iter()
         .map(|(_, served)| served.queue.passed_over_ranges());
     assert!(ranges.max() <= Some(1), "all but the last are in the log");
@@ -1234,7 +1234,7 @@ fn only_channels_with_something_to_do_are_looked_at() {
     history.settle();
     let with_room = |history: &mut History| {
         let leader = history.leader.leader().expect("leading");
-        leader.topic.channels.with_room().len()
+        leader.dispatcher().channels_mut().with_room().len()
     };
     assert_eq!(with_room(&mut history), 0);
     history.ready(id, 1);
@@ -1242,10 +1242,10 @@ fn only_channels_with_something_to_do_are_looked_at() {
     publish(&mut history, 1);
     assert_eq!(with_room(&mut history), 0, "its consumer has as much as it wanted");
     let leader = history.leader.leader().expect("leading");
-    assert_eq!(leader.topic.next_due(), None);
+    assert_eq!(leader.dispatcher().next_due(), None);
     take(&mut history, id);
     requeue(&mut history, id, 1, 1_000);
     let leader = history.leader.leader().expect("leading");
-    let due = leader.topic.next_due().expect("one message is deferred");
-    assert_eq!(leader.topic.channels.alarmed(due).len(), 1);
+    let due = leader.dispatcher().next_due().expect("one message is deferred");
+    assert_eq!(leader.dispatcher().channels().alarmed(due).len(), 1);
 }

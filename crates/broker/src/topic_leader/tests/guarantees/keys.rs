@@ -12,7 +12,7 @@ use crate::known_nodes::PeerLink;
 use crate::publish::{PublishError, PublishResult};
 use crate::topic_input::BodyRoom;
 use crate::topic_leader::tests::group::OTHER;
-use crate::wire::{FromLeader, PublishFrame};
+use crate::wire::{FromLeader, PublishFrame, ToLeader};
 
 pub(super) const OTHER_SESSION: SessionId = SessionId {
     node: OTHER,
@@ -35,8 +35,9 @@ fn publish_through_other(rig: &mut Rig, number: u64, words: &str) {
         forwarded: None,
         messages: rig.messages(words, 0),
     };
+    let now = rig.now;
     let leader = rig.roles.leader().expect("it leads");
-    leader.publish_of(OTHER_SESSION, frame, BodyRoom::Nothing);
+    leader.request_of(OTHER_SESSION, ToLeader::Publish(frame), BodyRoom::Nothing, now);
 }
 
 pub(super) fn answers_to_other(rig: &mut Rig) -> Vec<PublishResult> {
@@ -159,7 +160,7 @@ fn a_duplicate_of_a_deferred_message_stores_nothing_and_does_not_change_its_time
     assert_eq!(rig.held(worker), NOTHING);
     rig.pass_ms(1000);
     assert_eq!(rig.drain(worker), [1]);
-    assert_eq!(rig.roles.leader().expect("it leads").pipeline.deferred_waiting(), 0);
+    assert_eq!(rig.roles.leader().expect("it leads").pipeline().deferred_waiting(), 0);
 }
 
 #[test]

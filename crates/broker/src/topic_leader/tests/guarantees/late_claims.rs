@@ -6,7 +6,8 @@ use super::keys::{OTHER_SESSION, with_other_node};
 use super::rig::{NOTHING, REQ, Rig};
 use crate::leases::{DeliveryToken, LeaseEvent};
 use crate::subscription::SubscriptionId;
-use crate::wire::Claim;
+use crate::topic_input::{BodyRoom, ClientRequest};
+use crate::wire::{Claim, ToLeader};
 
 /// The other node claims the delivery, and then its consumer fails.
 fn claim_and_fail(rig: &mut Rig, token: DeliveryToken) {
@@ -16,8 +17,9 @@ fn claim_and_fail(rig: &mut Rig, token: DeliveryToken) {
     };
     let now = rig.now;
     let leader = rig.roles.leader().expect("it leads");
-    leader.claim(OTHER_SESSION, claim, now);
-    leader.lease_events(&[LeaseEvent { token, outcome: REQ }], now);
+    leader.request_of(OTHER_SESSION, ToLeader::Claim(claim), BodyRoom::Nothing, now);
+    let events = vec![LeaseEvent { token, outcome: REQ }];
+    leader.request(ClientRequest::LeaseEvents { events }, now);
     rig.rest();
 }
 

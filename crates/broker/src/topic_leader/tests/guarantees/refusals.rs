@@ -8,7 +8,7 @@ use crate::publish::PublishError;
 use crate::publisher::Publisher;
 use crate::topic_input::BodyRoom;
 use crate::topic_leader::tests::group::OTHER;
-use crate::wire::PublishFrame;
+use crate::wire::{PublishFrame, ToLeader};
 
 #[test]
 fn a_full_disk_stops_later_publishes_and_no_earlier_one_that_awaits_its_verdict() {
@@ -66,10 +66,9 @@ fn a_refusal_is_remembered_among_many_connections_of_another_node() {
             given: Default::default(),
             messages: rig.messages(words, 0),
         };
-        rig.roles
-            .leader()
-            .unwrap()
-            .publish_of(OTHER_SESSION, frame, BodyRoom::Nothing);
+        let now = rig.now;
+        let leader = rig.roles.leader().unwrap();
+        leader.request_of(OTHER_SESSION, ToLeader::Publish(frame), BodyRoom::Nothing, now);
         if number > 1 {
             rig.settle();
         }

@@ -298,7 +298,7 @@ impl Rig {
         let held = self.consumers.iter().flat_map(|consumer| &consumer.held);
         let held: Vec<DeliveryToken> = held.map(|held| held.token).collect();
         let leader = self.roles.leader().expect("only a leader delivers");
-        self.promises.delivered(&delivery, &held, &leader.topic.state);
+        self.promises.delivered(&delivery, &held, &leader.topic().state);
         self.consumers[id].held.push(delivery);
     }
 }

@@ -1,0 +1,156 @@
+//! What becomes of a delivery: a FIN, a requeue or a timeout goes into the pipeline.
+
+use std::time::Duration;
+
+use nsquorum_environment::Monotonic;
+use nsquorum_topic::{Channel, Event, LogTime, RequeueCause, TopicState};
+
+use crate::latency::LatencyWindow;
+use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
+use crate::topic_context::TopicContext;
+use crate::topic_leader::delivery::Dispatcher;
+use crate::topic_leader::pipeline::{EventsMark, Mark};
+use crate::topic_leader::shared::Shared;
+use crate::wire::FromLeader;
+
+/// Takes what has become of deliveries. A consumer that has room by that gets its next message at once.
+pub(in crate::topic_leader) fn lease_events(
+    events: &[LeaseEvent],
+    dispatcher: &mut Dispatcher,
+    shared: &mut Shared<'_>,
+    now: Monotonic,
+) {
+    for of_channel in events.chunk_by(|event, next| event.token.channel == next.token.channel) {
+        for event in of_channel {
+            lease_event(event, dispatcher, shared, now);
+        }
+        if let Some(event) = of_channel.first() {
+            dispatcher.dispatch(event.token.channel, shared);
+        }
+    }
+}
+
+pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>, now: Monotonic) {
+    let token = event.token;
+    let topic = shared.topic;
+    let clock = topic.clock(now);
+    let Some(served) = dispatcher.channels_mut().get_mut(token.channel) else {
+        return;
+    };
+    let held = served.in_flight.get(&token.seq);
+    let mut event = *event;
+    if held.is_some_and(|held| held.is_doubtful) && event.outcome != LeaseOutcome::Finished {
+        event.outcome = LeaseOutcome::Returned;
+    }
+    let holder = match event.outcome {
+        LeaseOutcome::Finished | LeaseOutcome::Returned => Box::default(),
+        _ => served.holder_name(token.seq).into(),
+    };
+    let released = served.release(&token, event.outcome);
+    // A FIN counts while the message is unfinished, whoever holds it now; everything else only from the holder.
+    if released.is_none() && event.outcome != LeaseOutcome::Finished {
+        return;
+    }
+    if let Some(settings) = &shared.context.settings.latency
+        && event.outcome == LeaseOutcome::Finished
+        && let Some(published_at) = released.and_then(|held| held.published_at)
+    {
+        // Publishers go by wall clocks, which the log clock does not follow when they are set.
+        let wall = topic.state.clock().median_at(clock);
+        let latency = Duration::from_nanos(wall.get().saturating_sub(published_at.get()));
+        let window = served.latency.get_or_insert_with(|| LatencyWindow::new(settings, now));
+        window.record(latency, now);
+    }
+    let (cause, label, delay_ms) = match event.outcome {
+        LeaseOutcome::Finished => {
+            if let Some(channel) = topic
+                .state
+                .channel(token.channel)
+                .filter(|found| !found.is_finished(token.seq))
+            {
+                shared.pipeline.finish(token.channel, token.seq, now);
+                if channel.as_view().is_some() {
+                    // A message may be parked behind the dead letter.
+                    shared.pipeline.hurry();
+                }
+            }
+            return;
+        }
+        LeaseOutcome::Requeued { delay_ms } | LeaseOutcome::Delayed { delay_ms } => {
+            (RequeueCause::Requeue, "requeue", delay_ms)
+        }
+        LeaseOutcome::Buried => (RequeueCause::Buried, "requeue", 0),
+        LeaseOutcome::TimedOut => (RequeueCause::Timeout, "timeout", 0),
+        LeaseOutcome::Disconnected => (RequeueCause::Disconnect, "disconnect", 0),
+        LeaseOutcome::Returned => return,
+    };
+    count_redeliveries(label, 1);
+    let schedule = topic
+        .state
+        .channel(token.channel)
+        .and_then(|channel| channel.rules().retry);
+    let schedule = schedule.filter(|_| !matches!(event.outcome, LeaseOutcome::Delayed { .. }));
+    // Fibonacci hashing spreads neighbouring deliveries, and repeats from a seed.
+    let jitter = (token.delivery.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as u32;
+    let delay_ms = schedule.map_or(delay_ms, |schedule| schedule.delay_ms(token.attempts, jitter));
+    requeue(
+        &token,
+        holder,
+        (delay_ms > 0).then(|| clock.plus_ms(delay_ms)),
+        cause,
+        dispatcher,
+        shared,
+    );
+}
+
+/// A message goes back into its channel by way of the log. If the state has no room to remember more of them, only
+/// this leader knows of it: the next one delivers the message at once, as if it had never been delivered. A last
+/// attempt is always written. What comes back to a view never is.
+fn requeue(
+    token: &DeliveryToken,
+    holder: Box<str>,
+    not_before: Option<LogTime>,
+    cause: RequeueCause,
+    dispatcher: &mut Dispatcher,
+    shared: &mut Shared<'_>,
+) {
+    let state = &shared.topic.state;
+    let channels = dispatcher.channels_mut();
+    let channel = state.channel(token.channel);
+    let is_remembered = channel.is_some_and(|channel| channel.exception(token.seq).is_some());
+    let has_room = has_room_for_requeue(state, shared.context);
+    let limit = channel.and_then(|channel| channel.rules().max_attempts);
+    let is_last = limit.is_some_and(|limit| token.attempts >= limit || cause == RequeueCause::Buried);
+    let is_view = channel.and_then(Channel::as_view).is_some();
+    if !is_view && (is_remembered || has_room || is_last) {
+        shared.pipeline.requeue(Event::Requeue {
+            channel: token.channel,
+            seq: token.seq,
+            attempts: token.attempts,
+            not_before,
+            cause,
+            consumer: if is_last { holder } else { Box::default() },
+        });
+    } else if let Some(served) = channels.get_mut(token.channel) {
+        metrics::counter!("nsquorum_requeues_unrecorded_total").increment(u64::from(!is_view));
+        served.queue.remember(token.seq, token.attempts, not_before);
+        channels.renew_alarm(token.channel);
+    }
+}
+
+/// Tells another node when its lease events up to this mark are in the log.
+pub(in crate::topic_leader) fn acknowledge_events(mark: EventsMark, shared: &mut Shared<'_>) {
+    if shared.pipeline.mark(Mark::Node(mark)).is_some() {
+        shared.send_to_incarnation(mark.proxy, FromLeader::EventsStored { last: mark.last });
+    }
+}
+
+/// Whether the state can remember one more message that came back.
+pub(super) fn has_room_for_requeue(state: &TopicState, context: &TopicContext) -> bool {
+    let limits = &context.settings.limits;
+    state.usage().exceptions < limits.requeued_max && context.node_set_aside < limits.node_set_aside_max
+}
+
+pub(super) fn count_redeliveries(cause: &'static str, count: u64) {
+    metrics::counter!("nsquorum_redeliveries_total", "cause" => cause).increment(count);
+}

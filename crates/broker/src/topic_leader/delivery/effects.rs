@@ -1,0 +1,187 @@
+//! Lets the channels and their queues follow what an applied batch did.
+
+use std::collections::BTreeSet;
+
+use nsquorum_protocol::ChannelName;
+use nsquorum_topic::{Accepted, ChannelIncarnation, Decision, Effect, Seq, SeqRange, SeqSet, TopicState};
+
+use super::Dispatcher;
+use crate::topic_leader::shared::Shared;
+
+impl Dispatcher {
+    /// Messages for one channel have reached all channels. Finishes them on the others, which stop before them until
+    /// that is in the log.
+    pub(in crate::topic_leader) fn finish_on_others(
+        &mut self,
+        range: SeqRange,
+        only: &ChannelName,
+        shared: &mut Shared<'_>,
+    ) {
+        let state = &shared.topic.state;
+        // Messages that are held back by a paused topic cannot be finished yet. That cannot happen: the pipeline puts
+        // no pause, and no deletion of their channel, before them.
+        if range.last() >= state.readable_end() {
+            debug_assert!(false, "messages for one channel are held back for all");
+            tracing::error!(topic = %shared.context.settings.name, %only, ?range, "messages for one channel were held back for all, and reach all of them");
+            return;
+        }
+        let is_view = |id| state.channel(id).is_some_and(|channel| channel.as_view().is_some());
+        for (channel, served) in self
+            .channels
+            .iter_mut()
+            .filter(|(id, served)| served.name != *only && !is_view(*id))
+        {
+            served.queue.pass_over(range, state);
+            for seq in range.first().get()..=range.last().get() {
+                shared.pipeline.finish(channel, Seq::new(seq), shared.topic.stepped_at);
+            }
+        }
+        shared.pipeline.hurry();
+    }
+
+    pub(in crate::topic_leader) fn add_channels(&mut self, accepted: &Accepted, state: &TopicState) {
+        for effect in &accepted.effects {
+            if let Effect::ChannelCreated {
+                channel,
+                existed: false,
+                ..
+            } = effect
+                // An effect later in the same batch may have deleted it again.
+                && let Some(created) = state.channel(*channel)
+            {
+                self.channels.add(created, state);
+            }
+        }
+    }
+
+    /// Makes the queues anew that cannot follow what the batch did: order was switched, or an ordered channel was
+    /// emptied, whose dead letters stay.
+    pub(in crate::topic_leader) fn renew_queues(
+        &mut self,
+        accepted: &Accepted,
+        changed: &mut BTreeSet<ChannelIncarnation>,
+        shared: &Shared<'_>,
+    ) {
+        let state = &shared.topic.state;
+        for effect in &accepted.effects {
+            let channel = match effect {
+                Effect::OrderSwitched(id) => state.channel(*id),
+                Effect::ChannelEmptied { channel, .. } => {
+                    state.channel(*channel).filter(|found| found.rules().is_ordered)
+                }
+                _ => None,
+            };
+            let Some(channel) = channel else { continue };
+            let id = channel.incarnation();
+            if let Some(served) = self.channels.get_mut(id) {
+                served.renew_queue(channel, state, shared.pipeline.leaving(id));
+            }
+            self.channels.renew_alarm(id);
+            changed.insert(id);
+        }
+    }
+
+    /// Takes note of the messages that are not due.
+    pub(in crate::topic_leader) fn defer(&mut self, accepted: &Accepted, state: &TopicState) {
+        let mut deferred = SeqSet::default();
+        for effect in &accepted.effects {
+            if let Effect::Deferred { seq, due } = effect {
+                self.deferrals.defer(*seq, *due);
+                deferred.add(*seq);
+            }
+        }
+        // All at once: there may be thousands of both.
+        if !deferred.is_empty() {
+            self.channels.for_each_ephemeral(|channel, served| {
+                if let Some(channel) = state.channel(channel) {
+                    served.queue.defer(deferred.clone(), channel);
+                }
+            });
+        }
+        self.deferrals.forget_superfluous(state);
+    }
+
+    /// Follows one effect. Returns the channel that may have something to deliver now.
+    pub(in crate::topic_leader) fn follow(
+        &mut self,
+        effect: &Effect,
+        state: &TopicState,
+    ) -> Option<ChannelIncarnation> {
+        match effect {
+            Effect::ChannelEmptied { channel, up_to } => {
+                self.channels.get_mut(*channel)?.empty(*up_to);
+                Some(*channel)
+            }
+            Effect::Requeued {
+                channel,
+                seq,
+                attempts,
+                not_before,
+                behind,
+            } => {
+                let served = self.channels.get_mut(*channel)?;
+                served.queue.requeued(*seq, *attempts, *not_before, *behind);
+                if not_before.is_some() {
+                    self.channels.renew_alarm(*channel);
+                }
+                Some(*channel)
+            }
+            Effect::Finished { channel, ranges, .. } => {
+                self.channels
+                    .get_mut(*channel)?
+                    .queue
+                    .finished(ranges, state, &self.deferrals);
+                Some(*channel)
+            }
+            Effect::RetriesDue { channel, ranges } => {
+                self.channels.get_mut(*channel)?.queue.retry_now(ranges, state.time());
+                self.channels.renew_alarm(*channel);
+                Some(*channel)
+            }
+            Effect::Died { view, seq } => {
+                self.channels.get_mut(*view)?.add_dead_letter(*seq, state);
+                Some(*view)
+            }
+            Effect::Redriven { channel, numbers } => {
+                self.channels.get_mut(*channel)?.queue.revive(numbers);
+                Some(*channel)
+            }
+            Effect::ChannelUnpaused(channel) => Some(*channel),
+            Effect::TopicEmptied => {
+                for (_, served) in self.channels.iter_mut() {
+                    served.queue.raise_horizon(state.next_seq());
+                }
+                None
+            }
+            // A limit may have been lifted.
+            Effect::Decided(Ok(Decision::Configured)) => {
+                self.postponed.extend(self.channels.with_room());
+                None
+            }
+            // These three are followed for the whole batch at once.
+            Effect::ChannelCreated { .. } | Effect::Deferred { .. } | Effect::OrderSwitched(_) => None,
+            Effect::ChannelDeleted { .. }
+            | Effect::ChannelPaused { .. }
+            | Effect::ChannelRefused { .. }
+            | Effect::Decided(_)
+            | Effect::TopicDeleted { .. }
+            | Effect::TopicPaused
+            | Effect::TopicUnpaused => None,
+        }
+    }
+
+    /// Delivers after a batch: on all channels if it has brought messages, and else on those that it has `changed`.
+    pub(in crate::topic_leader) fn dispatch_after_batch(
+        &mut self,
+        has_messages: bool,
+        changed: BTreeSet<ChannelIncarnation>,
+        shared: &mut Shared<'_>,
+    ) {
+        if has_messages || self.is_short_of_room {
+            return self.dispatch_all(shared);
+        }
+        for channel in changed {
+            self.dispatch(channel, shared);
+        }
+    }
+}

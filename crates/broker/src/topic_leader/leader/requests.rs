@@ -1,0 +1,152 @@
+//! What clients ask of the leader, at this node or through another one.
+
+use nsquorum_environment::{Monotonic, WallTime};
+use nsquorum_ids::FeatureLevel;
+use nsquorum_topic::SessionId;
+
+use super::TopicLeader;
+use crate::figures::TopicFigures;
+use crate::operation::Operation;
+use crate::topic_input::{BodyRoom, ClientRequest, Publish};
+use crate::topic_leader::consumers::{Attaching, acknowledge_events, lease_events};
+use crate::topic_leader::delivery::ConsumerId;
+use crate::topic_leader::outputs::Asker;
+use crate::topic_leader::pipeline::EventsMark;
+use crate::topic_leader::publish::publish_of;
+use crate::topic_leader::reports::Reports;
+use crate::wire::{Asked, FromLeader, Question, Reply, ToLeader};
+
+impl TopicLeader {
+    /// Takes a request of a client of this node.
+    pub(crate) fn request(&mut self, request: ClientRequest, now: Monotonic) {
+        let dispatcher = &mut self.dispatcher;
+        let shared = &mut self.common.lend();
+        match request {
+            ClientRequest::Publish(mut publish) => {
+                publish.place = Some(self.common.context.place_publish(now));
+                self.publish(publish);
+            }
+            ClientRequest::Subscribe(subscribe) => {
+                self.consumers
+                    .subscribe(Attaching::Local(subscribe.into()), dispatcher, shared, now);
+            }
+            ClientRequest::Ready { subscription, count } => {
+                dispatcher.set_ready(ConsumerId::local(subscription), count, shared)
+            }
+            ClientRequest::Written { subscription, bytes } => {
+                dispatcher.written(ConsumerId::local(subscription), bytes, shared)
+            }
+            ClientRequest::LeaseEvents { events } => lease_events(&events, dispatcher, shared, now),
+            ClientRequest::Disconnected { subscription, leases } => {
+                self.consumers
+                    .disconnected(subscription, leases, dispatcher, shared, now);
+            }
+            ClientRequest::IsInFlight {
+                subscription,
+                seq,
+                answer,
+            } => {
+                // The receiver may be gone; ignore the error, here and below.
+                _ = answer.send(dispatcher.is_in_flight(ConsumerId::local(subscription), seq));
+            }
+            ClientRequest::Operation { operation, answer } => self.operate(operation, Asker::Client(answer), now),
+            ClientRequest::Channels { answer } => drop(answer.send(self.reports().channel_names())),
+            ClientRequest::Stats { channel, answer } => {
+                drop(answer.send(self.reports().stats(channel.as_ref(), None, now)))
+            }
+            ClientRequest::Outbox(request) => self.outbox.request(request, dispatcher, shared, now),
+        }
+    }
+
+    /// Takes what another node's proxy says, in the order of its association.
+    pub(in crate::topic_leader) fn request_of(
+        &mut self,
+        proxy: SessionId,
+        content: ToLeader,
+        room: BodyRoom,
+        now: Monotonic,
+    ) {
+        let id = |subscription| ConsumerId::at(proxy.node, subscription);
+        let dispatcher = &mut self.dispatcher;
+        let shared = &mut self.common.lend();
+        match content {
+            ToLeader::Ask => {}
+            ToLeader::Claim(claim) => self.consumers.claim(proxy, claim, dispatcher, shared, now),
+            ToLeader::Publish(frame) => {
+                let publish = publish_of(proxy, frame, room, shared.outputs);
+                self.publish(publish);
+            }
+            ToLeader::Subscribe(subscriber) => {
+                self.consumers
+                    .subscribe(Attaching::Node(proxy.node, subscriber), dispatcher, shared, now);
+            }
+            ToLeader::Ready { subscription, count } => dispatcher.set_ready(id(subscription), count, shared),
+            ToLeader::Written {
+                subscription, bytes, ..
+            } => dispatcher.written(id(subscription), bytes, shared),
+            ToLeader::Unsubscribe { subscription } => {
+                self.consumers.unsubscribe(id(subscription), dispatcher, shared, now)
+            }
+            ToLeader::Events { last, events } => {
+                lease_events(&events, dispatcher, shared, now);
+                acknowledge_events(EventsMark { proxy, last }, shared);
+            }
+            ToLeader::Question(question) => self.question(proxy, question, now),
+        }
+    }
+
+    pub(super) fn publish(&mut self, publish: Publish) {
+        if publish.forwarded().is_some() {
+            // The node that took the request has seen the cluster at this level.
+            self.raise_feature_level(FeatureLevel::MOVING_IN);
+        }
+        self.publishing.publish(publish, &mut self.common.lend());
+    }
+
+    fn question(&mut self, proxy: SessionId, question: Question, now: Monotonic) {
+        let node = proxy.node;
+        let Question { number, asked } = question;
+        let reply = match asked {
+            Asked::Channels => Reply::Channels(self.reports().channel_names()),
+            Asked::Stats(channel) => Reply::Stats(self.reports().stats(channel.as_ref(), Some(node), now)),
+            Asked::IsInFlight { subscription, seq } => {
+                Reply::IsInFlight(self.dispatcher.is_in_flight(ConsumerId::at(node, subscription), seq))
+            }
+            Asked::Operation(operation) => return self.operate(operation, Asker::Node(proxy, number, None), now),
+            Asked::Earlier(question) => match question.operation() {
+                Ok(operation) => return self.operate(operation, Asker::Node(proxy, number, Some(question)), now),
+                Err(error) => Reply::Earlier(question.reply(Err(error))),
+            },
+        };
+        self.common.outputs.send(node, FromLeader::Reply { number, reply });
+    }
+
+    /// Takes a request. Its node has seen that all nodes know the feature level that it needs.
+    fn operate(&mut self, operation: Operation, asker: Asker, now: Monotonic) {
+        self.raise_feature_level(operation.feature_level());
+        if let Operation::Consume(channel, said) = operation {
+            return self
+                .consumers
+                .add_http_request(channel, said, asker, &mut self.common.outputs);
+        }
+        self.operations.add(operation, asker, &mut self.common.lend(), now);
+        self.step_operations(now);
+    }
+
+    /// `wall` is what the nodes' clocks show `now`.
+    pub(crate) fn figures(&self, now: Monotonic, wall: WallTime, with_holders: bool) -> TopicFigures {
+        self.reports().figures(now, wall, with_holders)
+    }
+
+    const fn reports(&self) -> Reports<'_> {
+        Reports {
+            context: &self.common.context,
+            topic: &self.common.topic,
+            pipeline: &self.common.pipeline,
+            dispatcher: &self.dispatcher,
+            publishing: &self.publishing,
+            retention: &self.retention,
+            outbox: &self.outbox,
+        }
+    }
+}

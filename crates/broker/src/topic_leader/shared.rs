@@ -1,0 +1,86 @@
+//! What the leader lends to a part for one call.
+
+use std::ops::ControlFlow;
+
+use nsquorum_environment::Monotonic;
+use nsquorum_storage::ENTRY_HEADER_BYTES;
+use nsquorum_topic::SessionId;
+
+use super::outputs::{LeaderOutput, LeadershipEnd, Outputs};
+use super::pipeline::Pipeline;
+use super::served_topic::ServedTopic;
+use crate::topic_context::{Replicas, TopicContext};
+use crate::wire::FromLeader;
+
+/// The leader's state beside that of the parts which decide.
+#[derive(Debug)]
+pub(super) struct Common {
+    pub(super) context: TopicContext,
+    pub(super) topic: ServedTopic,
+    pub(super) pipeline: Pipeline,
+    pub(super) outputs: Outputs,
+}
+
+impl Common {
+    pub(super) const fn lend(&mut self) -> Shared<'_> {
+        Shared {
+            context: &self.context,
+            topic: &self.topic,
+            pipeline: &mut self.pipeline,
+            outputs: &mut self.outputs,
+        }
+    }
+}
+
+/// A part may read the context and the topic, and change the pipeline and the outputs.
+#[derive(Debug)]
+pub(super) struct Shared<'a> {
+    pub(super) context: &'a TopicContext,
+    pub(super) topic: &'a ServedTopic,
+    pub(super) pipeline: &'a mut Pipeline,
+    pub(super) outputs: &'a mut Outputs,
+}
+
+impl Shared<'_> {
+    /// Whether publishes need places in sessions, since another node may lead one day.
+    pub(super) fn is_replicated(&self) -> bool {
+        self.context.settings.replicas != Replicas::One
+    }
+
+    /// Something cannot be read here. If another replica can read it, that one leads from now on.
+    pub(super) fn unreadable(&mut self, error: &dyn std::error::Error) -> ControlFlow<LeadershipEnd> {
+        let cause = error.to_string();
+        self.outputs.push(LeaderOutput::Unreadable { cause });
+        if self.is_replicated() && !self.context.is_only_replica {
+            ControlFlow::Break(LeadershipEnd::Lost)
+        } else {
+            ControlFlow::Continue(())
+        }
+    }
+
+    /// Sends a frame whose numbers belong to one incarnation of a node.
+    pub(super) fn send_to_incarnation(&mut self, proxy: SessionId, content: FromLeader) {
+        self.outputs.send_to_incarnation(proxy, content, &self.context.nodes);
+    }
+
+    /// Hands the shell the batches that are ready.
+    pub(super) fn propose(&mut self, now: Monotonic) {
+        let limits = &self.context.settings.limits;
+        let level = self.context.feature_level;
+        let term = self.topic.term;
+        while let Some(ready) =
+            self.pipeline
+                .next(now, limits.proposals_max, limits.batch_bytes_max, ENTRY_HEADER_BYTES)
+        {
+            metrics::histogram!("nsquorum_batch_messages").record(f64::from(ready.builder.message_count()));
+            self.outputs.push(LeaderOutput::Propose {
+                term,
+                buffer: ready
+                    .builder
+                    .finish(term, ready.first_seq, self.topic.clock(now), level),
+                compresses: self.topic.state.settings().compresses(level),
+                ticket: ready.ticket,
+            });
+        }
+    }
+}
