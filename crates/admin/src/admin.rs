@@ -26,12 +26,12 @@ pub struct Admin {
 
 impl Admin {
     /// For the cluster of `broker`.
-    pub fn new(broker: Broker, access: Access, monitor: Monitor) -> Self {
+    pub fn new(broker: Broker, access: Access, monitor: Monitor, cluster: ClusterId) -> Self {
         Self {
             broker,
             access,
             monitor,
-            cluster: ClusterId::new([0; 16]),
+            cluster,
             searches: Searches::default(),
             large_actions: Semaphore::new(LARGE_ACTIONS_MAX),
         }

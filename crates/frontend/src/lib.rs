@@ -27,7 +27,7 @@ pub use auth::hostile;
 pub use auth::{AuthMethod, AuthSettings, HttpAuthority, without_password};
 pub use client_memory::ClientMemory;
 pub use config::{Corruption, CorruptionHook, FrontendConfig};
-pub use http::HttpFrontend;
+pub use http::{HttpFrontend, HttpParts};
 pub use nsquorum_admin::Backups;
 pub use registry::{ConnectionRecord, ConnectionRegistry, ConnectionView, Identity};
 pub use settings::{EffectiveSettings, LogLevel, Setting, SettingError};

@@ -28,8 +28,8 @@ mod tls_required;
 
 pub use accepting::{Port, accept};
 pub use access::{
-    Access, AccessSettings, AuditEntry, Auditor, AuthServer, Holder, Occasion, Operators, Permit, Recording, Reload,
-    Session, SignOn, Tokens, account_of, client_of, names_in, refusal_response, team_of,
+    Access, AccessSettings, AuditEntry, Auditor, AuthServer, ClusterAccess, Holder, Occasion, Operators, Permit,
+    Recording, Reload, Session, SignOn, Tokens, account_of, client_of, names_in, refusal_response, team_of,
 };
 pub use body::{BodyError, read_body, read_body_with};
 pub use client::{ExchangeError, SMALL_ANSWER_BYTES_MAX, ServerAnswer, exchange};

@@ -74,12 +74,13 @@ impl LookupService {
         let settings = self.settings;
         let directory = Directory::new(environment, settings.lifetimes);
         let frontend = LookupFrontend::alone(directory.clone(), settings.version.clone(), settings.access.clone());
+        let (_, access) = tokio::sync::watch::channel(settings.access);
         let server = LookupServer::new(
             directory,
             (settings.broadcast_address, settings.hostname),
             (self.tcp.1.port(), self.http.1.port()),
             settings.version,
-            settings.access,
+            access,
         );
         let port = |name, listener| Port {
             listener,

@@ -103,8 +103,7 @@ mod tests {
         ] {
             let access = Access::new(AccessSettings {
                 admin_networks: vec![network.parse().unwrap()],
-                certificate_at: None,
-                auth_server: None,
+                ..AccessSettings::of_nsqd()
             });
             let sign_on = SignOnFlags {
                 proxies: vec![proxies.to_owned()],

@@ -297,8 +297,10 @@ impl Node {
         })
     }
 
-    pub(crate) fn cluster_id(&self) -> Option<nsquorum_ids::ClusterId> {
-        self.store.identity().cluster
+    /// All zeros for a directory that names no cluster.
+    pub(crate) fn cluster_id(&self) -> nsquorum_ids::ClusterId {
+        let none = nsquorum_ids::ClusterId::new([0; 16]);
+        self.store.identity().cluster.unwrap_or(none)
     }
 
     /// The fingerprint of the key with which its directory is encrypted.

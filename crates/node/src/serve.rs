@@ -5,6 +5,7 @@
 //! other way: leaderships go to other nodes, publishes in progress are answered, consumers are closed, then the groups
 //! and the store.
 
+mod access;
 mod addresses;
 mod certificates;
 mod frontend_config;
@@ -25,8 +26,8 @@ use anyhow::Context as _;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use nsquorum_broker::NodeDescription;
 use nsquorum_environment::Environment;
-use nsquorum_frontend::{ConnectionRegistry, FrontendConfig, HttpFrontend, StatsdPusher, TcpServer};
-use nsquorum_http::{CommonRoom, Gate, Port, PortRoom, StopSignal, StopSource, TlsRequired};
+use nsquorum_frontend::{ConnectionRegistry, FrontendConfig, HttpFrontend, HttpParts, StatsdPusher, TcpServer};
+use nsquorum_http::{Access, CommonRoom, Gate, Port, PortRoom, StopSignal, StopSource, TlsRequired};
 use nsquorum_lookup::{Announcer, Directory, LookupFrontend, LookupServer, QuestionTimeouts};
 use nsquorum_storage::{DirectoryLock, EncryptionKeys, refuse_later_release};
 use tokio::net::TcpListener;
@@ -47,10 +48,11 @@ use crate::privacy::{fitting_keys, read_cluster_secrets, write_for_owner_only};
 use crate::rejoining::DamageNotes;
 use crate::stopped::Stopped;
 use crate::{allocator, systemd, threads};
+use access::StartingAccess;
 pub(crate) use addresses::is_own_address;
 use addresses::{Address, Addresses, write_ports_file};
 pub use addresses::{host_name, listen_for_peers, resolve};
-use frontend_config::frontend_config;
+use frontend_config::{TlsFiles, frontend_config};
 use next_start::NextStart;
 pub use next_start::{Reread, check};
 use ports::{ClientPorts, PortFlag};
@@ -152,10 +154,11 @@ async fn serve(
     let args = &configuration.args;
     let mut signals = Signals::new()?;
     let environment = Environment::system();
-    let config = Arc::new(frontend_config(args, &environment)?);
-    certificates::follow(config.tls.clone(), &environment)?;
+    let tls = TlsFiles::read(args)?;
+    certificates::follow(tls.server.clone(), &environment)?;
     let secret = read_cluster_secrets(args).map_err(|error| Stopped::usage(format!("{error:#}")))?;
-    operators::recognise(args, &config, secret.as_ref(), &environment)?;
+    let access = StartingAccess::new(args, tls.auth.as_ref(), secret.as_ref(), &environment)?;
+    let config = frontend_config(args, tls, access.now(), &environment);
     let destination = HttpDestination::of(args, &environment)?;
     let listeners = Listeners::open(args, shares)?;
     // Behind the listeners: sockets in the file system are for whom the operator's umask lets in.
@@ -173,7 +176,7 @@ async fn serve(
 
     let directory = Directory::new(environment.clone(), args.lookup.lifetimes());
     if let Some(port) = listeners.lookup_tcp {
-        let server = lookup_server(directory.clone(), &config, &addresses);
+        let server = lookup_server(directory.clone(), &config, access.follow(), &addresses);
         servers.spawn(server.serve(port, stopped.clone()));
     }
     let gates = open_http(&mut servers, listeners.web, &config, args, &stopped)?;
@@ -198,32 +201,37 @@ async fn serve(
         () = signals.received() => return Ok(()),
     };
 
-    if let Some(peering) = node.peering() {
-        config.access.recognise_members(peering.is_member_at());
-    }
+    let trail = operators::audit_trail(args, &node, &config.hostname);
+    let access = access.in_cluster(&node, trail.clone());
+    let config = Arc::new(FrontendConfig { access, ..config });
     let registry = ConnectionRegistry::default();
     let broker = node.broker();
     let forwarding = Box::pin(start_forwarding(&broker, destination)).await?;
-    let ports = (addresses.tcp.port(), addresses.http_port());
-    let http = HttpFrontend::new(
-        broker.clone(),
-        Arc::clone(&config),
-        settings::effective(configuration, &description, log_filter, lookupd_addresses),
-        registry.clone(),
-        Some(prometheus.clone()),
-        ports,
-    );
+    let http = HttpFrontend::new(HttpParts {
+        broker: broker.clone(),
+        config: Arc::clone(&config),
+        settings: settings::effective(configuration, &description, log_filter, lookupd_addresses),
+        registry: registry.clone(),
+        prometheus: Some(prometheus.clone()),
+        tcp_port: addresses.tcp.port(),
+        http_port: addresses.http_port(),
+        monitor: node.monitor(),
+        cluster: node.cluster_id(),
+        backups: Some(node.backups()),
+        has_console: args.console.console,
+    });
+    let watched = (args, &*config, &node);
+    let room = tcp.room.common.clone();
     operators::watch(
         &mut servers,
-        (args, &config, &node),
+        watched,
+        trail,
         next_start,
-        tcp.room.common.clone(),
+        room,
         prometheus,
         stopped.clone(),
     );
-    let http = http.with_backups(node.backups()).with_monitor(node.monitor());
-    let http = http.with_console(args.console.console);
-    gates.http.open(http.with_cluster(node.cluster_id()));
+    gates.http.open(http);
     let host = &description.broadcast_address;
     if let Some(statsd) = args.metrics.statsd(host, description.http_port) {
         servers.spawn(StatsdPusher::new(&broker, statsd).run(broker.clone(), stopped.clone()));
@@ -402,14 +410,19 @@ fn question_timeouts(args: &ServeArgs) -> QuestionTimeouts {
 }
 
 /// Where stock nsqds register.
-fn lookup_server(directory: Directory, config: &FrontendConfig, addresses: &Addresses) -> LookupServer {
+fn lookup_server(
+    directory: Directory,
+    config: &FrontendConfig,
+    access: watch::Receiver<Access>,
+    addresses: &Addresses,
+) -> LookupServer {
     let port = |address: &Option<Address>| address.as_ref().and_then(Address::port).unwrap_or_default();
     LookupServer::new(
         directory,
         (config.broadcast_address.clone(), config.hostname.clone()),
         (port(&addresses.lookup_tcp), port(&addresses.lookup_http)),
         config.features.version.clone(),
-        config.access.clone(),
+        access,
     )
 }
 

@@ -68,33 +68,52 @@ pub struct HttpFrontend {
     has_console: bool,
 }
 
+/// What an [`HttpFrontend`] is made of.
+pub struct HttpParts {
+    /// Has the topics.
+    pub broker: Broker,
+    /// Limits, names and access.
+    pub config: Arc<FrontendConfig>,
+    /// What `/config` shows and changes.
+    pub settings: EffectiveSettings,
+    /// The clients of the TCP port.
+    pub registry: ConnectionRegistry,
+    /// Without it there is no `/metrics`.
+    pub prometheus: Option<PrometheusHandle>,
+    /// The port that the node really listens on; `None` for a socket in the file system.
+    pub tcp_port: Option<u16>,
+    /// The same for HTTP.
+    pub http_port: Option<u16>,
+    /// Has the figures of the cluster.
+    pub monitor: Monitor,
+    /// Receipts of other clusters than this do not count.
+    pub cluster: ClusterId,
+    /// `None` for a store that has no files to back up.
+    pub backups: Option<Backups>,
+    /// Whether the pages of the console are served.
+    pub has_console: bool,
+}
+
 impl HttpFrontend {
-    /// A server for the topics of `broker`. The ports are those that the node really listens on, if it does. Without
-    /// `prometheus` there is no /metrics.
-    pub fn new(
-        broker: Broker,
-        config: Arc<FrontendConfig>,
-        settings: EffectiveSettings,
-        registry: ConnectionRegistry,
-        prometheus: Option<PrometheusHandle>,
-        (tcp_port, http_port): (Option<u16>, Option<u16>),
-    ) -> Self {
-        let monitor = Monitor::new(broker.clone(), nsquorum_monitor::Settings::default());
+    /// Also tells the monitor of this node and its clients.
+    pub fn new(parts: HttpParts) -> Self {
+        let access = parts.config.access.clone();
         let frontend = Self {
-            admin: Admin::new(broker.clone(), config.access.clone(), monitor.clone()),
-            broker,
-            config,
-            settings,
-            registry,
-            prometheus,
-            tcp_port,
-            http_port,
+            admin: Admin::new(parts.broker.clone(), access, parts.monitor, parts.cluster),
+            broker: parts.broker,
+            config: parts.config,
+            settings: parts.settings,
+            registry: parts.registry,
+            prometheus: parts.prometheus,
+            tcp_port: parts.tcp_port,
+            http_port: parts.http_port,
             metrics: FrontendMetrics::new(),
             reports: Semaphore::new(REPORTS_MAX),
-            backups: None,
-            has_console: true,
+            backups: parts.backups,
+            has_console: parts.has_console,
         };
-        frontend.with_monitor(monitor)
+        frontend.tell_monitor();
+        frontend
     }
 
     /// The method and the path of every route.
@@ -105,14 +124,8 @@ impl HttpFrontend {
             .chain(Route::ALL.iter().map(move |route| (method(route), route.path())))
     }
 
-    /// Lets the node be backed up.
-    pub fn with_backups(mut self, backups: Backups) -> Self {
-        self.backups = Some(backups);
-        self
-    }
-
-    /// Takes the figures of the cluster from this monitor, and tells it of this node and its clients.
-    pub fn with_monitor(mut self, monitor: Monitor) -> Self {
+    fn tell_monitor(&self) {
+        let monitor = &self.admin.monitor;
         monitor.know_clients(clients::clients(self.registry.clone(), self.broker.clone()));
         let registry = self.registry.clone();
         monitor.know_closer(move |address| registry.close(address));
@@ -129,15 +142,6 @@ impl HttpFrontend {
                 release: self.config.release.clone(),
             });
         }
-        self.admin.monitor = monitor;
-        self
-    }
-
-    /// Receipts and sessions of other clusters than this do not count.
-    pub fn with_cluster(mut self, cluster: Option<ClusterId>) -> Self {
-        self.admin.cluster = cluster.unwrap_or(self.admin.cluster);
-        self.config.access.name_cookie(&self.admin.cluster.to_string());
-        self
     }
 
     /// The broker for whoever sends the request, with its allowance of new topics and its right to them.
@@ -161,12 +165,6 @@ impl HttpFrontend {
             connected_at: self.broker.environment().clock.wall(),
             ..ClientDescription::default()
         }
-    }
-
-    /// Whether it serves the pages of the console.
-    pub fn with_console(mut self, has_console: bool) -> Self {
-        self.has_console = has_console;
-        self
     }
 
     /// `parameter` is what stands at the end of the path, for endpoints that have one.

@@ -14,8 +14,7 @@ use crate::node::{Settings, TestNode};
 pub(crate) fn only_from(network: &str) -> AccessSettings {
     AccessSettings {
         admin_networks: vec![network.parse().expect("a network")],
-        certificate_at: None,
-        auth_server: None,
+        ..AccessSettings::of_nsqd()
     }
 }
 

@@ -12,11 +12,12 @@ use nsquorum_consensus::{Cluster, ClusterNode, ConsensusOptions, NodeIdentity};
 use nsquorum_environment::Environment;
 use nsquorum_frontend::tls::ServerTls;
 use nsquorum_frontend::{
-    AuthSettings, ClientMemory, ConnectionRegistry, EffectiveSettings, FrontendConfig, HttpFrontend, LogLevel, Setting,
-    TcpServer,
+    AuthSettings, ClientMemory, ConnectionRegistry, EffectiveSettings, FrontendConfig, HttpFrontend, HttpParts,
+    LogLevel, Setting, TcpServer,
 };
 use nsquorum_http::{Access, StopSignal, StopSource};
-use nsquorum_ids::{NodeId, NodeIncarnation};
+use nsquorum_ids::{ClusterId, NodeId, NodeIncarnation};
+use nsquorum_monitor::Monitor;
 use nsquorum_protocol::{Frame, FrameDecoder, Limits, ServerFeatures, TopicName, encode, frame};
 use nsquorum_storage::memory::Durability;
 use nsquorum_storage::{MemoryStore, NodeStore as _};
@@ -141,15 +142,11 @@ impl TestNode {
         let http_listener = nsquorum_http::bind(any).expect("a port");
         let tcp = tcp_listener.local_addr().expect("bound");
         let http = http_listener.local_addr().expect("bound");
-        let ports = (Some(tcp.port()), Some(http.port()));
-        let frontend = HttpFrontend::new(
-            broker.clone(),
-            Arc::clone(&config),
-            effective(),
-            registry.clone(),
-            None,
-            ports,
-        );
+        let frontend = HttpFrontend::new(HttpParts {
+            tcp_port: Some(tcp.port()),
+            http_port: Some(http.port()),
+            ..http_parts(&broker, &config, &registry)
+        });
         tokio::spawn(nsquorum_http::serve(http_listener, Arc::new(frontend), stopped.clone()));
         let server = TcpServer::new(broker.clone(), Arc::clone(&config), registry.clone());
         let server = server.serve(tcp_listener, stopped.clone());
@@ -296,8 +293,24 @@ pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(DEADLINE, future).await.expect("no hang")
 }
 
+pub(crate) fn http_parts(broker: &Broker, config: &Arc<FrontendConfig>, registry: &ConnectionRegistry) -> HttpParts {
+    HttpParts {
+        broker: broker.clone(),
+        config: Arc::clone(config),
+        settings: effective(),
+        registry: registry.clone(),
+        prometheus: None,
+        tcp_port: None,
+        http_port: None,
+        monitor: Monitor::new(broker.clone(), nsquorum_monitor::Settings::default()),
+        cluster: ClusterId::new([0; 16]),
+        backups: None,
+        has_console: true,
+    }
+}
+
 /// Some settings of each kind.
-pub(crate) fn effective() -> EffectiveSettings {
+fn effective() -> EffectiveSettings {
     let fixed = [
         ("broadcast_address", Setting::Text("node.example".to_owned())),
         ("tls_cert", Setting::Text(String::new())),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use nsquorum_environment::Environment;
 use nsquorum_frontend::{HttpAuthority, HttpFrontend};
-use nsquorum_http::{AccessSettings, AuditEntry, Auditor, Method, Occasion, Operators, Tokens};
+use nsquorum_http::{AccessSettings, AuditEntry, Auditor, ClusterAccess, Method, Occasion, Operators, Tokens};
 use nsquorum_lookup::{Directory, Lifetimes, LookupFrontend};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -113,12 +113,16 @@ fn words(list: &str) -> BTreeSet<String> {
 }
 
 async fn node_that_grants(authorizations: &Value) -> TestNode {
+    node_that_grants_with(authorizations, only_from("all")).await
+}
+
+async fn node_that_grants_with(authorizations: &Value, access: AccessSettings) -> TestNode {
     let server = AuthServer::start().await;
     server.grant(600, &authorizations.to_string());
     let authority = HttpAuthority::new(server.settings().expect("an auth server"), Environment::system());
     let node = node_with(AccessSettings {
         auth_server: Some(Arc::new(authority)),
-        ..only_from("all")
+        ..access
     })
     .await;
     node.cluster
@@ -165,27 +169,31 @@ async fn no_secret_reaches_the_cluster() {
 #[tokio::test]
 async fn a_token_reaches_only_what_its_role_may() {
     for (role, expected) in [("viewer", ""), ("reader", OF_READER)] {
-        let (mut node, tokens) = (node_that_grants(&json!([])).await, Tokens::new(b"key", None));
-        assert!(
-            tokens
-                .load(format!("team {role} {HASH}").as_bytes())
-                .mistakes
-                .is_empty()
-        );
-        node.config.access.recognise_operators(Operators {
-            tokens: Some(Arc::new(tokens)),
-            own_names: Vec::new(),
-            sign_on: None,
-            requires_accounts: false,
-            now: Box::new(|| 0),
-        });
+        let access = with_tokens(&format!("team {role} {HASH}"), false);
+        let mut node = node_that_grants_with(&json!([]), access).await;
         assert_eq!(reach(&mut node, &OWN).await, words(expected), "{role}");
+    }
+}
+
+fn with_tokens(file: &str, requires_accounts: bool) -> AccessSettings {
+    let tokens = Tokens::new(b"key", None);
+    assert!(tokens.load(file.as_bytes()).mistakes.is_empty());
+    let operators = Operators {
+        tokens: Some(Arc::new(tokens)),
+        own_names: Vec::new(),
+        sign_on: None,
+        requires_accounts,
+        now: Box::new(|| 0),
+    };
+    AccessSettings {
+        operators: Some(Arc::new(operators)),
+        ..only_from("all")
     }
 }
 
 /// Topics `t` and `other` have a channel `c` and a message.
 async fn node_with_account(rights: &str) -> TestNode {
-    let (node, tokens) = (node_with(only_from("all")).await, Tokens::new(b"key", None));
+    let node = node_with(with_tokens(&format!("root operator {HASH}"), true)).await;
     node.cluster
         .announce_level(nsquorum_ids::FEATURE_LEVEL)
         .await
@@ -198,19 +206,9 @@ async fn node_with_account(rights: &str) -> TestNode {
     ] {
         assert!(passes(&node, &format!("POST {path}"), "x").await);
     }
-    assert!(
-        tokens
-            .load(format!("shop team {HASH} {rights}").as_bytes())
-            .mistakes
-            .is_empty()
-    );
-    node.config.access.recognise_operators(Operators {
-        tokens: Some(Arc::new(tokens)),
-        own_names: Vec::new(),
-        sign_on: None,
-        requires_accounts: true,
-        now: Box::new(|| 0),
-    });
+    let tokens = node.config.access.tokens().expect("it has tokens");
+    let account = format!("shop team {HASH} {rights}");
+    assert!(tokens.load(account.as_bytes()).mistakes.is_empty());
     node
 }
 
@@ -333,9 +331,18 @@ impl Auditor for Trail {
 
 #[tokio::test]
 async fn the_trail_names_a_refused_caller_and_no_foreign_parameter() {
-    let node = node_that_grants(&json!([{"topic": "t", "channels": ["c"], "permissions": ["subscribe"]}])).await;
     let trail = Arc::new(Trail::default());
-    node.config.access.audit_with(Arc::clone(&trail) as Arc<dyn Auditor>);
+    let cluster = ClusterAccess {
+        id: String::new(),
+        is_member: Arc::new(|_| false),
+        auditor: Some(Arc::clone(&trail) as Arc<dyn Auditor>),
+    };
+    let access = AccessSettings {
+        cluster: Some(cluster),
+        ..only_from("all")
+    };
+    let grants = json!([{"topic": "t", "channels": ["c"], "permissions": ["subscribe"]}]);
+    let node = node_that_grants_with(&grants, access).await;
     for path in ["/topic/delete", "/cluster/node/remove"] {
         let answer = with_headers(&node, &format!("POST {path}?topic=t&channel=c"), SECRET, "").await;
         let record = trail.0.lock().pop().expect("a record");

@@ -10,7 +10,7 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UnixStream};
 
-use crate::node::{TestNode, effective, publish, within};
+use crate::node::{TestNode, http_parts, publish, within};
 use crate::transports::{Certificates, TLS13, node};
 
 fn unix(path: &Path) -> Listener {
@@ -18,15 +18,11 @@ fn unix(path: &Path) -> Listener {
 }
 
 fn web(node: &TestNode) -> Arc<HttpFrontend> {
-    let (config, registry) = (Arc::clone(&node.config), node.registry.clone());
-    Arc::new(HttpFrontend::new(
-        node.broker.clone(),
-        config,
-        effective(),
-        registry,
-        None,
-        (None, None),
-    ))
+    Arc::new(HttpFrontend::new(http_parts(
+        &node.broker,
+        &node.config,
+        &node.registry,
+    )))
 }
 
 /// The status line and the body.

@@ -12,7 +12,7 @@ use std::fmt;
 use std::future::Future;
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use metrics::counter;
@@ -69,9 +69,35 @@ pub struct AccessSettings {
     pub certificate_at: Option<u16>,
     /// If clients must AUTH: who is asked.
     pub auth_server: Option<Arc<dyn AuthServer>>,
+    /// `None` at a lookup service that runs alone.
+    pub operators: Option<Arc<Operators>>,
+    /// `None` there too, and for registrations at a node that is still recovering.
+    pub cluster: Option<ClusterAccess>,
 }
 
-type IsMember = Box<dyn Fn(IpAddr) -> bool + Send + Sync>;
+impl AccessSettings {
+    /// As nsqd and nsqlookupd: everybody may do everything, except a browser for a foreign page.
+    pub fn of_nsqd() -> Self {
+        Self {
+            admin_networks: vec![Network::All],
+            certificate_at: None,
+            auth_server: None,
+            operators: None,
+            cluster: None,
+        }
+    }
+}
+
+/// What a node knows once it has recovered and is in its cluster.
+#[derive(Clone)]
+pub struct ClusterAccess {
+    /// The cluster's id, in hexadecimal.
+    pub id: String,
+    /// Whether an address is that of another node.
+    pub is_member: Arc<dyn Fn(IpAddr) -> bool + Send + Sync>,
+    /// The audit trail, if there is one.
+    pub auditor: Option<Arc<dyn Auditor>>,
+}
 
 /// See the module documentation. Clones are the same.
 #[derive(Clone)]
@@ -79,10 +105,7 @@ pub struct Access(Arc<Shared>);
 
 struct Shared {
     settings: AccessSettings,
-    is_member: OnceLock<IsMember>,
-    cookie_name: OnceLock<String>,
-    operators: OnceLock<Operators>,
-    auditor: OnceLock<Arc<dyn Auditor>>,
+    cookie_name: String,
     refused_accounts: Mutex<RefusedAccounts>,
 }
 
@@ -97,43 +120,34 @@ struct Verdict {
 impl Access {
     /// The policy of these settings.
     pub fn new(settings: AccessSettings) -> Self {
+        // Browsers share cookies between the ports of a host, so each cluster names its own.
+        let cookie_name = match &settings.cluster {
+            Some(cluster) => format!("{SESSION_COOKIE}-{:.8}", cluster.id),
+            None => SESSION_COOKIE.to_owned(),
+        };
         Self(Arc::new(Shared {
             settings,
-            is_member: OnceLock::new(),
-            cookie_name: OnceLock::new(),
-            operators: OnceLock::new(),
-            auditor: OnceLock::new(),
+            cookie_name,
             refused_accounts: Mutex::default(),
         }))
     }
 
-    /// As nsqd and nsqlookupd: everybody may do everything, except a browser for a foreign page.
+    /// See [`AccessSettings::of_nsqd`].
     pub fn of_nsqd() -> Self {
-        Self::new(AccessSettings {
-            admin_networks: vec![Network::All],
-            certificate_at: None,
-            auth_server: None,
-        })
+        Self::new(AccessSettings::of_nsqd())
     }
 
-    /// From now on other nodes of the cluster are recognised. A second call changes nothing.
-    pub fn recognise_members(&self, is_member: impl Fn(IpAddr) -> bool + Send + Sync + 'static) {
-        drop(self.0.is_member.set(Box::new(is_member)));
+    fn operators(&self) -> Option<&Operators> {
+        self.0.settings.operators.as_deref()
     }
 
-    /// From now on tokens and own host names count. A second call changes nothing.
-    pub fn recognise_operators(&self, operators: Operators) {
-        drop(self.0.operators.set(operators));
-    }
-
-    /// From now on there is an audit trail. A second call changes nothing.
-    pub fn audit_with(&self, auditor: Arc<dyn Auditor>) {
-        drop(self.0.auditor.set(auditor));
+    fn auditor(&self) -> Option<&Arc<dyn Auditor>> {
+        self.0.settings.cluster.as_ref()?.auditor.as_ref()
     }
 
     /// The tokens, if the node has a file of them.
     pub fn tokens(&self) -> Option<&Tokens> {
-        self.0.operators.get()?.tokens.as_deref()
+        self.operators()?.tokens.as_deref()
     }
 
     /// The tokens, if clients must have one of them.
@@ -150,19 +164,14 @@ impl Access {
         self.required_accounts().is_some_and(Tokens::is_empty)
     }
 
-    /// Browsers share cookies between the ports of a host, so each cluster names its own.
-    pub fn name_cookie(&self, cluster: &str) {
-        drop(self.0.cookie_name.set(format!("{SESSION_COOKIE}-{cluster:.8}")));
-    }
-
     /// The name of a session's cookie.
     pub fn cookie_name(&self) -> &str {
-        self.0.cookie_name.get().map_or(SESSION_COOKIE, String::as_str)
+        &self.0.cookie_name
     }
 
     /// Finds out whose request it is. To be called before it is checked.
     pub fn identify(&self, request: &mut Request) {
-        let Some((tokens, operators)) = self.tokens().zip(self.0.operators.get()) else {
+        let Some((tokens, operators)) = self.tokens().zip(self.operators()) else {
             return;
         };
         let by_connection = |request: &Request| {
@@ -179,7 +188,7 @@ impl Access {
 
     /// The name under which the caller has signed on at a proxy, be it an account's or not.
     fn name_at_proxy<'a>(&self, request: &'a Request) -> Option<&'a str> {
-        let operators = self.0.operators.get()?;
+        let operators = self.operators()?;
         let sign_on = operators.sign_on.as_ref()?;
         if !sign_on.is_proxy(&client_of(request)) {
             return None;
@@ -190,7 +199,7 @@ impl Access {
     /// Whether a request has come through a proxy at which people sign on. The header shows that also if the proxy
     /// arrives from an address that `--sign-on-proxies` lacks, such as `::1` beside `127.0.0.1`.
     fn is_from_visitor(&self, client: &RemoteClient, headers: &HeaderMap) -> bool {
-        let sign_on = self.0.operators.get().and_then(|operators| operators.sign_on.as_ref());
+        let sign_on = self.operators().and_then(|operators| operators.sign_on.as_ref());
         sign_on.is_some_and(|sign_on| sign_on.is_proxy(client) || headers.contains_key(&sign_on.header))
     }
 
@@ -227,11 +236,7 @@ impl Access {
     /// What the HTTP ports demand of clients.
     pub fn policy(&self) -> Policy {
         Policy {
-            requires_accounts: self
-                .0
-                .operators
-                .get()
-                .is_some_and(|operators| operators.requires_accounts),
+            requires_accounts: self.operators().is_some_and(|operators| operators.requires_accounts),
             has_auth_server: self.0.settings.auth_server.is_some(),
             certificate_at: self.0.settings.certificate_at,
         }
@@ -274,7 +279,7 @@ impl Access {
     }
 
     async fn record_allowed(&self, mut entry: AuditEntry, need: Need<'_>) -> Result<Permit, Refusal> {
-        let Some(auditor) = self.0.auditor.get().cloned() else {
+        let Some(auditor) = self.auditor().cloned() else {
             return Ok(Permit(None));
         };
         let occasion = if need.is_change() {
@@ -295,7 +300,7 @@ impl Access {
 
     /// Records what has happened already, and goes on whether or not that succeeds.
     pub async fn note(&self, mut entry: AuditEntry, occasion: Occasion) {
-        if let Some(auditor) = self.0.auditor.get() {
+        if let Some(auditor) = self.auditor() {
             auditor.record(&mut entry, occasion).await;
         }
     }
@@ -306,7 +311,7 @@ impl Access {
         // Only known callers: a stranger must not make the status say anything.
         if entry.is_publish
             && let Some(account) = &entry.identity
-            && let Some(operators) = self.0.operators.get()
+            && let Some(operators) = self.operators()
         {
             let topic = entry.about.topic.as_deref().unwrap_or_default();
             self.0.refused_accounts.lock().note(account, topic, (operators.now)());
@@ -316,7 +321,7 @@ impl Access {
 
     /// The known accounts whose publishes were refused in the last five minutes.
     pub fn refused_accounts(&self) -> Vec<RefusedAccount> {
-        match self.0.operators.get() {
+        match self.operators() {
             Some(operators) => self.0.refused_accounts.lock().recent((operators.now)()),
             None => Vec::new(),
         }
@@ -370,7 +375,7 @@ impl Access {
     async fn verdict(&self, request: &Request, need: Need<'_>) -> Verdict {
         let client = client_of(request);
         let secret = bearer(request);
-        let own_names = self.0.operators.get().map_or(&[][..], |operators| &operators.own_names);
+        let own_names = self.operators().map_or(&[][..], |operators| &operators.own_names);
         let caller = Caller {
             trust: self.trust_in(&client, request.headers()),
             account: account_of(request).map(Arc::as_ref),
@@ -413,7 +418,8 @@ impl Access {
         if self.is_from_visitor(client, headers) {
             return Trust::Stranger;
         }
-        let is_member = |ip| self.0.is_member.get().is_some_and(|is_member| is_member(ip));
+        let cluster = self.0.settings.cluster.as_ref();
+        let is_member = |ip| cluster.is_some_and(|cluster| (cluster.is_member)(ip));
         Trust::of(&self.0.settings.admin_networks, client.ip, client.is_here, is_member)
     }
 }

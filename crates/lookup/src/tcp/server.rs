@@ -11,6 +11,7 @@ use bytes::BytesMut;
 use nsquorum_access::{Need, Refusal};
 use nsquorum_http::{Access, AuditEntry, Place, Port, RemoteClient, Socket, StopSignal};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::session::{Greeting, Next, Session};
@@ -31,19 +32,19 @@ const DRAIN_MAX: Duration = Duration::from_secs(1);
 /// Serves nsqlookupd's TCP protocol.
 pub struct LookupServer {
     directory: Directory,
-    access: Access,
+    access: watch::Receiver<Access>,
     greeting: Arc<Greeting>,
 }
 
 impl LookupServer {
     /// A server that registers what comes in `directory`. Producers are told to find HTTP at `broadcast_address`,
-    /// `http_port`.
+    /// `http_port`. A node replaces `access` when it has recovered; this server runs before that.
     pub fn new(
         directory: Directory,
         (broadcast_address, hostname): (String, String),
         (tcp_port, http_port): (u16, u16),
         version: String,
-        access: Access,
+        access: watch::Receiver<Access>,
     ) -> Self {
         let greeting = Greeting {
             broadcast_address,
@@ -92,7 +93,7 @@ impl LookupServer {
                 let client = client.clone();
                 let was_refused = Arc::clone(&was_refused);
                 move || {
-                    let may = access.may_register(&client);
+                    let may = access.borrow().may_register(&client);
                     was_refused.store(!may, Ordering::Relaxed);
                     may
                 }
@@ -106,6 +107,7 @@ impl LookupServer {
             drop(connection);
             if was_refused.load(Ordering::Relaxed) {
                 let entry = AuditEntry::of_command(client, "IDENTIFY", Need::Register);
+                let access = access.borrow().clone();
                 Box::pin(access.note_refusal(entry, &Refusal::Registration)).await;
             }
         }

@@ -187,8 +187,7 @@ async fn a_stop_ends_idle_connections() {
 async fn only_who_may_administer_registers_or_changes_what_is_looked_up() {
     let running = start_with(Access::new(AccessSettings {
         admin_networks: vec!["192.0.2.0/24".parse().unwrap()],
-        certificate_at: None,
-        auth_server: None,
+        ..AccessSettings::of_nsqd()
     }));
     let mut stranger = Producer::connect(running.tcp).await;
     let body = br#"{"broadcast_address":"evil","tcp_port":4150,"http_port":4151,"version":"1.3.0"}"#;

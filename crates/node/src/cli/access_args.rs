@@ -7,7 +7,7 @@ use clap::Args;
 use nsquorum_access::{Network, ProxyAddresses};
 use nsquorum_environment::Environment;
 use nsquorum_frontend::{AuthSettings, HttpAuthority};
-use nsquorum_http::{Access, AccessSettings, AuthServer, SignOn};
+use nsquorum_http::{AccessSettings, AuthServer, Operators, SignOn};
 use reqwest::header::HeaderName;
 
 use super::heading;
@@ -66,18 +66,25 @@ impl AccessArgs {
         &self,
         certificate_at: Option<u16>,
         auth: Option<&AuthSettings>,
+        operators: Operators,
         environment: &Environment,
-    ) -> Access {
+    ) -> AccessSettings {
+        let operators = Some(Arc::new(operators));
         if self.is_as_in_nsqd {
-            return Access::of_nsqd();
+            return AccessSettings {
+                operators,
+                ..AccessSettings::of_nsqd()
+            };
         }
         let auth_server = |auth: &AuthSettings| -> Arc<dyn AuthServer> {
             Arc::new(HttpAuthority::new(auth.clone(), environment.clone()))
         };
-        Access::new(AccessSettings {
+        AccessSettings {
             admin_networks: self.admin_networks.clone(),
             certificate_at,
             auth_server: auth.map(auth_server),
-        })
+            operators,
+            cluster: None,
+        }
     }
 }

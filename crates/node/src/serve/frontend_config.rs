@@ -5,46 +5,64 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use nsquorum_environment::Environment;
 use nsquorum_frontend::tls::{ClientTls, ServerTls};
-use nsquorum_frontend::{ClientMemory, FrontendConfig};
+use nsquorum_frontend::{AuthSettings, ClientMemory, FrontendConfig};
+use nsquorum_http::Access;
 
-use super::addresses::{host_name, resolve};
+use super::addresses::host_name;
 use crate::cli::{ServeArgs, TlsRequirement};
 use crate::exit::Exit;
 use crate::privacy::warn_of_open_key;
 
-pub(super) fn frontend_config(args: &ServeArgs, environment: &Environment) -> anyhow::Result<FrontendConfig> {
-    let hostname = host_name();
-    let building = "failed to build TLS config";
-    let tls = args.tls.settings();
-    let roots = args.tls.tls_root_ca_file.as_deref();
-    let client_tls = || ClientTls::load(roots, args.tls.min_version());
-    let auth = args.session.auth(client_tls).context(building)?;
-    if let Some(key) = &args.tls.tls_key {
-        warn_of_open_key(key);
+/// The settings that come from the files of TLS.
+pub(super) struct TlsFiles {
+    pub(super) server: Option<ServerTls>,
+    /// Auth servers may be asked over TLS.
+    pub(super) auth: Option<AuthSettings>,
+}
+
+impl TlsFiles {
+    pub(super) fn read(args: &ServeArgs) -> anyhow::Result<Self> {
+        let building = "failed to build TLS config";
+        let roots = args.tls.tls_root_ca_file.as_deref();
+        let client_tls = || ClientTls::load(roots, args.tls.min_version());
+        let auth = args.session.auth(client_tls).context(building)?;
+        if let Some(key) = &args.tls.tls_key {
+            warn_of_open_key(key);
+        }
+        let server = args.tls.settings().map(|settings| ServerTls::load(&settings));
+        let server = server.transpose().context(building)?;
+        Ok(Self { server, auth })
     }
-    let https_port = || resolve(&args.https_address).map_or(0, |address| address.port());
-    let certificate_at = args.tls.needs_client_certificates().then(https_port);
-    Ok(FrontendConfig {
+}
+
+pub(super) fn broadcast_address(args: &ServeArgs) -> String {
+    args.broadcast_address.clone().unwrap_or_else(host_name)
+}
+
+pub(super) fn frontend_config(
+    args: &ServeArgs,
+    tls: TlsFiles,
+    access: Access,
+    environment: &Environment,
+) -> FrontendConfig {
+    FrontendConfig {
         limits: args.limits(),
         features: args.session.features(),
-        tls: tls
-            .map(|settings| ServerTls::load(&settings))
-            .transpose()
-            .context(building)?,
+        tls: tls.server,
         tls_required: args.tls.requirement() != TlsRequirement::Nobody,
-        access: args.access.policy(certificate_at, auth.as_ref(), environment),
-        auth,
+        access,
+        auth: tls.auth,
         client_memory: client_memory(args),
         max_channel_consumers: args.session.max_channel_consumers(),
         topology: args.session.topology(),
         release: env!("CARGO_PKG_VERSION").to_owned(),
         publish_timeout: args.publish_timeout,
-        broadcast_address: args.broadcast_address.clone().unwrap_or_else(|| hostname.clone()),
-        hostname: args.node_name.clone().unwrap_or(hostname),
+        broadcast_address: broadcast_address(args),
+        hostname: args.node_name.clone().unwrap_or_else(host_name),
         started_at: environment.clock.wall(),
         // Damage on the disk does not heal; another replica, or a backup, has to take over.
         on_corruption: Arc::new(|_| Exit::ImpossibleData.now()),
-    })
+    }
 }
 
 /// An eighth of the budget for what clients do not read. Compressors are beside the budget, as connections are: few

@@ -15,7 +15,7 @@ use nsquorum_storage::{
 };
 
 use super::addresses::resolve;
-use super::frontend_config::frontend_config;
+use super::frontend_config::TlsFiles;
 use super::{ports, tokens_file};
 use crate::backup_guard::refuse_as_data_path;
 use crate::beginning::{Beginning, refuse_member};
@@ -92,7 +92,7 @@ fn try_files(args: &ServeArgs, found: &mut Found, may_read: fn(&Path) -> bool) -
         found.key_fingerprints = Some(fitting_keys(args)?.fingerprints());
     }
     if may_read_all(&tls_files(args)) {
-        frontend_config(args, &Environment::system())?;
+        TlsFiles::read(args)?;
         if may_read_all(&[&args.forward_token_file]) {
             HttpDestination::of(args, &Environment::system())?;
         }

@@ -1,4 +1,4 @@
-//! What runs for operators beside the servers: the file of tokens, the monitor, and the audit trail.
+//! What runs for operators beside the servers: the monitor and the audit trail.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,11 +7,11 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use nsquorum_admin::{AuditTrail, CertificateNames};
 use nsquorum_api::LimitUse;
 use nsquorum_broker::Broker;
-use nsquorum_environment::{Environment, Monotonic, run_long};
+use nsquorum_environment::{Monotonic, run_long};
 use nsquorum_frontend::FrontendConfig;
 use nsquorum_frontend::tls::{ClientAuth, common_name};
-use nsquorum_http::{Access, CommonRoom, Operators, StopSignal, Tokens};
-use nsquorum_links::{ClusterSecret, Links};
+use nsquorum_http::{Access, CommonRoom, StopSignal, Tokens};
+use nsquorum_links::Links;
 use nsquorum_monitor::{Monitor, SignOnFlags, Vitals};
 use nsquorum_storage::RocksStore;
 use parking_lot::Mutex;
@@ -19,67 +19,23 @@ use tokio::task::JoinSet;
 
 use super::addresses::resolve;
 use super::next_start::NextStart;
-use super::{ports, tokens_file};
+use super::ports;
 use crate::access_flags;
 use crate::cli::ServeArgs;
 use crate::cluster::Peering;
 use crate::compose::Node;
-use crate::exit::Exit;
 use crate::node_warnings;
-use crate::privacy::random_key;
-use crate::stopped::Stopped;
 use crate::vitals::VitalsReader;
 
-/// Tells the node's access who has a role, and follows the file.
-pub(super) fn recognise(
-    args: &ServeArgs,
-    config: &FrontendConfig,
-    secret: Option<&ClusterSecret>,
-    environment: &Environment,
-) -> Result<(), Stopped> {
-    let usage = |cause| Stopped {
-        exit: Exit::Usage,
-        cause,
+/// The audit trail, if the node has one. From now on clients cannot publish to its topic.
+pub(super) fn audit_trail(args: &ServeArgs, node: &Node, node_name: &str) -> Option<Arc<AuditTrail>> {
+    let topic = args.console.audit_topic.clone()?;
+    let certificate_names = CertificateNames {
+        read: common_name,
+        are_verified: args.tls.tls_client_auth_policy == ClientAuth::Verified,
     };
-    let mut tokens = None;
-    let mut following = None;
-    if let Some(path) = &args.access.admin_tokens_file {
-        let file = tokens_file::read_valid(path).map_err(usage)?;
-        let audit_topic = args.console.audit_topic.as_ref().map(ToString::to_string);
-        let loaded = Tokens::new(&session_secret(secret).map_err(usage)?, audit_topic);
-        loaded.load(&file);
-        tokens = Some(Arc::new(loaded));
-        following = Some(tokens_file::follow(
-            path.clone(),
-            file,
-            config.access.clone(),
-            environment.clone(),
-        ));
-    }
-    let own_names = match &args.access.admin_hosts[..] {
-        [] => vec![config.broadcast_address.clone()],
-        names => names.iter().map(|name| name.trim().to_owned()).collect(),
-    };
-    let clock = Arc::clone(&environment.clock);
-    config.access.recognise_operators(Operators {
-        tokens,
-        own_names,
-        sign_on: args.access.sign_on(),
-        requires_accounts: args.access.require_accounts,
-        now: Box::new(move || clock.wall().as_secs()),
-    });
-    if let Some(following) = following {
-        environment.spawn.spawn(Box::pin(following));
-    }
-    Ok(())
-}
-
-fn session_secret(secret: Option<&ClusterSecret>) -> anyhow::Result<Vec<u8>> {
-    match secret {
-        Some(secret) => Ok(secret.derived_key("nsquorum console sessions")),
-        // Then a session holds at this node only, until it stops.
-        None => Ok(random_key()?.to_vec()),
-    }
+    let trail = AuditTrail::new(node.broker(), topic, node_name.to_owned(), certificate_names);
+    Some(Arc::new(trail))
 }
 
 /// All that a node reports of itself.
@@ -158,10 +114,11 @@ impl VitalsSource {
     }
 }
 
-/// Starts the monitor and the audit trail.
+/// Starts the monitor, and lets old records of the audit trail expire.
 pub(super) fn watch(
     tasks: &mut JoinSet<()>,
     (args, config, node): (&ServeArgs, &FrontendConfig, &Node),
+    trail: Option<Arc<AuditTrail>>,
     next_start: NextStart,
     ports: CommonRoom,
     prometheus: PrometheusHandle,
@@ -170,21 +127,6 @@ pub(super) fn watch(
     let (monitor, broker) = (node.monitor(), node.broker());
     let environment = broker.environment().clone();
     monitor.know_warnings(node_warnings::of(args));
-    let certificate_names = CertificateNames {
-        read: common_name,
-        are_verified: args.tls.tls_client_auth_policy == ClientAuth::Verified,
-    };
-    let trail = args.console.audit_topic.clone().map(|topic| {
-        Arc::new(AuditTrail::new(
-            broker,
-            topic,
-            config.hostname.clone(),
-            certificate_names,
-        ))
-    });
-    if let Some(trail) = trail.clone() {
-        config.access.audit_with(trail);
-    }
     let reader = run_long(true, || {
         VitalsReader::new(args, config, node.reserve_bytes(), prometheus, environment.clone())
     });

@@ -9,7 +9,8 @@ use anyhow::Context as _;
 use nsquorum_access::{Account, TokensFile};
 use nsquorum_api::Effect;
 use nsquorum_environment::Environment;
-use nsquorum_http::{Access, AuditEntry, Occasion, Reload, StatusCode};
+use nsquorum_http::{Access, AuditEntry, Occasion, Reload, StatusCode, Tokens};
+use tokio::sync::watch;
 
 const RELOAD_EVERY: Duration = Duration::from_secs(2);
 /// A change counts once the file has stayed the same for so long. Half of it would close connections.
@@ -41,11 +42,14 @@ pub(super) fn read_valid(path: &Path) -> anyhow::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Loads the file again whenever it differs from `loaded`. Never returns while the node has tokens.
-pub(super) async fn follow(path: PathBuf, loaded: Vec<u8>, access: Access, environment: Environment) {
-    let Some(tokens) = access.tokens() else {
-        return;
-    };
+/// Loads the file again whenever it differs from `loaded`. Never returns.
+pub(super) async fn follow(
+    path: PathBuf,
+    loaded: Vec<u8>,
+    tokens: Arc<Tokens>,
+    access: watch::Receiver<Access>,
+    environment: Environment,
+) {
     let look = async || {
         let path = path.clone();
         let reading = move || read(&path).map_err(|error| error.to_string());
@@ -73,7 +77,7 @@ pub(super) async fn follow(path: PathBuf, loaded: Vec<u8>, access: Access, envir
         }
         if let Some(entry) = audit_entry(&path, &reload) {
             // A trail that is down must not delay the next revocation. Each such task ends within seconds.
-            let access = access.clone();
+            let access = access.borrow().clone();
             let noting = async move { access.note(entry, Occasion::Changed(StatusCode::OK)).await };
             environment.spawn.spawn(Box::pin(noting));
         }
