@@ -4,16 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use nsquorum_access::Account;
 use nsquorum_api::v1::{
-    ChannelDetail, Client, GetChannel, GetChannels, GetClients, GetNode, GetOverview, GetTopic, List, Origin, Route,
-    Sort, TopicDetail, parse,
+    Channel, ChannelDetail, Client, Finding, Get, GetChannel, GetChannels, GetChecks, GetClients, GetHistory, GetJobs,
+    GetNode, GetNodes, GetOverview, GetProblems, GetTopic, GetTopics, History, Job, List, Node, Origin, Overview, Sort,
+    Topic, TopicDetail, parse,
 };
-use nsquorum_api::{Error, ErrorCode, TopicSettings};
+use nsquorum_api::{Error, ErrorCode, Problem, TopicSettings};
 use nsquorum_display::shortened;
 use nsquorum_http::{Request, team_of};
 use nsquorum_ids::NodeId;
-use nsquorum_monitor::{Snapshot, why_forwarding_node_must_stay};
+use nsquorum_monitor::{Monitor, Snapshot, why_forwarding_node_must_stay};
 
 use super::answer;
 use crate::admin::Admin;
@@ -48,6 +48,49 @@ pub(super) fn no_channel(topic: &str, channel: &str) -> Error {
     ErrorCode::ChannelNotFound.because(format!("{topic} has no channel {}", shortened(channel, 64)))
 }
 
+pub(super) fn overview(_: &Monitor, snapshot: &Snapshot, _: &GetOverview) -> Result<Overview, Error> {
+    Ok(snapshot.overview())
+}
+
+pub(super) fn problems(_: &Monitor, snapshot: &Snapshot, query: &GetProblems) -> Result<List<Problem>, Error> {
+    snapshot.problem_list(query)
+}
+
+pub(super) fn checks(_: &Monitor, snapshot: &Snapshot, _: &GetChecks) -> Result<List<Finding>, Error> {
+    Ok(whole(snapshot.checks()))
+}
+
+pub(super) fn topics(_: &Monitor, snapshot: &Snapshot, query: &GetTopics) -> Result<List<Topic>, Error> {
+    snapshot.topic_list(query)
+}
+
+pub(super) fn channels(monitor: &Monitor, snapshot: &Snapshot, query: &GetChannels) -> Result<List<Channel>, Error> {
+    if let Some(topic) = &query.topic {
+        snapshot.topic(topic)?;
+    }
+    let mut list = snapshot.channel_list(query)?;
+    if query.trend == Some(true) {
+        monitor.add_trends(&mut list.items);
+    }
+    Ok(list)
+}
+
+pub(super) fn nodes(_: &Monitor, snapshot: &Snapshot, _: &GetNodes) -> Result<List<Node>, Error> {
+    Ok(whole(snapshot.nodes.clone()))
+}
+
+pub(super) fn node(_: &Monitor, snapshot: &Snapshot, query: &GetNode) -> Result<Node, Error> {
+    snapshot.node(&query.node).cloned()
+}
+
+pub(super) fn history(monitor: &Monitor, snapshot: &Snapshot, query: &GetHistory) -> Result<History, Error> {
+    monitor.history(snapshot, query)
+}
+
+pub(super) fn jobs(_: &Monitor, snapshot: &Snapshot, _: &GetJobs) -> Result<List<Job>, Error> {
+    Ok(whole(snapshot.jobs()))
+}
+
 impl Admin {
     /// Whether a forwarding node may be retired is asked of its topics now: a snapshot may lack the latest messages.
     pub(super) async fn forwarding_node(&self, query: GetNode) -> Result<Bytes, Error> {
@@ -57,41 +100,23 @@ impl Admin {
         Ok(answer(snapshot.origin(), node))
     }
 
-    pub(super) async fn of_snapshot(
+    /// Answers from the snapshot as the caller may see it.
+    pub(super) async fn of_snapshot<Query: Get + 'static>(
         &self,
-        route: Route,
         query: &str,
-        team: Option<Arc<Account>>,
+        request: &Request,
+        show: fn(&Monitor, &Snapshot, &Query) -> Result<Query::Answer, Error>,
     ) -> Result<Bytes, Error> {
-        let (snapshot, monitor, query) = (self.monitor.snapshot().await?, self.monitor.clone(), query.to_owned());
-        let show = move || {
+        let team = team_of(request);
+        let snapshot = self.monitor.snapshot().await?;
+        let monitor = self.monitor.clone();
+        let query = query.to_owned();
+        let showing = move || {
             let snapshot = monitor.seen_by(team.as_deref(), snapshot);
-            let (origin, nothing) = (snapshot.origin(), || parse::<GetOverview>(&query));
-            Ok(match route {
-                Route::Overview => nothing().map(|_| answer(origin, snapshot.overview()))?,
-                Route::Checks => nothing().map(|_| answer(origin, whole(snapshot.checks())))?,
-                Route::Nodes => nothing().map(|_| answer(origin, whole(snapshot.nodes.clone())))?,
-                Route::Jobs => nothing().map(|_| answer(origin, whole(snapshot.jobs())))?,
-                Route::Problems => answer(origin, snapshot.problem_list(&parse(&query)?)?),
-                Route::Topics => answer(origin, snapshot.topic_list(&parse(&query)?)?),
-                Route::Node => answer(origin, snapshot.node(&parse::<GetNode>(&query)?.node)?),
-                Route::History => answer(origin, monitor.history(&snapshot, &parse(&query)?)?),
-                Route::Channels => {
-                    let query: GetChannels = parse(&query)?;
-                    query
-                        .topic
-                        .iter()
-                        .try_for_each(|topic| snapshot.topic(topic).map(drop))?;
-                    let mut list = snapshot.channel_list(&query)?;
-                    if query.trend == Some(true) {
-                        monitor.add_trends(&mut list.items);
-                    }
-                    answer(origin, list)
-                }
-                _ => return Err(ErrorCode::NotFound.because("the route shows nothing")),
-            })
+            let content = show(&monitor, &snapshot, &parse(&query)?)?;
+            Ok(answer(snapshot.origin(), content))
         };
-        self.broker.environment().run_blocking(show).await
+        self.broker.environment().run_blocking(showing).await
     }
 
     /// A team sees the consumers of a topic that it names, and otherwise its own connections.

@@ -1,7 +1,7 @@
-//! What each route of `/api/v1` needs.
+//! Checks what a route of `/api/v1` needs, for the names in its query.
 
 use nsquorum_access::{Need, Target};
-use nsquorum_api::v1::Route;
+use nsquorum_api::v1::{Route, RouteNeed};
 use nsquorum_api::{Effect, Error};
 use nsquorum_http::{AuditEntry, Query, Recording, Request, account_of, names_in};
 
@@ -10,32 +10,20 @@ use crate::admin::Admin;
 
 /// Names that the route ignores are left out.
 const fn need_of<'a>(route: Route, names: Target<'a>, audit_topic: Option<&'a str>) -> Need<'a> {
-    match route {
-        Route::SignIn | Route::SignOut => Need::OwnPage,
-        Route::Overview
-        | Route::Problems
-        | Route::Topics
-        | Route::Channels
-        | Route::Clients
-        | Route::Nodes
-        | Route::Node
-        | Route::History
-        | Route::Jobs
-        | Route::Me
-        | Route::OpenApi => Need::NameList(names.topic),
-        Route::Topic | Route::Channel => Need::Names(names.topic),
-        Route::Checks => Need::AllNames,
-        Route::Messages => Need::Bodies(names),
-        Route::Message | Route::Body => Need::Bodies(names.whole_topic()),
-        Route::Find => Need::Search(names.topic),
-        Route::Audit => Need::Bodies(Target {
+    match route.need() {
+        RouteNeed::OwnPage => Need::OwnPage,
+        RouteNeed::NameList => Need::NameList(names.topic),
+        RouteNeed::Names => Need::Names(names.topic),
+        RouteNeed::AllNames => Need::AllNames,
+        RouteNeed::Bodies => Need::Bodies(names),
+        RouteNeed::TopicBodies => Need::Bodies(names.whole_topic()),
+        RouteNeed::Search => Need::Search(names.topic),
+        RouteNeed::AuditTrail => Need::Bodies(Target {
             topic: audit_topic,
             channel: None,
         }),
         // A change says what it needs, and never comes here.
-        Route::Actions | Route::BeginRestore | Route::RestorePart | Route::FinishRestore | Route::CheckNode => {
-            Need::Cluster
-        }
+        RouteNeed::Change => Need::Cluster,
     }
 }
 

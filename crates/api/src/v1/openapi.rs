@@ -2,21 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
+use serde_json::json;
+use utoipa::IntoParams;
 use utoipa::openapi::path::ParameterIn;
-use utoipa::openapi::{RefOr, Schema};
-use utoipa::{IntoParams, ToSchema};
 
-use super::access::{Me, SignIn};
-use super::actions::{Action, ActionQuery, Outcome};
-use super::messages::{Audit, Found, MessageDetail, Messages};
-use super::nodes::{CheckNode, Finding, History, Job, Node, NodeChecked, Overview, Range};
-use super::queries::{self, Sort};
-use super::restore::{BeginRestore, FinishRestore, RestoreBegun, RestorePart, Restored};
-use super::routes::{Failure, List, Origin, Route, with_queries};
-use super::topics::{Channel, ChannelDetail, Client, Topic, TopicDetail};
+use super::description::{Description, binary, responses};
+use super::nodes::{Finding, Job, Range};
+use super::queries::Sort;
+use super::routes::Route;
 use crate::error::Error;
-use crate::problem::Problem;
 use crate::receiving::{ChannelQuery, FAILURE, FailureQuery, RECEIVE, ReceiveQuery, Received, SETTLE, Settle, Settled};
 
 #[derive(IntoParams)]
@@ -44,46 +38,7 @@ struct PublishManyQuery {
     order_key: Option<String>,
 }
 
-#[derive(Default)]
-struct Description {
-    paths: BTreeMap<&'static str, Value>,
-    schemas: Vec<(String, RefOr<Schema>)>,
-}
-
 impl Description {
-    fn named<T: ToSchema>(&mut self) -> Value {
-        T::schemas(&mut self.schemas);
-        self.schemas.push((T::name().into_owned(), T::schema()));
-        json!({"$ref": format!("#/components/schemas/{}", T::name())})
-    }
-
-    fn answer<T: ToSchema>(&mut self) -> Value {
-        T::schemas(&mut self.schemas);
-        json!({"application/json": {"schema": {"allOf": [self.named::<Origin>(), T::schema()]}}})
-    }
-
-    fn get<Query: IntoParams>(&mut self, route: Route, content: &Value) {
-        let parameters = Query::into_params(|| Some(ParameterIn::Query));
-        self.add(route, json!({"parameters": parameters}), content);
-    }
-
-    fn post<Body: ToSchema>(&mut self, route: Route, content: &Value) {
-        let body = json!({"required": true, "content": {"application/json": {"schema": self.named::<Body>()}}});
-        self.add(route, json!({"requestBody": body}), content);
-    }
-
-    fn of_restores(&mut self) {
-        let begun = self.answer::<RestoreBegun>();
-        self.post::<BeginRestore>(Route::BeginRestore, &begun);
-        let part = json!({
-            "parameters": RestorePart::into_params(|| Some(ParameterIn::Query)),
-            "requestBody": {"required": true, "content": binary()},
-        });
-        self.add(Route::RestorePart, part, &json!({}));
-        let restored = self.answer::<Restored>();
-        self.post::<FinishRestore>(Route::FinishRestore, &restored);
-    }
-
     /// These need the right to publish and no role, and refuse in nsqd's form.
     fn of_producers(&mut self) {
         let text = json!({"text/plain": {"schema": {"type": "string"}}});
@@ -140,38 +95,14 @@ impl Description {
             self.paths.insert(path, json!({"post": operation}));
         }
     }
-
-    fn add(&mut self, route: Route, mut operation: Value, content: &Value) {
-        let failure = json!({"application/json": {"schema": self.named::<Failure>()}});
-        operation["operationId"] = json!(format!("{route:?}"));
-        operation["x-role"] = json!(route.role());
-        operation["responses"] = responses(content, &failure);
-        let method = if route.is_post() { "post" } else { "get" };
-        self.paths.insert(route.path(), json!({method: operation}));
-    }
-}
-
-fn binary() -> Value {
-    json!({"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}})
-}
-
-fn responses(done: &Value, refused: &Value) -> Value {
-    json!({
-        "200": {"description": "Done.", "content": done},
-        "default": {"description": "Refused, or not done in time.", "content": refused},
-    })
 }
 
 /// The text of `/api/v1/openapi.json`.
 pub fn openapi() -> String {
     let mut api = Description::default();
-    macro_rules! describe {
-        ($($route:ident, $path:literal, $role:ident, $query:ident, $answer:ty;)*) => {$(
-            let content = api.answer::<$answer>();
-            api.get::<queries::$query>(Route::$route, &content);
-        )*};
+    for route in Route::ALL {
+        route.describe(&mut api);
     }
-    with_queries!(describe);
     // Only queries and lists name these.
     drop([
         api.named::<Sort>(),
@@ -179,17 +110,6 @@ pub fn openapi() -> String {
         api.named::<Finding>(),
         api.named::<Job>(),
     ]);
-    api.get::<queries::GetBody>(Route::Body, &json!({"application/octet-stream": {}}));
-    api.add(Route::OpenApi, json!({}), &json!({"application/json": {}}));
-    let outcome = api.answer::<Outcome>();
-    api.post::<Action>(Route::Actions, &outcome);
-    let parameters = ActionQuery::into_params(|| Some(ParameterIn::Query));
-    api.paths.entry(Route::Actions.path()).or_default()["post"]["parameters"] = json!(parameters);
-    api.post::<SignIn>(Route::SignIn, &json!({}));
-    api.add(Route::SignOut, json!({}), &json!({}));
-    api.of_restores();
-    let checked = api.answer::<NodeChecked>();
-    api.post::<CheckNode>(Route::CheckNode, &checked);
     api.of_producers();
     api.of_consumers();
     let whole = json!({

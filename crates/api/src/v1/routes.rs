@@ -1,16 +1,19 @@
-//! The table of routes: path, role, query and answer of each.
+//! The table of routes. Paths, rights and the description in OpenAPI's form all follow from it.
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
-use super::access::{Me, Role};
+use super::access::{Me, Role, SignIn};
+use super::actions::{Action, ActionQuery, Outcome};
+use super::answers::List;
+use super::description::{AnyJson, Binary, Description, Json, NoQuery, Nothing, Operation};
 use super::messages::{Audit, Found, MessageDetail, Messages};
-use super::nodes::{Finding, History, Job, Node, NodeName, Overview};
+use super::nodes::{CheckNode, Finding, History, Job, Node, NodeChecked, Overview};
 use super::queries::{
-    GetAudit, GetChannel, GetChannels, GetChecks, GetClients, GetFound, GetHistory, GetJobs, GetMe, GetMessage,
-    GetMessages, GetNode, GetNodes, GetOverview, GetProblems, GetTopic, GetTopics,
+    GetAudit, GetBody, GetChannel, GetChannels, GetChecks, GetClients, GetFound, GetHistory, GetJobs, GetMe,
+    GetMessage, GetMessages, GetNode, GetNodes, GetOverview, GetProblems, GetTopic, GetTopics,
 };
+use super::restore::{BeginRestore, FinishRestore, RestoreBegun, RestorePart, Restored};
 use super::topics::{Channel, ChannelDetail, Client, Topic, TopicDetail};
 use crate::error::{Error, ErrorCode};
 use crate::problem::Problem;
@@ -40,163 +43,167 @@ pub fn parse<Query: DeserializeOwned>(query: &str) -> Result<Query, Error> {
         .map_err(|why| ErrorCode::InvalidRequest.because(format!("{:.200}", why.to_string())))
 }
 
-/// Calls a macro with `Route, path, role, query, answer;` for each [`Get`].
-macro_rules! with_queries {
-    ($then:ident) => {
-        $then! {
-            Overview, "/api/v1/overview", Viewer, GetOverview, Overview;
-            Problems, "/api/v1/problems", Viewer, GetProblems, List<Problem>;
-            Checks, "/api/v1/checks", Viewer, GetChecks, List<Finding>;
-            Topics, "/api/v1/topics", Viewer, GetTopics, List<Topic>;
-            Channels, "/api/v1/channels", Viewer, GetChannels, List<Channel>;
-            Clients, "/api/v1/clients", Viewer, GetClients, List<Client>;
-            Nodes, "/api/v1/nodes", Viewer, GetNodes, List<Node>;
-            Topic, "/api/v1/topic", Viewer, GetTopic, TopicDetail;
-            Channel, "/api/v1/channel", Viewer, GetChannel, ChannelDetail;
-            Node, "/api/v1/node", Viewer, GetNode, Node;
-            History, "/api/v1/history", Viewer, GetHistory, History;
-            Jobs, "/api/v1/jobs", Viewer, GetJobs, List<Job>;
-            Me, "/api/v1/me", Viewer, GetMe, Me;
-            Messages, "/api/v1/messages", Reader, GetMessages, Messages;
-            Message, "/api/v1/message", Reader, GetMessage, MessageDetail;
-            Find, "/api/v1/find", Reader, GetFound, Found;
-            Audit, "/api/v1/audit", Reader, GetAudit, Audit;
-        }
-    };
+/// What a caller must be allowed. The names that it is about are those in the query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RouteNeed {
+    /// Nothing, but a browser must not ask for a foreign page.
+    OwnPage,
+    /// To see a list, which shows only the topics that the caller sees.
+    NameList,
+    /// To see the figures and settings of the topic.
+    Names,
+    /// To see the names and numbers of the whole cluster.
+    AllNames,
+    /// To see the bodies of the channel, or without one those of the topic.
+    Bodies,
+    /// To see the bodies of the whole topic.
+    TopicBodies,
+    /// To search the bodies of the topic, or without one those that the caller may read.
+    Search,
+    /// To see the bodies of the audit trail's topic.
+    AuditTrail,
+    /// The change that is asked for. Its handler checks and records that.
+    Change,
 }
-pub(super) use with_queries;
+
+impl RouteNeed {
+    const fn role(self) -> Role {
+        match self {
+            Self::OwnPage | Self::NameList | Self::Names | Self::AllNames => Role::Viewer,
+            Self::Bodies | Self::TopicBodies | Self::Search | Self::AuditTrail => Role::Reader,
+            Self::Change => Role::Operator,
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Method {
+    Get,
+    Post,
+}
 
 macro_rules! routes {
-    ($($route:ident, $path:literal, $role:ident, $query:ident, $answer:ty;)*) => {
+    (
+        queries { $($shown:ident, $shown_path:literal, $shown_need:ident, $get:ty, $content:ty;)* }
+        others {
+            $(#[$doc:meta] $route:ident, $method:ident, $path:literal, $need:ident, $query:ty, $body:ty, $answer:ty;)*
+        }
+    ) => {
         /// A route of `/api/v1`.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Route {
-            $(#[doc = concat!("See [`", stringify!($query), "`].")] $route,)*
-            /// See [`GetBody`](super::GetBody).
-            Body,
-            /// Describes all routes.
-            OpenApi,
-            /// Takes an [`Action`](super::Action), and answers an [`Outcome`](super::Outcome).
-            Actions,
-            /// Takes a [`SignIn`](super::SignIn), and sets the cookie of a session.
-            SignIn,
-            /// Removes the cookie.
-            SignOut,
-            /// Takes a [`BeginRestore`](super::BeginRestore).
-            BeginRestore,
-            /// See [`RestorePart`](super::RestorePart).
-            RestorePart,
-            /// Takes a [`FinishRestore`](super::FinishRestore).
-            FinishRestore,
-            /// Takes a [`CheckNode`](super::CheckNode).
-            CheckNode,
+            $(#[doc = concat!("See [`", stringify!($get), "`].")] $shown,)*
+            $(#[$doc] $route,)*
         }
 
         impl Route {
             /// All of them.
-            pub const ALL: &[Self] = &[
-                $(Self::$route,)*
-                Self::Body,
-                Self::OpenApi,
-                Self::Actions,
-                Self::SignIn,
-                Self::SignOut,
-                Self::BeginRestore,
-                Self::RestorePart,
-                Self::FinishRestore,
-                Self::CheckNode,
-            ];
+            pub const ALL: &[Self] = &[$(Self::$shown,)* $(Self::$route,)*];
 
             /// Its path.
             pub const fn path(self) -> &'static str {
                 match self {
+                    $(Self::$shown => $shown_path,)*
                     $(Self::$route => $path,)*
-                    Self::Body => "/api/v1/message/body",
-                    Self::OpenApi => "/api/v1/openapi.json",
-                    Self::Actions => "/api/v1/actions",
-                    Self::SignIn => "/api/v1/sign-in",
-                    Self::SignOut => "/api/v1/sign-out",
-                    Self::BeginRestore => "/api/v1/restore",
-                    Self::RestorePart => "/api/v1/restore/part",
-                    Self::FinishRestore => "/api/v1/restore/finish",
-                    Self::CheckNode => "/api/v1/node/check",
                 }
             }
 
-            /// The lowest role that may use it.
-            pub const fn role(self) -> Role {
+            /// What it needs.
+            pub const fn need(self) -> RouteNeed {
                 match self {
-                    $(Self::$route => Role::$role,)*
-                    Self::OpenApi | Self::SignIn | Self::SignOut => Role::Viewer,
-                    Self::Body => Role::Reader,
-                    Self::Actions | Self::BeginRestore | Self::RestorePart | Self::FinishRestore => Role::Operator,
-                    Self::CheckNode => Role::Operator,
+                    $(Self::$shown => RouteNeed::$shown_need,)*
+                    $(Self::$route => RouteNeed::$need,)*
                 }
             }
 
-            /// Whether its method is POST. The others have GET.
-            pub const fn is_post(self) -> bool {
-                matches!(self, Self::SignIn | Self::SignOut) || matches!(self.role(), Role::Operator)
+            const fn method(self) -> Method {
+                match self {
+                    $(Self::$shown => Method::Get,)*
+                    $(Self::$route => Method::$method,)*
+                }
+            }
+
+            pub(super) fn describe(self, api: &mut Description) {
+                match self {
+                    $(Self::$shown => api.add::<$get, Nothing, Json<$content>>(self.operation()),)*
+                    $(Self::$route => api.add::<$query, $body, $answer>(self.operation()),)*
+                }
             }
         }
 
-        $(impl Get for $query {
-            const ROUTE: Route = Route::$route;
-            type Answer = $answer;
+        $(impl Get for $get {
+            const ROUTE: Route = Route::$shown;
+            type Answer = $content;
         })*
     };
 }
-with_queries!(routes);
 
-/// Who says this.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct Origin {
-    /// The node that answers.
-    pub answered_by: NodeName,
-    /// Nodes whose figures or clients the answer lacks.
-    pub missing_nodes: Vec<NodeName>,
+routes! {
+    // GET with an answer in JSON: route, path, need, query, answer.
+    queries {
+        Overview, "/api/v1/overview", NameList, GetOverview, Overview;
+        Problems, "/api/v1/problems", NameList, GetProblems, List<Problem>;
+        Checks, "/api/v1/checks", AllNames, GetChecks, List<Finding>;
+        Topics, "/api/v1/topics", NameList, GetTopics, List<Topic>;
+        Channels, "/api/v1/channels", NameList, GetChannels, List<Channel>;
+        Clients, "/api/v1/clients", NameList, GetClients, List<Client>;
+        Nodes, "/api/v1/nodes", NameList, GetNodes, List<Node>;
+        Topic, "/api/v1/topic", Names, GetTopic, TopicDetail;
+        Channel, "/api/v1/channel", Names, GetChannel, ChannelDetail;
+        Node, "/api/v1/node", NameList, GetNode, Node;
+        History, "/api/v1/history", NameList, GetHistory, History;
+        Jobs, "/api/v1/jobs", NameList, GetJobs, List<Job>;
+        Me, "/api/v1/me", NameList, GetMe, Me;
+        Messages, "/api/v1/messages", Bodies, GetMessages, Messages;
+        Message, "/api/v1/message", TopicBodies, GetMessage, MessageDetail;
+        Find, "/api/v1/find", Search, GetFound, Found;
+        Audit, "/api/v1/audit", AuditTrail, GetAudit, Audit;
+    }
+    // Route, method, path, need, query, body, answer.
+    others {
+        /// The whole body of a message.
+        Body, Get, "/api/v1/message/body", TopicBodies, GetBody, Nothing, Binary;
+        /// Describes all routes.
+        OpenApi, Get, "/api/v1/openapi.json", NameList, NoQuery, Nothing, AnyJson;
+        /// Changes something, or shows what that would do.
+        Actions, Post, "/api/v1/actions", Change, ActionQuery, Json<Action>, Json<Outcome>;
+        /// Sets the cookie of a session.
+        SignIn, Post, "/api/v1/sign-in", OwnPage, NoQuery, Json<SignIn>, Nothing;
+        /// Removes the cookie.
+        SignOut, Post, "/api/v1/sign-out", OwnPage, NoQuery, Nothing, Nothing;
+        /// Begins the upload of a topic.
+        BeginRestore, Post, "/api/v1/restore", Change, NoQuery, Json<BeginRestore>, Json<RestoreBegun>;
+        /// Takes the next bytes of an upload.
+        RestorePart, Post, "/api/v1/restore/part", Change, RestorePart, Binary, Nothing;
+        /// Makes a topic of an upload.
+        FinishRestore, Post, "/api/v1/restore/finish", Change, NoQuery, Json<FinishRestore>, Json<Restored>;
+        /// Whether a node may be stopped.
+        CheckNode, Post, "/api/v1/node/check", Change, NoQuery, Json<CheckNode>, Json<NodeChecked>;
+    }
 }
 
-/// The body of an answer with status 200.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Answer<T> {
-    /// Who says this.
-    #[serde(flatten)]
-    pub origin: Origin,
-    /// What was asked for.
-    #[serde(flatten)]
-    pub content: T,
-}
+impl Route {
+    /// The route with this path.
+    pub fn at(path: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|route| route.path() == path)
+    }
 
-/// A page of a list.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct List<T> {
-    /// Its rows.
-    pub items: Vec<T>,
-    /// The rows of all pages.
-    pub total: u64,
-    /// For `after`; `null` on the last page.
-    pub next: Option<String>,
-}
+    /// The lowest role that may use it.
+    pub const fn role(self) -> Role {
+        self.need().role()
+    }
 
-/// The body of any other answer.
-#[derive(Clone, Debug, thiserror::Error, PartialEq, Serialize, Deserialize, ToSchema)]
-#[error("{text} ({code}){}{advice}", if advice.is_empty() { "" } else { ". " })]
-pub struct Failure {
-    /// For programs.
-    pub code: ErrorCode,
-    /// The cause. The words may change.
-    pub text: String,
-    /// What to do; may be empty.
-    pub advice: String,
-}
+    /// Whether its method is POST. The others have GET.
+    pub const fn is_post(self) -> bool {
+        matches!(self.method(), Method::Post)
+    }
 
-impl From<Error> for Failure {
-    fn from(Error { code, detail, .. }: Error) -> Self {
-        Self {
-            code,
-            text: detail,
-            advice: code.advice().to_owned(),
+    fn operation(self) -> Operation {
+        Operation {
+            id: format!("{self:?}"),
+            method: if self.is_post() { "post" } else { "get" },
+            path: self.path(),
+            role: self.role(),
         }
     }
 }

@@ -183,13 +183,7 @@ impl Link {
         if let Some(token) = self.token().filter(|_| is_tls || self.0.https_port.is_none()) {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
         }
-        let json_routes = [
-            v1::Route::Actions,
-            v1::Route::BeginRestore,
-            v1::Route::FinishRestore,
-            v1::Route::CheckNode,
-        ];
-        if json_routes.iter().any(|route| route.path() == path) {
+        if v1::Route::at(path).is_some_and(|route| route.is_post() && route != v1::Route::RestorePart) {
             request = request.header(CONTENT_TYPE, "application/json");
         }
         let unsent = |why: &dyn std::fmt::Display| Trouble::Connect(why.to_string());
