@@ -138,6 +138,7 @@ impl TopicGroups {
         // While heartbeats go on, so that nobody campaigns against a leader that is just handing over.
         hand_over_all(&self.context.registry, &self.context.quorum, &self.context.health).await;
         self.elections_stop.send_replace(true);
+        self.context.health.end();
         for topic in self.topics.into_values() {
             if let Stage::Runs(group) = topic.stage {
                 group.stop().await;

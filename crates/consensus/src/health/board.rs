@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nsquorum_environment::{Clock, Monotonic};
@@ -64,6 +65,7 @@ pub(crate) struct HealthBoard {
     /// The latest report of each node, this node included.
     heard: RwLock<BTreeMap<NodeId, Heard>>,
     stop_mark: StopMark,
+    has_ended: AtomicBool,
 }
 
 // === reports ===
@@ -84,6 +86,7 @@ impl HealthBoard {
             clocks: Arc::clone(clocks),
             heard: RwLock::default(),
             stop_mark: StopMark::default(),
+            has_ended: AtomicBool::new(false),
         })
     }
 
@@ -98,6 +101,16 @@ impl HealthBoard {
     /// How far this node has got in asking to stop.
     pub(crate) fn stop_stage(&self) -> StopStage {
         self.stop_mark.stage(self.clock.now())
+    }
+
+    /// This node makes no more reports. It must then answer no heartbeats, or its peers would take it for fit for as
+    /// long as its disk keeps it from exiting.
+    pub(crate) fn end(&self) {
+        self.has_ended.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        self.has_ended.load(Ordering::Relaxed)
     }
 
     /// Notes this node's own report, and forgets the reports of silent nodes.

@@ -150,9 +150,11 @@ impl Receiver for NodeReceiver {
                     LedNews::All(led) => self.led(from, &led, Said::All),
                     LedNews::Changes { led, over } => self.led(from, &led, Said::Changes(&over)),
                 }
-                let answer = NodeFrame::HeartbeatAnswer { sent }.encode();
-                // Lost with the link, or for want of room: the next heartbeat is answered.
-                _ = self.links.try_send(from.node, Lane::NODE, Class::Control, answer);
+                if !self.health.has_ended() {
+                    let answer = NodeFrame::HeartbeatAnswer { sent }.encode();
+                    // Lost with the link, or for want of room: the next heartbeat is answered.
+                    _ = self.links.try_send(from.node, Lane::NODE, Class::Control, answer);
+                }
             }
             Some(NodeFrame::HeartbeatAnswer { sent }) => self.quorum.answered(from.node, sent),
             Some(NodeFrame::Echo { sent }) => self.echoes.hear_echo(from.node, sent, self.environment.clock.now()),

@@ -29,6 +29,13 @@ async fn a_node_that_is_removed_is_leaving_before_it_is_forgotten_and_never_fit_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_has_stopped_its_groups_is_silent_although_its_links_last() {
+    let cluster = TestCluster::<MemoryDisk>::open(3).await;
+    within(cluster.cluster(node(3)).stop()).await;
+    until_judged(&cluster, 1, 3, Verdict::Silent).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_node_without_a_majority_keeps_its_consumers_only_if_the_others_are_gone() {
     let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
     cluster.create(node(1), "orders").await;
