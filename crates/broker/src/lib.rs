@@ -21,6 +21,7 @@ mod cluster_tests;
 #[cfg(test)]
 mod dice;
 mod figures;
+mod forward_requests;
 mod forwarding;
 #[cfg(test)]
 mod histories;
@@ -58,7 +59,8 @@ pub use admission::{Admission, Admitted, Arriving, publish_bytes};
 pub use figures::{
     ChannelFigures, FigureBoard, ForwardingFailure, Holder, Incident, KeyFaultFigures, Oldest, Posts, TopicFigures,
 };
-pub use forwarding::{Destination, FORWARD_CHANNEL, ForwardFailure, forward_topics};
+pub use forward_requests::FORWARD_CHANNEL;
+pub use forwarding::{Destination, ForwardFailure, forward_topics};
 pub use hosted_topics::HostedTopics;
 pub use known_channels::ChannelSource;
 pub use late_finishes::LateChannel;

@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::admission::Admitted;
 use crate::figures::TopicFigures;
-use crate::forwarding::{Forwarded, Forwarding, OutboxRequest};
+use crate::forward_requests::{Forwarded, Forwarding, OutboxRequest};
 use crate::known_nodes::PeerLink;
 use crate::leases::{DeliveryToken, LeaseEvent, OrphanedLeases};
 use crate::operation::{Operation, OperationResult};

@@ -9,8 +9,8 @@ use nsquorum_http::{Access, RemoteClient};
 use nsquorum_monitor::{ADMIN_HOSTS_FLAG, SignOnFlags};
 use reqwest::header::HeaderName;
 
+use crate::addresses::is_own_address;
 use crate::cli::ServeArgs;
-use crate::serve::is_own_address;
 
 /// In one order, so that the same set gives the same text.
 fn sorted(values: &[impl ToString]) -> Vec<String> {

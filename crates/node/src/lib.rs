@@ -4,6 +4,7 @@
 
 mod access_checks;
 mod access_flags;
+pub mod addresses;
 mod allocator;
 pub mod backup_guard;
 mod beginning;

@@ -8,9 +8,9 @@ use std::net::SocketAddr;
 use anyhow::Context as _;
 use tokio::net::TcpListener;
 
+use crate::addresses::{host_name, listen_for_peers};
 use crate::cli::ServeArgs;
 use crate::cli::address::PEER_PORT as PORT;
-use crate::serve::{host_name, listen_for_peers};
 
 const EVERYWHERE: &str = "0.0.0.0";
 const HERE: &str = "127.0.0.1";

@@ -6,7 +6,6 @@
 //! and the store.
 
 mod access;
-mod addresses;
 mod certificates;
 mod frontend_config;
 mod next_start;
@@ -34,6 +33,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
+use crate::addresses::{self, Address, Addresses, write_ports_file};
 use crate::backup_guard::refuse_as_data_path;
 use crate::cli::{LogFilter, ServeArgs, TlsRequirement};
 use crate::cluster::PeerSetup;
@@ -49,9 +49,6 @@ use crate::rejoining::DamageNotes;
 use crate::stopped::Stopped;
 use crate::{allocator, systemd, threads};
 use access::StartingAccess;
-pub(crate) use addresses::is_own_address;
-use addresses::{Address, Addresses, write_ports_file};
-pub use addresses::{host_name, listen_for_peers, resolve};
 use frontend_config::{TlsFiles, frontend_config};
 use next_start::NextStart;
 pub use next_start::{Reread, check};
@@ -222,15 +219,8 @@ async fn serve(
     });
     let watched = (args, &*config, &node);
     let room = tcp.room.common.clone();
-    operators::watch(
-        &mut servers,
-        watched,
-        trail,
-        next_start,
-        room,
-        prometheus,
-        stopped.clone(),
-    );
+    let watching = operators::watch(watched, trail, next_start, room, prometheus, stopped.clone());
+    servers.spawn(watching);
     gates.http.open(http);
     let host = &description.broadcast_address;
     if let Some(statsd) = args.metrics.statsd(host, description.http_port) {

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::directory::{
-    DATABASE_FOLDER, FROZEN_FOLDER, GRAVEYARD_FOLDER, IDENTITY_FILE, Identity, SPARE_IDENTITY_FILE,
+    DATABASE_FOLDER, FROZEN_FOLDER, GRAVEYARD_FOLDER, IDENTITY_FILE, Identity, SPARE_IDENTITY_FILE, delete_folder,
 };
 use crate::error::StorageError;
 use crate::janitor::Space;
@@ -145,31 +145,6 @@ fn remove(folder: &Path, graveyard: &Path) {
     if let Err(error) = delete_folder(folder, graveyard) {
         tracing::warn!(%error, folder = %folder.display(), "what a backup was made from stays until the next start");
     }
-}
-
-/// Deletes a folder with files of the database.
-pub(crate) fn delete_folder(folder: &Path, graveyard: &Path) -> std::io::Result<()> {
-    bury(folder, graveyard)?;
-    fs::remove_dir_all(folder)
-}
-
-/// Gives the janitor the large files whose last names are here, because the database has deleted them meanwhile.
-/// Freeing them at once would hold up everybody's sync.
-fn bury(folder: &Path, graveyard: &Path) -> std::io::Result<()> {
-    for item in fs::read_dir(folder)? {
-        let path = item?.path();
-        let found = fs::metadata(&path)?;
-        if found.is_dir() {
-            bury(&path, graveyard)?;
-        } else if found.nlink() == 1 && found.len() > MARK_BYTES_MAX {
-            let name = path.file_name().unwrap_or_default().to_string_lossy();
-            // The janitor leaves a grave alone while the database has a file of its name. Such a file goes at once.
-            if !graveyard.with_file_name(DATABASE_FOLDER).join(&*name).exists() {
-                fs::rename(&path, graveyard.join(format!("{name}.{}", found.ino())))?;
-            }
-        }
-    }
-    Ok(())
 }
 
 fn mark_of(path: &Path, bytes: u64) -> Result<u32, StorageError> {

@@ -17,6 +17,7 @@ pub mod entry;
 mod error;
 mod free_space;
 mod frozen_files;
+mod held_directory;
 pub mod inspect;
 mod janitor;
 mod json_version;
@@ -28,7 +29,7 @@ mod options;
 pub mod rocks;
 
 pub use directory::{
-    ClusterId, DirectoryLock, Founding, IDENTITY_FILE, Identity, Member, Neighbours, NodeDirectory, PeerIncarnations,
+    ClusterId, DirectoryLock, Founding, IDENTITY_FILE, Identity, Member, Neighbours, PeerIncarnations, SyncedMark,
     UnusableDirectory, begin_anew, create_folder, delete_former_node, directory_among_neighbours, former_nodes,
     has_begun_anew, has_no_peers, is_removed, mark_unfinished, new_cluster, note_damage, note_removal, note_start,
     noted_damage, read_peer_incarnations, refuse_foreign_directory, refuse_later_release, refuse_wrong_key,
@@ -39,7 +40,8 @@ pub use encryption::{EncryptionKeys, WrappedKey};
 pub use entry::{ENTRY_HEADER_BYTES, Entry, EntryError, EntryHeader, EntryKind};
 pub use error::{ErrorClass, StorageError};
 pub use frozen_files::{FrozenFile, FrozenFiles};
-pub use janitor::{DeletedFiles, SyncedMark};
+pub use held_directory::NodeDirectory;
+pub use janitor::DeletedFiles;
 pub use json_version::{refuse_later_version, stated_version};
 pub use log::{
     Checkpoint, CheckpointSlot, Completion, EntryRow, GroupLog, GroupStore, KeyRow, KeyScan, LogId, LogState,

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use super::Broker;
 use crate::admission::Admitted;
-use crate::forwarding::{
+use crate::forward_requests::{
     Backlog, Comparison, FORWARD_CHANNEL, Forwarded, ForwardedSource, Forwarding, OutboxRequest, OutboxWait, as_stored,
 };
 use crate::publish::{PublishError, PublishTicket};

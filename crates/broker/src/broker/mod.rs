@@ -44,7 +44,7 @@ pub use routes::CreateError;
 use crate::admission::{Admission, Admitted};
 use crate::allowances::Allowances;
 use crate::figures::FigureBoard;
-use crate::forwarding::Forwarding;
+use crate::forward_requests::Forwarding;
 use crate::known_channels::ChannelSource;
 use crate::latency::LatencySettings;
 use crate::lockout::LastLockout;

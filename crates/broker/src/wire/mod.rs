@@ -38,7 +38,7 @@ use nsquorum_links::Class;
 use nsquorum_topic::{ChannelIncarnation, NewMessage, Seq};
 use thiserror::Error;
 
-use crate::forwarding::Forwarded;
+use crate::forward_requests::Forwarded;
 use crate::leases::{Delivery, DeliveryToken, LeaseEvent};
 use crate::operation::{Operation, OperationResult};
 use crate::publish::PublishResult;

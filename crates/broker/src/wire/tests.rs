@@ -233,7 +233,7 @@ const NEWEST: nsquorum_topic::NewestAccepted = nsquorum_topic::NewestAccepted {
 };
 
 fn forwarded_publish() -> PublishFrame {
-    let source = crate::forwarding::ForwardedSource {
+    let source = crate::forward_requests::ForwardedSource {
         number: Seq::new(4),
         fingerprint: 11,
         given: nsquorum_protocol::GivenKeys {
@@ -242,7 +242,7 @@ fn forwarded_publish() -> PublishFrame {
             header: None,
         },
     };
-    let forwarded = crate::forwarding::Forwarded {
+    let forwarded = crate::forward_requests::Forwarded {
         run: nsquorum_topic::RunId::new(u64::MAX),
         account: 3,
         newest: NEWEST,

@@ -18,7 +18,7 @@ use super::parts::{
     split_body, token_from_wire, token_to_wire,
 };
 use super::{Asked, Claim, Framed, PublishFrame, Question, Subscriber, ToLeader, WireError, earlier};
-use crate::forwarding::{Forwarded, ForwardedSource};
+use crate::forward_requests::{Forwarded, ForwardedSource};
 use crate::operation::{Consumption, Operation};
 use crate::subscription::SubscriptionId;
 

@@ -12,9 +12,9 @@ use nsquorum_http::{Access, AccessSettings, Auditor, ClusterAccess, Operators, T
 use nsquorum_links::ClusterSecret;
 use tokio::sync::watch;
 
-use super::addresses::resolve;
 use super::frontend_config::broadcast_address;
 use super::tokens_file;
+use crate::addresses::resolve;
 use crate::cli::ServeArgs;
 use crate::cluster::Peering;
 use crate::compose::Node;

@@ -8,7 +8,7 @@ use nsquorum_frontend::tls::{ClientTls, ServerTls};
 use nsquorum_frontend::{AuthSettings, ClientMemory, FrontendConfig};
 use nsquorum_http::Access;
 
-use super::addresses::host_name;
+use crate::addresses::host_name;
 use crate::cli::{ServeArgs, TlsRequirement};
 use crate::exit::Exit;
 use crate::privacy::warn_of_open_key;

@@ -14,9 +14,9 @@ use nsquorum_storage::{
     IDENTITY_FILE, Identity, is_removed, noted_damage, refuse_foreign_directory, refuse_later_release,
 };
 
-use super::addresses::resolve;
 use super::frontend_config::TlsFiles;
 use super::{ports, tokens_file};
+use crate::addresses::resolve;
 use crate::backup_guard::refuse_as_data_path;
 use crate::beginning::{Beginning, refuse_member};
 use crate::cli::ServeArgs;

@@ -15,12 +15,11 @@ use nsquorum_links::Links;
 use nsquorum_monitor::{Monitor, SignOnFlags, Vitals};
 use nsquorum_storage::RocksStore;
 use parking_lot::Mutex;
-use tokio::task::JoinSet;
 
-use super::addresses::resolve;
 use super::next_start::NextStart;
 use super::ports;
 use crate::access_flags;
+use crate::addresses::resolve;
 use crate::cli::ServeArgs;
 use crate::cluster::Peering;
 use crate::compose::Node;
@@ -114,16 +113,15 @@ impl VitalsSource {
     }
 }
 
-/// Starts the monitor, and lets old records of the audit trail expire.
+/// The task that runs the monitor, and lets old records of the audit trail expire.
 pub(super) fn watch(
-    tasks: &mut JoinSet<()>,
     (args, config, node): (&ServeArgs, &FrontendConfig, &Node),
     trail: Option<Arc<AuditTrail>>,
     next_start: NextStart,
     ports: CommonRoom,
     prometheus: PrometheusHandle,
     mut stopped: StopSignal,
-) {
+) -> impl Future<Output = ()> + use<> {
     let (monitor, broker) = (node.monitor(), node.broker());
     let environment = broker.environment().clone();
     monitor.know_warnings(node_warnings::of(args));
@@ -158,10 +156,10 @@ pub(super) fn watch(
             trail.expire().await;
         }
     };
-    tasks.spawn(async move {
+    async move {
         tokio::select! {
             () = stopped.stopped() => {}
             _ = async { tokio::join!(monitor.run(vitals), expiring) } => {}
         }
-    });
+    }
 }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
-use super::addresses::resolve;
+use crate::addresses::resolve;
 use crate::cli::ServeArgs;
 use crate::peer_port;
 

@@ -26,7 +26,7 @@ pub fn refuse_wrong_key(path: &Path, keys: &EncryptionKeys) -> Result<(), Storag
 
 /// Brings the data keys of the directory and of its former nodes under the first key. A directory without a database
 /// gets its data key here.
-pub(super) fn follow_keys(
+pub(crate) fn follow_keys(
     path: &Path,
     mut identity: Identity,
     keys: &EncryptionKeys,

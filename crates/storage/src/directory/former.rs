@@ -12,6 +12,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use nsquorum_environment::Environment;
 use nsquorum_ids::{ClusterId, NodeId};
 
+use super::burial::delete_folder;
 use super::durable;
 use super::identity::{Founding, Identity, Member};
 use super::lock::DirectoryLock;
@@ -20,7 +21,6 @@ use super::names::{
     SPARE_IDENTITY_FILE, SYNCED_FILE,
 };
 use crate::error::StorageError;
-use crate::frozen_files;
 
 /// What belongs to the former node; the rest stays.
 pub(super) const MOVED: [&str; 4] = [DATABASE_FOLDER, SYNCED_FILE, PEER_INCARNATIONS_FILE, DAMAGE_FILE];
@@ -215,6 +215,5 @@ pub fn former_nodes(path: &Path) -> Result<Vec<NodeId>, StorageError> {
 /// If that cannot be done. The rest is deleted when this is called again.
 pub fn delete_former_node(path: &Path, node: NodeId) -> Result<(), StorageError> {
     let folder = folder_of(path, node);
-    frozen_files::delete_folder(&folder, &path.join(GRAVEYARD_FOLDER))
-        .map_err(|error| StorageError::at("delete", &folder, &error))
+    delete_folder(&folder, &path.join(GRAVEYARD_FOLDER)).map_err(|error| StorageError::at("delete", &folder, &error))
 }

@@ -195,7 +195,7 @@ fn incarnation(start: u32, random: &dyn Random) -> NodeIncarnation {
 
 impl Identity {
     /// A node at its first start.
-    pub(super) fn new(founding: Founding, random: &dyn Random) -> Self {
+    pub(crate) fn new(founding: Founding, random: &dyn Random) -> Self {
         let (cluster, node) = match founding {
             Founding::Alone => (Some(new_cluster(random)), NodeId::new(1)),
             // Never a number that another directory may have had: what the cluster knows of a lost disk must not be
@@ -221,7 +221,7 @@ impl Identity {
     }
 
     /// The same, one start later.
-    pub(super) fn raised(self, random: &dyn Random) -> Self {
+    pub(crate) fn raised(self, random: &dyn Random) -> Self {
         let start = self.incarnation.start().saturating_add(1);
         Self {
             incarnation: incarnation(start, random),
@@ -305,7 +305,7 @@ impl Identity {
         Ok(())
     }
 
-    pub(super) fn write(&self, directory: &Path) -> Result<(), StorageError> {
+    pub(crate) fn write(&self, directory: &Path) -> Result<(), StorageError> {
         self.write_as(directory, IDENTITY_FILE)?;
         // One flipped bit in the only copy of the data key would lose everything.
         self.data_key

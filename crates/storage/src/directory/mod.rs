@@ -20,6 +20,7 @@
 //! beside these ([`Neighbours`]).
 
 mod ballast;
+mod burial;
 mod data_key;
 mod durable;
 mod former;
@@ -29,8 +30,9 @@ mod names;
 mod neighbours;
 mod peer_incarnations;
 mod removed;
+mod synced;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 pub use data_key::refuse_wrong_key;
 pub use durable::{create_folder, replace_file};
@@ -46,87 +48,17 @@ pub use nsquorum_ids::ClusterId;
 use nsquorum_ids::NodeIncarnation;
 pub use peer_incarnations::{PeerIncarnations, read_peer_incarnations, write_peer_incarnations};
 pub use removed::{is_removed, note_removal};
+pub use synced::SyncedMark;
 
 pub(crate) use ballast::{free_ballast, make_ballast};
-pub(crate) use data_key::data_key_of;
+pub(crate) use burial::delete_folder;
+pub(crate) use data_key::{data_key_of, follow_keys};
 pub(crate) use former::forget_damage;
 pub(crate) use names::{FINDINGS_FILE, SPARE_IDENTITY_FILE};
 pub(crate) use neighbours::{Found, refuse_foreign};
+pub(crate) use synced::SyncedWriter;
 
 use crate::error::StorageError;
-use crate::free_space::free_bytes;
-use crate::janitor::SyncedMark;
-use crate::options::StoreOptions;
-
-/// A directory that this process holds.
-#[derive(Debug)]
-pub(crate) struct DataDirectory {
-    path: PathBuf,
-    identity: Identity,
-    _lock: DirectoryLock,
-}
-
-impl DataDirectory {
-    /// Takes the directory and raises its incarnation; makes it if it is missing or empty. The incarnation of a member
-    /// of a cluster is on disk only after [`note_start`].
-    pub(crate) fn open(options: &StoreOptions) -> Result<Self, StorageError> {
-        let path = options.directory.clone();
-        durable::create_folder(&path)?;
-        let new = refuse_foreign(&path, options.neighbours)? == Found::Nothing;
-        refuse_later_release(&path)?;
-        refuse_wrong_key(&path, &options.keys)?;
-        refuse_plain(&path, &options.keys, options.begins_anew)?;
-        let lock = DirectoryLock::acquire(&path)?;
-        // Between the look and the lock another process may have made it.
-        let new = new && refuse_foreign(&path, options.neighbours)? == Found::Nothing;
-        if !new && free_bytes(&path)? < options.refuse_all_below_bytes {
-            free_ballast(&path)?;
-        }
-        let random = options.environment.random.as_ref();
-        let identity = if new {
-            Identity {
-                data_key: options.keys.new_data_key(),
-                ..Identity::new(options.founding, random)
-            }
-        } else {
-            let identity = Identity::read(&path)?;
-            refuse_lost(&path, &identity, options.begins_anew)?;
-            data_key::follow_keys(&path, identity, &options.keys)?.raised(random)
-        };
-        // Among several only starts count that another node may have seen: `note_start` writes them.
-        if has_no_peers(&path, &identity) {
-            identity.write(&path)?;
-        }
-        durable::create_folder(&path.join(DATABASE_FOLDER))?;
-        durable::create_folder(&path.join(GRAVEYARD_FOLDER))?;
-        Ok(Self {
-            path,
-            identity,
-            _lock: lock,
-        })
-    }
-
-    pub(crate) fn path(&self) -> &Path {
-        &self.path
-    }
-
-    pub(crate) fn identity(&self) -> &Identity {
-        &self.identity
-    }
-
-    pub(crate) fn database(&self) -> PathBuf {
-        self.path.join(DATABASE_FOLDER)
-    }
-
-    /// The database is there: to be called before anything is promised that rests on it.
-    pub(crate) fn has_database(&mut self) -> Result<(), StorageError> {
-        if self.identity.has_database {
-            return Ok(());
-        }
-        self.identity.has_database = true;
-        self.identity.write(&self.path)
-    }
-}
 
 /// Whether no other node can know of this one. The first node of a cluster lists only itself in its identity, so the
 /// record of its peers has to tell. A damaged record once had peers.
@@ -184,7 +116,7 @@ pub fn refuse_plain(
 
 /// Refuses a directory that has lost data which its node had confirmed: it would vote, and acknowledge, as if it had
 /// never known of it.
-fn refuse_lost(path: &Path, identity: &Identity, begins_anew: bool) -> Result<(), StorageError> {
+pub(crate) fn refuse_lost(path: &Path, identity: &Identity, begins_anew: bool) -> Result<(), StorageError> {
     if let Some(command) = identity.unfinished.as_ref().filter(|_| !begins_anew) {
         return Err(StorageError::Unfinished {
             path: path.into(),
@@ -265,40 +197,6 @@ pub fn begin_anew(
         ..identity
     };
     identity.write(path)
-}
-
-/// A directory that is held before its store is opened: while its node looks for its cluster.
-#[derive(Debug)]
-pub struct NodeDirectory(DataDirectory);
-
-impl NodeDirectory {
-    /// Takes the directory and raises its incarnation; makes it if it is missing or empty.
-    ///
-    /// # Errors
-    /// As [`crate::RocksStore::open`].
-    pub fn open(options: &StoreOptions) -> Result<Self, StorageError> {
-        DataDirectory::open(options).map(Self)
-    }
-
-    /// Who the directory is.
-    pub fn identity(&self) -> &Identity {
-        &self.0.identity
-    }
-
-    /// Notes, durably, which cluster it belongs to from now on.
-    ///
-    /// # Errors
-    /// If that cannot be written.
-    ///
-    /// # Panics
-    /// If it belongs to a cluster already.
-    pub fn found(&mut self, cluster: ClusterId, members: Vec<Member>) -> Result<(), StorageError> {
-        let identity = &mut self.0.identity;
-        assert!(identity.cluster.is_none(), "a node never changes its cluster");
-        identity.cluster = Some(cluster);
-        identity.members = members;
-        identity.write(&self.0.path)
-    }
 }
 
 #[cfg(test)]

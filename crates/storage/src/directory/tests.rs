@@ -8,6 +8,8 @@ use nsquorum_ids::{NodeId, NodeIncarnation};
 use super::former::MOVED;
 use super::names::FORMER_FOLDER;
 use super::*;
+use crate::held_directory::{DataDirectory, NodeDirectory};
+use crate::options::StoreOptions;
 
 fn options(path: &Path) -> StoreOptions {
     let environment = Environment::manual(ManualClock::new(WallTime::default()).into(), 7);

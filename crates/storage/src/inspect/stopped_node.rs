@@ -10,11 +10,10 @@ use super::finding::{Finding, Place};
 use super::manifest::Version;
 use crate::directory::{
     DATABASE_FOLDER, DirectoryLock, Found, IDENTITY_FILE, Identity, LOCK_FILE, Neighbours, PEER_INCARNATIONS_FILE,
-    SYNCED_FILE, data_key_of, read_peer_incarnations, refuse_foreign, refuse_later_release,
+    SYNCED_FILE, SyncedMark, data_key_of, read_peer_incarnations, refuse_foreign, refuse_later_release,
 };
 use crate::encryption::EncryptionKeys;
 use crate::error::StorageError;
-use crate::janitor::SyncedMark;
 use crate::rocks::vault::Vault;
 
 /// How a directory is held.

@@ -2,7 +2,7 @@
 //!
 //! - [`keeper`]: files that the database needs get their names back if somebody deletes them.
 //! - [`graveyard`]: files that the database no longer needs are shrunk in small steps.
-//! - [`synced`]: the mark up to where the write-ahead log is on stable storage.
+//! - [`SyncedWriter`]: the mark up to where the write-ahead log is on stable storage.
 //! - [`space`]: watermarks and ballast.
 //! - background errors of the database become fatal at once, not at the next write.
 
@@ -10,7 +10,6 @@ mod graveyard;
 mod keeper;
 mod needed_files;
 mod space;
-mod synced;
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -22,14 +21,13 @@ use parking_lot::Mutex;
 pub use keeper::DeletedFiles;
 pub(crate) use needed_files::InUse;
 pub(crate) use space::Space;
-pub use synced::SyncedMark;
 
 use self::graveyard::Swept;
 use self::keeper::{Keeper, OpenDatabase};
-use self::synced::SyncedWriter;
-use crate::directory::{DataDirectory, SYNCED_FILE};
+use crate::directory::{SYNCED_FILE, SyncedWriter};
 use crate::disk_activity::DiskActivity;
 use crate::error::StorageError;
+use crate::held_directory::DataDirectory;
 use crate::log::SpaceState;
 use crate::options::StoreOptions;
 use crate::rocks::Probe;

@@ -15,8 +15,9 @@ use super::group::Group;
 use super::job::Message;
 use super::reclaiming::Reclaimer;
 use super::writer_shared::WriterShared;
-use crate::directory::{DataDirectory, Identity};
+use crate::directory::Identity;
 use crate::frozen_files::FrozenFile;
+use crate::held_directory::DataDirectory;
 use crate::janitor::{DeletedFiles, Janitor, Space};
 
 /// An open store: what [`super::store::RocksStore`] and its logs share. Its end is the store's end.

@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use super::pipeline::CommandResult;
 use super::served_topic::ServedTopic;
 use crate::figures::ForwardingFailure;
-use crate::forwarding::{Comparison, OutboxWait, forward_channel};
+use crate::forward_requests::{Comparison, OutboxWait, forward_channel};
 
 /// What messages are being read from the log for.
 #[derive(Debug)]

@@ -14,7 +14,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 
 use super::clone_detection::fingerprint;
 use super::{Outbox, Reading, channel_of};
-use crate::forwarding::{Backlog, OutboxRequest, forward_channel};
+use crate::forward_requests::{Backlog, OutboxRequest, forward_channel};
 use crate::topic_leader::delivery::Dispatcher;
 use crate::topic_leader::outputs::{LeaderOutput, LeadershipEnd};
 use crate::topic_leader::reads::{FetchResult, Fetcher};

@@ -4,7 +4,7 @@ use nsquorum_ids::{NodeId, NodeIncarnation};
 use nsquorum_topic::{Event, Origin, SessionId, SessionVerdict};
 
 use super::Publishing;
-use crate::forwarding::Forwarding;
+use crate::forward_requests::Forwarding;
 use crate::publish::{PublishError, PublishResult, Receipt};
 use crate::topic_input::{BodyRoom, Publish, PublishAnswer};
 use crate::topic_leader::outputs::Outputs;

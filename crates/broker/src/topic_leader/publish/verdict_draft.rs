@@ -14,7 +14,7 @@ use nsquorum_topic::{
 };
 
 use crate::figures::Incident;
-use crate::forwarding::Forwarded;
+use crate::forward_requests::Forwarded;
 use crate::publish::{BadMessage, ForwardRefusal, PublishError, PublishResult, Receipt};
 use crate::stats::KeyCounts;
 use crate::topic_leader::delivery::Channels;

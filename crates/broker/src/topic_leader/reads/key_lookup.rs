@@ -12,7 +12,7 @@ use nsquorum_storage::{KeyRow, StorageError};
 use nsquorum_topic::{Key, KeyError, KeyRule, Keys, MessageKeys, MessageView, NewMessage, NoKey, Seq, Settings};
 
 use super::log_part::{ReadError, Source, batch_at, message_of, missing};
-use crate::forwarding::Forwarding;
+use crate::forward_requests::Forwarding;
 
 /// Reading more bytes of bodies takes too long for an async worker.
 const INLINE_BYTES_MAX: usize = 64 << 10;

@@ -3,7 +3,8 @@
 //! It may change the pipeline and the outputs. Each replica deletes its log by itself, once the state needs it no more.
 //! - [`expiry`] releases kept messages that have had their time.
 //! - [`compaction`] writes old unfinished messages into the log again, so that they keep no old log. [`log_sizes`]
-//!   knows how much that frees, [`rewrite`] whether it pays, and [`size_limit`] whether it makes room below `max_bytes`.
+//!   knows how much that frees, [`rewrite`] whether it pays, and [`size_limit`] whether it makes room below
+//!   `max_bytes`.
 
 mod compaction;
 mod expiry;

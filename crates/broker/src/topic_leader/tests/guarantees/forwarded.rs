@@ -8,7 +8,7 @@ use nsquorum_topic::{NewestAccepted, RunId, Seq};
 use tokio::sync::oneshot;
 
 use super::rig::{DEDUP, Rig};
-use crate::forwarding::{Forwarded, ForwardedSource, Forwarding};
+use crate::forward_requests::{Forwarded, ForwardedSource, Forwarding};
 use crate::publish::{ForwardRefusal, PublishError, PublishResult, Receipt};
 
 const ALL_ACCEPTED: PublishResult = Ok(Receipt::Forwarded(Vec::new()));

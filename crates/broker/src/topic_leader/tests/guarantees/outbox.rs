@@ -5,7 +5,7 @@ use nsquorum_topic::RunId;
 use tokio::sync::oneshot;
 
 use super::rig::{NOTHING, Rig};
-use crate::forwarding::{Comparison, Forwarding, OutboxRequest, OutboxWait};
+use crate::forward_requests::{Comparison, Forwarding, OutboxRequest, OutboxWait};
 use crate::topic_context::LeaderLimits;
 use crate::topic_input::ClientRequest;
 

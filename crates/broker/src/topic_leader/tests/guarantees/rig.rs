@@ -17,7 +17,7 @@ use super::promises::Promises;
 use crate::client_description::ClientDescription;
 use crate::dice::Dice;
 use crate::figures::TopicFigures;
-use crate::forwarding::Forwarding;
+use crate::forward_requests::Forwarding;
 use crate::leases::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::operation::{Answer, Operation, OperationResult};
 use crate::publish::{PublishResult, Receipt};

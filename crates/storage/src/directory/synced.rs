@@ -13,7 +13,7 @@ use std::fs::{File, OpenOptions};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use crate::directory::SYNCED_FILE;
+use super::names::SYNCED_FILE;
 use crate::error::StorageError;
 
 const RECORD_BYTES: usize = 32;
@@ -79,7 +79,7 @@ fn later_version(record: &[u8]) -> Option<u8> {
     (version > VERSION && crc32c::crc32c(content) == u32::from_le_bytes(*crc)).then_some(version)
 }
 
-pub(super) struct SyncedWriter {
+pub(crate) struct SyncedWriter {
     file: File,
     path: PathBuf,
     database: PathBuf,
@@ -90,7 +90,7 @@ pub(super) struct SyncedWriter {
 }
 
 impl SyncedWriter {
-    pub(super) fn open(path: &Path, database: PathBuf) -> Result<Self, StorageError> {
+    pub(crate) fn open(path: &Path, database: PathBuf) -> Result<Self, StorageError> {
         let file = OpenOptions::new()
             .create(true)
             .truncate(false)
@@ -115,7 +115,7 @@ impl SyncedWriter {
     ///
     /// `begun_before` was read before the log's length is, `begun` reads it again after, `synced` is the last synced
     /// write.
-    pub(super) fn look(&mut self, begun_before: u64, begun: impl Fn() -> u64, synced: u64) {
+    pub(crate) fn look(&mut self, begun_before: u64, begun: impl Fn() -> u64, synced: u64) {
         if let Some((mark, begun)) = self.candidate
             && synced >= begun
         {
@@ -132,7 +132,7 @@ impl SyncedWriter {
 
     /// Syncs the present mark once more, which changes nothing that is stored. Returns whether the disk works; a full
     /// one does.
-    pub(super) fn probe(&mut self) -> bool {
+    pub(crate) fn probe(&mut self) -> bool {
         if self.written == SyncedMark::default() {
             return true;
         }
