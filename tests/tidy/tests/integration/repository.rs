@@ -1,15 +1,42 @@
 //! The rules, asked of this repository.
 
 use nsquorum_tidy::functions::{self, Exception};
-use nsquorum_tidy::imports::{self, Circle};
+use nsquorum_tidy::imports::{self, Exempt};
 use nsquorum_tidy::sources::{root, sources};
 use nsquorum_tidy::{manifests, metrics, references, width};
 
 /// Functions that are better in one piece.
 const LONG_FUNCTIONS: &[Exception] = &[];
 
-/// Modules that may import each other.
-const CIRCLES: &[Circle] = &[];
+/// Circles among files that are older than the check. Add none.
+const CIRCLES: Exempt = Exempt {
+    parents: &[
+        "crates/backup/src/target",
+        "crates/broker/src/broker",
+        "crates/broker/src/wire",
+        "crates/consensus/src/uploads",
+        "crates/frontend/src/http",
+        "crates/frontend/src/transport",
+        "crates/links/src/memory",
+        "crates/lookup/src/announcing",
+        "crates/lookup/src/registrations",
+        "crates/monitor/src/monitor",
+        "crates/monitor/src/snapshot",
+        "crates/nsquorum/src/commands/go",
+        "crates/protocol/src/compression",
+        "crates/topic/src/settings",
+        "crates/topic/src/state",
+        "tests/cluster/src/disasters",
+        "tests/cluster/src/load",
+        "tests/simulation/src/main",
+        "tests/simulation/src/run",
+    ],
+    neighbours: &[
+        "crates/consensus/src/faults",
+        "crates/nsquorum/src/commands/reaching",
+        "crates/storage/src/rocks",
+    ],
+};
 
 fn assert_none(found: Vec<String>) {
     assert!(found.is_empty(), "{} findings:\n{}", found.len(), found.join("\n"));
@@ -32,7 +59,31 @@ fn functions_fit_on_a_screen() {
 
 #[test]
 fn no_two_modules_import_each_other() {
-    assert_none(imports::circles(&sources(&root()), CIRCLES));
+    assert_none(imports::circles(&sources(&root()), &CIRCLES));
+}
+
+#[test]
+fn the_parts_of_the_topic_leader_use_only_earlier_parts() {
+    let parts = [
+        "reads",
+        "served_topic",
+        "pipeline",
+        "outputs",
+        "shared",
+        "delivery",
+        "consumers",
+        "publish",
+        "retention",
+        "outbox",
+        "operations",
+        "reports",
+        "leader",
+    ];
+    assert_none(imports::against_order(
+        &sources(&root()),
+        "crates/broker/src/topic_leader",
+        &parts,
+    ));
 }
 
 #[test]
