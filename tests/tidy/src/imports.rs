@@ -16,7 +16,7 @@ use crate::sources::Source;
 pub struct Exempt {
     /// These modules may use their own children, although the children use them.
     pub parents: &'static [&'static str],
-    /// These modules may use their neighbours, although the neighbours use them. No two files may.
+    /// These modules may use neighbours that use them, as long as no circle of single files results.
     pub neighbours: &'static [&'static str],
 }
 

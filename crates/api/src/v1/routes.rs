@@ -22,7 +22,7 @@ use crate::problem::Problem;
 pub trait Get: Serialize + DeserializeOwned {
     /// Its route.
     const ROUTE: Route;
-    /// What its [`Answer`] holds.
+    /// The content of its answer.
     type Answer: Serialize + DeserializeOwned;
 
     /// Its path and query.

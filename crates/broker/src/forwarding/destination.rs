@@ -8,7 +8,7 @@ use nsquorum_protocol::TopicName;
 pub enum ForwardFailure {
     /// The request was refused for its size.
     TooLarge(String),
-    /// The request has not named this message as the newest that the cluster has of its run.
+    /// The cluster's newest message of this run is this one, not the one that the request named.
     OtherNewest(MessageMark),
     /// Any other cause, in words.
     Other(String),

@@ -16,7 +16,7 @@ use crate::broker::{Broker, Outbox};
 const REQUESTS_MAX: usize = 32;
 
 /// How often the cluster hears of dead letters. An ephemeral topic ends when it has been idle for so long, and
-/// refuses a publish in that moment. So this is no round time, at which a producer would publish.
+/// refuses a publish in that moment. So this is not a round number, which a periodic producer would keep hitting.
 const REPORT_EVERY: Duration = Duration::from_secs(53);
 
 /// The pause while the topic has no leader here. It doubles, because a damaged topic never gets one.

@@ -4,12 +4,12 @@
 //! in; answers, deliveries and [`LeaderOutput`]s come out. It exists while this node leads;
 //! [`topic_task`](crate::topic_task) says when that is.
 //!
-//! Each part owns its state and borrows what it needs. A part uses only those above it in this list:
+//! Each part owns its state and borrows what it needs. A part uses only earlier ones in this list:
 //! 1. [`reads`] gets messages and keys from memory or from the log.
 //! 2. [`served_topic`] is the leader's copy of the topic's state, with the log clock.
 //! 3. [`pipeline`] turns requests into batches, in order.
 //! 4. [`outputs`] collects work for the shell, and numbers the frames for other nodes.
-//! 5. [`shared`] lends those three to the following parts.
+//! 5. [`shared`] lends the context, the topic, the pipeline and the outputs to the following parts.
 //! 6. [`delivery`] chooses the next message and its consumer.
 //! 7. [`consumers`] begins and ends subscriptions and leases.
 //! 8. [`publish`] decides which messages are stored, and recognises duplicates.

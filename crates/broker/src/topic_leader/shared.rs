@@ -12,7 +12,7 @@ use super::served_topic::ServedTopic;
 use crate::topic_context::{Replicas, TopicContext};
 use crate::wire::FromLeader;
 
-/// The leader's state beside that of the parts which decide.
+/// Owns what [`Shared`] borrows.
 #[derive(Debug)]
 pub(super) struct Common {
     pub(super) context: TopicContext,

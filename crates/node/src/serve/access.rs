@@ -1,7 +1,7 @@
 //! Who may do what at a node.
 //!
-//! A node knows its peers and has an audit trail only when it has recovered. Registrations and changes of the tokens
-//! come before that, so they follow a channel whose [`Access`] is replaced once.
+//! A node knows its peers and has an audit trail only when it has recovered. Lookup registrations and reloads of
+//! the tokens begin earlier, so they watch an [`Access`] that is replaced once, after recovery.
 
 use std::sync::Arc;
 

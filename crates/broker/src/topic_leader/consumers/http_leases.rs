@@ -162,7 +162,9 @@ fn take_step(
             ))
         }
         LeaseStep::Extend(lease) => {
-            held.filter(|_| is_unfinished)?;
+            if held.is_none() || !is_unfinished {
+                return None;
+            }
             let deadline = served.polled.table.extend(seq, now + lease).ok()?;
             Some(Settled::granting(deadline.since(now)))
         }

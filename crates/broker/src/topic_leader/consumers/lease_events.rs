@@ -89,7 +89,8 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
         .state
         .channel(token.channel)
         .and_then(|channel| channel.rules().retry);
-    let schedule = schedule.filter(|_| !matches!(event.outcome, LeaseOutcome::Delayed { .. }));
+    let has_own_delay = matches!(event.outcome, LeaseOutcome::Delayed { .. });
+    let schedule = if has_own_delay { None } else { schedule };
     // Fibonacci hashing spreads neighbouring deliveries, and repeats from a seed.
     let jitter = (token.delivery.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as u32;
     let delay_ms = schedule.map_or(delay_ms, |schedule| schedule.delay_ms(token.attempts, jitter));

@@ -1,5 +1,5 @@
 //! The leader's side towards the other nodes: it opens an association with every node that it can reach, and begins a
-//! new one at the first gap. The consumers' `claims` have what a node says when it joins one.
+//! new one at the first gap. `consumers::claims` handles what a node reports when it joins one.
 //!
 //! If nobody listens where a node did, its process seems to be gone, and its consumers' messages return at once. If a
 //! node cannot be reached, its consumers keep theirs for [`GRACE`](crate::known_nodes::GRACE), because they may be at
@@ -29,7 +29,7 @@ impl TopicLeader {
         self.break_off(id);
         match link {
             PeerLink::Up(incarnation) => {
-                self.is_at_start(id, incarnation);
+                self.note_incarnation(id, incarnation);
                 self.open(id);
             }
             PeerLink::Lost => self.dispatcher.suspend(id),
@@ -46,7 +46,7 @@ impl TopicLeader {
     }
 
     /// A node has this incarnation now: earlier ones have ended.
-    fn is_at_start(&mut self, id: NodeId, incarnation: NodeIncarnation) {
+    fn note_incarnation(&mut self, id: NodeId, incarnation: NodeIncarnation) {
         let before = self.common.context.nodes.started(id, incarnation);
         if before.is_some_and(|before| before < incarnation) {
             self.consumers
@@ -92,7 +92,7 @@ impl TopicLeader {
             Some(known) if from.incarnation == known => {}
             _ => {
                 self.break_off(from.node);
-                self.is_at_start(from.node, from.incarnation);
+                self.note_incarnation(from.node, from.incarnation);
                 return self.open(from.node);
             }
         }

@@ -1,6 +1,6 @@
 //! The leader itself: it passes requests, frames, applied batches and the time on to its parts, in a fixed order.
 //!
-//! Only this part changes the topic's state and the context. [`applying`] has the applied batches, [`associations`]
+//! No other part changes the topic's state or the context. [`applying`] has the applied batches, [`associations`]
 //! the frames and links of other nodes, and [`requests`] what clients ask.
 
 mod applying;
@@ -54,7 +54,7 @@ pub(crate) struct TopicLeader {
     operations: Operations,
     consumers: Consumers,
     outbox: Outbox,
-    /// Whether everything that was in the pipeline at the last flush is in the log.
+    /// Whether the FINs, requeues and proposed batches of the last flush are in the log.
     is_flushed: bool,
     clocks_compared_at: Monotonic,
 }
@@ -247,13 +247,13 @@ impl TopicLeader {
         self.common.topic.window.bytes()
     }
 
-    /// Proposes everything that waits. [`is_flushed`](Self::is_flushed) says when it is in the log.
+    /// Proposes the FINs and requeues that wait. [`is_flushed`](Self::is_flushed) says when they are in the log.
     pub(crate) fn flush(&mut self) {
         self.common.pipeline.hurry();
         self.is_flushed = self.common.pipeline.mark(Mark::Flush).is_some();
     }
 
-    /// Whether everything that it had at the last [`flush`](Self::flush) is in the log.
+    /// Whether the FINs, requeues and proposed batches of the last [`flush`](Self::flush) are in the log.
     pub(crate) fn is_flushed(&self) -> bool {
         self.is_flushed
     }
@@ -297,7 +297,7 @@ impl TopicLeader {
         self.common.outputs.take()
     }
 
-    /// The part of a step that an administrator's request does not wait for.
+    /// Steps the administrators' requests at once, without waiting for the next step.
     fn step_operations(&mut self, now: Monotonic) {
         let shared = &mut self.common.lend();
         shared.pipeline.hold(shared.context.hold.is_set(now));

@@ -64,13 +64,13 @@ impl RunningChange {
     pub(super) fn begin(&mut self, operation: u64, leader: &mut Leader<'_>) -> Result<Next, Error> {
         // The set-up that the topic was created with may be this very request.
         if leader.pipeline.is_setting_up() {
-            return Ok(Next::Claims);
+            return Ok(Next::Wait);
         }
         if let Some(answer) = self.answer_repetition(leader) {
             return answer;
         }
         if leader.dispatcher.awaits_claims() && !self.change.is_of_nsqd() {
-            return Ok(Next::Claims);
+            return Ok(Next::Wait);
         }
         if let (Plan::Search(search), TopicChange::Seek { to, .. }) = (&mut self.rest, &mut self.change) {
             if let Some(next) = search.step(operation, leader.topic, leader.dispatcher, leader.now)? {

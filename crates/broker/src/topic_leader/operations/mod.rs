@@ -5,7 +5,8 @@
 //! A change waits for earlier changes of its channel and of the whole topic, so it is checked against a state that has
 //! them. Reads wait for each other, and so do the steps of searches for a text. [`change`] carries a change out, by the
 //! [`plan`] for its kind; [`search`] finds messages; [`sweep`] goes through many of them;
-//! [`dry_runs`] remembers which messages a preview has left out.
+//! [`dry_runs`] remembers which messages a preview has left out. [`configure`] checks settings, [`export`] reads a
+//! page, and [`step`] has a step's inputs and results.
 
 mod change;
 mod configure;
@@ -86,7 +87,7 @@ struct Asked {
     asker: Asker,
     deadline: Monotonic,
     awaited: Awaited,
-    /// A change may drop messages, so none begins while a cut is made.
+    /// A change may drop messages, so none begins while a backup holds FINs back.
     awaits_cut: bool,
 }
 
@@ -100,7 +101,7 @@ pub(super) struct Operations {
     count: u64,
     has_more: bool,
     dry_runs: DryRunExclusions,
-    /// What the state would remember if all nodes knew how.
+    /// Stands in for the state's `requests` while the feature level is too low to log them.
     unlogged_requests: Requests,
 }
 
@@ -246,7 +247,11 @@ impl Asked {
                 *stored = Some(leader.pipeline.confirm_finishes());
                 return None;
             }
-            Awaited::Finishes(Some(stored)) => received(stored).map(|_| None)?,
+            Awaited::Finishes(Some(stored)) => {
+                // Without an answer yet, the request waits on.
+                _ = received(stored)?;
+                None
+            }
             Awaited::Nothing | Awaited::Finishes(None) => None,
             Awaited::Reader => return None,
             Awaited::Apply(applied) => Some(received(applied)?.flatten()),
@@ -273,7 +278,7 @@ impl Asked {
                 *has_more = true;
                 return None;
             }
-            Ok(Next::Claims) => return None,
+            Ok(Next::Wait) => return None,
         };
         if !needs_confirmation {
             return Some(result);
@@ -293,7 +298,7 @@ impl Asked {
             (Work::Change(change), None) => change.begin(operation, leader),
             // A leader that was replaced would miss the newest messages and settings.
             (Work::Find(..) | Work::Export(_) | Work::Read(Read::Settings), _) if !leader.topic.is_confirmed => {
-                Ok(Next::Claims)
+                Ok(Next::Wait)
             }
             (Work::Export(export), _) => export.step(operation, leader),
             (Work::Find(text, place, attempts), _) => match attempts.last() {
@@ -319,7 +324,7 @@ impl Asked {
                 ),
             },
             (Work::Read(Read::Settings), _) => Ok(Next::Answer(Answer::Settings(leader.settings(None)))),
-            (Work::Read(_), _) if leader.dispatcher.awaits_claims() => Ok(Next::Claims),
+            (Work::Read(_), _) if leader.dispatcher.awaits_claims() => Ok(Next::Wait),
             (Work::Read(Read::Messages(peek)), _) => {
                 self.work = Work::Search(Box::new(Search::new(peek, &leader.topic.state, &leader.context.ids)?));
                 self.next(None, leader)

@@ -33,8 +33,8 @@ pub(super) struct Leader<'a> {
 pub(super) enum Next {
     Apply(oneshot::Receiver<CommandResult>),
     Read(ReaderJob),
-    /// The claims, a majority's confirmation, or the end of a set-up.
-    Claims,
+    /// For the claims, a majority's confirmation, or the end of a set-up.
+    Wait,
     /// Another step, after other work has had its turn.
     Yield,
     Answer(Answer),

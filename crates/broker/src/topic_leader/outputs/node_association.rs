@@ -57,7 +57,10 @@ impl NodeAssociation {
     pub(in crate::topic_leader) fn frame(&mut self, content: FromLeader) -> Option<Framed<FromLeader>> {
         // Answers to publishes have no order with the claim.
         let may_go = self.is_claimed || matches!(content, FromLeader::Answer { .. });
-        let association = self.association.as_mut().filter(|_| may_go)?;
+        if !may_go {
+            return None;
+        }
+        let association = self.association.as_mut()?;
         let header = association.send(content.class());
         Some(Framed { header, content })
     }

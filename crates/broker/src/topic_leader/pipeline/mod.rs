@@ -1,6 +1,6 @@
 //! Turns requests into batches, in order.
 //!
-//! It changes nothing but itself.
+//! It changes no other part, but answers this node's publishers itself.
 //! - [`proposals`] has what waits and what is under way, and proposes it again after a refusal.
 //! - [`finishes`] holds `FIN`s back for a moment, so that many share one batch.
 //! - [`batch_content`] remembers whom to answer when a batch is applied.

@@ -275,7 +275,7 @@ impl Pipeline {
     /// Gives the first of them back: it is answered without an entry.
     pub(in crate::topic_leader) fn withdraw(&mut self) -> Option<Publish> {
         let Request::Publish { publish, .. } = self.awaiting_verdict.pop_front()? else {
-            unreachable!("only a publish that can be give_verdict is withdrawn");
+            unreachable!("only a publish that awaits its verdict is withdrawn");
         };
         self.uncount(&publish);
         self.admit_commands();

@@ -62,7 +62,9 @@ impl Deduplication {
         while let Some((_, key)) = self.in_order.pop_front_if(|(seq, _)| *seq < state.next_seq()) {
             self.admitted.remove(&key);
         }
-        let (mut publishes, mut bytes, mut count) = (Vec::new(), 0, 0);
+        let mut publishes = Vec::new();
+        let mut bytes = 0;
+        let mut count = 0;
         for publish in pipeline.awaiting_verdicts() {
             bytes += publish.messages.iter().map(|message| message.body.len()).sum::<usize>();
             count += publish.messages.len();

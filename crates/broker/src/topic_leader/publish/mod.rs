@@ -1,6 +1,6 @@
 //! Decides which messages are stored.
 //!
-//! It may change the pipeline and the outputs.
+//! It reads the delivery's channels, and may change the pipeline and the outputs.
 //! - [`admission`] refuses a publish, or puts it into the pipeline.
 //! - [`deduplication`] recognises a duplicate by its key; [`verdict_draft`] does that for one publish.
 //! - [`sessions`] recognises a publish that a node sends again after a change of leader.

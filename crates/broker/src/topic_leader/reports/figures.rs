@@ -128,8 +128,12 @@ impl Reports<'_> {
 
     /// Looks at the unfinished message that is due last.
     fn outlives_key(&self) -> bool {
-        let (state, window) = (&self.topic.state, self.topic.state.settings().dedup_window());
-        let Some(kept) = state.kept().filter(|_| state.settings().dedup_key().is_some()) else {
+        let state = &self.topic.state;
+        if state.settings().dedup_key().is_none() {
+            return false;
+        }
+        let window = state.settings().dedup_window();
+        let Some(kept) = state.kept() else {
             return false;
         };
         let mut latest = state.deferred().rev().take(LOOKED_AT_MAX);

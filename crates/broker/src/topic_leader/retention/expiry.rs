@@ -16,7 +16,10 @@ pub(super) struct Expiry {
 
 impl Expiry {
     pub(in crate::topic_leader) fn due_at(&self, topic: &ServedTopic) -> Option<Monotonic> {
-        let kept = topic.state.kept().filter(|_| self.under_way.is_none())?;
+        if self.under_way.is_some() {
+            return None;
+        }
+        let kept = topic.state.kept()?;
         Some(topic.when(kept.release_due(topic.state.settings().span()?)?))
     }
 

@@ -1,6 +1,7 @@
 //! Lets the log's beginning go.
 //!
-//! It may change the pipeline and the outputs. Each replica deletes its log by itself, once the state needs it no more.
+//! It may change the pipeline and the outputs. It deletes nothing: each replica does that in
+//! `consensus::group::purging`, once the state needs the log no more.
 //! - [`expiry`] releases kept messages that have had their time.
 //! - [`compaction`] writes old unfinished messages into the log again, so that they keep no old log. [`log_sizes`]
 //!   knows how much that frees, [`rewrite`] whether it pays, and [`size_limit`] whether it makes room below
