@@ -230,9 +230,18 @@ async fn no_snapshot_of_the_metadata_replaces_a_topic_that_its_history_lacks() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_metadata_name_the_leader_of_their_term() {
     let cluster = with_short_logs().await;
-    let leader = cluster.cluster(cluster.leader(GroupId::METADATA).await);
-    within(leader.ready()).await.unwrap();
-    let state = serde_json::to_value(&**leader.metadata().borrow()).unwrap();
-    let last_start = state["term_starts"].as_array().unwrap().last().unwrap();
-    assert_eq!(last_start["leader"], leader.identity().incarnation.get());
+    let asked = cluster.cluster(node(1));
+    loop {
+        within(asked.ready()).await.unwrap();
+        let state = serde_json::to_value(&**asked.metadata().borrow()).unwrap();
+        let last_start = state["term_starts"].as_array().unwrap().last().unwrap().clone();
+        // Another term may have begun meanwhile.
+        if let Some(location) = cluster.location(node(1), GroupId::METADATA)
+            && last_start["term"] == location.term.get()
+        {
+            let leader = cluster.cluster(location.node).identity().incarnation;
+            assert_eq!(last_start["leader"], leader.get());
+            return;
+        }
+    }
 }
