@@ -60,7 +60,7 @@ pub use figures::{
     ChannelFigures, FigureBoard, ForwardingFailure, Holder, Incident, KeyFaultFigures, Oldest, Posts, TopicFigures,
 };
 pub use forward_requests::FORWARD_CHANNEL;
-pub use forwarding::{Destination, ForwardFailure, forward_topics};
+pub use forwarding::{Destination, FORWARD_REQUESTS_MAX, ForwardAttempt, ForwardFailure, forward_topics};
 pub use hosted_topics::HostedTopics;
 pub use known_channels::ChannelSource;
 pub use late_finishes::LateChannel;

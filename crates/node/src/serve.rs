@@ -237,7 +237,7 @@ async fn serve(
 
     let ending = wait_for_end(&mut signals, &node, args).await;
     stop_serving(&node, stop, servers).await;
-    stop_node(node, forwarding).await?;
+    stop_node(node, forwarding, args).await?;
     ending
 }
 
@@ -281,13 +281,14 @@ async fn wait_for_end(signals: &mut Signals, node: &Node, args: &ServeArgs) -> R
 }
 
 /// To be called when the clients are gone.
-async fn stop_node(node: Node, forwarding: Option<Forwarding>) -> Result<(), Stopped> {
-    if let Some(forwarding) = forwarding {
-        forwarding.finish().await;
-    }
+async fn stop_node(node: Node, forwarding: Option<Forwarding>, args: &ServeArgs) -> Result<(), Stopped> {
+    let drained = match forwarding {
+        Some(forwarding) => forwarding.finish(args.forward_drain).await,
+        None => Ok(()),
+    };
     node.stop().await?;
     tracing::info!("stopped");
-    Ok(())
+    Ok(drained?)
 }
 
 impl Listeners {

@@ -14,18 +14,27 @@ pub enum ForwardFailure {
     Other(String),
 }
 
+/// Where a request goes, and how its forwarder has fared.
+#[derive(Clone, Copy, Debug)]
+pub struct ForwardAttempt {
+    /// The index of the address. After a failure it is the next one.
+    pub address: usize,
+    /// The forwarder's requests that have failed in a row before this one.
+    pub failures: usize,
+}
+
 /// The way to a cluster.
 pub trait Destination: Send + Sync + 'static {
     /// How many addresses the cluster has; at least one.
     fn address_count(&self) -> usize;
 
-    /// Sends a request to the address with this index, and gives up after a bounded time.
+    /// Sends a request, and gives up after a bounded time.
     ///
     /// # Errors
     /// Unless the answer accounts for every message.
     fn send(
         &self,
-        address: usize,
+        attempt: ForwardAttempt,
         topic: &TopicName,
         request: &ForwardRequest,
     ) -> impl Future<Output = Result<ForwardAnswer, ForwardFailure>> + Send;

@@ -8,12 +8,12 @@ use nsquorum_environment::{Clock, Environment, Monotonic};
 use nsquorum_protocol::TopicName;
 use tokio::sync::Semaphore;
 
-use super::destination::{Destination, ForwardFailure};
+use super::destination::{Destination, ForwardAttempt, ForwardFailure};
 use super::retry::Retry;
 use crate::broker::{Broker, Outbox};
 
 /// Requests of all topics that are under way. Each holds its messages in memory, and a connection.
-const REQUESTS_MAX: usize = 32;
+pub const FORWARD_REQUESTS_MAX: usize = 32;
 
 /// How often the cluster hears of dead letters. An ephemeral topic ends when it has been idle for so long, and
 /// refuses a publish in that moment. So this is not a round number, which a periodic producer would keep hitting.
@@ -43,7 +43,7 @@ impl<D: Destination> Uplink<D> {
         Self {
             first_address: environment.random.below(destination.address_count() as u64) as usize,
             destination,
-            turns: Semaphore::new(REQUESTS_MAX),
+            turns: Semaphore::new(FORWARD_REQUESTS_MAX),
         }
     }
 }
@@ -139,19 +139,22 @@ impl<D: Destination> Forwarder<D> {
     /// Returns the messages that the cluster refuses. It has all others.
     async fn send(&self, request: &ForwardRequest) -> Result<Vec<RefusedMessage>, ForwardFailure> {
         let destination = &self.uplink.destination;
-        let address = self.retry.address();
+        let attempt = ForwardAttempt {
+            address: self.retry.address(),
+            failures: self.retry.failures(),
+        };
         if let [message] = &request.messages[..]
             && message.body.len() > ASK_LIMIT_ABOVE_BYTES
         {
             let limits = destination
-                .send(address, &self.topic, &ForwardRequest::default())
+                .send(attempt, &self.topic, &ForwardRequest::default())
                 .await?;
             if message.body.len() as u64 > limits.max_msg_size {
                 let reason = RefusedMessage::too_big(message.body.len(), limits.max_msg_size);
                 return Err(ForwardFailure::TooLarge(reason));
             }
         }
-        Ok(destination.send(address, &self.topic, request).await?.refused)
+        Ok(destination.send(attempt, &self.topic, request).await?.refused)
     }
 
     fn settle(&mut self, request: ForwardRequest, refused: Vec<RefusedMessage>) {

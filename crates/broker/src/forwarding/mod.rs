@@ -9,5 +9,6 @@ mod forwarder;
 mod retry;
 mod supervisor;
 
-pub use destination::{Destination, ForwardFailure};
+pub use destination::{Destination, ForwardAttempt, ForwardFailure};
+pub use forwarder::FORWARD_REQUESTS_MAX;
 pub use supervisor::forward_topics;

@@ -27,6 +27,15 @@ fn parse_copy_rate(text: &str) -> Result<CopyRate, String> {
     CopyRate::new(bytes::parse(text)?).ok_or_else(|| "it has to be at least 1MiB".to_owned())
 }
 
+/// A shorter time might end before the node has counted its messages.
+fn parse_forward_drain(text: &str) -> Result<Duration, String> {
+    let time = duration::parse(text)?;
+    if time < Duration::from_secs(1) {
+        return Err("it has to be at least 1s".to_owned());
+    }
+    Ok(time)
+}
+
 /// A URL with its scheme and its port.
 fn parse_forward_url(text: &str) -> Result<String, String> {
     let address = node_address::parse(text)?;
@@ -132,6 +141,10 @@ pub struct ServeArgs {
     /// A file with the token that this node shows to that cluster. Its account needs the right publish.
     #[arg(long, value_name = "FILE", help_heading = heading::FORWARDING)]
     pub forward_token_file: Option<PathBuf>,
+    /// When it stops, the node forwards for up to this time, and exits with 1 if messages or dead letters are left.
+    /// Without this flag it forwards for up to 5s, and exits with 0.
+    #[arg(long, value_name = "DURATION", value_parser = parse_forward_drain, help_heading = heading::FORWARDING)]
+    pub forward_drain: Option<Duration>,
     /// Encrypt a new data directory, and open an encrypted one. Each line is a key from `openssl rand -hex 32`: the
     /// first encrypts, all decrypt.
     #[arg(long, value_name = "FILE", help_heading = heading::ACCESS)]
@@ -380,6 +393,11 @@ impl ServeArgs {
             (
                 &["forward-token-file", "forward-to"],
                 self.forward_token_file.is_some() && !self.forwards(),
+                "needs --forward-to",
+            ),
+            (
+                &["forward-drain", "forward-to"],
+                self.forward_drain.is_some() && !self.forwards(),
                 "needs --forward-to",
             ),
             (

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
+use bytes::Bytes;
 use nsquorum_api::forward::{FORWARD, ForwardAnswer, ForwardRequest};
-use nsquorum_broker::{Destination, ForwardFailure};
+use nsquorum_broker::{Destination, ForwardAttempt, ForwardFailure};
 use nsquorum_display::shortened;
 use nsquorum_environment::Environment;
 use nsquorum_frontend::tls::server_verifier;
@@ -17,15 +18,20 @@ use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use reqwest::{Client, StatusCode};
 use rustls::{ClientConfig, RootCertStore};
 use serde::Deserialize;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
 
+use super::line::Line;
 use crate::cli::ServeArgs;
 use crate::credentials::{client_config, read_token};
 use crate::node_address::in_query;
 
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
-/// Twice the usual `--publish-timeout`. A request gets more time for its bytes.
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
-const BYTES_PER_SECOND_MIN: usize = 100_000;
+/// So often a request that takes longer than usual checks that its address still answers.
+const PROBE_EVERY: Duration = Duration::from_secs(10);
+/// A line that is full loses packets, so one probe that fails proves nothing.
+const SILENT_AFTER: Duration = Duration::from_secs(20);
+const PROBE_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// Below the time after which nodes and usual proxies close an idle connection.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(30);
 /// Enough for a reason for every message of a request.
@@ -34,6 +40,8 @@ const ANSWER_BYTES_MAX: usize = 4 << 20;
 const CAUSE_CHARS_MAX: usize = 300;
 /// While requests fail, the token and the certificates are read again so often.
 const FILES_READ_EVERY: Duration = Duration::from_secs(5);
+
+const TIMED_OUT: &str = "operation timed out";
 
 /// The files from which the HTTP client is made.
 #[derive(Clone)]
@@ -55,7 +63,15 @@ pub(crate) struct HttpDestination {
     urls: Vec<String>,
     files: Files,
     loaded: Mutex<Loaded>,
+    line: Line,
+    /// Once the node stops: the time that it has for its last requests.
+    time_to_stop: watch::Sender<Option<Duration>>,
     environment: Environment,
+}
+
+struct Response {
+    status: StatusCode,
+    body: Vec<u8>,
 }
 
 impl HttpDestination {
@@ -79,27 +95,76 @@ impl HttpDestination {
             urls,
             files,
             loaded: Mutex::new(loaded),
+            line: Line::new(),
+            time_to_stop: watch::Sender::new(None),
             environment: environment.clone(),
         }))
     }
 
-    async fn post(
-        &self,
-        url: &str,
-        topic: &TopicName,
-        request: &ForwardRequest,
-    ) -> anyhow::Result<(StatusCode, Vec<u8>)> {
+    /// Through this the node says that it stops, and how much time it has.
+    pub(super) fn time_to_stop(&self) -> watch::Sender<Option<Duration>> {
+        self.time_to_stop.clone()
+    }
+
+    async fn post_in_time(&self, attempt: ForwardAttempt, topic: &TopicName, body: Bytes) -> anyhow::Result<Response> {
+        let url = &self.urls[attempt.address];
+        let tries = attempt.failures.saturating_add(1);
+        let has_failed_elsewhere = tries >= self.urls.len();
+        let ends_round = tries.is_multiple_of(self.urls.len());
+        let turn = self.line.turn(body.len(), has_failed_elsewhere).await;
+        let began = Instant::now();
+        let posted = tokio::select! {
+            posted = timeout(turn.time_max, self.post(url, topic, body)) => posted,
+            () = self.until_silent(url, topic, turn.usual_time), if turn.is_patient() => bail!(TIMED_OUT),
+            () = self.until_next_address_is_due(), if !ends_round => bail!("no answer in time, while this node stops"),
+        };
+        let Ok(posted) = posted else {
+            turn.timed_out();
+            bail!(TIMED_OUT);
+        };
+        let response = posted?;
+        if response.status == StatusCode::OK {
+            turn.answered(began.elapsed());
+        }
+        Ok(response)
+    }
+
+    /// Resolves when the address answers empty requests no more. The first is sent after `quiet_for`.
+    async fn until_silent(&self, url: &str, topic: &TopicName, quiet_for: Duration) {
+        sleep(quiet_for).await;
+        let until_answered = async || {
+            while self.post(url, topic, ForwardRequest::default().encode()).await.is_err() {
+                sleep(PROBE_AGAIN_AFTER).await;
+            }
+        };
+        while timeout(SILENT_AFTER, until_answered()).await.is_ok() {
+            sleep(PROBE_EVERY).await;
+        }
+    }
+
+    /// A node that stops shares its time among the addresses, so that one that hangs does not take all of it. One share
+    /// more is left for the rest of the backlog.
+    async fn until_next_address_is_due(&self) {
+        let mut time_to_stop = self.time_to_stop.subscribe();
+        // The sender is in `self`, so the wait ends only with a time.
+        let time = time_to_stop.wait_for(Option::is_some).await.ok().and_then(|time| *time);
+        let shares = u32::try_from(self.urls.len() + 1).unwrap_or(u32::MAX);
+        sleep(time.unwrap_or_default() / shares).await;
+    }
+
+    async fn post(&self, url: &str, topic: &TopicName, body: Bytes) -> anyhow::Result<Response> {
         let client = self.loaded.lock().client.clone();
-        let body = request.encode();
-        let time_max = ANSWER_TIME_MAX + Duration::from_secs((body.len() / BYTES_PER_SECOND_MIN) as u64);
         let url = format!("{url}{FORWARD}?topic={}", in_query(topic.as_str()));
-        let mut response = client.post(url).timeout(time_max).body(body).send().await?;
+        let mut response = client.post(url).body(body).send().await?;
         let mut answer = Vec::new();
         while let Some(chunk) = response.chunk().await? {
             anyhow::ensure!(answer.len() + chunk.len() <= ANSWER_BYTES_MAX, "the answer is too long");
             answer.extend_from_slice(&chunk);
         }
-        Ok((response.status(), answer))
+        Ok(Response {
+            status: response.status(),
+            body: answer,
+        })
     }
 }
 
@@ -126,14 +191,15 @@ impl Destination for HttpDestination {
 
     async fn send(
         &self,
-        address: usize,
+        attempt: ForwardAttempt,
         topic: &TopicName,
         request: &ForwardRequest,
     ) -> Result<ForwardAnswer, ForwardFailure> {
-        let url = &self.urls[address];
+        let url = &self.urls[attempt.address];
         let at_url = |cause: &str| format!("{url}: {}", shortened(cause, CAUSE_CHARS_MAX));
-        let posted = self.post(url, topic, request).await;
-        let (status, body) = posted.map_err(|error| ForwardFailure::Other(at_url(&error.root_cause().to_string())))?;
+        let posted = self.post_in_time(attempt, topic, request.encode()).await;
+        let Response { status, body } =
+            posted.map_err(|error| ForwardFailure::Other(at_url(&error.root_cause().to_string())))?;
         match status {
             StatusCode::OK => match answer_for(request, &body) {
                 Some(ForwardAnswer {

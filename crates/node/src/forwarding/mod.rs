@@ -1,20 +1,22 @@
 //! A node with `--forward-to`: the start and the end of its forwarders, and their way to the cluster over HTTP.
 
 mod destination;
+mod line;
 
 use std::time::Duration;
 
 use anyhow::bail;
 use nsquorum_api::ErrorCode;
-use nsquorum_broker::{Broker, FORWARD_CHANNEL, forward_topics};
+use nsquorum_broker::{Broker, FORWARD_CHANNEL, Unforwarded, forward_topics};
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::Settings;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 pub(crate) use self::destination::HttpDestination;
 use crate::cli::ServeArgs;
 
-/// So long a node that stops goes on forwarding.
+/// So long a node that stops goes on forwarding, without `--forward-drain`.
 const LAST_FORWARDS_TIME_MAX: Duration = Duration::from_secs(5);
 const LAST_FORWARDS_CHECKED_EVERY: Duration = Duration::from_millis(50);
 
@@ -29,6 +31,7 @@ pub fn announce(args: &ServeArgs) {
 /// The forwarders of all topics. Dropping it ends them.
 pub(crate) struct Forwarding {
     broker: Broker,
+    time_to_stop: watch::Sender<Option<Duration>>,
     _supervisor: JoinSet<()>,
 }
 
@@ -39,16 +42,46 @@ impl Forwarding {
             refuse_ordinary_topic(&broker, &topic).await?;
         }
         broker.become_forwarding_node();
+        let time_to_stop = destination.time_to_stop();
         let mut supervisor = JoinSet::new();
         supervisor.spawn(forward_topics(broker.clone(), destination));
         Ok(Self {
             broker,
+            time_to_stop,
             _supervisor: supervisor,
         })
     }
 
-    /// Forwards what is left, for a few seconds at most. To be called when the clients are gone.
-    pub(crate) async fn finish(self) {
+    /// Forwards what is left. To be called when the clients are gone.
+    ///
+    /// # Errors
+    /// With `--forward-drain` only: unless the cluster is known to have every message.
+    pub(crate) async fn finish(self, drain: Option<Duration>) -> anyhow::Result<()> {
+        let left = self.forward_for(drain.unwrap_or(LAST_FORWARDS_TIME_MAX)).await;
+        if let Some(left) = left
+            && left != Unforwarded::default()
+        {
+            tracing::warn!(
+                left.waiting,
+                left.dead,
+                "the cluster lacks some messages; they stay on this disk"
+            );
+        }
+        if drain.is_none() {
+            return Ok(());
+        }
+        let Some(Unforwarded { waiting, dead }) = left else {
+            bail!("--forward-drain: a topic does not answer, so the cluster may lack messages; keep this disk");
+        };
+        if waiting + dead > 0 {
+            bail!("--forward-drain: messages are left ({waiting} waiting, {dead} dead); keep this disk");
+        }
+        Ok(())
+    }
+
+    /// Waits until no message waits, or the time is over. Returns what was left at the last look.
+    async fn forward_for(&self, time_max: Duration) -> Option<Unforwarded> {
+        self.time_to_stop.send_replace(Some(time_max));
         let mut left = None;
         let draining = async {
             loop {
@@ -59,14 +92,8 @@ impl Forwarding {
                 tokio::time::sleep(LAST_FORWARDS_CHECKED_EVERY).await;
             }
         };
-        drop(tokio::time::timeout(LAST_FORWARDS_TIME_MAX, draining).await);
-        if let Some(left) = left.filter(|left| left.waiting + left.dead > 0) {
-            tracing::warn!(
-                left.waiting,
-                left.dead,
-                "the cluster lacks some messages; they stay on this disk"
-            );
-        }
+        drop(tokio::time::timeout(time_max, draining).await);
+        left
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 
 use nsquorum_api::forward::{ForwardAnswer, ForwardRequest, MessageMark, RefusedMessage};
-use nsquorum_broker::{Destination, ForwardFailure, PublishError, Receipt};
+use nsquorum_broker::{Destination, ForwardAttempt, ForwardFailure, PublishError, Receipt};
 use nsquorum_protocol::TopicName;
 use tokio::sync::oneshot;
 
@@ -34,7 +34,12 @@ impl Destination for SimulatedDestination {
         ADDRESSES
     }
 
-    async fn send(&self, _: usize, _: &TopicName, request: &ForwardRequest) -> Result<ForwardAnswer, ForwardFailure> {
+    async fn send(
+        &self,
+        _: ForwardAttempt,
+        _: &TopicName,
+        request: &ForwardRequest,
+    ) -> Result<ForwardAnswer, ForwardFailure> {
         let (answer, answered) = oneshot::channel();
         let request = request.clone();
         drop(self.requests.send(Sent { request, answer }));
