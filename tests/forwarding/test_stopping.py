@@ -2,9 +2,10 @@
 
 import threading
 
-from fixture import SharedNodesTest, nsquorum, numbered, until_equal
 from harness.processes import PATIENCE_S
 from harness.waiting import wait_for
+
+from fixture import SharedNodesTest, nsquorum, numbered, until_equal
 
 
 class Stopping(SharedNodesTest):
