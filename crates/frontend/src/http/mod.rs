@@ -80,9 +80,9 @@ pub struct HttpParts {
     pub registry: ConnectionRegistry,
     /// Without it there is no `/metrics`.
     pub prometheus: Option<PrometheusHandle>,
-    /// The port that the node really listens on; `None` for a socket in the file system.
+    /// The TCP port that the node really listens on; `None` for a socket in the file system.
     pub tcp_port: Option<u16>,
-    /// The same for HTTP.
+    /// The HTTP port that the node really listens on; `None` without one, or for a socket in the file system.
     pub http_port: Option<u16>,
     /// Has the figures of the cluster.
     pub monitor: Monitor,

@@ -20,7 +20,7 @@ const LARGE_BYTES_MIN: usize = 16 << 10;
 
 pub(super) struct Line {
     free_turns: Semaphore,
-    /// Free and taken ones; at least one. The line counts as narrow while they are fewer than at the start.
+    /// How many large requests may be under way; at least one. Below [`FORWARD_REQUESTS_MAX`] the line is narrow.
     turns: Mutex<usize>,
 }
 
@@ -79,7 +79,7 @@ impl Turn<'_> {
         }
     }
 
-    /// Only the turns of the other requests under way remain, or else one.
+    /// From now on only as many large requests may go at once as are under way beside this one, and at least one.
     fn narrow(self) {
         let Some(permit) = self.permit else { return };
         let mut turns = self.line.turns.lock();

@@ -104,7 +104,8 @@ impl Sweep {
 
     /// What consumers hold or have just answered, and the dead letters among waiting messages.
     fn left_out(&self, place: &Channel, leader: &Leader<'_>) -> SeqSet {
-        let (id, mut left_out) = (place.incarnation(), self.excluded.clone());
+        let id = place.incarnation();
+        let mut left_out = self.excluded.clone();
         let held = leader
             .dispatcher
             .channels()

@@ -35,8 +35,11 @@ impl Reports<'_> {
 
     /// The first message that was due at once, and the delayed one that has been due longest.
     pub(super) fn oldest(&self, channel: &Channel, served: &ServedChannel, times: (LogTime, WallTime)) -> [Oldest; 2] {
-        let (state, deferrals, queue) = (&self.topic.state, self.dispatcher.deferrals(), &served.queue);
-        let (end, dead) = (state.readable_end(), state.dead_letters(channel));
+        let state = &self.topic.state;
+        let deferrals = self.dispatcher.deferrals();
+        let queue = &served.queue;
+        let end = state.readable_end();
+        let dead = state.dead_letters(channel);
         let may_go = |seq| {
             !channel.is_finished(seq)
                 && channel
