@@ -54,6 +54,7 @@ mod topic_input;
 mod topic_leader;
 mod topic_task;
 mod wire;
+mod withdrawn_peers;
 
 pub use admission::{Admission, Admitted, Arriving, publish_bytes};
 pub use figures::{

@@ -18,6 +18,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::link_news::LinkNews;
 use crate::topic_input::TopicInput;
+use crate::withdrawn_peers::{Withdrawal, WithdrawnPeers};
 
 /// How often this node checks whether it is cut off from leaders. Short compared with the time after which that has
 /// consequences.
@@ -109,13 +110,19 @@ impl Peers {
     }
 
     /// Tells each topic when it may have a leader that this node cannot reach, when its consumers must leave this node,
-    /// and when either is over. Ends with the cluster.
+    /// and when either is over. Also tells it when a peer has closed its consumers. Ends with the cluster.
     pub(crate) async fn watch_leaders(self: Arc<Self>, cluster: Weak<dyn Cluster>) {
+        let mut withdrawn = WithdrawnPeers::default();
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
             let Some(cluster) = cluster.upgrade() else { return };
             self.follow_cuts(&cluster.cut_off_groups());
             self.follow_served(&*cluster);
+            for Withdrawal { node, group } in withdrawn.look(&*cluster) {
+                if let Some(topic) = self.state.lock().news.informed(group) {
+                    drop(topic.send(TopicInput::PeerOut { node }));
+                }
+            }
         }
     }
 

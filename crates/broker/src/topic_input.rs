@@ -305,6 +305,8 @@ pub(crate) enum TopicInput {
     CutOff { is_cut_off: bool },
     /// Whether this node is out of service for the topic, so that its consumers must go to other nodes.
     Out { is_out: bool },
+    /// Another node is out of service for the topic, and has closed its consumers.
+    PeerOut { node: NodeId },
     /// The topic was deleted. Its leader may have ended without being able to tell this node.
     Deleted,
     /// Answered only by a leader.

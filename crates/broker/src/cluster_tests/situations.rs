@@ -21,7 +21,7 @@ use crate::leader_proxy::ProxyOutput;
 use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::subscription::{SubscriptionEvent, SubscriptionId, SubscriptionOptions};
 use crate::topic_context::{LeaderLimits, Replicas, TopicSettings};
-use crate::topic_input::{BodyRoom, ClientRequest, Publish, Subscribe};
+use crate::topic_input::{BodyRoom, ClientRequest, Publish, Subscribe, TopicInput};
 use crate::topic_leader::LeaderOutput;
 use crate::topic_task::{RoleOutput, TopicRoles};
 use crate::wire::{Association, Claim, Framed, FromLeader, PublishFrame, Subscriber, ToLeader};
@@ -407,6 +407,21 @@ fn a_node_that_comes_up_before_all_have_claimed_is_asked_before_anything_is_deli
 }
 
 /// What three consumers of one nsqd do, each with a second of work per message.
+#[test]
+fn what_a_node_held_returns_when_it_is_out_of_service_without_a_word_from_it() {
+    let mut scene = Scene::new();
+    scene.up(EARLIER);
+    scene.up(THIRD);
+    scene.lead();
+    scene.claim(EARLIER, true);
+    scene.claim(THIRD, false);
+    scene.offered.clear();
+    scene.leader.input(TopicInput::PeerOut { node: EARLIER }, NOW);
+    scene.turn();
+    assert_eq!(Vec::from_iter(scene.offered.keys()), [&THIRD]);
+    assert_eq!(scene.offered[&THIRD][0].seq, Seq::new(1));
+}
+
 #[test]
 fn consumers_share_the_work_whichever_node_they_are_connected_to() {
     for lasts in [0, 1, 33, 120] {

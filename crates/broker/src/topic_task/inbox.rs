@@ -72,6 +72,7 @@ impl TopicInbox {
             | TopicInput::Peer { .. }
             | TopicInput::CutOff { .. }
             | TopicInput::Out { .. }
+            | TopicInput::PeerOut { .. }
             | TopicInput::Deleted => true,
         });
         !self.kept.is_empty()

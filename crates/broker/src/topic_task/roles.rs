@@ -188,6 +188,11 @@ impl TopicRoles {
                     context.is_out = is_out;
                 }
             }
+            TopicInput::PeerOut { node } => {
+                if let Role::Leader(leader) = &mut self.role {
+                    leader.peer_out(node);
+                }
+            }
             // The shell answers it.
             TopicInput::Figures { .. } => {}
             TopicInput::Deleted => self.end(PublishError::TopicDeleted, now),

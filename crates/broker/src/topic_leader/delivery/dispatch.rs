@@ -62,6 +62,12 @@ impl Dispatcher {
         }
     }
 
+    /// Whether another node has consumers or holds messages.
+    pub(in crate::topic_leader) fn is_used_at(&self, node: NodeId) -> bool {
+        let mut in_flight = self.channels.iter().flat_map(|(_, served)| served.in_flight.values());
+        !self.channels.consumers_at(node).is_empty() || in_flight.any(|held| held.consumer.node == Some(node))
+    }
+
     pub(in crate::topic_leader) fn dispatch_all(&mut self, shared: &mut Shared<'_>) {
         self.is_short_of_room = false;
         for channel in self.channels.with_room() {

@@ -39,6 +39,17 @@ impl TopicLeader {
         }
     }
 
+    /// Another node is out of service. What its consumers held returns now, because its own word may be stuck.
+    pub(crate) fn peer_out(&mut self, id: NodeId) {
+        if !self.dispatcher.is_used_at(id) {
+            return;
+        }
+        // In a new association the node claims whatever it still has.
+        self.open(id);
+        self.consumers
+            .give_up(id, "link_lost", &mut self.dispatcher, &mut self.common.lend());
+    }
+
     fn break_off(&mut self, id: NodeId) {
         if let Some(association) = self.common.outputs.association(id) {
             association.break_off();
