@@ -2,9 +2,8 @@
 //!
 //! Recovery refuses garbage in the log rather than lose what was acknowledged. After a power cut there may be garbage
 //! behind the last synced byte, which nobody was promised; `repair` may cut that, and this file says where it begins at
-//! the earliest. It is a lower bound: written at most once a second, from the janitor's thread, so that the writer
-//! never waits for it. A mark that is too low only makes `repair` less sure; one that is too high would make it
-//! impossible, so it moves only after a sync that began no earlier than the length was read.
+//! the earliest. It is a lower bound: the janitor writes it at most once a second. The writer waits for it only after
+//! its first write into a log, so that no log with acknowledged data can be emptied unnoticed.
 //!
 //! Two records of 32 bytes, written in turn, little-endian: magic `NSQS`, version u8, three zero bytes, number of the
 //! log file u64, bytes u64, zero u32, CRC32C of the 28 bytes before. A torn write leaves the other one.
@@ -12,6 +11,8 @@
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+
+use parking_lot::Mutex;
 
 use super::names::SYNCED_FILE;
 use crate::error::StorageError;
@@ -79,18 +80,62 @@ fn later_version(record: &[u8]) -> Option<u8> {
     (version > VERSION && crc32c::crc32c(content) == u32::from_le_bytes(*crc)).then_some(version)
 }
 
+/// Keeps the mark up to date. The writer and the janitor share it.
 pub(crate) struct SyncedWriter {
-    file: File,
-    path: PathBuf,
     database: PathBuf,
-    written: SyncedMark,
-    slot: u64,
-    /// A length that was read, and the writes that had begun then: a mark as soon as the last of those is synced.
-    candidate: Option<(SyncedMark, u64)>,
+    /// Where the last synced write of this process has ended.
+    reached: Mutex<SyncedMark>,
+    file: Mutex<MarkFile>,
 }
 
 impl SyncedWriter {
     pub(crate) fn open(path: &Path, database: PathBuf) -> Result<Self, StorageError> {
+        Ok(Self {
+            database,
+            reached: Mutex::default(),
+            file: Mutex::new(MarkFile::open(path)?),
+        })
+    }
+
+    /// To be called by the only writer, after each synced write and before that is acknowledged.
+    pub(crate) fn note_write(&self) {
+        let before = *self.reached.lock();
+        let same_log = end_of_log(&self.database, before.log_file);
+        if same_log > before {
+            *self.reached.lock() = same_log;
+        } else if let Some(newest) = newest_used_log(&self.database)
+            && newest > before
+        {
+            *self.reached.lock() = newest;
+            self.catch_up();
+        }
+    }
+
+    /// Moves the stored mark to the last synced write.
+    pub(crate) fn catch_up(&self) {
+        let mut file = self.file.lock();
+        let reached = *self.reached.lock();
+        if reached != SyncedMark::default() && reached != file.written {
+            file.write(reached);
+        }
+    }
+
+    /// Syncs the present mark once more, which changes nothing that is stored. Returns whether the disk works; a full
+    /// one does.
+    pub(crate) fn probe(&self) -> bool {
+        self.file.lock().probe()
+    }
+}
+
+struct MarkFile {
+    file: File,
+    path: PathBuf,
+    written: SyncedMark,
+    slot: u64,
+}
+
+impl MarkFile {
+    fn open(path: &Path) -> Result<Self, StorageError> {
         let file = OpenOptions::new()
             .create(true)
             .truncate(false)
@@ -104,35 +149,12 @@ impl SyncedWriter {
         Ok(Self {
             file,
             path: path.into(),
-            database,
             written,
             slot: 0,
-            candidate: None,
         })
     }
 
-    /// Writes the candidate of the last look if a sync covers it by now, and finds a new one.
-    ///
-    /// `begun_before` was read before the log's length is, `begun` reads it again after, `synced` is the last synced
-    /// write.
-    pub(crate) fn look(&mut self, begun_before: u64, begun: impl Fn() -> u64, synced: u64) {
-        if let Some((mark, begun)) = self.candidate
-            && synced >= begun
-        {
-            self.candidate = None;
-            if mark != self.written {
-                self.write(mark);
-            }
-        }
-        // Before the first write of this process nothing here has synced anything.
-        if self.candidate.is_none() && begun_before > 0 {
-            self.candidate = newest_log(&self.database).map(|mark| (mark, begun()));
-        }
-    }
-
-    /// Syncs the present mark once more, which changes nothing that is stored. Returns whether the disk works; a full
-    /// one does.
-    pub(crate) fn probe(&mut self) -> bool {
+    fn probe(&mut self) -> bool {
         if self.written == SyncedMark::default() {
             return true;
         }
@@ -147,7 +169,7 @@ impl SyncedWriter {
     }
 
     fn write(&mut self, mark: SyncedMark) {
-        // Nothing depends on it but how sure a later repair can be.
+        // The data are safe without it, and a full disk must not stop the writes that free space.
         if let Err(error) = self.try_write(mark) {
             tracing::warn!(%error, path = %self.path.display(), "could not move the mark of what is synced");
         }
@@ -163,18 +185,23 @@ impl SyncedWriter {
     }
 }
 
-/// Number and length of the newest write-ahead log file.
-fn newest_log(database: &Path) -> Option<SyncedMark> {
+/// A log that is missing has no bytes.
+fn end_of_log(database: &Path, log_file: u64) -> SyncedMark {
+    let found = std::fs::metadata(database.join(format!("{log_file:06}.log")));
+    let bytes = found.map_or(0, |found| found.len());
+    SyncedMark { log_file, bytes }
+}
+
+/// The end of the newest write-ahead log with content. A flush may have begun an empty one since the last write.
+fn newest_used_log(database: &Path) -> Option<SyncedMark> {
     let number = |name: &std::ffi::OsStr| name.to_str()?.strip_suffix(".log")?.parse::<u64>().ok();
-    let newest = std::fs::read_dir(database)
+    std::fs::read_dir(database)
         .ok()?
         .flatten()
-        .filter_map(|item| number(&item.file_name()).map(|number| (number, item.path())))
-        .max()?;
-    Some(SyncedMark {
-        log_file: newest.0,
-        bytes: std::fs::metadata(newest.1).ok()?.len(),
-    })
+        .filter_map(|item| number(&item.file_name()))
+        .map(|log_file| end_of_log(database, log_file))
+        .filter(|end| end.bytes > 0)
+        .max()
 }
 
 #[cfg(test)]
@@ -194,49 +221,39 @@ mod tests {
     }
 
     #[test]
-    fn the_mark_moves_only_after_a_sync_of_the_writes_that_had_begun() {
-        let (directory, mut writer) = setup();
-        std::fs::write(directory.path().join("db/000009.log"), [0; 3]).unwrap();
-        std::fs::write(directory.path().join("db/000012.log"), [0; 100]).unwrap();
-        writer.look(5, || 6, 5);
-        assert_eq!(read(&directory), None);
-        std::fs::write(directory.path().join("db/000012.log"), [0; 300]).unwrap();
-        writer.look(6, || 6, 5);
-        assert_eq!(
-            read(&directory),
-            None,
-            "write 6 may have put bytes there that are not synced"
-        );
-        writer.look(6, || 6, 6);
-        assert_eq!(
-            read(&directory),
-            Some(SyncedMark {
-                log_file: 12,
-                bytes: 100
-            })
-        );
-        writer.look(7, || 7, 7);
-        assert_eq!(
-            read(&directory),
-            Some(SyncedMark {
-                log_file: 12,
-                bytes: 300
-            })
-        );
+    fn the_first_write_into_a_log_is_marked_at_once_and_later_ones_by_the_janitor() {
+        let (directory, writer) = setup();
+        let grow = |log: &str, bytes| std::fs::write(directory.path().join("db").join(log), vec![0; bytes]).unwrap();
+        let mark = |log_file, bytes| Some(SyncedMark { log_file, bytes });
+        grow("000009.log", 3);
+        grow("000012.log", 100);
+        writer.note_write();
+        assert_eq!(read(&directory), mark(12, 100));
+        grow("000012.log", 300);
+        writer.note_write();
+        assert_eq!(read(&directory), mark(12, 100));
+        grow("000012.log", 400);
+        writer.catch_up();
+        assert_eq!(read(&directory), mark(12, 300), "the last bytes are not synced yet");
+        writer.note_write();
+        grow("000015.log", 20);
+        grow("000017.log", 0);
+        writer.note_write();
+        assert_eq!(read(&directory), mark(15, 20));
     }
 
     #[test]
-    fn the_length_of_another_process_is_no_candidate() {
-        let (directory, mut writer) = setup();
+    fn what_another_process_has_written_is_not_marked() {
+        let (directory, writer) = setup();
         std::fs::write(directory.path().join("db/000012.log"), [0; 100]).unwrap();
-        writer.look(0, || 0, 0);
-        writer.look(0, || 0, 0);
+        writer.catch_up();
         assert_eq!(read(&directory), None);
     }
 
     #[test]
     fn a_torn_record_leaves_the_other() {
-        let (directory, mut writer) = setup();
+        let (directory, writer) = setup();
+        let mut writer = writer.file.into_inner();
         writer.write(SyncedMark { log_file: 1, bytes: 10 });
         writer.write(SyncedMark { log_file: 1, bytes: 20 });
         assert_eq!(read(&directory), Some(SyncedMark { log_file: 1, bytes: 20 }));
@@ -260,7 +277,7 @@ mod tests {
     fn a_probe_keeps_the_mark_and_reports_a_disk_that_takes_no_write() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(SYNCED_FILE);
-        let mut writer = SyncedWriter::open(&path, directory.path().into()).unwrap();
+        let mut writer = MarkFile::open(&path).unwrap();
         let mark = SyncedMark {
             log_file: 3,
             bytes: 100,

@@ -47,7 +47,7 @@ const STEPS_PER_LOOK: u32 = 25;
 /// already deletes some.
 pub(crate) struct Watched {
     keeper: Keeper,
-    synced: SyncedWriter,
+    synced: Arc<SyncedWriter>,
     space: Arc<Space>,
 }
 
@@ -62,7 +62,15 @@ impl Watched {
         let space = Arc::new(Space::new(directory.path(), options));
         space.look(0);
         let synced = SyncedWriter::open(&directory.path().join(SYNCED_FILE), directory.database())?;
-        Ok(Self { keeper, synced, space })
+        Ok(Self {
+            keeper,
+            synced: Arc::new(synced),
+            space,
+        })
+    }
+
+    pub(crate) fn synced(&self) -> Arc<SyncedWriter> {
+        Arc::clone(&self.synced)
     }
 
     pub(crate) fn space(&self) -> Arc<Space> {
@@ -125,7 +133,7 @@ impl Watched {
                     probe.restore_memtable_sizes();
                 }
                 let writes = probe.writes_begun();
-                self.move_mark(probe, writes);
+                probe.activity().track(|| self.synced.catch_up());
                 let earlier = failed_probe.take();
                 if writes == writes_before && probe.activity().is_probing() {
                     let operation = earlier.unwrap_or_else(|| probe.activity().begin());
@@ -139,21 +147,10 @@ impl Watched {
         }
     }
 
-    /// Without the last mark, a log that is emptied after the stop could look like one that never had content.
+    /// Without the last mark, a log that is cut short after the stop could look whole.
     fn look_last(&mut self, probe: &Probe) {
         self.keep_files(probe);
-        // One look finds the length, and the next one writes it.
-        for _ in 0..2 {
-            self.move_mark(probe, probe.writes_begun());
-        }
-    }
-
-    fn move_mark(&mut self, probe: &Probe, writes_begun: u64) {
-        let look = || {
-            self.synced
-                .look(writes_begun, || probe.writes_begun(), probe.writes_synced())
-        };
-        probe.activity().track(look);
+        probe.activity().track(|| self.synced.catch_up());
     }
 
     fn keep_files(&mut self, probe: &Probe) {

@@ -43,11 +43,6 @@ impl Probe {
         self.shared.writes_begun.load(Ordering::SeqCst)
     }
 
-    /// The last of them that is known to be on stable storage, with all before it.
-    pub(crate) fn writes_synced(&self) -> u64 {
-        self.shared.writes_synced.load(Ordering::SeqCst)
-    }
-
     /// What the next flush may take before it frees anything.
     pub(crate) fn next_flush_bytes(&self) -> u64 {
         self.database.reader().map_or(0, |reader| reader.next_flush_bytes())

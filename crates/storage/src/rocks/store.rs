@@ -67,6 +67,7 @@ impl RocksStore {
             RocksEngine {
                 database: database.clone(),
                 space: watched.space(),
+                synced: watched.synced(),
                 uncompressed: (!directory.identity().is_compressed)
                     .then(|| options.directory.clone())
                     .into(),

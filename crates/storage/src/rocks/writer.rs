@@ -139,11 +139,10 @@ impl<E: Engine> Writer<E> {
 
     #[allow(clippy::cast_precision_loss)]
     fn write(&self, batch: &Batch) -> Result<(), StorageError> {
-        let begun = self.shared.writes_begun.fetch_add(1, Ordering::SeqCst) + 1;
+        self.shared.writes_begun.fetch_add(1, Ordering::SeqCst);
         let start = self.clock.now();
         self.engine.write_synced(batch)?;
         let took = self.clock.now().since(start);
-        self.shared.writes_synced.store(begun, Ordering::SeqCst);
         metrics::counter!("nsquorum_storage_fsyncs_total").increment(1);
         metrics::counter!("nsquorum_storage_written_bytes_total").increment(batch.bytes);
         metrics::counter!("nsquorum_storage_written_entries_total").increment(batch.entries);

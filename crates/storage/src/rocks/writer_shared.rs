@@ -20,10 +20,8 @@ pub(super) struct WriterShared {
     /// Set by the first failed write; never cleared.
     pub(super) failed: Mutex<Option<StorageError>>,
     pub(super) on_fatal: FatalHook,
-    /// Writes begun, and the last of them that is known to be synced: see the janitor's mark of what `repair` may not
-    /// touch.
+    /// While this count stands still, the janitor probes the disk.
     pub(super) writes_begun: AtomicU64,
-    pub(super) writes_synced: AtomicU64,
     pub(super) purged: Arc<Purged>,
     pub(super) purge_marks: PurgeMarks,
 }
@@ -37,7 +35,6 @@ impl WriterShared {
             failed: Mutex::new(None),
             on_fatal,
             writes_begun: AtomicU64::new(0),
-            writes_synced: AtomicU64::new(0),
             purged: Arc::default(),
             purge_marks: PurgeMarks::default(),
         }

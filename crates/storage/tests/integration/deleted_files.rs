@@ -179,6 +179,19 @@ fn a_log_that_is_emptied_right_after_a_stop_is_refused() {
 }
 
 #[test]
+fn a_log_that_is_emptied_after_a_kill_is_refused_however_young_it_was() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = running(directory.path());
+    let mark_at_kill = fs::read(directory.path().join("synced")).unwrap();
+    store.close().unwrap();
+    fs::write(directory.path().join("synced"), mark_at_kill).unwrap();
+    for log in files(&directory.path().join("db"), ".log") {
+        fs::write(log, "").unwrap();
+    }
+    assert!(nsquorum_storage::inspect::check_before_recovery(directory.path()).is_err());
+}
+
+#[test]
 fn a_log_that_is_rotated_while_the_store_is_closed_comes_back_at_the_start() {
     let directory = tempfile::tempdir().unwrap();
     running(directory.path()).close().unwrap();

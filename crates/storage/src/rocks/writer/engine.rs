@@ -11,7 +11,7 @@ use super::super::database::{Database, Reader, Stalled};
 use super::super::layout::{KEYS, LOG, ROWS};
 use super::super::vault::Vault;
 use super::batch::{Batch, Engine, Write};
-use crate::directory::Identity;
+use crate::directory::{Identity, SyncedWriter};
 use crate::error::StorageError;
 use crate::janitor::Space;
 
@@ -23,6 +23,7 @@ pub(in super::super) struct RocksEngine {
     pub(in super::super) database: Arc<Database>,
     /// Told of everything that is written.
     pub(in super::super) space: Arc<Space>,
+    pub(in super::super) synced: Arc<SyncedWriter>,
     /// The directory, until its format allows compressed entries.
     pub(in super::super) uncompressed: Cell<Option<PathBuf>>,
 }
@@ -44,6 +45,7 @@ impl Engine for RocksEngine {
             match reader.write_synced(assemble(&reader, batch, &self.database.vault))? {
                 None => {
                     self.space.wrote(batch.bytes);
+                    self.synced.note_write();
                     return Ok(());
                 }
                 Some(Stalled) => {
