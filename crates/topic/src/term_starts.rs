@@ -4,6 +4,7 @@
 //! can use a term a second time. With these starts, a replica can tell that their history is not its own.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::BufMut;
 use nsquorum_ids::{LogIndex, NodeIncarnation, Term};
@@ -11,7 +12,7 @@ use nsquorum_ids::{LogIndex, NodeIncarnation, Term};
 use crate::format::{FormatError, Reader};
 
 /// Older terms are forgotten.
-const TERMS_MAX: usize = 32;
+const TERMS_MAX: usize = 1024;
 
 /// The first noted entry of a term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,9 +46,9 @@ impl TermStart {
     }
 }
 
-/// The starts of the latest terms among the applied entries, oldest first.
+/// The starts of the latest terms among the applied entries, oldest first. Clones share their memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TermStarts(VecDeque<TermStart>);
+pub struct TermStarts(Arc<VecDeque<TermStart>>);
 
 impl TermStarts {
     /// Takes starts that were stored or sent.
@@ -60,7 +61,7 @@ impl TermStarts {
         if !is_ascending || starts.len() > TERMS_MAX {
             return Err(FormatError::Value { what: "term starts" });
         }
-        Ok(Self(starts.into()))
+        Ok(Self(Arc::new(starts.into())))
     }
 
     /// The starts, oldest first.
@@ -73,22 +74,36 @@ impl TermStarts {
         self.0.is_empty()
     }
 
+    /// Whether older terms may have been forgotten.
+    pub fn is_full(&self) -> bool {
+        self.0.len() == TERMS_MAX
+    }
+
+    /// The last `count` starts up to this term.
+    #[must_use]
+    pub fn last_up_to(&self, term: Term, count: usize) -> Self {
+        let end = self.0.partition_point(|start| start.term <= term);
+        let starts = self.0.range(end.saturating_sub(count)..end);
+        Self(Arc::new(starts.copied().collect()))
+    }
+
     /// To be called for each entry, in order. Returns whether the entry begins a term.
     pub fn note(&mut self, index: LogIndex, term: Term) -> bool {
         if self.0.back().is_some_and(|last| last.term == term) {
             return false;
         }
-        if self.0.len() == TERMS_MAX {
-            self.0.pop_front();
+        let starts = Arc::make_mut(&mut self.0);
+        if starts.len() == TERMS_MAX {
+            starts.pop_front();
         }
         let leader = None;
-        self.0.push_back(TermStart { term, index, leader });
+        starts.push_back(TermStart { term, index, leader });
         true
     }
 
     /// Names the leader of the last noted entry's term.
     pub fn note_leader(&mut self, leader: NodeIncarnation) {
-        if let Some(last) = self.0.back_mut() {
+        if let Some(last) = Arc::make_mut(&mut self.0).back_mut() {
             *last = TermStart::from_numbers(last.term.get(), last.index.get(), leader.get());
         }
     }
@@ -113,19 +128,22 @@ impl TermStarts {
 
     /// Whether a term begins at another index, or has another leader, in the other history.
     pub fn diverges_from(&self, other: &Self) -> bool {
-        other
-            .iter()
-            .any(|theirs| self.iter().any(|own| own.is_same_term_begun_otherwise(theirs)))
+        other.iter().any(|theirs| {
+            let place = self.0.partition_point(|own| own.term < theirs.term);
+            self.0
+                .get(place)
+                .is_some_and(|own| own.is_same_term_begun_otherwise(theirs))
+        })
     }
 
     pub(crate) fn encoded_bytes(&self) -> u64 {
-        1 + 24 * self.0.len() as u64
+        2 + 24 * self.0.len() as u64
     }
 
-    /// `u8 count`, then `u64 term, u64 index, u64 leader` of each.
+    /// `u16 count`, then `u64 term, u64 index, u64 leader` of each.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        out.put_u8(self.0.len() as u8);
-        for start in &self.0 {
+        out.put_u16_le(self.0.len() as u16);
+        for start in self.iter() {
             out.put_u64_le(start.term.get());
             out.put_u64_le(start.index.get());
             out.put_u64_le(start.leader_number());
@@ -134,7 +152,7 @@ impl TermStarts {
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
         let mut starts = Vec::new();
-        for _ in 0..reader.u8("term starts")? {
+        for _ in 0..reader.u16("term starts")? {
             let term = reader.u64("a term")?;
             let index = reader.u64("a term's start")?;
             let leader = reader.u64("a term's leader")?;

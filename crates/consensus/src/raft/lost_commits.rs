@@ -19,6 +19,9 @@ use tokio::sync::watch;
 use super::types::{RaftTypes, from_openraft};
 use super::wire::{SnapshotPart, VoteOf};
 
+/// How many term starts go along with an append.
+const SENT_STARTS_MAX: usize = 32;
+
 /// For each of the node's groups whose leader was refused: the last entry that the replica knew to be committed.
 #[derive(Default)]
 pub(crate) struct LastCopies {
@@ -62,6 +65,14 @@ pub(crate) struct LostCommits {
 fn contradicts(committed: LogId, entry: LogId) -> bool {
     entry.index <= committed.index && entry.term > committed.term
         || entry.index >= committed.index && entry.term < committed.term
+}
+
+/// The starts of the terms that lead up to an append's end. A follower can accept it only if it has those terms too.
+pub(super) fn starts_to_send(applied: &TermStarts, request: &AppendEntriesRequest<RaftTypes>) -> TermStarts {
+    let last = request.entries.last().map(RaftEntry::log_id).or(request.prev_log_id);
+    last.map_or_else(TermStarts::default, |last| {
+        applied.last_up_to(from_openraft(&last).term, SENT_STARTS_MAX)
+    })
 }
 
 impl LostCommits {
@@ -129,8 +140,8 @@ impl LostCommits {
         }
     }
 
-    /// Looks at a part of a snapshot, which would replace the log. After a finding, only a snapshot that is known to
-    /// have the committed entry passes.
+    /// Looks at a part of a snapshot, which would replace the log. It passes only if it is known to have the committed
+    /// entry, or if that entry is from before terms were noted.
     pub(super) fn check_snapshot(&self, term: u64, part: &SnapshotPart) {
         let Some(committed) = self.owed_by(term) else {
             return;
@@ -145,11 +156,26 @@ impl LostCommits {
         } else {
             match part.term_starts.term_at(committed.index) {
                 Some(term_there) => term_there != committed.term,
-                None => self.last_copies.of(self.log.group()).is_some(),
+                None if self.last_copies.of(self.log.group()).is_some() => true,
+                None if self.applied_terms.borrow().term_at(committed.index).is_none() => false,
+                None if part.term_starts.is_full() => return self.refuse_unproven(term),
+                // The same history would have noted the entry's term too.
+                None => true,
             }
         };
         if lacks_it {
             self.refuse(term, committed);
+        }
+    }
+
+    /// Keeps the log, and stops no topic: most likely this replica is only behind.
+    fn refuse_unproven(&self, term: u64) {
+        if self.refused_term.fetch_max(term, Ordering::SeqCst) < term {
+            tracing::error!(
+                group = self.log.group().get(),
+                "this replica has missed too many elections to check that the leader has its committed entries, and \
+                 stays behind. Keep this node's directory, and start the node with an empty one"
+            );
         }
     }
 
@@ -224,10 +250,14 @@ mod tests {
     }
 
     fn refuses_snapshot(term_starts: TermStarts) -> bool {
+        after_snapshot(LEADERS_TERM, entry(2, 300), term_starts).refuses(LEADERS_TERM)
+    }
+
+    fn after_snapshot(term: u64, last: LogId, term_starts: TermStarts) -> LostCommits {
         let part = SnapshotPart {
-            vote: VoteOf::new_committed(LEADERS_TERM, 1),
+            vote: VoteOf::new_committed(term, 1),
             meta: SnapshotMeta {
-                last_log_id: Some(to_openraft(entry(2, 300))),
+                last_log_id: Some(to_openraft(last)),
                 last_membership: openraft::StoredMembership::default(),
             },
             total: 0,
@@ -236,8 +266,29 @@ mod tests {
             term_starts,
         };
         let replica = replica();
-        replica.check_snapshot(LEADERS_TERM, &part);
-        replica.refuses(LEADERS_TERM)
+        replica.check_snapshot(term, &part);
+        replica
+    }
+
+    /// Whether a snapshot of `last_term` is refused, and whether that is a finding. Term 3 begins at `next_start`.
+    fn after_elections(mut starts: TermStarts, next_start: u64, last_term: u64) -> (bool, bool) {
+        for term in 3..=last_term {
+            starts.note(LogIndex::new(next_start + 2 * (term - 3)), Term::new(term));
+        }
+        let replica = after_snapshot(last_term, entry(last_term, 9_000), starts);
+        (replica.refuses(last_term), !replica.last_copies.all().is_empty())
+    }
+
+    #[test]
+    fn no_snapshot_overwrites_committed_entries_however_many_elections_later() {
+        assert_eq!(after_elections(history(100, 8), 201, 1_000), (false, false));
+        assert_eq!(after_elections(history(100, 8), 150, 1_000), (true, true));
+        assert_eq!(after_elections(history(100, 8), 150, 2_000), (true, false));
+    }
+
+    #[test]
+    fn a_snapshot_whose_noted_terms_begin_later_is_of_another_history() {
+        assert_eq!(after_elections(TermStarts::default(), 205, 4), (true, true));
     }
 
     #[test]

@@ -51,6 +51,7 @@ use super::copying::Copying;
 use super::full_disk::is_withheld;
 use super::log_entry::LogEntry;
 use super::log_holds::LogHolds;
+use super::lost_commits::starts_to_send;
 use super::snapshots::OutgoingSnapshot;
 use super::state_machine::SnapshotBytes;
 use super::types::RaftTypes;
@@ -598,7 +599,7 @@ where
         let term_starts = if self.agreed || class == Class::Control {
             TermStarts::default()
         } else {
-            self.network.applied_terms.borrow().clone()
+            starts_to_send(&self.network.applied_terms.borrow(), &request)
         };
         match self.network.call(class, RaftRequest::Append { request, term_starts }) {
             Ok(call) => self.under_way.push_back(UnderWay {
