@@ -44,9 +44,16 @@ groups:
           summary: "Messages of {{ $labels.job }} do not get finished"
           manual: docs/operating/monitoring.md#nsquorumchannellate
 
-      # A forwarding node reports only its own problems, so this rule names the instance.
+      # A forwarding node reports only its own problems, so this rule names the instance. A node that had the
+      # problem at its last good scrape counts for another hour: its death must not end the page.
       - alert: NsquorumNotForwarding
-        expr: max by (job, instance) (nsquorum_problems{code="not_forwarding"}) > 0
+        expr: |
+          max by (job, instance) (nsquorum_problems{code="not_forwarding"}) > 0
+          or (
+            max by (job, instance) (max_over_time(timestamp(nsquorum_problems{code="not_forwarding"} > 0)[1h:1m]))
+            >= max by (job, instance) (max_over_time(timestamp(up == 1)[1h:1m]))
+            unless on (job, instance) up == 1
+          )
         for: 5m
         labels: {severity: page}
         annotations:
@@ -115,6 +122,21 @@ groups:
         annotations:
           summary: "Topics of {{ $labels.job }} have fewer replicas than configured"
           manual: docs/operating/monitoring.md#nsquorumfewcopies
+
+      - alert: NsquorumHostSilent
+        expr: max by (job) (nsquorum_advice{code="host_silent"}) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A forwarding node of {{ $labels.job }} has gone silent with a backlog"
+          manual: docs/operating/monitoring.md#nsquorumhostsilent
+
+      - alert: NsquorumResendIncomplete
+        expr: max by (job) (nsquorum_advice{code="resend_incomplete"}) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "A restore has lost messages that a forwarding node of {{ $labels.job }} could not resend"
+          manual: docs/operating/monitoring.md#nsquorumresendincomplete
 
       # Only a topic's leader reports it. The range bridges a change of leader.
       - alert: NsquorumDeadLetters

@@ -40,6 +40,7 @@ impl Account {
             Some(topic) if !topic.is_empty() => topic,
             _ if matches!(need, Need::NameList(_)) => return Ok(()),
             _ if matches!(need, Need::Search(_)) && self.readable_topics().next().is_some() => return Ok(()),
+            _ if need == Need::Report && self.grants.iter().any(|grant| grant.right == Right::Publish) => return Ok(()),
             _ => return Err(Refusal::Role(need.role())),
         };
         if need.shows_names() {

@@ -68,6 +68,8 @@ pub enum Need<'a> {
     AllBodies,
     /// Publish as a client.
     Publish(Option<&'a str>),
+    /// Report as a forwarding node. The right to publish to any one topic is enough.
+    Report,
     /// Subscribe to a channel, or receive from it over HTTP.
     Consume(Target<'a>),
     /// Create a topic or channel by first use. It is asked for after [`Self::Publish`] or [`Self::Consume`].
@@ -97,12 +99,16 @@ impl<'a> Need<'a> {
             | Self::Operate(target)
             | Self::Insert(target)
             | Self::ChangeLookup(target) => target,
-            Self::Public | Self::OwnPage | Self::AllNames | Self::AllBodies | Self::Cluster | Self::Register => {
-                Target {
-                    topic: None,
-                    channel: None,
-                }
-            }
+            Self::Public
+            | Self::OwnPage
+            | Self::AllNames
+            | Self::AllBodies
+            | Self::Cluster
+            | Self::Register
+            | Self::Report => Target {
+                topic: None,
+                channel: None,
+            },
         }
     }
 
@@ -118,7 +124,10 @@ impl<'a> Need<'a> {
 
     /// Whether it is what NSQ's clients do.
     pub const fn is_client_operation(self) -> bool {
-        matches!(self, Self::Publish(_) | Self::Consume(_) | Self::Create(_))
+        matches!(
+            self,
+            Self::Publish(_) | Self::Report | Self::Consume(_) | Self::Create(_)
+        )
     }
 
     /// Whether it is an administrator's change.
@@ -136,6 +145,7 @@ impl<'a> Need<'a> {
             Self::Names(_) | Self::NameList(_) | Self::AllNames => Role::Viewer,
             Self::Bodies(_) | Self::Search(_) | Self::AllBodies => Role::Reader,
             Self::Publish(_)
+            | Self::Report
             | Self::Consume(_)
             | Self::Create(_)
             | Self::Operate(_)

@@ -116,6 +116,9 @@ impl ServerGrants {
     /// What concerns a topic needs the permission to publish there, and what concerns a channel the permission to
     /// subscribe to it. No permission covers the cluster, or a name that is invalid.
     pub(crate) fn cover(&self, need: Need<'_>) -> bool {
+        if need == Need::Report {
+            return self.grants.iter().any(|grant| grant.may_publish);
+        }
         let Target { topic, channel } = need.target();
         let Some(topic) = topic.filter(|topic| is_valid_name(topic.as_bytes())) else {
             return false;

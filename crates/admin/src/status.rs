@@ -24,14 +24,17 @@ impl Admin {
             self.monitor.clone(),
             team_of(request),
         );
+        let lineage = self.broker.cluster_identity(self.cluster).lineage.to_string();
         self.broker
             .environment()
-            .run_blocking(move || Reply::serialized(&report(&monitor.seen_by(team.as_deref(), snapshot), health)))
+            .run_blocking(move || {
+                Reply::serialized(&report(&monitor.seen_by(team.as_deref(), snapshot), health, lineage))
+            })
             .await
     }
 }
 
-fn report(snapshot: &Snapshot, health: String) -> Report {
+fn report(snapshot: &Snapshot, health: String, lineage: String) -> Report {
     let (status, (problems, details)) = (snapshot.status(), snapshot.status_problems());
     let groups = || std::iter::once(&status.metadata).chain(status.topics.iter().map(|(_, group)| group));
     let leads = |node: &NodeStatus| {
@@ -61,6 +64,8 @@ fn report(snapshot: &Snapshot, health: String) -> Report {
         last_restore_point: snapshot.last_restore_point(),
         time: Some(snapshot.time()),
         forward_to: snapshot.settings().forward_to.clone(),
+        lineage: Some(lineage),
+        audit_topic: snapshot.settings().audit_topic.clone(),
     }
 }
 

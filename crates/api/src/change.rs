@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use nsquorum_display::counted;
-use nsquorum_ids::NodeId;
+use nsquorum_ids::{ClusterId, NodeId};
 use nsquorum_keys::KeyRule;
 use nsquorum_protocol::{ChannelName, TopicName};
 use serde::{Deserialize, Serialize};
@@ -40,6 +40,10 @@ pub enum Change {
     UndrainNode(NodeId),
     /// Drains a node, and then removes it for good.
     RemoveNode(NodeId),
+    /// Admits the forwarding nodes of another lineage.
+    AdoptHosts(ClusterId),
+    /// Forgets the forwarding nodes with this name or id.
+    ForgetHost(String),
 }
 
 /// The most replicas of one topic.
@@ -302,7 +306,11 @@ impl Change {
             | Self::ForceDeleteTopic(topic)
             | Self::SetReplicas(topic, _)
             | Self::MoveReplica { topic, .. } => Some(topic),
-            Self::DrainNode(_) | Self::UndrainNode(_) | Self::RemoveNode(_) => None,
+            Self::DrainNode(_)
+            | Self::UndrainNode(_)
+            | Self::RemoveNode(_)
+            | Self::AdoptHosts(_)
+            | Self::ForgetHost(_) => None,
         }
     }
 }

@@ -61,6 +61,12 @@ pub struct Report {
     /// Of a forwarding node: the URLs of its cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forward_to: Vec<String>,
+    /// The cluster's first id, which restores preserve. Earlier releases do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<String>,
+    /// The topic of the audit trail. Earlier releases do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audit_topic: Option<String>,
 }
 
 /// The node that answers.

@@ -21,10 +21,14 @@
 use std::collections::BTreeSet;
 
 use bytes::{BufMut, Bytes};
+use nsquorum_ids::{ClusterId, ClusterIdentity, Gap, Mark};
 use nsquorum_reader::Reader;
 use serde::{Deserialize, Serialize};
 
-/// POST with `topic` and a [`ForwardRequest`] answers a [`ForwardAnswer`].
+use crate::error::Error;
+use crate::query::invalid;
+
+/// POST with `topic`, the [`Expected`] parameters and a [`ForwardRequest`] answers a [`ForwardAnswer`].
 pub const FORWARD: &str = "/forward";
 
 /// The most messages of one request.
@@ -48,6 +52,60 @@ pub struct ForwardRequest {
     pub newest: MessageMark,
     /// Ascending by number. May be empty.
     pub messages: Vec<ForwardedMessage>,
+    /// Travels in the query, which earlier releases ignore.
+    pub expected: Expected,
+}
+
+/// What a forwarding node expects of the cluster. If the cluster is otherwise, it stores nothing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Expected {
+    /// The cluster's id, once the node knows it.
+    pub cluster: Option<ClusterId>,
+    /// The topic's last mark, if the node keeps copies.
+    pub mark: Option<Mark>,
+}
+
+impl Expected {
+    /// The parameters, each behind an `&`.
+    pub fn query(self) -> String {
+        let mut query = String::new();
+        if let Some(cluster) = self.cluster {
+            query += &format!("&cluster={cluster}");
+        }
+        if let Some(Mark { epoch, term, next_id }) = self.mark {
+            query += &format!("&epoch={epoch}&term={term}&next_id={next_id}");
+        }
+        query
+    }
+
+    /// Reads the parameters out of a request's query.
+    ///
+    /// # Errors
+    /// If one is malformed, or a part of the mark is missing.
+    pub fn parse(query: &str) -> Result<Self, Error> {
+        #[derive(Deserialize)]
+        struct Given {
+            cluster: Option<ClusterId>,
+            epoch: Option<u64>,
+            term: Option<u64>,
+            next_id: Option<u64>,
+        }
+        let given: Given = serde_urlencoded::from_str(query).map_err(invalid)?;
+        let mark = match (given.epoch, given.term, given.next_id) {
+            (Some(epoch), Some(term), Some(next_id)) => Some(Mark { epoch, term, next_id }),
+            (None, None, None) => None,
+            _ => return Err(invalid("a mark has epoch, term and next_id")),
+        };
+        Ok(Self {
+            cluster: given.cluster,
+            mark,
+        })
+    }
+
+    /// Whether the node expects another cluster than this one.
+    pub fn excludes(self, cluster: ClusterIdentity) -> bool {
+        self.cluster.is_some_and(|expected| expected != cluster.id)
+    }
 }
 
 /// Tells a message from one to which a clone of the forwarding node has given the same run and number.
@@ -78,7 +136,8 @@ pub struct ForwardedMessage {
     pub body: Bytes,
 }
 
-/// The cluster's answer. Unless `newest` is set, the cluster has every message of the request that it does not refuse.
+/// The cluster's answer. It has every message of the request that it does not refuse, unless it sets `newest` or
+/// `gap`, or is not the expected cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForwardAnswer {
     /// Messages that are stored now, were stored before, or are duplicates.
@@ -90,6 +149,15 @@ pub struct ForwardAnswer {
     pub newest: Option<MessageMark>,
     /// The `--max-msg-size` of the node that answers.
     pub max_msg_size: u64,
+    /// Who answers. A cluster below feature level 14 says so only if the request expects one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<ClusterIdentity>,
+    /// How far the topic has come with the accepted messages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mark: Option<Mark>,
+    /// What the topic lacks, if the expected mark lies there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gap: Option<Gap>,
 }
 
 /// A message that the cluster does not take.
@@ -189,6 +257,7 @@ impl ForwardRequest {
             dead_letters,
             newest,
             messages,
+            expected: Expected::default(),
         })
     }
 
@@ -266,6 +335,7 @@ mod tests {
                 fingerprint: 5,
             },
             messages,
+            expected: Expected::default(),
         };
         request.encode()
     }

@@ -8,6 +8,7 @@ pub mod cluster;
 mod error;
 pub mod export;
 pub mod forward;
+pub mod host_report;
 mod pattern;
 mod position;
 mod problem;

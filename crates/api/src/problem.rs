@@ -116,6 +116,24 @@ pub enum ProblemCode {
     FilesDeleted,
     /// A limit that all topics or clients share is used to 80%, or more. This is advice.
     NearLimit,
+    /// A forwarding node has reported a backlog, and then nothing. This is advice, as are all further kinds.
+    HostSilent,
+    /// A forwarding node without a known backlog has stopped reporting.
+    BacklogUnknown,
+    /// A restore has lost messages of which a forwarding node had released its copies.
+    ResendIncomplete,
+    /// A forwarding node has refused a channel that the cluster lacks.
+    ChannelRefused,
+    /// A forwarding node has found an unrelated cluster at its addresses.
+    ClusterChanged,
+    /// The reports of a forwarding node do not reach its cluster.
+    NotReporting,
+    /// A forwarding node has released copies before their time, for lack of room.
+    CopiesReleased,
+    /// A node without `--forward-to` has topics of a forwarding node.
+    WasForwarding,
+    /// The cluster from which this one was restored or recovered still runs.
+    SecondCluster,
     /// A kind of a later release.
     #[serde(other)]
     Other,

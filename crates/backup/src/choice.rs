@@ -1,6 +1,7 @@
 //! Which backup or restore point is restored.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use anyhow::anyhow;
 use nsquorum_api::Timestamp;
@@ -23,6 +24,10 @@ pub struct Choice {
     pub passed_over: Vec<String>,
     /// Further sentences for the operator. They change no exit code.
     pub notes: Vec<String>,
+    /// If the place has backups of unrelated clusters: a line for the newest backup of each cluster.
+    pub unrelated: Vec<String>,
+    /// The topic of the chosen cluster's audit trail, if the backup names it.
+    pub audit_topic: Option<String>,
 }
 
 /// A restore point, with the name of its backup.
@@ -131,7 +136,10 @@ impl Choice {
             }
         }
         catalog.readable.retain(|other| other.manifest.order() <= until);
+        let whole = catalog.readable.iter().find(|whole| whole.name == backup.name);
         let mut choice = Self {
+            unrelated: newest_of_unrelated(&catalog, &target),
+            audit_topic: whole.and_then(|whole| whole.manifest.audit_topic.clone()),
             passed_over: newer_backups(&catalog, &backup),
             notes: Vec::new(),
             target,
@@ -172,6 +180,31 @@ impl Choice {
             ));
         }
     }
+}
+
+fn newest_of_unrelated(catalog: &Catalog, target: &Target) -> Vec<String> {
+    let lineages: BTreeSet<_> = catalog
+        .readable
+        .iter()
+        .map(|backup| backup.manifest.lineage())
+        .collect();
+    if lineages.len() < 2 {
+        return Vec::new();
+    }
+    let mut clusters = BTreeSet::new();
+    let mut lines = Vec::new();
+    for backup in &catalog.readable {
+        let cluster = backup.manifest.cluster();
+        if clusters.insert(cluster) {
+            let newest = catalog.newest_complete(cluster).unwrap_or(backup);
+            lines.push(format!(
+                "{} of cluster {}",
+                target.path_of(&newest.name),
+                cluster.unwrap_or_default()
+            ));
+        }
+    }
+    lines
 }
 
 fn nothing_in(target: &Target, catalog: &mut Catalog, until: Timestamp) -> anyhow::Error {

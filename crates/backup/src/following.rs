@@ -30,7 +30,10 @@ struct Assignment {
 
 /// How a task has ended.
 enum Outcome {
-    BackedUp { new: StoredBackup, outdated: Vec<String> },
+    BackedUp {
+        new: Box<StoredBackup>,
+        outdated: Vec<String>,
+    },
     BackupFailed,
     Deleted,
 }
@@ -77,7 +80,10 @@ async fn run_tasks(
             Task::BackUp(point) => match unless_damaged(&job, job.back_up_until_good(Some(point), unfinished).await)? {
                 Some(new) => {
                     let outdated = unless_damaged(&job, job.outdated(&new, period).await)?.unwrap_or_default();
-                    Outcome::BackedUp { new, outdated }
+                    Outcome::BackedUp {
+                        new: Box::new(new),
+                        outdated,
+                    }
                 }
                 None => Outcome::BackupFailed,
             },
@@ -151,7 +157,7 @@ impl PointMaker {
         match outcome {
             Outcome::BackedUp { new, outdated } => {
                 self.schedule.backup_made(new.name.clone(), outdated);
-                self.earlier.insert(0, new);
+                self.earlier.insert(0, *new);
             }
             Outcome::BackupFailed => self.schedule.backup_failed(now),
             Outcome::Deleted => self.schedule.deletion_ended(now),

@@ -181,6 +181,9 @@ impl BackupJob {
                 name: name.clone(),
                 manifest,
             };
+            backup.manifest.lineage.clone_from(&asked.report.lineage);
+            backup.manifest.audit_topic.clone_from(&asked.report.audit_topic);
+            self.warn_of_other_lineage(&backup).await;
             self.note_gaps(&mut backup, asked).await?;
             self.write_manifest(&backup).await?;
             unfinished.0 = None;
@@ -239,6 +242,23 @@ impl BackupJob {
             backup.manifest.lacks(topics);
         }
         Ok(())
+    }
+
+    /// Nodes that have lost their disks may have founded an empty cluster, whose backups would hide the good ones.
+    async fn warn_of_other_lineage(&self, new: &StoredBackup) {
+        let Ok(catalog) = Catalog::of(&self.target).await else {
+            return;
+        };
+        if let Some(other) = catalog
+            .readable
+            .iter()
+            .find(|other| other.manifest.lineage() != new.manifest.lineage())
+        {
+            let path = self.target.path_of(&other.name);
+            self.observer.note(&format!(
+                "{path} is of an unrelated cluster. If this cluster has lost its data, restore that backup"
+            ));
+        }
     }
 
     async fn write_manifest(&self, backup: &StoredBackup) -> anyhow::Result<()> {

@@ -152,6 +152,12 @@ pub struct Manifest {
     /// Damage was found in its files, which its restore points need too.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) damaged: bool,
+    /// The cluster's first id. Restore points and earlier releases do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lineage: Option<String>,
+    /// The topic of the cluster's audit trail. Restore points and earlier releases do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) audit_topic: Option<String>,
     pub(crate) nodes: Vec<NodeEntry>,
     /// Topics of which it may lack messages.
     #[serde(default)]
@@ -168,6 +174,8 @@ impl Manifest {
             as_of: None,
             cut: false,
             damaged: false,
+            lineage: None,
+            audit_topic: None,
             incomplete_topics: Vec::new(),
         }
     }
@@ -186,6 +194,11 @@ impl Manifest {
         self.nodes
             .iter()
             .find(|entry| entry.node == node && entry.cluster == cluster)
+    }
+
+    /// Of a whole backup: what it shares with the backups of the clusters that its own was restored from.
+    pub(crate) fn lineage(&self) -> Option<&str> {
+        self.lineage.as_deref().or(self.cluster())
     }
 
     /// By what backups and restore points are sorted. Newer data always have a later one.

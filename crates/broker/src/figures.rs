@@ -188,6 +188,9 @@ pub struct TopicFigures {
     /// At a forwarding node whose last request has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub forwarding_failure: Option<ForwardingFailure>,
+    /// Whether it has the channel `forward` of a forwarding node.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_outbox: bool,
     /// By name.
     pub channels: Vec<ChannelFigures>,
 }

@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use nsquorum_api::Timestamp;
 use nsquorum_api::forward::{ForwardRequest, MessageMark, RefusedMessage};
 use nsquorum_environment::Monotonic;
+use nsquorum_ids::{ClusterId, Gap, Mark};
 use nsquorum_protocol::{ChannelName, GivenKeys};
-use nsquorum_topic::{NewestAccepted, RunId, Seq};
+use nsquorum_topic::{Acknowledgement, CopyLimits, NewestAccepted, RunId, Seq};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 /// The name of the one channel that each topic of a forwarding node has.
@@ -32,6 +35,8 @@ pub(crate) struct Forwarded {
     pub(crate) account: u64,
     /// The run's newest accepted message, as far as the forwarding node knows.
     pub(crate) newest: NewestAccepted,
+    /// The last one that the forwarding node was given, if it keeps copies.
+    pub(crate) mark: Option<Mark>,
     /// One for each message, ascending by number.
     pub(crate) sources: Vec<ForwardedSource>,
 }
@@ -53,6 +58,23 @@ pub(crate) struct Backlog {
     pub(crate) dead_letters: u64,
 }
 
+/// What a topic of a forwarding node has, as of its last applied entry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct OutboxFigures {
+    /// All messages that it has ever had.
+    pub(crate) published: u64,
+    pub(crate) waiting: u64,
+    pub(crate) dead_letters: u64,
+    pub(crate) copy_bytes: u64,
+    /// Whether some of the waiting messages are copies that a restore has reopened.
+    pub(crate) is_resending: bool,
+    /// When the cluster last lacked messages whose copies were released.
+    pub(crate) incomplete_at: Option<Timestamp>,
+}
+
+/// Where a leader posts its figures, so that reading them wakes no topic.
+pub(crate) type PostedFigures = Arc<Mutex<Option<OutboxFigures>>>;
+
 /// What a forwarder asks of a topic's leader, on the same node.
 #[derive(Debug)]
 pub(crate) enum OutboxRequest {
@@ -60,12 +82,26 @@ pub(crate) enum OutboxRequest {
     /// The oldest messages, as one request. It has none if there are none.
     Read {
         count_max: usize,
+        /// The request expects the last mark that this lineage has given.
+        lineage: Option<ClusterId>,
         answer: oneshot::Sender<ForwardRequest>,
     },
     /// The cluster has answered for the messages of this request.
     Settle {
         request: ForwardRequest,
         refused: Vec<RefusedMessage>,
+        /// If the accepted ones stay as copies.
+        keep: Option<Acknowledgement>,
+    },
+    /// The copies whose marks lie in the gap are forwarded again, before anything else.
+    Resend {
+        lineage: ClusterId,
+        gap: Gap,
+    },
+    /// Answered when the leader has taken it.
+    ReleaseCopies {
+        limits: CopyLimits,
+        answer: oneshot::Sender<()>,
     },
     Compare(Comparison),
     /// The cluster has taken nothing.
@@ -80,6 +116,7 @@ pub(crate) struct OutboxWait {
     pub(crate) until: Monotonic,
     /// A random id, in case the topic has no open run.
     pub(crate) new_run: RunId,
+    pub(crate) figures: PostedFigures,
     pub(crate) answer: oneshot::Sender<Backlog>,
 }
 

@@ -25,6 +25,7 @@ mod forward_requests;
 mod forwarding;
 #[cfg(test)]
 mod histories;
+mod host;
 mod hosted_topics;
 mod known_channels;
 mod known_nodes;
@@ -61,7 +62,10 @@ pub use figures::{
     ChannelFigures, FigureBoard, ForwardingFailure, Holder, Incident, KeyFaultFigures, Oldest, Posts, TopicFigures,
 };
 pub use forward_requests::FORWARD_CHANNEL;
-pub use forwarding::{Destination, FORWARD_REQUESTS_MAX, ForwardAttempt, ForwardFailure, forward_topics};
+pub use forwarding::{
+    Destination, FORWARD_REQUESTS_MAX, ForwardAttempt, ForwardFailure, forward_topics, release_all_copies,
+};
+pub use host::{Host, HostSettings, HostWarnings};
 pub use hosted_topics::HostedTopics;
 pub use known_channels::ChannelSource;
 pub use late_finishes::LateChannel;
@@ -72,9 +76,9 @@ pub use leases::{
 };
 pub use nsquorum_api::{Error, ErrorCode, TopicChange};
 pub use nsquorum_consensus::{
-    ClockError, ClusterStatus, FewCopies, GroupStatus, LeaderLocation, Liveness, NodeDescription, NodeHealth,
-    NodeIdentity, NodeStatus, ReceiptKey, ReplicaFault, ReplicaProgress, ReplicaStatus, Sickness, StopStage, StopTurn,
-    Unfit, UploadSource, Verdict,
+    ClockError, ClusterStatus, FewCopies, GroupStatus, HostRecord, HostsChange, LeaderLocation, Liveness,
+    MetadataState, NodeDescription, NodeHealth, NodeIdentity, NodeStatus, ReceiptKey, ReplicaFault, ReplicaProgress,
+    ReplicaStatus, Sickness, StopStage, StopTurn, Unfit, UploadSource, Verdict,
 };
 
 #[cfg(any(test, fuzzing))]

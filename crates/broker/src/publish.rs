@@ -6,6 +6,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use nsquorum_api::Id;
+use nsquorum_api::forward::{ForwardAnswer, MessageMark, RefusedMessage};
+use nsquorum_ids::{Gap, Mark};
 use nsquorum_topic::{KeyError, NewestAccepted};
 use tokio::sync::oneshot;
 
@@ -136,10 +138,43 @@ pub enum Receipt {
         /// How many of them were stored before.
         duplicates: u32,
     },
-    /// The topic has all messages of a forwarded request but these.
-    Forwarded(Vec<ForwardRefusal>),
+    /// The topic has the messages of a forwarded request.
+    Forwarded {
+        /// Except for these.
+        refused: Vec<ForwardRefusal>,
+        /// How far the topic has come. Leaders of earlier releases do not say.
+        mark: Option<Mark>,
+    },
+    /// The mark of a forwarded request lies in this gap, so nothing of it was stored.
+    InGap(Gap),
     /// A forwarded request has not named this message as the newest of its run, so nothing of it was stored.
     OtherNewest(NewestAccepted),
+}
+
+impl Receipt {
+    /// The answer to a forwarded request of `count` messages. `None` for the receipt of another publish.
+    pub fn into_forward_answer(self, count: usize) -> Option<ForwardAnswer> {
+        let mut answer = ForwardAnswer::default();
+        match self {
+            Self::Unchecked | Self::Checked { .. } => return None,
+            Self::Forwarded { refused, mark } => {
+                answer.accepted = count.saturating_sub(refused.len()) as u64;
+                answer.refused.extend(refused.iter().map(|refusal| RefusedMessage {
+                    number: refusal.number,
+                    reason: refusal.why.to_string(),
+                }));
+                answer.mark = mark;
+            }
+            Self::InGap(gap) => answer.gap = Some(gap),
+            Self::OtherNewest(newest) => {
+                answer.newest = Some(MessageMark {
+                    number: newest.number.get(),
+                    fingerprint: newest.fingerprint,
+                });
+            }
+        }
+        Some(answer)
+    }
 }
 
 /// A forwarded message that the topic does not take.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nsquorum_consensus::{FirstSetUp, Hold, LeaderLocation};
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{FeatureLevel, GroupId, Term};
+use nsquorum_ids::{FeatureLevel, Gap, GroupId, Term};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::SpaceState;
 use nsquorum_topic::{MedianTime, MessageIds, SessionId};
@@ -167,6 +167,8 @@ pub(crate) struct TopicContext {
     pub(crate) blocked_budget: SharedBudget,
     /// Which ids the messages have, as read when this node last began to lead.
     pub(crate) ids: MessageIds,
+    /// What restores have lost. A group gets no further gaps once it runs.
+    pub(crate) gaps: Vec<Gap>,
     /// The set-up that the metadata keep for the topic, for a leadership that is about to begin.
     pub(crate) first_set_up: Option<Box<FirstSetUp>>,
 }
@@ -207,6 +209,7 @@ impl TopicContext {
             in_flight_budget: SharedBudget::of_messages_in_flight(u64::MAX),
             blocked_budget: SharedBudget::of_blocked_bytes(),
             ids: MessageIds::default(),
+            gaps: Vec::new(),
             first_set_up: None,
         }
     }

@@ -6,11 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::BytesMut;
-use nsquorum_ids::{GroupId, NodeId};
+use nsquorum_ids::{ClusterId, GroupId, NodeId, Term};
+use nsquorum_protocol::TopicName;
 use nsquorum_storage::{ENTRY_HEADER_BYTES, Entry, EntryKind, LogId};
 use nsquorum_topic::Seq;
 
-use crate::metadata::{MetadataBatch, MetadataCommand};
+use crate::metadata::{MetadataBatch, MetadataCommand, Remains};
 use crate::raft::{RaftMembership, encode_membership};
 
 /// What a cluster begins anew with.
@@ -26,6 +27,12 @@ pub struct NewBeginning {
     pub left_out: BTreeSet<GroupId>,
     /// The highest group of which there may be data. New groups get higher numbers.
     pub last_group: GroupId,
+    /// The old cluster's id.
+    pub cluster: ClusterId,
+    /// If hosts should resend: the term of the last leader in each group of `next_seqs`.
+    pub resend_after_terms: Option<BTreeMap<GroupId, Term>>,
+    /// The groups of `next_seqs` whose logs end with the topic's deletion, which the metadata do not have yet.
+    pub deleted: BTreeMap<GroupId, TopicName>,
 }
 
 /// The entry that makes the node the only replica of a group. The replica gets the number of its node.
@@ -39,7 +46,15 @@ pub fn only_replica(group: GroupId, at: LogId, node: NodeId) -> Entry {
 impl NewBeginning {
     /// The entry for the metadata group.
     pub fn metadata_entry(&self, at: LogId) -> Entry {
-        let command = MetadataCommand::BeginAnew {
+        // Afterwards these deletions would close the gaps of their names.
+        let mut commands = Vec::from_iter(self.deleted.iter().map(|(group, name)| MetadataCommand::DeleteTopic {
+            name: name.to_string(),
+            group: group.get(),
+            last_seq: self.next_seqs[group].get() - 1,
+        }));
+        let as_numbers =
+            |terms: &BTreeMap<GroupId, Term>| terms.iter().map(|(group, term)| (group.get(), term.get())).collect();
+        commands.push(MetadataCommand::BeginAnew(Remains {
             node: self.node.get(),
             ids_used: self.ids_used,
             next_seqs: self
@@ -49,8 +64,10 @@ impl NewBeginning {
                 .collect(),
             left_out: self.left_out.iter().map(|group| group.get()).collect(),
             groups_used: self.last_group.get(),
-        };
-        let proposal = MetadataBatch::new(vec![command]).into_proposal();
+            cluster: Some(self.cluster),
+            resend_after_terms: self.resend_after_terms.as_ref().map(as_numbers),
+        }));
+        let proposal = MetadataBatch::new(commands).into_proposal();
         Entry::seal(proposal.buffer, proposal.kind, GroupId::METADATA, at.term, at.index)
     }
 }

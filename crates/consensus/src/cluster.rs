@@ -18,7 +18,7 @@ use crate::error::ConsensusError;
 use crate::health::Verdict;
 use crate::identity::NodeIdentity;
 use crate::locations::LeaderLocation;
-use crate::metadata::{FirstSetUp, MetadataState, TopicRecord};
+use crate::metadata::{FirstSetUp, HostsChange, MetadataState, TopicRecord};
 use crate::reports::StopTurn;
 use crate::serving::ServedTopics;
 use crate::status::ClusterStatus;
@@ -101,6 +101,9 @@ pub trait Cluster: Send + Sync {
         change: PlacementChange,
         request: Option<u64>,
     ) -> BoxFuture<'static, Result<(), ConsensusError>>;
+
+    /// Changes what is known of forwarding nodes. It needs feature level 14.
+    fn change_hosts(&self, change: HostsChange) -> BoxFuture<'static, Result<(), ConsensusError>>;
 
     /// Resolves when everything that was in the metadata before this was called is applied here.
     fn catch_up(&self) -> BoxFuture<'static, Result<(), ConsensusError>>;

@@ -63,7 +63,10 @@ pub use health::{NodeHealth, Sickness, StopStage, Unfit, Verdict};
 pub use identity::NodeIdentity;
 pub use locations::LeaderLocation;
 pub use membership::{Membership, MembershipChange, MembershipError, Voters};
-pub use metadata::{FewCopies, FirstSetUp, MetadataState, NodeDescription, OfflineMetadata, ReceiptKey, TopicRecord};
+pub use metadata::{
+    FewCopies, FirstSetUp, HostRecord, Hosts, HostsChange, MetadataState, NodeDescription, OfflineMetadata, ReceiptKey,
+    TopicRecord,
+};
 pub use node::{ClusterNode, ClusterPeers, ConsensusOptions, PeerPlace};
 pub use raft::{CopyRate, Impossible, Machine};
 pub use replica_id::ReplicaId;

@@ -34,7 +34,8 @@ use crate::liveness::{HeardLeaders, QuorumClock};
 use crate::locations::{LeaderLocation, LeaderLocations};
 use crate::membership::{Membership, MembershipChange, MembershipError};
 use crate::metadata::{
-    FirstSetUp, MetadataCommand, MetadataMachine, MetadataState, NodeDescription, PendingCommand, TopicRecord,
+    FirstSetUp, HostsChange, MetadataCommand, MetadataMachine, MetadataState, NodeDescription, PendingCommand,
+    TopicRecord,
 };
 use crate::mover::Mover;
 use crate::peers::{CommandOutcome, NodeCalls, NodeFrame, NodeReceiver, RaftReceiver, Reporters};
@@ -576,6 +577,10 @@ impl Cluster for ClusterNode {
             since_ns: since.as_nanos(),
             until_ns: until.as_nanos(),
         })
+    }
+
+    fn change_hosts(&self, change: HostsChange) -> BoxFuture<'static, Result<(), ConsensusError>> {
+        self.command(MetadataCommand::ChangeHosts(change))
     }
 
     fn change_node(&self, change: NodeChange, request: Option<u64>) -> BoxFuture<'static, Result<(), ConsensusError>> {

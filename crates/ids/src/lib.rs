@@ -2,12 +2,14 @@
 //! what they are used for.
 
 mod cluster;
+mod marks;
 mod node;
 mod number;
 mod raft;
 mod versions;
 
-pub use cluster::ClusterId;
+pub use cluster::{ClusterId, ClusterIdentity};
+pub use marks::{Gap, Mark};
 pub use node::{NodeId, NodeIncarnation};
 pub use raft::{FeatureLevel, GroupId, LogIndex, Term};
 pub use versions::{FEATURE_LEVEL, PROTOCOL_VERSIONS};

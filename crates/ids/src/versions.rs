@@ -54,7 +54,8 @@ impl FeatureLevel {
     /// Set-ups, key faults and forwarding; the key of receipts in the metadata; version 8 of the state.
     pub const MOVING_IN: Self = Self::new(13);
     /// Sick nodes withdraw, and replicas move back into their zones; the metadata keep the highest number of nodes,
-    /// which topics `apply` has created, and lost commits; version 9 of the state.
+    /// which topics `apply` has created, lost commits, gaps and hosts; the events of a host's copies; version 9 of the
+    /// state.
     pub const HEALTH: Self = Self::new(14);
 }
 

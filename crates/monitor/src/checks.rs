@@ -18,6 +18,7 @@ const DAY_SECONDS: f64 = 86_400.0;
 const SYNC_SECONDS_MAX: f64 = 0.02;
 /// Each of a hundred thousand channels may have a problem.
 const STATUS_CHECKS_MAX: usize = 1000;
+const KEEP_FIX: &str = "Set --forward-keep 48h, so that the host resends what a restore loses.";
 
 /// A check of no particular node. It has the level `bad` unless it `is_fine`, and is unknown without a verdict.
 pub fn finding(check: &str, (is_fine, bad): (Option<bool>, Level), value: String, limit: &str, fix: &str) -> Finding {
@@ -70,10 +71,11 @@ impl Snapshot {
     pub fn checks(&self) -> Vec<Finding> {
         // A forwarding node has neither peers nor backups.
         let mut findings = if self.settings().forwards() {
-            Vec::new()
+            self.host_checks()
         } else {
             self.cluster_checks()
         };
+        findings.extend(self.hosts_without_copies());
         findings.extend(self.use_checks());
         findings.extend(self.status_checks());
         findings.push(self.tokens_check());
@@ -96,6 +98,30 @@ impl Snapshot {
         }
         findings.sort_by_key(|finding| std::cmp::Reverse(finding.level));
         findings
+    }
+
+    fn host_checks(&self) -> Vec<Finding> {
+        let flag = |check, is_set, fix| {
+            advice(
+                check,
+                is_set,
+                if is_set { "set" } else { "not set" }.to_owned(),
+                "set",
+                fix,
+            )
+        };
+        let drain_fix = "Set --forward-drain 15s, so that the exit code says whether the cluster has all messages.";
+        vec![
+            flag("forward_keep", self.settings().keeps_copies, KEEP_FIX),
+            flag("forward_drain", self.settings().drains, drain_fix),
+        ]
+    }
+
+    fn hosts_without_copies(&self) -> Option<Finding> {
+        let without = self.sources.hosts.iter().filter(|host| host.row.keeps == Some(false));
+        let names = Vec::from_iter(without.map(|host| nsquorum_display::visible(&host.row.name)));
+        let value = format!("not set at {}", listed(&names));
+        (!names.is_empty()).then(|| advice("forward_keep", false, value, "set", KEEP_FIX))
     }
 
     /// The problems and the advice of the status, except for those that have a check of their own.

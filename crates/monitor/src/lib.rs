@@ -7,6 +7,7 @@
 mod checks;
 mod comparison;
 mod history;
+mod hosts;
 mod lists;
 mod monitor;
 mod problems;

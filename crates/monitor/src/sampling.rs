@@ -53,6 +53,7 @@ impl Monitor {
                 unheard: self.follow_nodes(now),
                 refused: self.0.broker.outages().refusals().recent(now.at),
                 replaced_at: self.0.replaced_at.get().copied(),
+                hosts: self.0.contacts.lock().take_unrelayed(),
                 ..Report::default()
             };
             self.0.table.lock().take_report(me, report.clone(), now);
@@ -60,6 +61,7 @@ impl Monitor {
             if seconds(now.wall) / STEP_SECONDS != std::mem::replace(&mut recorded, seconds(now.wall) / STEP_SECONDS) {
                 let this = self.clone();
                 self.0.broker.environment().run_blocking(move || this.record(now)).await;
+                self.forget_expired_hosts(now).await;
             }
         }
     }

@@ -17,6 +17,10 @@ pub struct Settings {
     pub audit_topic: Option<String>,
     /// `--forward-to`; empty unless this is a forwarding node.
     pub forward_to: Vec<String>,
+    /// Whether it has `--forward-keep`.
+    pub keeps_copies: bool,
+    /// Whether it has `--forward-drain`.
+    pub drains: bool,
 }
 
 impl Settings {
@@ -35,6 +39,8 @@ impl Default for Settings {
             message_timeout: Duration::from_secs(60),
             audit_topic: None,
             forward_to: Vec::new(),
+            keeps_copies: false,
+            drains: false,
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use nsquorum_api::host_report::{ChannelOfTopic, Holdings};
 use nsquorum_api::v1::{Client, Finding, GetClients};
 use nsquorum_api::{LimitUse, RefusedAccount, Timestamp};
 use nsquorum_broker::{RefusedPublishes, TopicFigures};
@@ -89,6 +90,19 @@ pub struct ClientRow {
     pub subscription: Option<u64>,
 }
 
+/// What a host has said in its last report, beside its record.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Contact {
+    /// Of its record.
+    pub(crate) key: String,
+    pub(crate) holdings: Holdings,
+    pub(crate) keeps: bool,
+    /// It has resent for the restore of this cluster, if any, and for so many restores of topics.
+    pub(crate) resent_for: Option<u64>,
+    pub(crate) missing_channels: Vec<ChannelOfTopic>,
+}
+
 /// What was seen of a channel over time. It travels with the figures, so that the next leader goes on with it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Observed {
@@ -126,6 +140,9 @@ pub(crate) struct Report {
     pub(crate) refused: Vec<RefusedPublishes>,
     /// When it joined as a new node, if it did so at its start.
     pub(crate) replaced_at: Option<Timestamp>,
+    /// The forwarding nodes that have reported to it since its last report.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) hosts: Vec<Contact>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

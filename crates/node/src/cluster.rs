@@ -310,7 +310,7 @@ fn identity_of(identity: &Identity) -> PeerIdentity {
 
 /// A node's place in its cluster.
 pub(crate) struct Peering {
-    links: Arc<GrpcLinks>,
+    pub(crate) links: Arc<GrpcLinks>,
     incarnations: KnownIncarnations,
     pub(crate) directory: PathBuf,
     has_no_peers: bool,

@@ -27,6 +27,7 @@ use crate::memory_limit;
 use crate::receipt_key;
 use crate::rejoining::{DamageNotes, delete_former_nodes, rejoin_as_new_node};
 use crate::retiring::retire_now;
+use crate::second_cluster;
 use crate::stopped::Stopped;
 use crate::turning_away::{turn_clients_away_while_opening, turn_clients_away_while_out};
 
@@ -85,7 +86,12 @@ impl NodeSettings {
             new_topics_per_client: args.max_new_topics_per_client,
             replicas_max: memory_limit::replicas_max(args.memory_budget),
             known_channels,
-            monitor: args.console.settings(args.msg_timeout, &args.forward_to),
+            monitor: nsquorum_monitor::Settings {
+                forward_to: args.forward_to.clone(),
+                keeps_copies: args.forward_keep.is_some(),
+                drains: args.forward_drain.is_some(),
+                ..args.console.settings(args.msg_timeout)
+            },
         }
     }
 
@@ -268,6 +274,9 @@ impl Node {
         }
         cluster.announce_level(FEATURE_LEVEL).await?;
         receipt_key::ensure(&cluster, store.identity().cluster, &broker).await?;
+        if let Some((peering, id)) = peering.as_ref().zip(store.identity().cluster) {
+            second_cluster::guard(&peering.links, id, &cluster, &broker, &monitor).await;
+        }
         cluster.scrub(settings.scrub_interval);
         delete_former_nodes(&store, &cluster, environment.spawn.as_ref()).await;
         let (announcing, topics_max) = (Arc::clone(&cluster), settings.topics_max);

@@ -29,6 +29,7 @@ pub mod privacy;
 mod receipt_key;
 mod rejoining;
 mod retiring;
+mod second_cluster;
 pub mod serve;
 mod stopped;
 mod systemd;

@@ -41,7 +41,7 @@ use crate::compose::{Node, NodeSettings, was_removed};
 use crate::config::Configuration;
 use crate::descriptors::DescriptorShares;
 use crate::exit::Exit;
-use crate::forwarding::{Forwarding, HttpDestination};
+use crate::forwarding::{Forwarding, HttpDestination, refuse_forgotten_flag};
 use crate::metric_help;
 use crate::peer_port;
 use crate::privacy::{fitting_keys, read_cluster_secrets, write_for_owner_only};
@@ -81,6 +81,7 @@ pub fn run(configuration: Configuration, reread: Reread, log_filter: LogFilter) 
     refuse_as_data_path(&args.data_path)?;
     // Before the node may take the directory for damaged and put its data aside.
     refuse_later_release(&args.data_path)?;
+    refuse_forgotten_flag(args)?;
     let keys = fitting_keys(args)?;
     // The process that has the directory usually has the ports, too, and what is wrong then is not the ports.
     DirectoryLock::refuse_held(&args.data_path)?;
@@ -203,7 +204,7 @@ async fn serve(
     let config = Arc::new(FrontendConfig { access, ..config });
     let registry = ConnectionRegistry::default();
     let broker = node.broker();
-    let forwarding = Box::pin(start_forwarding(&broker, destination)).await?;
+    let forwarding = Box::pin(start_forwarding(&node, &config.hostname, args, destination)).await?;
     let http = HttpFrontend::new(HttpParts {
         broker: broker.clone(),
         config: Arc::clone(&config),
@@ -259,13 +260,16 @@ async fn stop_serving(node: &Node, stop: StopSource, mut servers: JoinSet<()>) {
 }
 
 async fn start_forwarding(
-    broker: &nsquorum_broker::Broker,
+    node: &Node,
+    name: &str,
+    args: &ServeArgs,
     destination: Option<HttpDestination>,
 ) -> anyhow::Result<Option<Forwarding>> {
     let Some(destination) = destination else {
+        tokio::spawn(nsquorum_broker::release_all_copies(node.broker()));
         return Ok(None);
     };
-    Forwarding::start(broker.clone(), destination).await.map(Some)
+    Forwarding::start(node, name, args, destination).await.map(Some)
 }
 
 /// Resolves when the node has to stop. An error says why, unless that was a signal.

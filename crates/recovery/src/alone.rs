@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nsquorum_consensus::{NewBeginning, OfflineMetadata, only_replica};
 use nsquorum_environment::WallTime;
-use nsquorum_ids::{GroupId, NodeId, NodeIncarnation, Term};
+use nsquorum_ids::{ClusterId, GroupId, NodeId, NodeIncarnation, Term};
 use nsquorum_storage::{ENTRY_HEADER_BYTES, Entry, EntryKind, GroupLog, LogId, NodeStore, Vote};
 use nsquorum_topic::{BatchBuilder, Event, Seq, SessionId, TopicState};
 
@@ -27,6 +27,10 @@ pub struct GroupsLeft {
     pub left_out: BTreeSet<GroupId>,
     /// The highest group of which there may be data.
     pub last: GroupId,
+    /// The old cluster's id.
+    pub cluster: ClusterId,
+    /// Whether forwarding nodes should resend what the logs lack.
+    pub resends: bool,
 }
 
 /// Makes a stopped node the only replica of all groups in its store. Returns the node's last incarnation that the logs
@@ -45,13 +49,17 @@ pub fn go_on_alone(
         with_log,
         left_out,
         last: last_group,
+        cluster,
+        resends,
     } = groups;
     let log = store.open_group(GroupId::METADATA)?;
     let mut metadata = OfflineMetadata::default();
     replay(&log, &mut metadata)?;
     let state = metadata.state();
     let (mut next_seqs, mut last_known) = (BTreeMap::new(), NodeIncarnation::default());
-    for (_, topic) in state.topics().filter(|(_, topic)| !left_out.contains(&topic.group)) {
+    let mut terms = BTreeMap::new();
+    let mut deleted = BTreeMap::new();
+    for (name, topic) in state.topics().filter(|(_, topic)| !left_out.contains(&topic.group)) {
         if !with_log.contains(&topic.group) {
             // It will be empty. An earlier recovery that was cut off may have left something.
             durably(|done| store.delete_group(topic.group, done))?;
@@ -60,6 +68,10 @@ pub fn go_on_alone(
         let log = store.open_group(topic.group)?;
         let topic = take_topic(&log, node, topic.seq_base)?;
         next_seqs.insert(log.group(), topic.next_seq());
+        terms.insert(log.group(), topic.last_led_term());
+        if topic.is_deleted() {
+            deleted.insert(log.group(), name);
+        }
         last_known = last_known.max(topic.last_incarnation_of(node).unwrap_or_default());
     }
     // The metadata says which topics are there: they have to be, on disk.
@@ -70,6 +82,9 @@ pub fn go_on_alone(
         next_seqs,
         left_out,
         last_group,
+        cluster,
+        resend_after_terms: resends.then_some(terms),
+        deleted,
     };
     let at = lead(&log, node, |at| vec![beginning.metadata_entry(at)]);
     log.save_committed(at);

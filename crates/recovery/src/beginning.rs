@@ -29,6 +29,8 @@ pub enum Occasion {
     Restore {
         /// Where other nodes will reach the new one, if somebody has said so.
         address: Option<String>,
+        /// Whether forwarding nodes should resend what came after the backup.
+        resends: bool,
     },
 }
 
@@ -73,6 +75,7 @@ pub fn begin_anew(
         left_out,
         last_group,
         keys,
+        cluster: old_cluster,
         ..
     } = survey;
     for (at, survivor) in (usize::from(is_in_place)..).zip(&survivors) {
@@ -80,14 +83,17 @@ pub fn begin_anew(
         let groups = furthest.map(|(group, _)| (*group, intact.contains(group)));
         take_over(&store, survivor, &keys, groups.collect())?;
     }
+    let resends = !matches!(occasion, Occasion::Restore { resends: false, .. });
     let address = match occasion {
         Occasion::LostMajority => own_address(&store, &identity)?,
-        Occasion::Restore { address } => address,
+        Occasion::Restore { address, .. } => address,
     };
     let groups = GroupsLeft {
         with_log: logs.into_keys().collect(),
         left_out,
         last: last_group,
+        cluster: old_cluster,
+        resends,
     };
     let last_known = go_on_alone(&store, node, groups, environment.clock.wall())?.max(identity.incarnation);
 

@@ -39,6 +39,7 @@ pub use disk_activity::{DiskActivity, DiskOperation};
 pub use encryption::{EncryptionKeys, WrappedKey};
 pub use entry::{ENTRY_HEADER_BYTES, Entry, EntryError, EntryHeader, EntryKind};
 pub use error::{ErrorClass, StorageError};
+pub use free_space::free_bytes;
 pub use frozen_files::{FrozenFile, FrozenFiles};
 pub use held_directory::NodeDirectory;
 pub use janitor::DeletedFiles;

@@ -382,6 +382,21 @@ impl Channel {
         range.count() - before
     }
 
+    /// Makes messages unfinished again, which have all reached the channels.
+    pub(crate) fn reopen(&mut self, numbers: &SeqSet) {
+        let Some(first) = numbers.first() else { return };
+        if let Some(below_floor) = SeqRange::until(first, self.floor) {
+            self.finished.insert(below_floor);
+            self.floor = first;
+        }
+        if first < self.begin {
+            self.passed_by = self.passed_by.wrapping_add(self.begin.get() - first.get());
+            self.begin = first;
+        }
+        self.finished = self.finished.split_off_missing(numbers);
+        self.withdrawn = self.withdrawn.split_off_missing(numbers);
+    }
+
     /// Drops everything below `end` but the dead letters.
     pub(crate) fn empty(&mut self, end: Seq, dead: &SeqSet) {
         if !dead.is_empty() {

@@ -15,6 +15,7 @@
 mod acceptance;
 pub mod batch;
 mod channel;
+mod copies;
 mod dead_letters;
 mod deferral;
 mod digest;
@@ -46,10 +47,11 @@ mod term_starts;
 
 pub use acceptance::{Acceptance, BatchWalk, VoidReason};
 pub use batch::{
-    BatchBuilder, BatchHeader, BatchView, Event, LeaderStart, MessageView, NewMessage, Origin, RequeueCause,
+    BatchBuilder, BatchHeader, BatchView, CopyEvent, Event, LeaderStart, MessageView, NewMessage, Origin, RequeueCause,
     RetainedMessage, SeekTarget,
 };
 pub use channel::{CLIENTS_ATTEMPTS_MAX, Channel, Exception, LateFinishes};
+pub use copies::{Acknowledgement, Copies, CopyLimits};
 pub use dead_letters::{DeadLetters, Death};
 pub use digest::Digest;
 pub use entry_position::EntryPosition;

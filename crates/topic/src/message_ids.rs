@@ -49,6 +49,13 @@ impl MessageIds {
         step.map_or(seq.get(), |(first, id)| id.saturating_add(seq.get() - first.get()))
     }
 
+    /// The first id since the topic was created with this `seq_base`, or last restored.
+    pub fn epoch(&self, seq_base: Seq) -> u64 {
+        self.steps
+            .last()
+            .map_or(seq_base.get().saturating_add(1), |(_, id)| *id)
+    }
+
     /// The number of the first message with this id or a later one.
     pub fn seq_from(&self, id: u64) -> Seq {
         let behind_gap = self.steps.iter().find(|(_, first_id)| *first_id > id);

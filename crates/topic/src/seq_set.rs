@@ -91,6 +91,20 @@ impl SeqSet {
         }
     }
 
+    /// The numbers that lie in a range.
+    #[must_use]
+    pub fn within(&self, range: SeqRange) -> Self {
+        let mut within = self.clone();
+        within.remove_below(range.first());
+        if let Some(above) = self
+            .last()
+            .and_then(|last| SeqRange::new(range.last().min(last).next(), last))
+        {
+            within.remove_range(above);
+        }
+        within
+    }
+
     /// Removes a range.
     pub fn remove_range(&mut self, range: SeqRange) {
         self.count -= self.numbers.remove_range(range.first().get()..=range.last().get());

@@ -8,7 +8,7 @@ use nsquorum_api::{
     TopicChange,
 };
 use nsquorum_http::{AuditEntry, Query, Recording, Request};
-use nsquorum_ids::NodeId;
+use nsquorum_ids::{ClusterId, NodeId};
 use sha2::{Digest as _, Sha256};
 
 use super::figures::no_channel;
@@ -29,6 +29,8 @@ fn refuse_rest(rest: &Action) -> Result<(), Error> {
         ("channel", rest.channel.is_some()),
         ("node", rest.node.is_some()),
         ("client", rest.client.is_some()),
+        ("host", rest.host.is_some()),
+        ("lineage", rest.lineage.is_some()),
         ("id", rest.id.is_some()),
         ("ids", rest.ids.is_some()),
         ("with_withdrawn", rest.with_withdrawn),
@@ -264,6 +266,15 @@ impl Admin {
                 to: self.node_id(take(&mut action.to, "to")?).await?,
             },
             Kind::DisconnectClient => return Err(invalid("that changes neither a topic nor a node")),
+            Kind::AdoptHosts => match ClusterId::parse(&take(&mut action.lineage, "lineage")?) {
+                Some(lineage) => Change::AdoptHosts(lineage),
+                None => {
+                    return Err(invalid(
+                        "a lineage has 32 hex digits; `nsquorum status` at a host names it",
+                    ));
+                }
+            },
+            Kind::ForgetHost => Change::ForgetHost(take(&mut action.host, "host")?),
             Kind::DrainNode => Change::DrainNode(self.node_id(node()?).await?),
             Kind::UndrainNode => Change::UndrainNode(self.node_id(node()?).await?),
             Kind::RemoveNode => Change::RemoveNode(self.node_id(node()?).await?),

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nsquorum_api::v1::{
-    Channel, ChannelDetail, Client, Finding, Get, GetChannel, GetChannels, GetChecks, GetClients, GetHistory, GetJobs,
-    GetNode, GetNodes, GetOverview, GetProblems, GetTopic, GetTopics, History, Job, List, Node, Origin, Overview, Sort,
-    Topic, TopicDetail, parse,
+    Channel, ChannelDetail, Client, Finding, Get, GetChannel, GetChannels, GetChecks, GetClients, GetHistory, GetHosts,
+    GetJobs, GetNode, GetNodes, GetOverview, GetProblems, GetTopic, GetTopics, History, Host, Job, List, Node, Origin,
+    Overview, Sort, Topic, TopicDetail, parse,
 };
 use nsquorum_api::{Error, ErrorCode, Problem, TopicSettings};
 use nsquorum_display::shortened;
@@ -79,6 +79,10 @@ pub(super) fn nodes(_: &Monitor, snapshot: &Snapshot, _: &GetNodes) -> Result<Li
     Ok(whole(snapshot.nodes.clone()))
 }
 
+pub(super) fn hosts(monitor: &Monitor, _: &Snapshot, _: &GetHosts) -> Result<List<Host>, Error> {
+    Ok(whole(monitor.hosts()))
+}
+
 pub(super) fn node(_: &Monitor, snapshot: &Snapshot, query: &GetNode) -> Result<Node, Error> {
     snapshot.node(&query.node).cloned()
 }
@@ -96,7 +100,7 @@ impl Admin {
     pub(super) async fn forwarding_node(&self, query: GetNode) -> Result<Bytes, Error> {
         let snapshot = self.monitor.snapshot().await?;
         let mut node = snapshot.node(&query.node)?.clone();
-        node.must_stay = why_forwarding_node_must_stay(self.broker.unforwarded().await);
+        node.must_stay = why_forwarding_node_must_stay(self.broker.only_here().await);
         Ok(answer(snapshot.origin(), node))
     }
 

@@ -73,6 +73,7 @@ impl Admin {
             | Route::Channels
             | Route::Clients
             | Route::Nodes
+            | Route::Hosts
             | Route::Topic
             | Route::Channel
             | Route::Node
@@ -122,6 +123,7 @@ impl Admin {
             Route::Topics => self.of_snapshot(query, request, figures::topics).await?,
             Route::Channels => self.of_snapshot(query, request, figures::channels).await?,
             Route::Nodes => self.of_snapshot(query, request, figures::nodes).await?,
+            Route::Hosts => self.of_snapshot(query, request, figures::hosts).await?,
             Route::Node => self.of_snapshot(query, request, figures::node).await?,
             Route::History => self.of_snapshot(query, request, figures::history).await?,
             Route::Jobs => self.of_snapshot(query, request, figures::jobs).await?,

@@ -31,7 +31,7 @@ impl Admin {
         let snapshot = self.monitor.snapshot().await?;
         let node = snapshot.node(&check.node)?;
         if self.broker.forwards() {
-            let must_stay = why_forwarding_node_must_stay(self.broker.unforwarded().await);
+            let must_stay = why_forwarding_node_must_stay(self.broker.only_here().await);
             let checked = NodeChecked {
                 node: node.node.clone(),
                 waiting_helps: must_stay.is_some(),

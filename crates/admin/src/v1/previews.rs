@@ -86,6 +86,20 @@ fn settings(action: &Action, effect: &Effect) -> String {
     sentences.join(" ")
 }
 
+fn of_hosts(action: &Action, effect: &Effect) -> (String, String) {
+    if action.kind == Kind::AdoptHosts {
+        let words = "They forward their backlogs here unless their own cluster answers. They resend no copies.";
+        return (
+            format!("Adopt the hosts of {}", text(&action.lineage)),
+            words.to_owned(),
+        );
+    }
+    let hosts = counted(effect.count.unwrap_or_default(), "host");
+    let words =
+        format!("The cluster stops warning of {hosts}, whatever is on disk there. A host that reports returns.");
+    (format!("Forget {}", text(&action.host)), words)
+}
+
 fn words(action: &Action, effect: &Effect) -> (String, String) {
     let [topic, channel, node, to] = [&action.topic, &action.channel, &action.node, &action.to].map(text);
     let (both, consumers) = (format!("{topic} / {channel}"), counted(effect.consumers, "consumer"));
@@ -169,6 +183,7 @@ fn words(action: &Action, effect: &Effect) -> (String, String) {
         Kind::DisconnectClient => of_client(action),
         Kind::ReleaseKey => of_release(action, effect),
         Kind::DrainNode | Kind::UndrainNode | Kind::RemoveNode => of_node(action.kind, &node, effect),
+        Kind::AdoptHosts | Kind::ForgetHost => of_hosts(action, effect),
     }
 }
 

@@ -10,7 +10,7 @@ use nsquorum_api::{Error, ErrorCode};
 use nsquorum_broker::UploadSource;
 use nsquorum_display::bytes;
 use nsquorum_http::{AuditEntry, BodyError, Permit, Recording, Request, StatusCode, read_body};
-use nsquorum_ids::GroupId;
+use nsquorum_ids::{FeatureLevel, GroupId};
 use nsquorum_topic::{MessageIds, Seq};
 
 use super::messages::topic_name;
@@ -82,14 +82,17 @@ impl Admin {
         let topic = topic_name(&restore.topic)?;
         let source = restore.source.as_ref().map(|source| {
             let steps = source.id_steps.iter();
+            let is_same_topic = source.topic == restore.topic && source.cluster == self.cluster.to_string();
             UploadSource {
-                is_same_topic: source.topic == restore.topic && source.cluster == self.cluster.to_string(),
+                is_same_topic,
+                resends: is_same_topic && !restore.no_resend && self.broker.feature_level() >= FeatureLevel::HEALTH,
                 seq_base: Seq::new(source.seq_base),
                 ids: MessageIds::with_steps(steps.map(|step| (Seq::new(step.seq), step.id))),
                 replicas: source.replicas,
                 bytes: source.bytes,
             }
         });
+        let hosts_resend = source.as_ref().is_some_and(|source| source.resends);
         let snapshot = self.monitor.snapshot().await?;
         if let Some(source) = &source
             && let Some(node) = snapshot.node_without_room_for(source.bytes)
@@ -112,7 +115,14 @@ impl Admin {
             Some(source) => self.broker.restore_gives_new_ids(source)?,
             None => false,
         };
-        Ok(answer(snapshot.origin(), RestoreBegun { upload, gives_new_ids }))
+        Ok(answer(
+            snapshot.origin(),
+            RestoreBegun {
+                upload,
+                gives_new_ids,
+                hosts_resend,
+            },
+        ))
     }
 
     pub(super) async fn take_restore_part(&self, request: &mut Request) -> Result<Bytes, Error> {

@@ -63,6 +63,10 @@ pub enum ActionKind {
     RemoveNode,
     /// Needs `client`, and `node` if several nodes have that address: closes the connection.
     DisconnectClient,
+    /// Needs `lineage`: the forwarding nodes of that other cluster may forward to this one.
+    AdoptHosts,
+    /// Needs `host`: drops a forwarding node from the list until it reports again.
+    ForgetHost,
 }
 as_word!(ActionKind);
 
@@ -81,6 +85,12 @@ pub struct Action {
     /// The address of a TCP client.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
+    /// The name or id of a forwarding node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// The first id of another cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<String>,
     /// One message.
     pub id: Option<Id>,
     /// 1 to 1,000 dead letters. Those that are dead no more are passed over.
@@ -159,6 +169,8 @@ impl Action {
             channel: None,
             node: None,
             client: None,
+            host: None,
+            lineage: None,
             id: None,
             count: None,
             to: None,
@@ -214,6 +226,7 @@ impl Action {
         use ActionKind as Kind;
         let (mut names, mut flags): (Vec<String>, Vec<String>) = (Vec::new(), Vec::new());
         names.extend(self.topic.iter().chain(&self.channel).chain(&self.client).cloned());
+        names.extend(self.host.iter().chain(&self.lineage).cloned());
         names.extend(self.settings.iter().map(|(name, value)| format!("{name}={value}")));
         let count = self.count.map(|count| count.to_string());
         match self.kind {
@@ -281,6 +294,8 @@ impl ActionKind {
             Self::UndrainNode => "node drain --undo",
             Self::RemoveNode => "node remove",
             Self::DisconnectClient => "client disconnect",
+            Self::AdoptHosts => "hosts adopt",
+            Self::ForgetHost => "hosts forget",
         }
     }
 }

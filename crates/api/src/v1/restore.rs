@@ -18,6 +18,9 @@ pub struct BeginRestore {
     pub topic: String,
     /// What will be uploaded. Only a dry run may leave it out.
     pub source: Option<RestoreSource>,
+    /// Forwarding nodes do not resend what came after the backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_resend: bool,
     /// Only check whether it would be refused.
     #[serde(default)]
     pub dry_run: bool,
@@ -66,6 +69,9 @@ pub struct RestoreBegun {
     pub upload: Option<u64>,
     /// Whether the messages get new ids, because the cluster has forgotten which ids the name has used.
     pub gives_new_ids: bool,
+    /// Whether forwarding nodes resend what came after the backup.
+    #[serde(default)]
+    pub hosts_resend: bool,
 }
 
 /// The query of `POST /api/v1/restore/part`, whose body is the part.

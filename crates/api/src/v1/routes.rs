@@ -7,6 +7,7 @@ use super::access::{Me, Role, SignIn};
 use super::actions::{Action, ActionQuery, Outcome};
 use super::answers::List;
 use super::description::{AnyJson, Binary, Description, Json, NoQuery, Nothing, Operation};
+use super::hosts::{GetHosts, Host};
 use super::messages::{Audit, Found, MessageDetail, Messages};
 use super::nodes::{CheckNode, Finding, History, Job, Node, NodeChecked, Overview};
 use super::queries::{
@@ -148,6 +149,7 @@ routes! {
         Channels, "/api/v1/channels", NameList, GetChannels, List<Channel>;
         Clients, "/api/v1/clients", NameList, GetClients, List<Client>;
         Nodes, "/api/v1/nodes", NameList, GetNodes, List<Node>;
+        Hosts, "/api/v1/hosts", AllNames, GetHosts, List<Host>;
         Topic, "/api/v1/topic", Names, GetTopic, TopicDetail;
         Channel, "/api/v1/channel", Names, GetChannel, ChannelDetail;
         Node, "/api/v1/node", NameList, GetNode, Node;

@@ -42,8 +42,8 @@ impl Broker {
         mut options: ChangeOptions,
         missing: MissingTopic,
     ) -> Result<Effect, Error> {
-        if let Change::Topic(_, change) = &change {
-            self.check_change_for_forwarding(change)?;
+        if let Change::Topic(topic, change) = &change {
+            self.check_change_for_forwarding(topic, change)?;
             options.as_of = options.as_of.filter(|_| change.takes_bound());
             if !change.is_of_nsqd() || *change == TopicChange::EmptyTopic && options.as_of.is_some() {
                 self.await_level(level_of(change).max(FeatureLevel::SETTINGS)).await?;
@@ -72,6 +72,8 @@ impl Broker {
             Change::DrainNode(node) => self.change_node(NodeChange::Drain(node), options).await,
             Change::UndrainNode(node) => self.change_node(NodeChange::Undrain(node), options).await,
             Change::RemoveNode(node) => self.change_node(NodeChange::Remove(node), options).await,
+            Change::AdoptHosts(lineage) => self.adopt_hosts(lineage, options).await,
+            Change::ForgetHost(host) => self.forget_host(&host, options).await,
         }
     }
 

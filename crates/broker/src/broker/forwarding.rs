@@ -1,24 +1,23 @@
-//! Forwarding: the outboxes of a forwarding node, and forwarded requests at the cluster.
+//! A forwarding node: what it refuses, and the outboxes of its topics.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bytes::Bytes;
 use nsquorum_api::forward::{ForwardRequest, MessageMark, RefusedMessage};
 use nsquorum_api::{Error, ErrorCode, TopicChange};
-use nsquorum_ids::FeatureLevel;
-use nsquorum_protocol::{GivenKeys, TopicName};
-use nsquorum_topic::{LogTime, NewMessage, RunId, Seq};
+use nsquorum_ids::{ClusterId, ClusterIdentity, Gap};
+use nsquorum_protocol::{ChannelName, TopicName};
+use nsquorum_topic::{Acknowledgement, CopyLimits, RunId};
 use tokio::sync::oneshot;
 
 use super::Broker;
-use crate::admission::Admitted;
-use crate::forward_requests::{
-    Backlog, Comparison, FORWARD_CHANNEL, Forwarded, ForwardedSource, Forwarding, OutboxRequest, OutboxWait, as_stored,
-};
-use crate::publish::{PublishError, PublishTicket};
-use crate::topic_input::{ClientRequest, Publish, TopicInput};
+use crate::forward_requests::{Backlog, Comparison, FORWARD_CHANNEL, OutboxRequest, OutboxWait, PostedFigures};
+use crate::host::{Host, HostSettings};
+use crate::topic_input::{ClientRequest, TopicInput};
+
+/// Enough to get past one address that hangs.
+const CONFIRMATION_TIME_MAX: Duration = Duration::from_secs(4);
+const CONFIRMATION_CHECKED_EVERY: Duration = Duration::from_millis(20);
 
 pub(super) const ONLY_FORWARDS: &str =
     "this node only forwards (--forward-to); consumers, channels and settings belong to the cluster";
@@ -30,6 +29,8 @@ pub struct Unforwarded {
     pub waiting: u64,
     /// Those that the cluster has refused.
     pub dead: u64,
+    /// Whether it has copies of which the cluster has not just confirmed that it has the messages.
+    pub has_unconfirmed_copies: bool,
 }
 
 /// The messages of one topic of a forwarding node. They are read without leases, so an outage costs no attempts.
@@ -40,13 +41,23 @@ pub(crate) struct Outbox {
 
 impl Broker {
     /// From now on this node refuses consumers, other channels and settings, and stores given keys without judging.
-    pub fn become_forwarding_node(&self) {
-        self.inner.forwards.store(true, Ordering::Relaxed);
+    pub fn become_forwarding_node(&self, settings: HostSettings) -> Arc<Host> {
+        let clock = Arc::clone(&self.environment().clock);
+        let host = self.inner.host.get_or_init(|| Arc::new(Host::new(settings, clock)));
+        for topic in self.topics() {
+            host.progress_of(&topic);
+        }
+        Arc::clone(host)
+    }
+
+    /// This node, if it is a forwarding node.
+    pub fn host(&self) -> Option<&Arc<Host>> {
+        self.inner.host.get()
     }
 
     /// Whether this is a forwarding node.
     pub fn forwards(&self) -> bool {
-        self.inner.forwards.load(Ordering::Relaxed)
+        self.host().is_some()
     }
 
     /// Refuses what only the cluster does, if this is a forwarding node.
@@ -57,13 +68,22 @@ impl Broker {
         Ok(())
     }
 
-    pub(super) fn check_change_for_forwarding(&self, change: &TopicChange) -> Result<(), Error> {
+    pub(super) fn refuse_channel_if_forwarding(&self, topic: &TopicName, channel: &ChannelName) -> Result<(), Error> {
+        if let Some(host) = self.host()
+            && channel.as_str() != FORWARD_CHANNEL
+        {
+            host.note_refused_channel(topic, channel);
+        }
+        self.refuse_if_forwarding()
+    }
+
+    pub(super) fn check_change_for_forwarding(&self, topic: &TopicName, change: &TopicChange) -> Result<(), Error> {
         match change {
             TopicChange::CreateChannel(name) if name.as_str() == FORWARD_CHANNEL => Ok(()),
-            TopicChange::CreateChannel(_)
-            | TopicChange::Configure { .. }
-            | TopicChange::SetUp(_)
-            | TopicChange::Seek { .. } => self.refuse_if_forwarding(),
+            TopicChange::CreateChannel(name) => self.refuse_channel_if_forwarding(topic, name),
+            TopicChange::Configure { .. } | TopicChange::SetUp(_) | TopicChange::Seek { .. } => {
+                self.refuse_if_forwarding()
+            }
             _ => Ok(()),
         }
     }
@@ -97,89 +117,82 @@ impl Broker {
         Some(sum)
     }
 
-    /// Stores the messages of a forwarding node that the topic has not accepted before, in their order. The receipt
-    /// names those that it refuses. `account` stands for the sender, whose runs share a part of the topic's memory.
-    pub fn accept_forwarded(
-        &self,
-        topic: &TopicName,
-        request: ForwardRequest,
-        account: u64,
-        admitted: Option<Admitted>,
-    ) -> PublishTicket {
-        let published_at = LogTime::new(self.environment().clock.wall().as_nanos());
-        let mut messages = Vec::with_capacity(request.messages.len());
-        let mut sources = Vec::with_capacity(request.messages.len());
-        for message in request.messages {
-            sources.push(ForwardedSource {
-                number: Seq::new(message.number),
-                fingerprint: message.fingerprint,
-                given: GivenKeys {
-                    dedup: given_key(&message.dedup_key),
-                    order: given_key(&message.order_key),
-                    header: None,
-                },
-            });
-            messages.push(NewMessage {
-                body: message.body,
-                crc32c: message.crc32c,
-                defer_ms: message.defer_ms,
-                published_at,
-                origin: None,
-            });
-        }
-        let forwarded = Forwarded {
-            run: RunId::new(request.run),
-            account,
-            newest: as_stored(request.newest),
-            sources,
+    /// Counts like [`unforwarded`](Self::unforwarded). If nothing waits, it first has the cluster confirm the copies,
+    /// because a restore may need them.
+    pub async fn only_here(&self) -> Option<Unforwarded> {
+        let counted = self.unforwarded().await?;
+        let Some(host) = self.host().filter(|host| host.keeps() && counted.waiting == 0) else {
+            return Some(counted);
         };
-        let (answer, receiver) = oneshot::channel();
-        let publish = Publish {
-            messages,
-            only: None,
-            given: GivenKeys::default(),
-            forwarding: Some(Forwarding::Inbound(Arc::new(forwarded))),
-            answer: answer.into(),
-            turn: None,
-            place: None,
-            _room: admitted.into(),
-        };
-        if self.has_level(FeatureLevel::MOVING_IN) {
-            self.send_publish(topic, publish);
-        } else {
-            publish.answer_client(Err(PublishError::ForwardingNeedsUpgrade));
-        }
-        PublishTicket::new(receiver)
+        let is_confirmed = tokio::time::timeout(CONFIRMATION_TIME_MAX, confirm_copies(host)).await;
+        Some(Unforwarded {
+            has_unconfirmed_copies: is_confirmed != Ok(true),
+            ..self.unforwarded().await?
+        })
+    }
+
+    /// At a forwarding node: its cluster, once that has named itself.
+    pub(crate) fn followed_cluster(&self) -> Option<ClusterIdentity> {
+        self.metadata()?.hosts().followed()
     }
 }
 
-fn given_key(key: &Bytes) -> Option<Box<[u8]>> {
-    (!key.is_empty()).then(|| Box::from(&key[..]))
+async fn confirm_copies(host: &Host) -> bool {
+    let mut topics = host.topics();
+    topics.retain(|_, topic| topic.figures().is_none_or(|figures| figures.copy_bytes > 0));
+    if topics.is_empty() {
+        return true;
+    }
+    let Some(restores) = host.report_now(false).await else {
+        return false;
+    };
+    while !topics.values().all(|topic| topic.is_checked_for(restores)) {
+        tokio::time::sleep(CONFIRMATION_CHECKED_EVERY).await;
+    }
+    true
 }
 
 impl Outbox {
     /// Waits until there are messages, for `time_max` at most. `None` if the topic has no leader yet, or is gone.
-    pub(crate) async fn wait(&self, time_max: Duration) -> Option<Backlog> {
+    pub(crate) async fn wait(&self, time_max: Duration, figures: &PostedFigures) -> Option<Backlog> {
         let environment = self.broker.environment();
         let (answer, answered) = oneshot::channel();
         self.send(OutboxRequest::Wait(OutboxWait {
             until: environment.clock.now() + time_max,
             new_run: RunId::new(environment.random.next()),
+            figures: Arc::clone(figures),
             answer,
         }));
         answered.await.ok()
     }
 
     /// The oldest messages of one run: up to `count_max` and 1 MiB, or one larger message. They stay in the outbox.
-    pub(crate) async fn read(&self, count_max: usize) -> Option<ForwardRequest> {
+    /// The request expects the last mark of `lineage`.
+    pub(crate) async fn read(&self, count_max: usize, lineage: Option<ClusterId>) -> Option<ForwardRequest> {
         let (answer, answered) = oneshot::channel();
-        self.send(OutboxRequest::Read { count_max, answer });
+        self.send(OutboxRequest::Read {
+            count_max,
+            lineage,
+            answer,
+        });
         answered.await.ok()
     }
 
     /// Finishes the messages of a request that was read. The refused ones among them become dead letters.
-    pub(crate) fn settle(&self, request: ForwardRequest, refused: Vec<RefusedMessage>) {
-        self.send(OutboxRequest::Settle { request, refused });
+    pub(crate) fn settle(&self, request: ForwardRequest, refused: Vec<RefusedMessage>, keep: Option<Acknowledgement>) {
+        self.send(OutboxRequest::Settle { request, refused, keep });
+    }
+
+    /// Reopens the copies whose marks lie in the gap. Nothing is read before that is done.
+    pub(crate) fn resend(&self, lineage: ClusterId, gap: Gap) {
+        self.send(OutboxRequest::Resend { lineage, gap });
+    }
+
+    /// Releases the oldest copies beyond the limits. The receiver fails if the topic has no leader.
+    pub(crate) fn release_copies(&self, limits: CopyLimits) -> oneshot::Receiver<()> {
+        let (answer, answered) = oneshot::channel();
+        self.send(OutboxRequest::ReleaseCopies { limits, answer });
+        answered
     }
 
     /// The cluster has answered with the newest message that it has of a run. If that is this node's own, the next

@@ -2,7 +2,8 @@
 //!
 //! [`routes`] finds the topic's task, or creates the topic; [`hosting`] starts and ends the tasks; [`change`] is
 //! what people change, and [`overview`] what they see. [`receiving`] serves consumers without a connection,
-//! [`forwarding`] both ends of `--forward-to`, and [`restoring`] adds a topic from a backup.
+//! [`forwarding`] a node with `--forward-to`, [`hosts`] the cluster's side of that, and [`restoring`]
+//! adds a topic from a backup.
 
 mod backups;
 mod change;
@@ -10,6 +11,7 @@ mod configuring;
 mod deletion;
 mod forwarding;
 mod hosting;
+mod hosts;
 mod new_topics;
 mod overview;
 mod placement;
@@ -21,7 +23,7 @@ mod shared_limits;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use nsquorum_access::Account;
@@ -45,6 +47,7 @@ use crate::admission::{Admission, Admitted};
 use crate::allowances::Allowances;
 use crate::figures::FigureBoard;
 use crate::forward_requests::Forwarding;
+use crate::host::Host;
 use crate::known_channels::ChannelSource;
 use crate::latency::LatencySettings;
 use crate::lockout::LastLockout;
@@ -131,7 +134,7 @@ struct Inner {
     figures: FigureBoard,
     audit_topic: Arc<OnceLock<TopicName>>,
     last_lockout: LastLockout,
-    forwards: AtomicBool,
+    host: OnceLock<Arc<Host>>,
 }
 
 /// The broker of a node. Clones are handles to the same.
@@ -169,7 +172,7 @@ impl Broker {
             figures: FigureBoard::default(),
             audit_topic: Arc::default(),
             last_lockout: LastLockout::default(),
-            forwards: AtomicBool::new(false),
+            host: OnceLock::new(),
         };
         Self {
             inner: Arc::new(inner),
@@ -310,7 +313,7 @@ impl Broker {
         if self.missing_right(topic, Some(channel)).is_some() {
             Arc::make_mut(&mut options.client).may_not_create = true;
         }
-        if self.forwards() {
+        if self.refuse_channel_if_forwarding(topic, channel).is_err() {
             return Err(SubscribeError::Unavailable(forwarding::ONLY_FORWARDS.to_owned()));
         }
         // An ephemeral channel may end while a consumer subscribes. Create a new one instead of refusing the consumer.

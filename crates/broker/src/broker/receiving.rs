@@ -110,7 +110,7 @@ impl Broker {
         poll: Poll,
         cancelled: impl Future<Output = ()>,
     ) -> Result<Vec<Polled>, Error> {
-        self.refuse_if_forwarding()?;
+        self.refuse_channel_if_forwarding(topic, channel)?;
         self.await_level(FeatureLevel::FAILURES).await?;
         let client = Arc::new(ClientDescription {
             is_poll: true,

@@ -1,6 +1,7 @@
 //! What a forwarder needs of the cluster that it sends to.
 
-use nsquorum_api::forward::{ForwardAnswer, ForwardRequest, MessageMark};
+use nsquorum_api::forward::{ForwardAnswer, ForwardRequest};
+use nsquorum_api::host_report::{HostReport, ReportAnswer};
 use nsquorum_protocol::TopicName;
 
 /// Why the cluster has not answered for a request's messages. It may have stored them all the same.
@@ -8,8 +9,6 @@ use nsquorum_protocol::TopicName;
 pub enum ForwardFailure {
     /// The request was refused for its size.
     TooLarge(String),
-    /// The cluster's newest message of this run is this one, not the one that the request named.
-    OtherNewest(MessageMark),
     /// Any other cause, in words.
     Other(String),
 }
@@ -31,13 +30,19 @@ pub trait Destination: Send + Sync + 'static {
     /// Sends a request, and gives up after a bounded time.
     ///
     /// # Errors
-    /// Unless the answer accounts for every message.
+    /// Unless the answer accounts for every message, or says why the cluster has taken none.
     fn send(
         &self,
         attempt: ForwardAttempt,
         topic: &TopicName,
         request: &ForwardRequest,
     ) -> impl Future<Output = Result<ForwardAnswer, ForwardFailure>> + Send;
+
+    /// Sends a report to the address with this index, and gives up after some seconds.
+    ///
+    /// # Errors
+    /// Why there is no answer, in words.
+    fn report(&self, address: usize, report: &HostReport) -> impl Future<Output = Result<ReportAnswer, String>> + Send;
 
     /// Called after each failed request, because a token or certificate may have been renewed.
     fn renew_credentials(&self) -> impl Future<Output = ()> + Send;

@@ -3,17 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_api::forward::{ForwardRequest, RefusedMessage};
-use nsquorum_environment::{Clock, Environment, Monotonic};
+use nsquorum_api::forward::{ForwardAnswer, ForwardRequest, RefusedMessage};
+use nsquorum_environment::Monotonic;
 use nsquorum_protocol::TopicName;
-use tokio::sync::Semaphore;
+use nsquorum_topic::Acknowledgement;
 
 use super::destination::{Destination, ForwardAttempt, ForwardFailure};
 use super::retry::Retry;
-use crate::broker::{Broker, Outbox};
-
-/// Requests of all topics that are under way. Each holds its messages in memory, and a connection.
-pub const FORWARD_REQUESTS_MAX: usize = 32;
+use super::uplink::Uplink;
+use crate::broker::Outbox;
+use crate::host::TopicProgress;
 
 /// How often the cluster hears of dead letters. An ephemeral topic ends when it has been idle for so long, and
 /// refuses a publish in that moment. So this is not a round number, which a periodic producer would keep hitting.
@@ -30,41 +29,34 @@ const FAILURES_LOGGED_FROM: usize = 2;
 /// refusal.
 const ASK_LIMIT_ABOVE_BYTES: usize = 1 << 20;
 
-/// What the forwarders of all topics share.
-pub(super) struct Uplink<D> {
-    destination: D,
-    /// Random, so that the hosts spread over the cluster's nodes.
-    first_address: usize,
-    turns: Semaphore,
-}
+const NAMELESS_CLUSTER: &str = "a node of an earlier release answers in place of this node's cluster";
 
-impl<D: Destination> Uplink<D> {
-    pub(super) fn new(destination: D, environment: &Environment) -> Self {
-        Self {
-            first_address: environment.random.below(destination.address_count() as u64) as usize,
-            destination,
-            turns: Semaphore::new(FORWARD_REQUESTS_MAX),
-        }
-    }
+/// What has become of a request.
+enum Outcome {
+    /// The cluster has answered for its messages, and has confirmed its mark.
+    Done,
+    TryAgainAfter(Duration),
 }
 
 pub(super) struct Forwarder<D> {
     topic: TopicName,
     outbox: Outbox,
     uplink: Arc<Uplink<D>>,
-    clock: Arc<dyn Clock>,
+    progress: Arc<TopicProgress>,
+    keeps: bool,
     retry: Retry,
     reported_at: Option<Monotonic>,
 }
 
 impl<D: Destination> Forwarder<D> {
-    pub(super) fn new(broker: &Broker, topic: TopicName, uplink: Arc<Uplink<D>>) -> Self {
+    pub(super) fn new(topic: TopicName, uplink: Arc<Uplink<D>>) -> Self {
         Self {
-            outbox: broker.outbox(topic.clone()),
+            outbox: uplink.broker.outbox(topic.clone()),
             retry: Retry::new(uplink.destination.address_count(), uplink.first_address),
+            progress: uplink.host.progress_of(&topic),
+            keeps: uplink.host.keeps() && !topic.is_ephemeral(),
             topic,
             uplink,
-            clock: Arc::clone(&broker.environment().clock),
             reported_at: None,
         }
     }
@@ -72,8 +64,20 @@ impl<D: Destination> Forwarder<D> {
     /// Never returns.
     pub(super) async fn run(mut self) {
         let mut leader_pause = FIRST_LEADER_PAUSE;
+        let mut known_restores = self.uplink.host.restores.subscribe();
         loop {
-            let Some(backlog) = self.outbox.wait(REPORT_EVERY).await else {
+            let restores = *known_restores.borrow_and_update();
+            if !self.keeps {
+                *self.progress.checked_for.lock() = restores;
+            }
+            let must_check = restores.is_some_and(|restores| !self.progress.is_checked_for(restores));
+            let time_max = if must_check { Duration::ZERO } else { REPORT_EVERY };
+            let backlog = tokio::select! {
+                biased;
+                backlog = self.outbox.wait(time_max, &self.progress.posted) => backlog,
+                _ = known_restores.changed() => continue,
+            };
+            let Some(backlog) = backlog else {
                 tokio::time::sleep(leader_pause).await;
                 leader_pause = (2 * leader_pause).min(LEADER_PAUSE_MAX);
                 continue;
@@ -82,82 +86,130 @@ impl<D: Destination> Forwarder<D> {
             let mut dead_letters = 0;
             let is_report_due = self
                 .reported_at
-                .is_none_or(|at| self.clock.now().since(at) >= REPORT_EVERY);
+                .is_none_or(|at| self.uplink.now().since(at) >= REPORT_EVERY);
             if backlog.dead_letters > 0 && is_report_due {
                 dead_letters = backlog.dead_letters;
             }
-            if backlog.has_messages || dead_letters > 0 {
-                let pause = self.forward_once(dead_letters).await;
-                if !pause.is_zero() {
-                    tokio::time::sleep(pause).await;
+            if backlog.has_messages || dead_letters > 0 || must_check {
+                match self.forward_once(dead_letters, must_check).await {
+                    Outcome::Done => *self.progress.checked_for.lock() = restores,
+                    Outcome::TryAgainAfter(Duration::ZERO) => {}
+                    Outcome::TryAgainAfter(pause) => tokio::time::sleep(pause).await,
                 }
             }
         }
     }
 
-    /// Sends the oldest messages. Returns how long to wait before the next request.
-    async fn forward_once(&mut self, dead_letters: u64) -> Duration {
+    /// Sends the oldest messages. With `must_check` it asks about the topic's mark even if there are none.
+    async fn forward_once(&mut self, dead_letters: u64, must_check: bool) -> Outcome {
         let uplink = Arc::clone(&self.uplink);
         // The semaphore is never closed.
         let _turn = uplink.turns.acquire().await;
-        let mut request = self.outbox.read(self.retry.count_max()).await.unwrap_or_default();
+        let cluster = uplink.broker.followed_cluster();
+        let lineage = if self.keeps {
+            cluster.map(|cluster| cluster.lineage)
+        } else {
+            None
+        };
+        let Some(mut request) = self.outbox.read(self.retry.count_max(), lineage).await else {
+            return Outcome::TryAgainAfter(FIRST_LEADER_PAUSE);
+        };
         request.dead_letters = dead_letters;
-        if request.messages.is_empty() && dead_letters == 0 {
-            return Duration::ZERO;
+        request.expected.cluster = cluster.map(|cluster| cluster.id);
+        if request.messages.is_empty() {
+            if !must_check {
+                request.expected.mark = None;
+            }
+            if dead_letters == 0 && request.expected.mark.is_none() {
+                return Outcome::Done;
+            }
         }
+        let mut pause = Duration::ZERO;
         match self.send(&request).await {
-            Ok(refused) => {
-                if dead_letters > 0 {
-                    self.reported_at = Some(self.clock.now());
-                }
-                self.settle(request, refused);
-            }
-            Err(ForwardFailure::OtherNewest(newest)) => {
-                self.outbox.compare(request.run, newest).await;
-                return self.retry.was_told_newest();
-            }
+            Ok(answer) => return self.take_answer(request, answer).await,
             Err(ForwardFailure::TooLarge(_)) if request.messages.len() > 1 => {
                 self.retry.was_too_large(request.messages.len())
             }
             Err(ForwardFailure::TooLarge(reason)) if let [message] = &request.messages[..] => {
                 let number = message.number;
-                self.settle(request, vec![RefusedMessage { number, reason }]);
+                self.settle(request, vec![RefusedMessage { number, reason }], None);
             }
             Err(ForwardFailure::TooLarge(cause) | ForwardFailure::Other(cause)) => {
-                let pause = self.retry.failed();
+                pause = self.retry.failed();
                 if self.retry.failures() == FAILURES_LOGGED_FROM {
                     tracing::warn!(topic = %self.topic, cause, "the cluster takes no messages; they wait on this disk");
                 }
                 self.outbox.fail(cause);
                 uplink.destination.renew_credentials().await;
-                return pause;
             }
         }
-        Duration::ZERO
+        Outcome::TryAgainAfter(pause)
     }
 
-    /// Returns the messages that the cluster refuses. It has all others.
-    async fn send(&self, request: &ForwardRequest) -> Result<Vec<RefusedMessage>, ForwardFailure> {
-        let destination = &self.uplink.destination;
-        let attempt = ForwardAttempt {
-            address: self.retry.address(),
-            failures: self.retry.failures(),
+    async fn take_answer(&mut self, request: ForwardRequest, answer: ForwardAnswer) -> Outcome {
+        if let Some(cluster) = answer.cluster {
+            // The host has just begun to follow that cluster.
+            if request.expected.excludes(cluster) {
+                return Outcome::TryAgainAfter(self.retry.was_corrected());
+            }
+            if let Some(gap) = answer.gap {
+                tracing::warn!(topic = %self.topic, "the cluster was restored, and lacks messages; resending the copies");
+                *self.progress.checked_for.lock() = None;
+                self.outbox.resend(cluster.lineage, gap);
+                return Outcome::TryAgainAfter(self.retry.was_corrected());
+            }
+        }
+        if let Some(newest) = answer.newest {
+            self.outbox.compare(request.run, newest).await;
+            return Outcome::TryAgainAfter(self.retry.was_corrected());
+        }
+        if request.dead_letters > 0 {
+            self.reported_at = Some(self.uplink.now());
+        }
+        let keep = match (answer.cluster, answer.mark) {
+            (Some(cluster), Some(mark)) if self.keeps => Some(Acknowledgement {
+                lineage: cluster.lineage,
+                mark,
+            }),
+            _ => None,
         };
+        self.settle(request, answer.refused, keep);
+        Outcome::Done
+    }
+
+    async fn send(&self, request: &ForwardRequest) -> Result<ForwardAnswer, ForwardFailure> {
         if let [message] = &request.messages[..]
             && message.body.len() > ASK_LIMIT_ABOVE_BYTES
         {
-            let limits = destination
-                .send(attempt, &self.topic, &ForwardRequest::default())
-                .await?;
+            let mut question = ForwardRequest::default();
+            question.expected.cluster = request.expected.cluster;
+            let limits = self.ask_own_cluster(&question).await?;
             if message.body.len() as u64 > limits.max_msg_size {
                 let reason = RefusedMessage::too_big(message.body.len(), limits.max_msg_size);
                 return Err(ForwardFailure::TooLarge(reason));
             }
         }
-        Ok(destination.send(attempt, &self.topic, request).await?.refused)
+        self.ask_own_cluster(request).await
     }
 
-    fn settle(&mut self, request: ForwardRequest, refused: Vec<RefusedMessage>) {
+    /// Fails unless the cluster that answers is this host's, or becomes it.
+    async fn ask_own_cluster(&self, request: &ForwardRequest) -> Result<ForwardAnswer, ForwardFailure> {
+        let attempt = ForwardAttempt {
+            address: self.retry.address(),
+            failures: self.retry.failures(),
+        };
+        let answer = self.uplink.destination.send(attempt, &self.topic, request).await?;
+        match answer.cluster {
+            Some(cluster) => self.uplink.recognise(cluster).await.map_err(ForwardFailure::Other)?,
+            None if self.uplink.host.keeps() && self.uplink.broker.followed_cluster().is_some() => {
+                return Err(ForwardFailure::Other(NAMELESS_CLUSTER.to_owned()));
+            }
+            None => {}
+        }
+        Ok(answer)
+    }
+
+    fn settle(&mut self, request: ForwardRequest, refused: Vec<RefusedMessage>, keep: Option<Acknowledgement>) {
         if self.retry.failures() >= FAILURES_LOGGED_FROM {
             tracing::info!(topic = %self.topic, "the cluster takes messages again");
         }
@@ -165,6 +217,6 @@ impl<D: Destination> Forwarder<D> {
             tracing::warn!(topic = %self.topic, count = refused.len(), last.reason, "the cluster refuses messages");
         }
         self.retry.succeeded();
-        self.outbox.settle(request, refused);
+        self.outbox.settle(request, refused, keep);
     }
 }

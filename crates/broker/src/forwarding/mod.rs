@@ -2,13 +2,18 @@
 //!
 //! Each topic has a [`forwarder`], which takes messages from the topic's outbox and sends one request at a time to the
 //! [`destination`]. The cluster recognises a repeated request, so a forwarder repeats whatever has no answer.
-//! [`forward_requests`](crate::forward_requests) has what the leaders at both ends are asked.
+//! The [`uplink`] knows which cluster that is, the [`reporter`] tells the cluster of this node, and [`copy_limits`]
+//! releases copies. [`forward_requests`](crate::forward_requests) has what the leaders at both ends are asked.
 
+mod copy_limits;
 mod destination;
 mod forwarder;
+mod reporter;
 mod retry;
 mod supervisor;
+mod uplink;
 
+pub use copy_limits::release_all_copies;
 pub use destination::{Destination, ForwardAttempt, ForwardFailure};
-pub use forwarder::FORWARD_REQUESTS_MAX;
 pub use supervisor::forward_topics;
+pub use uplink::FORWARD_REQUESTS_MAX;

@@ -16,8 +16,8 @@ pub(super) struct Retry {
     address: usize,
     count_max: usize,
     failures: usize,
-    /// Whether the cluster has named its newest message since the last success.
-    is_told_newest: bool,
+    /// Whether the cluster has corrected what a request expected, since the last success.
+    is_corrected: bool,
 }
 
 impl Retry {
@@ -27,7 +27,7 @@ impl Retry {
             address: first_address,
             count_max: MESSAGES_MAX,
             failures: 0,
-            is_told_newest: false,
+            is_corrected: false,
         }
     }
 
@@ -48,7 +48,7 @@ impl Retry {
 
     pub(super) fn succeeded(&mut self) {
         self.failures = 0;
-        self.is_told_newest = false;
+        self.is_corrected = false;
         self.count_max = (2 * self.count_max).min(MESSAGES_MAX);
     }
 
@@ -57,12 +57,12 @@ impl Retry {
         self.count_max = (count / 2).max(1);
     }
 
-    /// Returns how long to wait before the next request. Being told once is usual after a restart or a lost answer.
-    pub(super) fn was_told_newest(&mut self) -> Duration {
-        if self.is_told_newest {
+    /// Returns how long to wait before the next request. One correction is usual after a restart or a lost answer.
+    pub(super) fn was_corrected(&mut self) -> Duration {
+        if self.is_corrected {
             return FIRST_PAUSE;
         }
-        self.is_told_newest = true;
+        self.is_corrected = true;
         Duration::ZERO
     }
 

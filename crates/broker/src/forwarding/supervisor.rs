@@ -6,27 +6,40 @@ use std::sync::Arc;
 use nsquorum_protocol::TopicName;
 use tokio::task::{AbortHandle, JoinSet};
 
+use super::copy_limits::keep_within_room;
 use super::destination::Destination;
-use super::forwarder::{Forwarder, Uplink};
+use super::forwarder::Forwarder;
+use super::reporter::Reporter;
+use super::uplink::Uplink;
 use crate::broker::Broker;
+use crate::host::Host;
 
 /// Forwards all topics of a started node, until the future is dropped.
-pub async fn forward_topics(broker: Broker, destination: impl Destination) {
-    let Some(mut topics) = broker.hosted_topics() else {
+pub async fn forward_topics(broker: Broker, host: Arc<Host>, destination: impl Destination) {
+    let uplink = Arc::new(Uplink::new(broker, host, destination));
+    tokio::join!(
+        supervise(&uplink),
+        Reporter::new(&uplink).run(),
+        keep_within_room(&uplink.broker, &uplink.host)
+    );
+}
+
+async fn supervise(uplink: &Arc<Uplink<impl Destination>>) {
+    let Some(mut topics) = uplink.broker.hosted_topics() else {
         return;
     };
-    let uplink = Arc::new(Uplink::new(destination, broker.environment()));
     let mut tasks = JoinSet::new();
     let mut forwarders = BTreeMap::<TopicName, AbortHandle>::new();
     loop {
         let present = topics.now();
-        for (_, forwarder) in forwarders.extract_if(.., |topic, _| !present.contains_key(topic)) {
+        for (topic, forwarder) in forwarders.extract_if(.., |topic, _| !present.contains_key(topic)) {
             forwarder.abort();
+            uplink.host.forget_topic(&topic);
         }
         while tasks.try_join_next().is_some() {}
         for topic in present.into_keys() {
             forwarders.entry(topic).or_insert_with_key(|topic| {
-                let forwarder = Forwarder::new(&broker, topic.clone(), Arc::clone(&uplink));
+                let forwarder = Forwarder::new(topic.clone(), Arc::clone(uplink));
                 tasks.spawn(forwarder.run())
             });
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nsquorum_consensus::{FirstSetUp, Hold, LeaderLocation, TopicEvent};
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{FeatureLevel, GroupId, NodeId, Term};
+use nsquorum_ids::{FeatureLevel, Gap, GroupId, NodeId, Term};
 use nsquorum_links::Received;
 use nsquorum_protocol::ChannelName;
 use nsquorum_storage::SpaceState;
@@ -348,6 +348,13 @@ impl TopicRoles {
     pub(crate) fn set_message_ids(&mut self, ids: MessageIds) {
         if let Some(context) = self.context_mut() {
             context.ids = ids;
+        }
+    }
+
+    /// What restores have lost of the topic.
+    pub(crate) fn set_gaps(&mut self, gaps: Vec<Gap>) {
+        if let Some(context) = self.context_mut() {
+            context.gaps = gaps;
         }
     }
 

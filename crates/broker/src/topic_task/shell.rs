@@ -395,6 +395,7 @@ impl TopicTask {
             roles.set_clocks_read_at(log.clocks_read_at());
             let metadata = Arc::clone(&self.cluster.metadata().borrow());
             roles.set_message_ids(metadata.message_ids(&self.name));
+            roles.set_gaps(metadata.gaps_of(&self.name));
             roles.set_first_set_up(metadata.first_set_up(&self.name, self.group).cloned());
         }
         let has_many =

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use nsquorum_api::Id;
 use nsquorum_environment::WallTime;
 use nsquorum_ids::Term;
+use nsquorum_ids::{Gap, Mark};
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Attempts, ChannelIncarnation, KeyError, NewestAccepted, Seq};
 
@@ -244,7 +245,15 @@ pub(super) fn publish_answer_to_wire(number: u64, result: &PublishResult) -> mes
             answer.duplicates = *duplicates;
             messages::PublishResult::Stored
         }
-        Ok(Receipt::Forwarded(refused)) => {
+        Ok(Receipt::InGap(gap)) => {
+            answer.gap = Some(messages::Gap {
+                after: Some(mark_to_wire(gap.after)),
+                last_id: gap.last_id,
+            });
+            messages::PublishResult::Forwarded
+        }
+        Ok(Receipt::Forwarded { refused, mark }) => {
+            answer.mark = mark.map(mark_to_wire);
             let to_wire = |refusal: &ForwardRefusal| publish_answer_to_wire(refusal.number, &Err(refusal.why.clone()));
             answer.refused = refused.iter().map(to_wire).collect();
             messages::PublishResult::Forwarded
@@ -271,6 +280,10 @@ pub(super) fn publish_result_from_wire(answer: messages::PublishAnswer) -> Resul
     if let Some(newest) = answer.newest {
         return Ok(Ok(Receipt::OtherNewest(newest_from_wire(newest))));
     }
+    if let Some(messages::Gap { after, last_id }) = answer.gap {
+        let after = mark_from_wire(after.unwrap_or_default());
+        return Ok(Ok(Receipt::InGap(Gap { after, last_id })));
+    }
     let duplicates = answer.duplicates;
     Ok(match (answer.result(), answer.id.map(Id)) {
         (messages::PublishResult::Stored, None) => Ok(Receipt::Unchecked),
@@ -283,7 +296,8 @@ pub(super) fn publish_result_from_wire(answer: messages::PublishAnswer) -> Resul
                     why: publish_error_from_wire(refusal)?,
                 });
             }
-            Ok(Receipt::Forwarded(refused))
+            let mark = answer.mark.map(mark_from_wire);
+            Ok(Receipt::Forwarded { refused, mark })
         }
         _ if answer.place == 0 => Err(publish_error_from_wire(&answer)?),
         _ => Err(PublishError::InBatch(Box::new(BadMessage {
@@ -292,6 +306,14 @@ pub(super) fn publish_result_from_wire(answer: messages::PublishAnswer) -> Resul
             key_part: answer.key_part,
         }))),
     })
+}
+
+pub(super) const fn mark_to_wire(Mark { epoch, term, next_id }: Mark) -> messages::Mark {
+    messages::Mark { epoch, term, next_id }
+}
+
+pub(super) const fn mark_from_wire(messages::Mark { epoch, term, next_id }: messages::Mark) -> Mark {
+    Mark { epoch, term, next_id }
 }
 
 fn publish_error_from_wire(answer: &messages::PublishAnswer) -> Result<PublishError, WireError> {

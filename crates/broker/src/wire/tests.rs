@@ -227,6 +227,11 @@ fn operations() -> Vec<Operation> {
         .collect()
 }
 
+const MARK: nsquorum_ids::Mark = nsquorum_ids::Mark {
+    epoch: 1,
+    term: 2,
+    next_id: 3,
+};
 const NEWEST: nsquorum_topic::NewestAccepted = nsquorum_topic::NewestAccepted {
     number: Seq::new(3),
     fingerprint: u64::MAX,
@@ -243,6 +248,7 @@ fn forwarded_publish() -> PublishFrame {
         },
     };
     let forwarded = crate::forward_requests::Forwarded {
+        mark: Some(MARK),
         run: nsquorum_topic::RunId::new(u64::MAX),
         account: 3,
         newest: NEWEST,
@@ -345,11 +351,21 @@ fn every_from_leader() -> Vec<FromLeader> {
             duplicates: 2,
         }),
         Err(PublishError::KeyReused(Id(7))),
-        Ok(crate::Receipt::Forwarded(Vec::new())),
-        Ok(crate::Receipt::Forwarded(vec![crate::ForwardRefusal {
-            number: 4,
-            why: PublishError::KeyReused(Id(7)),
-        }])),
+        Ok(crate::Receipt::Forwarded {
+            refused: Vec::new(),
+            mark: None,
+        }),
+        Ok(crate::Receipt::InGap(nsquorum_ids::Gap {
+            after: MARK,
+            last_id: 90,
+        })),
+        Ok(crate::Receipt::Forwarded {
+            mark: Some(MARK),
+            refused: vec![crate::ForwardRefusal {
+                number: 4,
+                why: PublishError::KeyReused(Id(7)),
+            }],
+        }),
         Ok(crate::Receipt::OtherNewest(NEWEST)),
         Err(PublishError::RunBusy),
         Err(PublishError::Restoring),

@@ -14,8 +14,8 @@ use super::messages::head::Content;
 use super::messages::{self, question};
 use super::operation::{change_from_wire, operation_to_wire, peek_from_wire, search_place_from_wire, settle_from_wire};
 use super::parts::{
-    channel_name, event_from_wire, event_to_wire, newest_from_wire, newest_to_wire, options_from_wire, options_to_wire,
-    split_body, token_from_wire, token_to_wire,
+    channel_name, event_from_wire, event_to_wire, mark_from_wire, mark_to_wire, newest_from_wire, newest_to_wire,
+    options_from_wire, options_to_wire, split_body, token_from_wire, token_to_wire,
 };
 use super::{Asked, Claim, Framed, PublishFrame, Question, Subscriber, ToLeader, WireError, earlier};
 use crate::forward_requests::{Forwarded, ForwardedSource};
@@ -125,6 +125,7 @@ fn forwarded_to_wire(forwarded: &Forwarded) -> messages::Forwarded {
     messages::Forwarded {
         run: forwarded.run.get(),
         newest: Some(newest_to_wire(forwarded.newest)),
+        mark: forwarded.mark.map(mark_to_wire),
         account: forwarded.account,
         sources: sources.collect(),
     }
@@ -146,6 +147,7 @@ fn forwarded_from_wire(forwarded: messages::Forwarded, message_count: usize) -> 
     Ok(Arc::new(Forwarded {
         run: RunId::new(forwarded.run),
         newest: newest_from_wire(forwarded.newest.unwrap_or_default()),
+        mark: forwarded.mark.map(mark_from_wire),
         account: forwarded.account,
         sources: sources.collect(),
     }))

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU8;
 
 use bytes::{BufMut, BytesMut};
-use nsquorum_ids::FeatureLevel;
+use nsquorum_ids::{ClusterId, FeatureLevel};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::{ENTRY_HEADER_BYTES, EntryKind};
 use serde::{Deserialize, Serialize};
 
 use super::first_set_up::FirstSetUp;
+use super::hosts::HostsChange;
 use super::nodes::NodeDescription;
 use super::receipt_key::ReceiptKey;
 use crate::raft::Proposal;
@@ -131,17 +132,29 @@ pub(crate) enum MetadataCommand {
     /// The uploaded log becomes a topic. Nothing if the group is not reserved, or the name cannot be used.
     AddUploadedTopic(UploadedTopic),
     /// The node goes on alone as a new cluster, with what is left of an old one.
-    BeginAnew {
-        node: u64,
-        /// Every id up to here may belong to a message that is lost.
-        ids_used: u64,
-        /// The next message's number in each group of which something is left.
-        next_seqs: BTreeMap<u64, u64>,
-        /// Groups whose topics are given up.
-        left_out: BTreeSet<u64>,
-        /// New groups get higher numbers: of those up to here there may be data, whatever the state knows.
-        groups_used: u64,
-    },
+    BeginAnew(Remains),
+    /// What is known of forwarding nodes changes.
+    ChangeHosts(HostsChange),
+}
+
+/// What is left of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Remains {
+    pub(crate) node: u64,
+    /// Every id up to here may belong to a message that is lost.
+    pub(crate) ids_used: u64,
+    /// The next message's number in each group of which something is left.
+    pub(crate) next_seqs: BTreeMap<u64, u64>,
+    /// Groups whose topics are given up.
+    pub(crate) left_out: BTreeSet<u64>,
+    /// New groups get higher numbers: of those up to here there may be data, whatever the state knows.
+    pub(crate) groups_used: u64,
+    /// The old cluster's id. Earlier releases do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cluster: Option<ClusterId>,
+    /// If hosts should resend: the term of the last leader in each group of `next_seqs`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) resend_after_terms: Option<BTreeMap<u64, u64>>,
 }
 
 /// A log from a backup that is complete on its node's disk.
@@ -164,6 +177,9 @@ pub(crate) struct UploadedTopic {
     pub(crate) gets_new_ids: bool,
     /// The number of replicas, if an operator had set one for this topic.
     pub(crate) replicas: Option<NonZeroU8>,
+    /// If hosts should resend: the term of the log's last leader. From [`FeatureLevel::HEALTH`] on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) resend_after_term: Option<u64>,
 }
 
 /// Longest text that a node may announce of itself. Names of machines have at most 255 bytes.
@@ -206,7 +222,7 @@ impl MetadataCommand {
             | Self::TombstoneReplica { .. }
             | Self::ForgetGroup { .. } => FeatureLevel::FIRST,
             // Never proposed: a stopped node's directory gets it, when no other node is left.
-            Self::BeginAnew { .. } => FeatureLevel::FIRST,
+            Self::BeginAnew(_) => FeatureLevel::FIRST,
             Self::AnnounceTopicLimit { .. } => FeatureLevel::TOPIC_LIMIT,
             Self::Once { command, .. } => command.feature_level().max(FeatureLevel::REQUESTS),
             Self::CreateWithSetUp { set_up, .. } if set_up.is_whole => FeatureLevel::HEALTH,
@@ -227,7 +243,7 @@ impl MetadataCommand {
             | Self::ForgetReplica { .. }
             | Self::ReplaceDamaged { .. } => FeatureLevel::MOVING_REPLICAS,
             Self::NoteDamage { .. } | Self::ForgetDamage { .. } => FeatureLevel::DAMAGE_NOTES,
-            Self::NoteLostCommits { .. } => FeatureLevel::HEALTH,
+            Self::NoteLostCommits { .. } | Self::ChangeHosts(_) => FeatureLevel::HEALTH,
         }
     }
 
@@ -249,7 +265,7 @@ impl MetadataCommand {
             | Self::DeleteTopic { .. }
             | Self::TombstoneReplica { .. }
             | Self::ForgetGroup { .. }
-            | Self::BeginAnew { .. }
+            | Self::BeginAnew(_)
             | Self::AdmitNode { .. }
             | Self::DrainNode { .. }
             | Self::RemoveNode { .. }
@@ -261,6 +277,7 @@ impl MetadataCommand {
             | Self::ReplaceDamaged { .. }
             | Self::NoteDamage { .. }
             | Self::NoteLostCommits { .. }
+            | Self::ChangeHosts(_)
             | Self::ForgetSetUp { .. }
             | Self::DrawReceiptKey { .. }
             | Self::MoveReplicas { .. }

@@ -1,6 +1,7 @@
 //! What the metadata group knows.
 
 mod beginning_anew;
+mod gaps;
 mod lost_commits;
 mod requests;
 mod restoring;
@@ -9,14 +10,16 @@ mod term_starts;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use nsquorum_environment::WallTime;
-use nsquorum_ids::{FeatureLevel, GroupId, NodeId, Term};
+use nsquorum_ids::{ClusterId, FeatureLevel, GroupId, NodeId, Term};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::refuse_later_version;
 use nsquorum_topic::{MessageIds, Seq, TermStarts};
 use serde::{Deserialize, Serialize};
 
+use self::gaps::Gaps;
 use super::command::MetadataCommand;
 use super::first_set_up::FirstSetUp;
+use super::hosts::Hosts;
 use super::nodes::NodeDescription;
 use super::placements::Placements;
 use super::receipt_key::ReceiptKey;
@@ -153,6 +156,16 @@ pub struct MetadataState {
     /// Noted from [`FeatureLevel::HEALTH`] on.
     #[serde(default, skip_serializing_if = "TermStarts::is_empty", with = "term_starts")]
     term_starts: TermStarts,
+    /// The cluster's first id, if it was restored or recovered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lineage: Option<ClusterId>,
+    /// Whether it was restored or recovered from a cluster of several nodes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    had_peers: bool,
+    #[serde(default, skip_serializing_if = "Gaps::is_empty")]
+    gaps: Gaps,
+    #[serde(default, skip_serializing_if = "Hosts::is_empty")]
+    hosts: Hosts,
 }
 
 const fn is_zero(number: &u64) -> bool {
@@ -194,6 +207,10 @@ impl Default for MetadataState {
             nodes_peak: 0,
             lost_commits: BTreeMap::new(),
             term_starts: TermStarts::default(),
+            lineage: None,
+            had_peers: false,
+            gaps: Gaps::default(),
+            hosts: Hosts::default(),
         }
     }
 }
@@ -227,6 +244,11 @@ impl MetadataState {
     /// The key of receipts, once one is drawn.
     pub const fn receipt_key(&self) -> Option<&ReceiptKey> {
         self.receipt_key.as_ref()
+    }
+
+    /// What is known of forwarding nodes.
+    pub const fn hosts(&self) -> &Hosts {
+        &self.hosts
     }
 
     /// One topic.
@@ -593,17 +615,8 @@ impl MetadataState {
             MetadataCommand::ReserveGroup { node, token } => self.reserve_group(*node, *token)?,
             MetadataCommand::DiscardUpload { group } => self.discard_upload(*group),
             MetadataCommand::AddUploadedTopic(topic) => self.add_uploaded_topic(topic),
-            MetadataCommand::BeginAnew {
-                node,
-                ids_used,
-                next_seqs,
-                left_out,
-                groups_used,
-            } => {
-                self.topics.retain(|_, topic| !left_out.contains(&topic.group));
-                self.next_group = self.next_group.max(groups_used.saturating_add(1));
-                self.begin_anew(*node, *ids_used, next_seqs);
-            }
+            MetadataCommand::ChangeHosts(change) => self.hosts.apply(change),
+            MetadataCommand::BeginAnew(remains) => self.take_over(remains),
         }
         self.end_restores();
         Ok(())
@@ -658,7 +671,7 @@ impl MetadataState {
         let replicas: Vec<u64> = self.first_nodes(at, avoid).into_iter().collect();
         let first_leader = self.first_leader(at, &replicas);
         let first_leader = first_leader.ok_or("a topic before the first membership")?;
-        let seq_base = self.retired.get(name).copied().unwrap_or(0).max(self.ids_used);
+        let seq_base = self.next_seq_base(name);
         self.next_group = group.checked_add(1).ok_or("no group number is left")?;
         let topic = StoredTopic {
             group,
@@ -673,11 +686,17 @@ impl MetadataState {
         Ok(())
     }
 
+    /// The number after which a new topic of this name begins.
+    fn next_seq_base(&self, name: &str) -> u64 {
+        self.retired.get(name).copied().unwrap_or(0).max(self.ids_used)
+    }
+
     fn delete_topic(&mut self, name: &str, group: u64, last_seq: u64) {
         if self.topics.get(name).is_some_and(|topic| topic.group == group)
             && let Some(topic) = self.topics.remove(name)
         {
             self.hidden.remove(name);
+            self.close_gaps(name, topic.seq_base);
             let holders = self.holders(group, &topic.replicas);
             self.tombstones.insert(group, holders);
             self.placements.forget(group);
@@ -694,6 +713,7 @@ impl MetadataState {
 
     /// Empties `retired`, and keeps its highest id, above which all new topics begin.
     fn forget_deleted_names(&mut self) {
+        self.keep_gaps_of_deleted_names();
         let highest = std::mem::take(&mut self.retired).into_values().max().unwrap_or(0);
         self.ids_used = self.ids_used.max(highest);
         if self.feature_level() >= FeatureLevel::MOVING_IN {

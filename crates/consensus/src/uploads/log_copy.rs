@@ -23,6 +23,7 @@ pub(super) const NUMBER_MAX: u64 = u64::MAX / 2;
 /// The end of a log that is complete.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct CopiedLog {
+    pub(super) last_led_term: Term,
     pub(super) next_seq: Seq,
     /// The term of the entries that this node has added.
     pub(super) first_term: Term,
@@ -157,6 +158,7 @@ impl LogCopy {
         self.log.put_checkpoint(&slots, checkpoint, ignore_completion());
         self.log.save_committed(end);
         Ok(CopiedLog {
+            last_led_term: self.state.last_led_term(),
             next_seq: self.state.next_seq(),
             first_term: term,
         })

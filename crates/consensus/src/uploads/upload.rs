@@ -27,6 +27,8 @@ const ROOM_MIN: u64 = 64 << 20;
 pub struct UploadSource {
     /// Whether it had the same name in this same cluster.
     pub is_same_topic: bool,
+    /// Whether hosts should resend what came after the backup. Only for the same topic, from feature level 14 on.
+    pub resends: bool,
     /// The number below its first message.
     pub seq_base: Seq,
     /// The ids of its messages.
@@ -201,6 +203,7 @@ impl Upload {
             is_same_topic: self.source.is_same_topic,
             gets_new_ids: self.gets_new_ids,
             replicas: self.source.replicas,
+            resend_after_term: self.source.resends.then_some(log.last_led_term.get()),
         };
         let add = MetadataCommand::AddUploadedTopic(topic);
         self.commands.clone().until_applied(add).await?;

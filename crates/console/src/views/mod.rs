@@ -6,6 +6,7 @@ mod channel;
 mod channels;
 mod clients;
 mod dead;
+mod hosts;
 mod message;
 mod messages;
 mod nodes;

@@ -10,6 +10,7 @@ use nsquorum_api::v1::{
 };
 use nsquorum_display::{bytes, counted, duration, number};
 
+use super::hosts;
 use super::parts::{self, as_of, count, known, seconds, sentence, topic_href, unknown};
 use crate::context::{Context, href};
 use crate::widgets::block::{Block, View};
@@ -274,7 +275,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         text(format!("The checks below have found {failures} and {warnings}."))
     });
     let findings = findings.map_or_else(failed, |list| checks(list.items));
-    let blocks = vec![
+    let mut blocks = vec![
         Block::Group("nodes", nodes.iter().map(|node| card(context, node)).collect()),
         Block::Group("split even", cards),
         Block::Card(
@@ -283,6 +284,9 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
             vec![findings],
         ),
     ];
+    if let Some(hosts) = hosts::card(context).await {
+        blocks.insert(1, hosts);
+    }
     let up = nodes.iter().filter(|node| node.state == NodeState::Up).count();
     Ok(View {
         tools: last_backup(context),

@@ -1,10 +1,13 @@
 //! POST /forward: the messages of a forwarding node. They pass the checks of /mpub, but a bad one is refused alone.
+//! POST /forward/report: how that node is.
 
 use nsquorum_api::ErrorCode;
-use nsquorum_api::forward::{ForwardAnswer, ForwardRequest, MessageMark, OVERHEAD_BYTES_MAX, RefusedMessage};
-use nsquorum_broker::{Receipt, publish_bytes};
+use nsquorum_api::forward::{Expected, ForwardAnswer, ForwardRequest, OVERHEAD_BYTES_MAX, RefusedMessage};
+use nsquorum_api::host_report::{HostReport, REPORT_BYTES_MAX};
+use nsquorum_broker::publish_bytes;
 use nsquorum_environment::run_long;
 use nsquorum_http::{BodyError, HttpError, Reply, Request, account_of};
+use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::TopicName;
 
 use super::bodies::ArrivedBody;
@@ -22,7 +25,16 @@ impl HttpFrontend {
         let topic = topic_argument(&query(request)?, "INVALID_TOPIC")?;
         let limits = &self.config.limits;
         let bytes_max = limits.max_body_size.max(limits.max_msg_size + OVERHEAD_BYTES_MAX);
-        let ArrivedBody { bytes, room } = match self.body(request, bytes_max).await {
+        let body = self.body(request, bytes_max).await;
+        let expected = match Expected::parse(request.uri().query().unwrap_or_default()) {
+            Ok(expected) => expected,
+            Err(error) => return Ok(refusal(&error)),
+        };
+        // Before the body is judged: the limits of another cluster must make no dead letter.
+        if expected.excludes(self.broker.cluster_identity(self.admin.cluster)) {
+            return self.forward_reply(ForwardAnswer::default(), expected);
+        }
+        let ArrivedBody { bytes, room } = match body {
             Ok(body) => body,
             Err(BodyError::TooLong) => {
                 let why =
@@ -38,47 +50,81 @@ impl HttpFrontend {
             Ok(forwarded) => forwarded,
             Err(why) => return Ok(refusal(&ErrorCode::InvalidRequest.because(why))),
         };
-        let count = forwarded.messages.len();
+        forwarded.expected = expected;
         let dead_letters = forwarded.dead_letters;
-        let mut refused = self.take_beyond_limits(&topic, &mut forwarded).await?;
-        if !forwarded.messages.is_empty() {
+        let beyond_limits = self.take_beyond_limits(&topic, &mut forwarded).await?;
+        let count = forwarded.messages.len();
+        let mut answer = ForwardAnswer::default();
+        if count > 0 {
             let admitted = self.admit(room, publish_bytes(bytes.len(), count)).await;
-            let published = forwarded.messages.len() as u64;
             let body_bytes: usize = forwarded.messages.iter().map(|message| message.body.len()).sum();
             self.metrics.published_bytes.increment(body_bytes as u64);
             let account = account_of(request).map_or(0, |account| crc32c::crc32c(account.name.as_bytes()));
             let broker = self.broker_after_set_up(request, &topic).await;
             let ticket = broker.accept_forwarded(&topic, forwarded, account.into(), Some(admitted));
-            match self.await_receipt(request, &topic, ticket, published).await {
-                Ok(Receipt::Forwarded(refusals)) => refused.extend(refusals.iter().map(|refusal| RefusedMessage {
-                    number: refusal.number,
-                    reason: refusal.why.to_string(),
-                })),
-                Ok(Receipt::OtherNewest(newest)) => {
-                    return Reply::serialized(&ForwardAnswer {
-                        newest: Some(MessageMark {
-                            number: newest.number.get(),
-                            fingerprint: newest.fingerprint,
-                        }),
-                        max_msg_size: limits.max_msg_size as u64,
-                        ..ForwardAnswer::default()
-                    });
-                }
-                Ok(Receipt::Unchecked | Receipt::Checked { .. }) => return Err(HttpError::internal("INTERNAL_ERROR")),
+            answer = match self.await_receipt(request, &topic, ticket, count as u64).await {
+                Ok(receipt) => receipt
+                    .into_forward_answer(count)
+                    .ok_or(HttpError::internal("INTERNAL_ERROR"))?,
                 Err(error) => return publish_error(error),
-            }
+            };
+        } else if let Some(mark) = expected.mark {
+            answer.gap = match self.broker.gap_at(&topic, mark).await {
+                Ok(gap) => gap,
+                Err(error) => return Ok(refusal(&error)),
+            };
         }
-        if let Some(last) = refused.last() {
+        if answer.newest.is_some() || answer.gap.is_some() {
+            return self.forward_reply(answer, expected);
+        }
+        answer.refused.splice(..0, beyond_limits);
+        if let Some(last) = answer.refused.last() {
             self.note_refusal(request, &last.reason);
         } else if dead_letters > 0 {
             self.note_refusal(request, format!("it has reported dead letters ({dead_letters})"));
         }
-        Reply::serialized(&ForwardAnswer {
-            accepted: (count - refused.len()) as u64,
-            refused,
-            newest: None,
-            max_msg_size: limits.max_msg_size as u64,
-        })
+        self.forward_reply(answer, expected)
+    }
+
+    fn forward_reply(&self, mut answer: ForwardAnswer, expected: Expected) -> HttpResult {
+        answer.max_msg_size = self.config.limits.max_msg_size as u64;
+        // A host that has learned the cluster's id expects it in the answers of all nodes.
+        if expected.cluster.is_some() || self.broker.feature_level() >= FeatureLevel::HEALTH {
+            answer.cluster = Some(self.broker.cluster_identity(self.admin.cluster));
+        }
+        Reply::serialized(&answer)
+    }
+
+    pub(super) async fn take_host_report(&self, request: &mut Request) -> HttpResult {
+        let report = match self.body(request, REPORT_BYTES_MAX).await {
+            Ok(body) => HostReport::parse(&body.bytes),
+            Err(BodyError::TooLong) => {
+                Err(ErrorCode::BodyTooBig.because(format!("a report has at most {REPORT_BYTES_MAX} bytes")))
+            }
+            Err(BodyError::Broken) => Err(ErrorCode::InvalidRequest.because("the body has not arrived whole")),
+        };
+        let account = self.config.access.required_accounts().and(account_of(request)).cloned();
+        let answering = async {
+            self.admin
+                .monitor
+                .take_host_report(self.admin.cluster, account.as_deref(), report?)
+                .await
+        };
+        match answering.await {
+            Ok(answer) => Reply::serialized(&answer),
+            Err(error) => Ok(refusal(&error)),
+        }
+    }
+
+    /// A forwarding node refuses delays that its cluster may allow, and says so.
+    pub(super) fn explain_at_host(&self, error: HttpError) -> HttpResult {
+        if !self.broker.forwards() || error.code != "INVALID_DEFER" {
+            return Err(error);
+        }
+        let detail =
+            "a forwarding node takes delays up to its own --max-req-timeout, whatever the topic's max_defer is";
+        let body = serde_json::json!({"message": error.code, "detail": detail});
+        Ok(Reply::Refusal(error.status, body.to_string().into_bytes()))
     }
 
     /// Takes the messages out of the request that this node's limits refuse.

@@ -185,12 +185,14 @@ impl HttpFrontend {
             Endpoint::Pub => self
                 .publish_one(request)
                 .await
-                .inspect_err(|error| self.note_malformed(request, error)),
+                .inspect_err(|error| self.note_malformed(request, error))
+                .or_else(|error| self.explain_at_host(error)),
             Endpoint::Mpub => self
                 .publish_many(request)
                 .await
                 .inspect_err(|error| self.note_malformed(request, error)),
             Endpoint::Forward => Box::pin(self.accept_forwarded(request)).await,
+            Endpoint::HostReport => Box::pin(self.take_host_report(request)).await,
             Endpoint::OperatorPub => Box::pin(self.publish_as_operator(request)).await,
             Endpoint::PreviewKeys => Box::pin(self.preview_keys(request)).await,
             Endpoint::ChannelMpub => self.publish_to_channel(request).await,

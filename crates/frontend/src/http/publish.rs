@@ -277,7 +277,7 @@ impl HttpFrontend {
         let result = tokio::time::timeout(self.config.publish_timeout, ticket.receipt()).await;
         match result.unwrap_or(Err(PublishError::TimedOut)) {
             // Nothing was stored, and nothing has failed.
-            Ok(receipt @ Receipt::OtherNewest(_)) => Ok(receipt),
+            Ok(receipt @ (Receipt::OtherNewest(_) | Receipt::InGap(_))) => Ok(receipt),
             Ok(receipt) => {
                 self.broker.outages().stored(topic, clock.now());
                 self.metrics.publishes_ok.increment(1);

@@ -2,7 +2,7 @@
 
 use nsquorum_access::{Need, Target};
 use nsquorum_admin::ChangeRoute;
-use nsquorum_api::{Change, Route, TopicChange, cluster, forward, receiving};
+use nsquorum_api::{Change, Route, TopicChange, cluster, forward, host_report, receiving};
 use nsquorum_http::{Method, Recording, Router};
 
 /// Where a route leads.
@@ -28,6 +28,7 @@ pub(super) enum Endpoint {
     ChannelMpub,
     /// The messages of a forwarding node.
     Forward,
+    HostReport,
     OperatorPub,
     PreviewKeys,
     Receive,
@@ -53,6 +54,7 @@ impl Endpoint {
             Self::Read(_) => Need::Bodies(names),
             Self::Export => Need::Bodies(names.whole_topic()),
             Self::Pub | Self::Mpub | Self::Forward => Need::Publish(names.topic),
+            Self::HostReport => Need::Report,
             Self::Receive | Self::Settle | Self::Failure => Need::Consume(names),
             Self::PreviewKeys => Need::Operate(names.whole_topic()),
             Self::OperatorPub => Need::Insert(names.whole_topic()),
@@ -109,7 +111,7 @@ const fn operation(route: Route) -> Row {
 
 pub(super) static ROUTER: Router<Routed> = Router::new(&ROUTES);
 
-static ROUTES: [Row; 50] = [
+static ROUTES: [Row; 51] = [
     other(Method::GET, "/ping", Endpoint::Ping),
     other(Method::GET, "/ready", Endpoint::Ready),
     other(Method::GET, "/info", Endpoint::Info),
@@ -137,6 +139,7 @@ static ROUTES: [Row; 50] = [
     other(Method::POST, "/mpub", Endpoint::Mpub),
     other(Method::POST, "/channel/mpub", Endpoint::ChannelMpub),
     other(Method::POST, forward::FORWARD, Endpoint::Forward),
+    other(Method::POST, host_report::REPORT, Endpoint::HostReport),
     change(cluster::DRAIN, ChangeRoute::Node(Change::DrainNode)),
     change(cluster::UNDRAIN, ChangeRoute::Node(Change::UndrainNode)),
     change(cluster::REMOVE, ChangeRoute::Node(Change::RemoveNode)),

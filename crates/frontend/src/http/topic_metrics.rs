@@ -275,6 +275,16 @@ fn of_cluster(text: &mut String, snapshot: &Snapshot) {
         "Advice for the whole cluster, as this node sees it.",
         advice,
     );
+    let mut hosts: BTreeMap<String, u64> = BTreeMap::new();
+    for state in snapshot.host_states() {
+        *hosts.entry(format!("state=\"{state}\"")).or_default() += 1;
+    }
+    family(
+        text,
+        ("nsquorum_hosts", "gauge"),
+        "Forwarding nodes of the whole cluster, as this node sees them.",
+        hosts,
+    );
     let backup = snapshot
         .last_backup()
         .map(|time| (String::new(), time.0 / 1_000_000_000));

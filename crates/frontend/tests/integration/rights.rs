@@ -21,7 +21,7 @@ const HASH: &str = "2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527
 
 const OPEN: &str = "/ping /ready /info /stats /metrics /cluster/status /topic/settings /config/:opt /debug /lookup \
     /topics /channels /nodes v1/overview v1/problems v1/checks v1/topics v1/channels v1/clients v1/nodes v1/topic \
-    v1/channel v1/node v1/history v1/jobs v1/me v1/openapi.json v1/sign-in v1/sign-out";
+    v1/channel v1/node v1/hosts v1/history v1/jobs v1/me v1/openapi.json v1/sign-in v1/sign-out";
 const OF_TOPIC: &str = "/pub /mpub /topic/create /topic/delete /topic/empty /topic/pause /topic/unpause \
     /messages/export \
     /topic/configure /topic/tombstone /messages v1/messages v1/message v1/message/body v1/find create_topic \

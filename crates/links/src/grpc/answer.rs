@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use metrics::counter;
+use nsquorum_ids::ClusterId;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -171,6 +172,11 @@ async fn enter(
 ) -> Result<Result<Accepted, Rejection>, Senseless> {
     let class = class_from_wire(hello.class)?;
     let epoch = LinkEpoch::new(hello.epoch);
+    if peer.is_foreign_to(name.identity)
+        && let Ok(lineage) = hello.serving_lineage.as_ref().try_into()
+    {
+        core.expected_by.send_replace(Some(ClusterId::new(lineage)));
+    }
     if let Err(rejection) = core.admit(name.identity, peer).await {
         return Ok(Err(rejection));
     }

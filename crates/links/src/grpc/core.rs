@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use metrics::{counter, gauge};
 use nsquorum_environment::Environment;
@@ -81,6 +81,10 @@ pub(super) struct Core {
     removed_by: watch::Sender<Option<PeerIdentity>>,
     /// A node of another cluster that looks for a peer at this one's address.
     sought_by: watch::Sender<Option<PeerIdentity>>,
+    /// The lineage of this node's cluster, while that has a majority.
+    pub(super) serving_lineage: OnceLock<Box<dyn Fn() -> Option<ClusterId> + Send + Sync>>,
+    /// The lineage of the last other cluster that has a majority and expects a member here.
+    pub(super) expected_by: watch::Sender<Option<ClusterId>>,
     epochs: AtomicU64,
     /// Nodes that are linked, or being linked, from here.
     permitted: Mutex<BTreeSet<NodeId>>,
@@ -136,6 +140,8 @@ impl Core {
             removed_by: watch::channel(None).0,
             peer_arrived: Notify::new(),
             sought_by: watch::channel(None).0,
+            serving_lineage: OnceLock::new(),
+            expected_by: watch::Sender::new(None),
             epochs: AtomicU64::new(0),
             permitted: Mutex::default(),
         }

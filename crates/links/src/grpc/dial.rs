@@ -161,12 +161,17 @@ impl Attempt {
             return Err(Evidence::Reset);
         }
         let versions = core.options.versions;
+        let lineage = self
+            .expected
+            .and(core.serving_lineage.get())
+            .and_then(|lineage| lineage());
         say(dialled::Say::Hello(Hello {
             lowest_version: versions.lowest,
             highest_version: versions.highest,
             identity: Some(own.into()),
             epoch: self.epoch.get(),
             class: class_to_wire(class),
+            serving_lineage: lineage.map(|id| id.as_bytes().to_vec().into()).unwrap_or_default(),
             lane_credit_bytes: core.options.limits.class(class).lane_credit_bytes,
         }))
         .await?;

@@ -96,6 +96,17 @@ impl GrpcLinks {
         named(self.core.watch_sought()).await
     }
 
+    /// `lineage` names this node's cluster while that has a majority. Whoever has a member's address is told. A second
+    /// call changes nothing.
+    pub fn tell_serving(&self, lineage: impl Fn() -> Option<ClusterId> + Send + Sync + 'static) {
+        drop(self.core.serving_lineage.set(Box::new(lineage)));
+    }
+
+    /// Changes whenever another cluster that has a majority expects a member here, and names that cluster's lineage.
+    pub fn expected_by(&self) -> watch::Receiver<Option<ClusterId>> {
+        self.core.expected_by.subscribe()
+    }
+
     /// Whether another member of the cluster has been linked from this address since the start: its machine, or one
     /// that stands before it.
     pub fn is_member_at(&self, address: IpAddr) -> bool {

@@ -56,8 +56,11 @@ async fn receive(shared: Weak<Shared>, mut frames: mpsc::UnboundedReceiver<(Node
     while let Some(((from, frame), shared)) = frames.recv().await.zip(shared.upgrade()) {
         let (monitor, is_long) = (Monitor(shared), frame.len() > LONG_FRAME_BYTES);
         match run_long(is_long, || serde_json::from_slice(&frame)) {
-            Ok(Message::Report(report)) => {
+            Ok(Message::Report(mut report)) => {
                 let now = monitor.now();
+                for contact in std::mem::take(&mut report.hosts) {
+                    monitor.0.contacts.lock().hear(contact, now);
+                }
                 run_long(is_long, || monitor.0.table.lock().take_report(from, *report, now));
             }
             Ok(Message::Question(number, question)) => {

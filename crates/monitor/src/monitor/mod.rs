@@ -1,6 +1,7 @@
 //! The monitor of a node: its table, its history, and snapshots of both.
 
 mod exchange;
+mod host_reports;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -17,6 +18,7 @@ use nsquorum_links::Links;
 use parking_lot::Mutex;
 
 use crate::history::{History, Subject};
+use crate::hosts::Contacts;
 use crate::settings::Settings;
 use crate::snapshot::{Snapshot, Sources};
 use crate::table::{Now, Table};
@@ -30,6 +32,8 @@ const REUSED_FOR: Duration = Duration::from_secs(2);
 const MANY_TOPICS: usize = 1000;
 /// Up to this age a status is used while the next one is gathered, which may take two seconds.
 const STATUS_AGE_MAX: Duration = Duration::from_secs(6);
+/// Its nodes dial once a second.
+const SECOND_CLUSTER_SHOWN_FOR: Duration = Duration::from_secs(30);
 /// Minutes of history that a forecast of a disk needs.
 const FORECAST_MINUTES_MIN: usize = 10;
 const QUEUE_SERIES: [&str; 5] = [
@@ -66,6 +70,9 @@ pub(crate) struct Shared {
     pub(crate) broker: Broker,
     pub(crate) table: Mutex<Table>,
     pub(crate) history: Mutex<History>,
+    pub(crate) contacts: Mutex<Contacts>,
+    /// When the cluster that this one was restored from has last asked for a member here.
+    second_cluster_at: Mutex<Option<Monotonic>>,
     pub(crate) links: OnceLock<Arc<dyn Links>>,
     /// Topics of this node whose rows have changed since its last report.
     pub(crate) news: Mutex<BTreeSet<String>>,
@@ -92,6 +99,8 @@ impl Monitor {
             broker,
             table: Mutex::default(),
             history: Mutex::default(),
+            contacts: Mutex::default(),
+            second_cluster_at: Mutex::default(),
             links: OnceLock::new(),
             news: Mutex::default(),
             replaced_at: OnceLock::new(),
@@ -172,6 +181,11 @@ impl Monitor {
         _ = self.0.replaced_at.set(self.now().wall);
     }
 
+    /// The cluster that this one was restored from runs, and has just asked for a member here.
+    pub fn note_second_cluster(&self) {
+        *self.0.second_cluster_at.lock() = Some(self.now().at);
+    }
+
     /// A whole backup of that time, or of now, is on stable storage; with it perhaps a restore point.
     pub fn note_backup(&self, backup: Option<Timestamp>, point: Option<Timestamp>) {
         let (now, mut table) = (Some(self.now().wall), self.0.table.lock());
@@ -239,6 +253,12 @@ impl Monitor {
                 health: shared.broker.health(),
                 table,
                 late: shared.broker.late_channels(),
+                hosts: this.known_hosts(),
+                host_warnings: shared.broker.host().map(|host| host.warnings()).unwrap_or_default(),
+                has_second_cluster: shared
+                    .second_cluster_at
+                    .lock()
+                    .is_some_and(|at| now.at.since(at) < SECOND_CLUSTER_SHOWN_FOR),
                 own_warnings: shared.own_warnings.get().map(|of| of(&status)).unwrap_or_default(),
                 disk_use,
                 settings: Arc::clone(&shared.settings),

@@ -7,6 +7,7 @@ use nsquorum_api::{Problem, ProblemCode as Code, Subject, Timestamp};
 use nsquorum_broker::{ClockError, ClusterStatus, GroupStatus, Health, Liveness, NodeStatus, ReplicaFault, Verdict};
 use nsquorum_display::counted;
 use nsquorum_ids::NodeId;
+use nsquorum_links::Rejection;
 use nsquorum_protocol::{TopicName, join_host_port};
 
 use super::{listed, problem};
@@ -187,7 +188,12 @@ fn of_node(node: &NodeStatus, since: Option<Timestamp>, name: &str) -> impl Iter
             .as_ref()
             .map(|node| join_host_port(&node.broadcast_address, node.http_port));
         let address = address.map(|address| format!(" ({address})")).unwrap_or_default();
-        let advice = "Start it again, or fix its network; it catches up by itself.";
+        let advice = match &node.liveness {
+            Liveness::Down(cause) if cause.contains(&Rejection::OtherCluster.to_string()) => {
+                "Start it with an empty directory. Keep the present one if it has taken messages."
+            }
+            _ => "Start it again, or fix its network; it catches up by itself.",
+        };
         Problem {
             since,
             ..problem(Code::NodeDown, Degraded, format!("{name}{address} {what}"), advice)

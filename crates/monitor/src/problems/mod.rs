@@ -1,6 +1,7 @@
 //! The one list of problems, for the console, `status` and the metrics.
 
 mod cluster;
+mod forwarding;
 mod health;
 mod placement;
 mod queues;
@@ -9,12 +10,13 @@ mod shared_limits;
 mod slips;
 
 pub(crate) use cluster::{of_cluster, of_replacement};
+pub(crate) use forwarding::{of_hosts, of_this_host, was_forwarding};
 pub(crate) use health::{blocked_topics, of_health, slow_disks};
 pub(crate) use placement::{of_drains, placement_advice};
 pub(crate) use queues::{of_late_finishes, of_refusals, of_topic};
 pub(crate) use set_up::{access_advice, of_set_up};
 pub(crate) use shared_limits::near_limits;
-pub(crate) use slips::{deleted_files, joined_key_rule, refused_accounts};
+pub(crate) use slips::{deleted_files, joined_key_rule, refused_accounts, second_cluster};
 
 use nsquorum_api::{Problem, ProblemCode, Severity, Subject};
 

@@ -58,3 +58,10 @@ pub(crate) fn deleted_files(table: &Table, now: Now, name: Naming<'_>) -> Vec<Pr
     }
     all
 }
+
+pub(crate) fn second_cluster() -> Problem {
+    let text = "the cluster that this node was restored or recovered from still runs, and expects a member here";
+    let advice =
+        "Clients may reach both. Stop the old nodes, or save this node's messages and give it an empty directory.";
+    problem(ProblemCode::SecondCluster, Warning, text.to_owned(), advice)
+}

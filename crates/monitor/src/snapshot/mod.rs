@@ -10,17 +10,18 @@ use std::sync::{Arc, OnceLock};
 
 use nsquorum_access::Account;
 use nsquorum_api::cluster::node_name;
-use nsquorum_api::v1::{Channel, Node, NodeName, Topic, Totals};
+use nsquorum_api::v1::{Channel, HostState, Node, NodeName, Topic, Totals};
 use nsquorum_api::{Problem, ProblemCode, Severity, State};
-use nsquorum_broker::{ClusterStatus, Health, LateChannel};
+use nsquorum_broker::{ClusterStatus, Health, HostWarnings, LateChannel};
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::ChannelName;
 
 pub use self::nodes::why_forwarding_node_must_stay;
+use crate::hosts::KnownHost;
 use crate::problems::{
     access_advice, blocked_topics, deleted_files, joined_key_rule, line, near_limits, of_cluster, of_drains, of_health,
-    of_late_finishes, of_refusals, of_replacement, of_set_up, of_topic, placement_advice, problem, refused_accounts,
-    slow_disks,
+    of_hosts, of_late_finishes, of_refusals, of_replacement, of_set_up, of_this_host, of_topic, placement_advice,
+    problem, refused_accounts, second_cluster, slow_disks, was_forwarding,
 };
 use crate::rows::Known;
 use crate::settings::Settings;
@@ -40,6 +41,10 @@ pub(crate) struct Sources {
     pub(crate) health: Health,
     pub(crate) table: Table,
     pub(crate) late: Vec<LateChannel>,
+    pub(crate) hosts: Vec<KnownHost>,
+    /// Empty unless this is a forwarding node.
+    pub(crate) host_warnings: HostWarnings,
+    pub(crate) has_second_cluster: bool,
     /// What only this node knows: what is wrong, and what to do.
     pub(crate) own_warnings: Vec<(String, String)>,
     /// By how many bytes a second the free space of nodes falls.
@@ -144,6 +149,7 @@ impl Snapshot {
             topics.push(known.topic(&channels[first..], leader, has_problem));
             of_queues.extend(problems);
             advice.extend(joined_key_rule(&known));
+            advice.extend(was_forwarding(&known));
         }
         of_queues.sort_by_key(|problem| (problem.since.is_none(), problem.since));
         // Many mistyped names must not crowd out the topics that exist, or their other problems.
@@ -184,7 +190,15 @@ impl Snapshot {
         advice.extend(placement_advice(self.status(), &self.topics));
         advice.extend(deleted_files(table, *now, name));
         advice.extend(access_advice(table, *now, name));
+        advice.extend(of_hosts(&self.sources.hosts));
+        advice.extend(of_this_host(&self.sources.host_warnings, self.settings().keeps_copies));
+        advice.extend(self.sources.has_second_cluster.then(second_cluster));
         advice
+    }
+
+    /// The state of each forwarding node.
+    pub fn host_states(&self) -> impl Iterator<Item = HostState> {
+        self.sources.hosts.iter().map(|host| host.row.state)
     }
 
     /// With the topics of one team.
@@ -197,6 +211,8 @@ impl Snapshot {
             .few_copies
             .retain(|few| team.sees(few.topic.as_str()));
         sources.late.retain(|late| team.sees(late.topic.as_str()));
+        sources.hosts.clear();
+        sources.host_warnings = HostWarnings::default();
         let mut own = Self {
             is_narrowed: true,
             nodes: self.nodes.clone(),

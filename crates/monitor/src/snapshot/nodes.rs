@@ -94,6 +94,8 @@ fn row(snapshot: &Snapshot, node: &NodeStatus) -> Node {
 /// By the last figures; `None` if those of some topic are not current.
 fn unforwarded_of(snapshot: &Snapshot) -> Option<Unforwarded> {
     let mut sum = Unforwarded::default();
+    sum.has_unconfirmed_copies |=
+        snapshot.settings().keeps_copies && snapshot.sources.host_warnings.report_failure.is_some();
     for topic in &snapshot.topics {
         if !topic.current {
             return None;
@@ -108,9 +110,20 @@ fn unforwarded_of(snapshot: &Snapshot) -> Option<Unforwarded> {
 
 /// A forwarding node may stop for good if it is known to have no message that the cluster lacks.
 pub fn why_forwarding_node_must_stay(unforwarded: Option<Unforwarded>) -> Option<String> {
-    let Some(Unforwarded { waiting, dead }) = unforwarded else {
+    let Some(Unforwarded {
+        waiting,
+        dead,
+        has_unconfirmed_copies,
+    }) = unforwarded
+    else {
         return Some("it cannot tell whether the cluster has all its messages".to_owned());
     };
+    if waiting + dead == 0 && has_unconfirmed_copies {
+        return Some(
+            "its cluster does not confirm that it has the forwarded messages, and a restore may need the copies"
+                .to_owned(),
+        );
+    }
     (waiting + dead > 0).then(|| {
         let waiting = counted(waiting, "message");
         let dead = counted(dead, "dead letter");

@@ -46,14 +46,14 @@ fn parse_audit_topic(text: &str) -> Result<TopicName, String> {
 }
 
 impl ConsoleArgs {
-    pub(crate) fn settings(&self, message_timeout: Duration, forward_to: &[String]) -> Settings {
+    pub(crate) fn settings(&self, message_timeout: Duration) -> Settings {
         Settings {
             cluster_name: self.cluster_name.clone(),
             late_after: self.late_after,
             never_late: self.never_late.clone(),
             message_timeout,
             audit_topic: self.audit_topic.as_ref().map(ToString::to_string),
-            forward_to: forward_to.to_vec(),
+            ..Settings::default()
         }
     }
 }

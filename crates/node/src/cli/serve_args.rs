@@ -27,8 +27,8 @@ fn parse_copy_rate(text: &str) -> Result<CopyRate, String> {
     CopyRate::new(bytes::parse(text)?).ok_or_else(|| "it has to be at least 1MiB".to_owned())
 }
 
-/// A shorter time might end before the node has counted its messages.
-fn parse_forward_drain(text: &str) -> Result<Duration, String> {
+/// A shorter drain might end before the node has counted its messages, and shorter copies would be of no use.
+fn parse_forward_time(text: &str) -> Result<Duration, String> {
     let time = duration::parse(text)?;
     if time < Duration::from_secs(1) {
         return Err("it has to be at least 1s".to_owned());
@@ -141,9 +141,17 @@ pub struct ServeArgs {
     /// A file with the token that this node shows to that cluster. Its account needs the right publish.
     #[arg(long, value_name = "FILE", help_heading = heading::FORWARDING)]
     pub forward_token_file: Option<PathBuf>,
+    /// Keep each forwarded message for this time, and resend it if a restore of the cluster loses it. The node then
+    /// forwards to no unrelated cluster.
+    #[arg(long, value_name = "DURATION", value_parser = parse_forward_time, help_heading = heading::FORWARDING)]
+    pub forward_keep: Option<Duration>,
+    /// What the copies of --forward-keep may take. Beyond it, the largest topics release their oldest copies.
+    #[arg(long, value_name = "BYTES", default_value = "1GiB", value_parser = bytes::parse,
+        help_heading = heading::FORWARDING)]
+    pub forward_keep_bytes: u64,
     /// When it stops, the node forwards for up to this time, and exits with 1 if messages or dead letters are left.
     /// Without this flag it forwards for up to 5s, and exits with 0.
-    #[arg(long, value_name = "DURATION", value_parser = parse_forward_drain, help_heading = heading::FORWARDING)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_forward_time, help_heading = heading::FORWARDING)]
     pub forward_drain: Option<Duration>,
     /// Encrypt a new data directory, and open an encrypted one. Each line is a key from `openssl rand -hex 32`: the
     /// first encrypts, all decrypt.
@@ -393,6 +401,11 @@ impl ServeArgs {
             (
                 &["forward-token-file", "forward-to"],
                 self.forward_token_file.is_some() && !self.forwards(),
+                "needs --forward-to",
+            ),
+            (
+                &["forward-keep", "forward-to"],
+                self.forward_keep.is_some() && !self.forwards(),
                 "needs --forward-to",
             ),
             (

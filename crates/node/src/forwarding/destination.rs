@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use nsquorum_api::forward::{FORWARD, ForwardAnswer, ForwardRequest};
+use nsquorum_api::host_report::{HostReport, REPORT, ReportAnswer};
 use nsquorum_broker::{Destination, ForwardAttempt, ForwardFailure};
 use nsquorum_display::shortened;
 use nsquorum_environment::Environment;
@@ -27,6 +28,8 @@ use crate::credentials::{client_config, read_token};
 use crate::node_address::in_query;
 
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
+/// After a report that has timed out, the next one gets twice as long, up to [`SILENT_AFTER`]: the line may be full.
+const REPORT_TIME: Duration = Duration::from_secs(2);
 /// So often a request that takes longer than usual checks that its address still answers.
 const PROBE_EVERY: Duration = Duration::from_secs(10);
 /// A line that is full loses packets, so one probe that fails proves nothing.
@@ -42,6 +45,7 @@ const CAUSE_CHARS_MAX: usize = 300;
 const FILES_READ_EVERY: Duration = Duration::from_secs(5);
 
 const TIMED_OUT: &str = "operation timed out";
+const FOREIGN_ANSWER: &str = "the answer is not that of an nsquorum node";
 
 /// The files from which the HTTP client is made.
 #[derive(Clone)]
@@ -64,6 +68,7 @@ pub(crate) struct HttpDestination {
     files: Files,
     loaded: Mutex<Loaded>,
     line: Line,
+    report_time: Mutex<Duration>,
     /// Once the node stops: the time that it has for its last requests.
     time_to_stop: watch::Sender<Option<Duration>>,
     environment: Environment,
@@ -96,6 +101,7 @@ impl HttpDestination {
             files,
             loaded: Mutex::new(loaded),
             line: Line::new(),
+            report_time: Mutex::new(REPORT_TIME),
             time_to_stop: watch::Sender::new(None),
             environment: environment.clone(),
         }))
@@ -106,16 +112,27 @@ impl HttpDestination {
         self.time_to_stop.clone()
     }
 
-    async fn post_in_time(&self, attempt: ForwardAttempt, topic: &TopicName, body: Bytes) -> anyhow::Result<Response> {
-        let url = &self.urls[attempt.address];
+    async fn post_in_time(
+        &self,
+        attempt: ForwardAttempt,
+        topic: &TopicName,
+        request: &ForwardRequest,
+    ) -> anyhow::Result<Response> {
+        let url = format!(
+            "{}{FORWARD}?topic={}",
+            self.urls[attempt.address],
+            in_query(topic.as_str())
+        );
+        let with_expected = url.clone() + &request.expected.query();
+        let body = request.encode();
         let tries = attempt.failures.saturating_add(1);
         let has_failed_elsewhere = tries >= self.urls.len();
         let ends_round = tries.is_multiple_of(self.urls.len());
         let turn = self.line.turn(body.len(), has_failed_elsewhere).await;
         let began = Instant::now();
         let posted = tokio::select! {
-            posted = timeout(turn.time_max, self.post(url, topic, body)) => posted,
-            () = self.until_silent(url, topic, turn.usual_time), if turn.is_patient() => bail!(TIMED_OUT),
+            posted = timeout(turn.time_max, self.post(&with_expected, body)) => posted,
+            () = self.until_silent(&url, turn.usual_time), if turn.is_patient() => bail!(TIMED_OUT),
             () = self.until_next_address_is_due(), if !ends_round => bail!("no answer in time, while this node stops"),
         };
         let Ok(posted) = posted else {
@@ -130,10 +147,10 @@ impl HttpDestination {
     }
 
     /// Resolves when the address answers empty requests no more. The first is sent after `quiet_for`.
-    async fn until_silent(&self, url: &str, topic: &TopicName, quiet_for: Duration) {
+    async fn until_silent(&self, url: &str, quiet_for: Duration) {
         sleep(quiet_for).await;
         let until_answered = async || {
-            while self.post(url, topic, ForwardRequest::default().encode()).await.is_err() {
+            while self.post(url, ForwardRequest::default().encode()).await.is_err() {
                 sleep(PROBE_AGAIN_AFTER).await;
             }
         };
@@ -152,9 +169,27 @@ impl HttpDestination {
         sleep(time.unwrap_or_default() / shares).await;
     }
 
-    async fn post(&self, url: &str, topic: &TopicName, body: Bytes) -> anyhow::Result<Response> {
+    fn at_address(&self, address: usize, cause: &str) -> String {
+        format!("{}: {}", self.urls[address], shortened(cause, CAUSE_CHARS_MAX))
+    }
+
+    async fn post_report(&self, address: usize, report: &HostReport) -> anyhow::Result<ReportAnswer> {
+        let url = format!("{}{REPORT}", self.urls[address]);
+        let time_max = *self.report_time.lock();
+        let Ok(posted) = timeout(time_max, self.post(&url, serde_json::to_vec(report)?.into())).await else {
+            *self.report_time.lock() = (2 * time_max).min(SILENT_AFTER);
+            bail!(TIMED_OUT);
+        };
+        *self.report_time.lock() = REPORT_TIME;
+        let Response { status, body } = posted?;
+        if status != StatusCode::OK {
+            bail!(refusal_text(REPORT, status, &body));
+        }
+        serde_json::from_slice(&body).ok().context(FOREIGN_ANSWER)
+    }
+
+    async fn post(&self, url: &str, body: Bytes) -> anyhow::Result<Response> {
         let client = self.loaded.lock().client.clone();
-        let url = format!("{url}{FORWARD}?topic={}", in_query(topic.as_str()));
         let mut response = client.post(url).body(body).send().await?;
         let mut answer = Vec::new();
         while let Some(chunk) = response.chunk().await? {
@@ -189,29 +224,27 @@ impl Destination for HttpDestination {
         }
     }
 
+    async fn report(&self, address: usize, report: &HostReport) -> Result<ReportAnswer, String> {
+        let posted = self.post_report(address, report).await;
+        posted.map_err(|error| self.at_address(address, &error.root_cause().to_string()))
+    }
+
     async fn send(
         &self,
         attempt: ForwardAttempt,
         topic: &TopicName,
         request: &ForwardRequest,
     ) -> Result<ForwardAnswer, ForwardFailure> {
-        let url = &self.urls[attempt.address];
-        let at_url = |cause: &str| format!("{url}: {}", shortened(cause, CAUSE_CHARS_MAX));
-        let posted = self.post_in_time(attempt, topic, request.encode()).await;
+        let at_url = |cause: &str| self.at_address(attempt.address, cause);
+        let posted = self.post_in_time(attempt, topic, request).await;
         let Response { status, body } =
             posted.map_err(|error| ForwardFailure::Other(at_url(&error.root_cause().to_string())))?;
         match status {
-            StatusCode::OK => match answer_for(request, &body) {
-                Some(ForwardAnswer {
-                    newest: Some(newest), ..
-                }) => Err(ForwardFailure::OtherNewest(newest)),
-                Some(answer) => Ok(answer),
-                None => Err(ForwardFailure::Other(at_url(
-                    "the answer is not that of an nsquorum node",
-                ))),
-            },
-            StatusCode::PAYLOAD_TOO_LARGE => Err(ForwardFailure::TooLarge(at_url(&refusal_text(status, &body)))),
-            _ => Err(ForwardFailure::Other(at_url(&refusal_text(status, &body)))),
+            StatusCode::OK => answer_for(request, &body).ok_or_else(|| ForwardFailure::Other(at_url(FOREIGN_ANSWER))),
+            StatusCode::PAYLOAD_TOO_LARGE => {
+                Err(ForwardFailure::TooLarge(at_url(&refusal_text(FORWARD, status, &body))))
+            }
+            _ => Err(ForwardFailure::Other(at_url(&refusal_text(FORWARD, status, &body)))),
         }
     }
 }
@@ -254,6 +287,12 @@ impl Files {
 /// Any web server may answer 200, and that must finish no message.
 fn answer_for(request: &ForwardRequest, body: &[u8]) -> Option<ForwardAnswer> {
     let answer: ForwardAnswer = serde_json::from_slice(body).ok()?;
+    if answer.cluster.is_some_and(|cluster| request.expected.excludes(cluster)) {
+        return Some(answer);
+    }
+    if let Some(gap) = answer.gap {
+        return (answer.cluster.is_some() && gap.contains(request.expected.mark?)).then_some(answer);
+    }
     if let Some(newest) = answer.newest {
         return (newest != request.newest).then_some(answer);
     }
@@ -267,7 +306,7 @@ fn answer_for(request: &ForwardRequest, body: &[u8]) -> Option<ForwardAnswer> {
     is_complete.then_some(answer)
 }
 
-fn refusal_text(status: StatusCode, body: &[u8]) -> String {
+fn refusal_text(route: &str, status: StatusCode, body: &[u8]) -> String {
     #[derive(Deserialize)]
     struct Refusal {
         message: String,
@@ -282,7 +321,7 @@ fn refusal_text(status: StatusCode, body: &[u8]) -> String {
         return format!("status {status}");
     };
     match message.as_str() {
-        "NOT_FOUND" => "it has no route /forward: upgrade that node, or name its HTTP port".to_owned(),
+        "NOT_FOUND" => format!("it has no route {route}: upgrade that node, or name its HTTP port"),
         _ if detail.is_empty() => message,
         _ => format!("{detail} ({message})"),
     }

@@ -2,23 +2,33 @@
 
 mod destination;
 mod line;
+mod role_file;
 
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
 use nsquorum_api::ErrorCode;
-use nsquorum_broker::{Broker, FORWARD_CHANNEL, Unforwarded, forward_topics};
+use nsquorum_api::host_report::NAME_BYTES_MAX;
+use nsquorum_broker::{Broker, FORWARD_CHANNEL, Host, HostSettings, Unforwarded, forward_topics};
+use nsquorum_environment::Environment;
 use nsquorum_protocol::TopicName;
+use nsquorum_storage::free_bytes;
 use nsquorum_topic::Settings;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 pub(crate) use self::destination::HttpDestination;
+pub(crate) use self::role_file::refuse_forgotten_flag;
 use crate::cli::ServeArgs;
+use crate::compose::Node;
 
 /// So long a node that stops goes on forwarding, without `--forward-drain`.
 const LAST_FORWARDS_TIME_MAX: Duration = Duration::from_secs(5);
 const LAST_FORWARDS_CHECKED_EVERY: Duration = Duration::from_millis(50);
+const SIGN_OFF_TIME_MAX: Duration = Duration::from_secs(1);
+const SPACE_CHECKED_EVERY: Duration = Duration::from_secs(1);
 
 /// The first line in the log of a forwarding node.
 pub fn announce(args: &ServeArgs) {
@@ -31,22 +41,49 @@ pub fn announce(args: &ServeArgs) {
 /// The forwarders of all topics. Dropping it ends them.
 pub(crate) struct Forwarding {
     broker: Broker,
+    host: Arc<Host>,
     time_to_stop: watch::Sender<Option<Duration>>,
     _supervisor: JoinSet<()>,
 }
 
 impl Forwarding {
     /// To be called before clients are served.
-    pub(crate) async fn start(broker: Broker, destination: HttpDestination) -> anyhow::Result<Self> {
+    pub(crate) async fn start(
+        node: &Node,
+        name: &str,
+        args: &ServeArgs,
+        destination: HttpDestination,
+    ) -> anyhow::Result<Self> {
+        let broker = node.broker();
         for topic in broker.topics() {
             refuse_ordinary_topic(&broker, &topic).await?;
         }
-        broker.become_forwarding_node();
+        let host = broker.become_forwarding_node(HostSettings {
+            directory: node.cluster_id(),
+            name: name[..name.floor_char_boundary(NAME_BYTES_MAX)].to_owned(),
+            keep_for: args.forward_keep,
+            keep_bytes: args.forward_keep_bytes,
+        });
+        let environment = broker.environment().clone();
+        let directory = args.data_path.clone();
+        let keeps = host.keeps();
+        environment
+            .run_blocking(move || role_file::update(&directory, keeps))
+            .await?;
         let time_to_stop = destination.time_to_stop();
         let mut supervisor = JoinSet::new();
-        supervisor.spawn(forward_topics(broker.clone(), destination));
+        supervisor.spawn(forward_topics(broker.clone(), Arc::clone(&host), destination));
+        if keeps {
+            supervisor.spawn(follow_space(
+                Arc::clone(&host),
+                args.data_path.clone(),
+                node.reserve_bytes(),
+                environment,
+            ));
+        }
         Ok(Self {
             broker,
+            host,
             time_to_stop,
             _supervisor: supervisor,
         })
@@ -58,8 +95,9 @@ impl Forwarding {
     /// With `--forward-drain` only: unless the cluster is known to have every message.
     pub(crate) async fn finish(self, drain: Option<Duration>) -> anyhow::Result<()> {
         let left = self.forward_for(drain.unwrap_or(LAST_FORWARDS_TIME_MAX)).await;
+        drop(tokio::time::timeout(SIGN_OFF_TIME_MAX, self.host.sign_off()).await);
         if let Some(left) = left
-            && left != Unforwarded::default()
+            && left.waiting + left.dead > 0
         {
             tracing::warn!(
                 left.waiting,
@@ -70,23 +108,41 @@ impl Forwarding {
         if drain.is_none() {
             return Ok(());
         }
-        let Some(Unforwarded { waiting, dead }) = left else {
+        let Some(Unforwarded {
+            waiting,
+            dead,
+            has_unconfirmed_copies,
+        }) = left
+        else {
             bail!("--forward-drain: a topic does not answer, so the cluster may lack messages; keep this disk");
         };
         if waiting + dead > 0 {
             bail!("--forward-drain: messages are left ({waiting} waiting, {dead} dead); keep this disk");
         }
+        if has_unconfirmed_copies {
+            bail!(
+                "--forward-drain: the cluster does not confirm the copies, and a restore may need them; keep this disk"
+            );
+        }
         Ok(())
     }
 
-    /// Waits until no message waits, or the time is over. Returns what was left at the last look.
+    /// Waits until the cluster has all but the dead letters, or the time is over. Returns what was left.
     async fn forward_for(&self, time_max: Duration) -> Option<Unforwarded> {
         self.time_to_stop.send_replace(Some(time_max));
         let mut left = None;
         let draining = async {
             loop {
                 left = self.broker.unforwarded().await;
-                if left.is_some_and(|left| left.waiting == 0) {
+                if let Some(counted) = &mut left
+                    && counted.waiting == 0
+                    && self.host.keeps()
+                {
+                    // In case the time ends before the cluster answers.
+                    counted.has_unconfirmed_copies = true;
+                    left = self.broker.only_here().await;
+                }
+                if left.is_some_and(|left| left.waiting == 0 && !left.has_unconfirmed_copies) {
                     return;
                 }
                 tokio::time::sleep(LAST_FORWARDS_CHECKED_EVERY).await;
@@ -94,6 +150,17 @@ impl Forwarding {
         };
         drop(tokio::time::timeout(time_max, draining).await);
         left
+    }
+}
+
+/// Tells the host how far its disk is from refusing publishes. Never returns.
+async fn follow_space(host: Arc<Host>, directory: PathBuf, watermark: u64, environment: Environment) {
+    loop {
+        let directory = directory.clone();
+        if let Ok(free) = environment.run_blocking(move || free_bytes(&directory)).await {
+            host.set_spare_bytes(free.saturating_sub(watermark));
+        }
+        tokio::time::sleep(SPACE_CHECKED_EVERY).await;
     }
 }
 

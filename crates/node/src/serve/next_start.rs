@@ -22,7 +22,7 @@ use crate::beginning::{Beginning, refuse_member};
 use crate::cli::ServeArgs;
 use crate::compose::was_removed;
 use crate::config::Configuration;
-use crate::forwarding::HttpDestination;
+use crate::forwarding::{HttpDestination, refuse_forgotten_flag};
 use crate::peer_port;
 use crate::privacy::{fitting_keys, read_cluster_secrets};
 use crate::stopped::Stopped;
@@ -56,6 +56,7 @@ fn try_place(args: &ServeArgs) -> Result<(), Stopped> {
     let directory = &args.data_path;
     refuse_as_data_path(directory)?;
     refuse_later_release(directory)?;
+    refuse_forgotten_flag(args)?;
     refuse_foreign_directory(directory, args.neighbours)?;
     ports::refuse_repeated(args)?;
     // A node whose directory is new, damaged or outdated gets another identity at its start.

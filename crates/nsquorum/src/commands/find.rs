@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use anyhow::bail;
 use clap::Args;
 use indicatif::ProgressBar;
-use nsquorum_api::Id;
 use nsquorum_api::v1::{Found, FoundBy, GetFound, GetMessage, Hit, Suggestion};
+use nsquorum_api::{ErrorCode, Id};
 use nsquorum_display::{counted, lossy_text, shortened, visible};
 use nsquorum_node::complaint::complain;
 use nsquorum_node::exit::Exit;
@@ -14,6 +14,7 @@ use nsquorum_protocol::TopicName;
 
 use super::output::{Common, print, print_to_reader, table, time};
 use super::reaching::if_supported;
+use super::reaching::{Nodes, code_of};
 use super::views;
 
 /// Characters of a body in the table.
@@ -45,6 +46,30 @@ pub(crate) struct FindArgs {
 
 /// Fails if nothing is found.
 pub(crate) async fn run(args: FindArgs) -> anyhow::Result<Exit> {
+    let nodes = args.common.nodes()?;
+    let is_for_people = !args.common.json;
+    let outcome = search(args, &nodes).await;
+    let is_missing = match &outcome {
+        Ok(exit) => *exit != Exit::Ok,
+        Err(error) => matches!(
+            code_of(error),
+            Some(ErrorCode::MessageNotFound | ErrorCode::TopicNotFound)
+        ),
+    };
+    if is_missing
+        && is_for_people
+        && let Ok(report) = nodes.report().await
+        && let Some(cluster) = report.forward_to.first()
+    {
+        complain(&format!(
+            "this node only forwards; search its cluster with --server {}",
+            visible(cluster)
+        ));
+    }
+    outcome
+}
+
+async fn search(args: FindArgs, nodes: &Nodes) -> anyhow::Result<Exit> {
     let FindArgs {
         topic,
         text,
@@ -53,7 +78,6 @@ pub(crate) async fn run(args: FindArgs) -> anyhow::Result<Exit> {
         all,
         common,
     } = args;
-    let nodes = common.nodes()?;
     if key.is_some() || id.is_some() {
         let detail = nodes.get(&GetMessage { topic, id, key }).await?;
         return common.say(&views::message(&detail), &detail).map(Exit::from);

@@ -24,7 +24,7 @@ const TASKS: [Task; 8] = [
     },
     Task {
         heading: "Manage topics, channels and nodes",
-        commands: &["topic", "channel", "apply", "node", "client", "token"],
+        commands: &["topic", "channel", "apply", "node", "hosts", "client", "token"],
     },
     Task {
         heading: "Look at messages",

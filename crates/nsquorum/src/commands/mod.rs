@@ -16,6 +16,7 @@ mod export;
 mod find;
 mod go;
 mod help;
+mod hosts;
 mod import;
 mod inspect;
 mod jobs;
@@ -102,6 +103,8 @@ enum Command {
     Apply(apply::ApplyArgs),
     /// List and disconnect producers and consumers.
     Client(clients::ClientCommands),
+    /// List, adopt and forget forwarding nodes.
+    Hosts(hosts::HostCommands),
     /// Look for a message by id, key or text.
     Find(find::FindArgs),
     /// Show messages without consuming them.
@@ -218,6 +221,7 @@ fn run_nsquorum() -> Exit {
         Command::Audit(args) => client(audit::run(args)),
         Command::Jobs(common) => client(jobs::run(common)),
         Command::Client(args) => client(clients::run(args)),
+        Command::Hosts(args) => client(hosts::run(args)),
         Command::Find(args) => client(find::run(args)),
         Command::Token(args) => token::run(args).map_or_else(|error| failed(&error), Exit::from),
         Command::Completion { shell } => complete(shell).map_or_else(|error| failed(&error), Exit::from),
@@ -361,7 +365,10 @@ mod tests {
             word.ends_with("channel") || ["seek", "finish", "retry", "redrive", "discard"].contains(&&*word);
         action.reason = Some("-why".to_owned());
         action.client = word.ends_with("client").then(|| "10.0.0.1:5000".to_owned());
-        action.topic = (!word.ends_with("node") && action.client.is_none()).then(|| topic.to_owned());
+        action.host = (kind == ActionKind::ForgetHost).then(|| topic.to_owned());
+        action.lineage = (kind == ActionKind::AdoptHosts).then(|| "0".repeat(32));
+        action.topic =
+            (!word.ends_with("node") && !word.contains("host") && action.client.is_none()).then(|| topic.to_owned());
         action.channel = of_channel.then(|| "billing".to_owned());
         action.node = (word.ends_with("node") || kind == ActionKind::MoveReplica).then(|| "queue1".to_owned());
         action.settings.extend(

@@ -366,7 +366,15 @@ fn a_restored_node_is_alone() {
     let dir = tempfile::tempdir().unwrap();
     Node::new(dir.path(), 1).stop();
     let survey = Survey::of(&[dir.path().to_owned()], &[], Default::default()).unwrap();
-    start_anew(survey, Occasion::Restore { address: None }, &environment(4)).unwrap();
+    start_anew(
+        survey,
+        Occasion::Restore {
+            address: None,
+            resends: true,
+        },
+        &environment(4),
+    )
+    .unwrap();
     assert!(Identity::read(dir.path()).unwrap().members.is_empty());
 }
 

@@ -14,7 +14,9 @@ use crate::{Attempts, ChannelIncarnation, LogTime, MedianTime, RunId, Seq, SeqRa
 use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation};
 
 use super::EVENT_HEADER_BYTES;
+use super::copy_event::CopyEvent;
 use super::extension::Fields;
+use super::ranges::{RANGE_BYTES, read_range, read_ranges, write_ranges};
 use super::retained_message::RetainedMessage;
 
 /// A change of the topic's state that is not a message.
@@ -195,6 +197,8 @@ pub enum Event {
         /// Their numbers at the forwarding node; at least one range.
         ranges: Vec<SeqRange>,
     },
+    /// At a forwarding node: copies are kept, released or resent.
+    Copies(CopyEvent),
     /// A consumer creates its channel, unless that would drop messages which must stay.
     OpenChannel {
         /// Its name.
@@ -299,9 +303,8 @@ mod kind {
     pub(super) const FORCE_RELEASE_KEY: u8 = 31;
     pub(super) const RENAME_RUN: u8 = 32;
     pub(super) const FORGET_SESSIONS: u8 = 33;
+    pub(super) const COPIES: u8 = 34;
 }
-
-const RANGE_BYTES: usize = 16;
 
 impl Event {
     /// The level that the cluster must have before a leader puts this into a batch: a replica that does not know the
@@ -344,6 +347,7 @@ impl Event {
             | Self::Requeue { .. }
             | Self::EndSession { .. }
             | Self::SetClocks { .. } => FeatureLevel::FIRST,
+            Self::Copies(_) => FeatureLevel::HEALTH,
             Self::Retain { .. } => FeatureLevel::RETAIN,
             Self::Request(_) => FeatureLevel::REQUESTS,
             Self::Redrive { .. } | Self::Seek { .. } | Self::Release { .. } => FeatureLevel::SETTINGS,
@@ -387,6 +391,7 @@ impl Event {
             Self::BeginRun { .. } => kind::BEGIN_RUN,
             Self::RenameRun { .. } => kind::RENAME_RUN,
             Self::Forwarded { .. } => kind::FORWARDED,
+            Self::Copies(_) => kind::COPIES,
         }
     }
 
@@ -402,6 +407,7 @@ impl Event {
             | Self::BeginRun { .. }
             | Self::Release { .. } => 8,
             Self::KeyFault { .. } => 9,
+            Self::Copies(event) => event.encoded_len(),
             Self::Forwarded { ranges, .. } => 32 + ranges.len() * RANGE_BYTES,
             Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic | Self::ForgetSessions => 0,
             Self::Finish { ranges, .. }
@@ -511,6 +517,7 @@ impl Event {
             }
             Self::Release { below: seq } | Self::ReleaseKey { seq, .. } => out.put_u64_le(seq.get()),
             Self::Request(mark) => mark.encode(out),
+            Self::Copies(event) => event.write(out),
             Self::SetUp(set_up) => set_up.encode(out),
             Self::KeyFault { seq, fault } => {
                 out.put_u64_le(seq.get());
@@ -644,6 +651,7 @@ impl Event {
                 new: read_run(content)?,
             },
             kind::FORWARDED => read_forwarded(content)?,
+            kind::COPIES => Self::Copies(CopyEvent::read(content)?),
             unknown => return Err(FormatError::EventKind(unknown)),
         })
     }
@@ -675,32 +683,6 @@ fn read_run(content: &mut Reader<'_>) -> Result<RunId, FormatError> {
 
 fn read_channel(content: &mut Reader<'_>) -> Result<ChannelIncarnation, FormatError> {
     Ok(ChannelIncarnation::new(content.u64("channel incarnation")?))
-}
-
-fn write_ranges(ranges: &[SeqRange], out: &mut Vec<u8>) {
-    assert!(!ranges.is_empty(), "the event names at least one range");
-    for range in ranges {
-        out.put_u64_le(range.first().get());
-        out.put_u64_le(range.last().get());
-    }
-}
-
-fn read_ranges(content: &mut Reader<'_>) -> Result<Vec<SeqRange>, FormatError> {
-    let count = content.remaining() / RANGE_BYTES;
-    if count == 0 {
-        return Err(FormatError::Bounds {
-            what: "finished ranges",
-        });
-    }
-    (0..count).map(|_| read_range(content)).collect()
-}
-
-fn read_range(content: &mut Reader<'_>) -> Result<SeqRange, FormatError> {
-    let first = Seq::new(content.u64("range of numbers")?);
-    let last = Seq::new(content.u64("range of numbers")?);
-    SeqRange::new(first, last).ok_or(FormatError::Value {
-        what: "range of numbers",
-    })
 }
 
 fn read_requeue(content: &mut Reader<'_>, consumer: &[u8]) -> Result<Event, FormatError> {

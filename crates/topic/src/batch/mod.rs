@@ -101,14 +101,17 @@
 //! handed to sockets as slices of the stored bytes.
 
 mod builder;
+mod copy_event;
 mod event;
 mod extension;
 mod header;
 mod leader_start;
+mod ranges;
 mod retained_message;
 mod view;
 
 pub use builder::{BatchBuilder, NewMessage};
+pub use copy_event::CopyEvent;
 pub use event::{Event, RequeueCause, SeekTarget};
 pub use extension::Origin;
 pub use header::BatchHeader;

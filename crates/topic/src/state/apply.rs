@@ -6,6 +6,7 @@ use super::{Accepted, Applied, Effect, Impossible, TopicState};
 use crate::acceptance::Acceptance;
 use crate::batch::{BatchHeader, BatchView, Event, LeaderStart};
 use crate::channel::{Channel, Exception};
+use crate::copies::Copies;
 use crate::dead_letters::Death;
 use crate::index_points::UNKNOWN_TIME;
 use crate::session::{SessionVerdict, Sessions};
@@ -63,6 +64,7 @@ impl TopicState {
         if let Some(kept) = &mut self.kept {
             kept.skip(before, self.clock.time);
         }
+        self.copies.skip(before, self.clock.time);
         self.runs.end(self.next_seq());
         // The margin is not encoded. Without it, a decoded state equals this one.
         self.leader = Some(LeaderStart { margin_ms: 0, ..*start });
@@ -113,6 +115,7 @@ impl TopicState {
         match event {
             _ if self.version < VERSION_FAILURES && event.feature_level() >= FeatureLevel::FAILURES => false,
             _ if self.version < VERSION_MOVING_IN && event.feature_level() >= FeatureLevel::MOVING_IN => false,
+            _ if self.version < VERSION_TERM_STARTS && event.feature_level() >= FeatureLevel::HEALTH => false,
             Event::Finish { ranges, .. } | Event::Withdraw { ranges, .. } => {
                 ranges.iter().all(|range| exists(range.first()) && exists(range.last()))
             }
@@ -209,8 +212,8 @@ impl TopicState {
     /// Drops what time and floors have passed.
     fn settle(&mut self) {
         self.requests.expire(self.clock.time);
-        self.deferrals.settle(self.clock.time, self.needed_floor());
-        self.retained.prune(self.purge_floor());
+        self.deferrals.settle(self.clock.time, self.log_floor());
+        self.retained.prune(self.stored_floor());
         self.points.prune(self.original_from(), self.next_seq());
     }
 
@@ -285,6 +288,7 @@ impl TopicState {
             Event::KeyFault { seq, fault } => self.key_faults.note(seq, fault, self.wall_time_at(self.time())),
             Event::BeginRun { run } => self.begin_run(run),
             Event::RenameRun { old, new } => self.runs.rename(old, new),
+            Event::Copies(event) => self.change_copies(event, effects),
             Event::Forwarded {
                 run,
                 account,
@@ -458,6 +462,7 @@ impl TopicState {
     fn delete_topic(&mut self, effects: &mut Vec<Effect>) {
         let next_seq = self.next_seq();
         self.channels = Channels::default();
+        self.copies = Copies::default();
         (self.settings, self.kept) = (Settings::default(), None);
         self.trim_withdrawn();
         self.paused_at = None;

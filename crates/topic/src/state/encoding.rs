@@ -9,7 +9,7 @@
 //!      else 7 from the first released key on; else 6 from the first batch of feature level 10 on;
 //!      else 5 from the first request on; else 4 from the first settings on;
 //!      else 3 as soon as a batch of feature level 3 was accepted; else 2
-//!      version 9: the starts of the latest terms (`term_starts`)
+//!      version 9: the starts of the latest terms (`term_starts`); the copies of forwarded messages (`copies`)
 //! u64  seq_base
 //! u64  next_seq
 //! u8   1 if the topic is deleted
@@ -43,6 +43,7 @@ use bytes::BufMut;
 use crate::acceptance::BatchWalk;
 use crate::batch::LeaderStart;
 use crate::channel::Channel;
+use crate::copies::Copies;
 use crate::deferral::Deferrals;
 use crate::format::{FormatError, Reader, read_name};
 use crate::forwarded::Forwarded;
@@ -79,7 +80,7 @@ pub(super) const VERSION_RELEASED: u16 = 7;
 pub(super) const VERSION_MOVING_IN: u16 = 8;
 /// A message keeps its stored order key if a later rule finds none.
 pub(super) const VERSION_STORED_ORDER_KEYS: u16 = 9;
-/// With the starts of the latest terms.
+/// With the starts of the latest terms, and copies of forwarded messages.
 pub(super) const VERSION_TERM_STARTS: u16 = VERSION_STORED_ORDER_KEYS;
 /// Of releases with directory format 1.
 const VERSION_FIRST: u16 = 1;
@@ -150,6 +151,7 @@ impl TopicState {
         out.put_u16_le(version);
         if version >= VERSION_TERM_STARTS {
             self.term_starts.encode(&mut out);
+            self.copies.encode(&mut out);
         }
         out.put_u64_le(self.seq_base.get());
         out.put_u64_le(self.walk.next_seq.get());
@@ -274,6 +276,7 @@ impl TopicState {
         state.version = version.max(VERSION);
         if version >= VERSION_TERM_STARTS {
             state.term_starts = TermStarts::decode(reader)?;
+            state.copies = Copies::decode(reader)?;
         }
         state.seq_base = Seq::new(reader.u64("seq_base")?);
         let next_seq = Seq::new(reader.u64("next_seq")?);
@@ -368,7 +371,12 @@ impl TopicState {
             }
             && self.readable_end() <= next_seq
             && self.paused_at.is_none_or(|paused_at| paused_at == self.readable_end())
-            && self.needed_floor() > self.seq_base
+            && self.log_floor() > self.seq_base
+            && self
+                .copies
+                .numbers()
+                .last()
+                .is_none_or(|last| last < self.readable_end())
             && self.kept_from() <= next_seq
             && self.released.last().is_none_or(|last| last < self.readable_end());
         let is_known = |channel: ChannelIncarnation| channel.get() > 0 && channel <= self.last_incarnation;
@@ -387,7 +395,7 @@ impl TopicState {
         let applied = self.applied.map(|(index, _)| index);
         let retained = self
             .retained
-            .is_consistent(self.purge_floor(), self.retainable_end(), applied);
+            .is_consistent(self.stored_floor(), self.retainable_end(), applied);
         lines && channels && messages && retained && self.sessions.is_consistent()
     }
 }

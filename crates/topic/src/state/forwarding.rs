@@ -1,10 +1,12 @@
 //! What the state knows of forwarded messages: at a forwarding node their runs, at the cluster which it has accepted.
 
-use super::TopicState;
-use crate::{NewestAccepted, RunId, Seq, SeqSet};
+use super::{Effect, TopicState};
+use crate::batch::CopyEvent;
+use crate::copies::{Copies, Lot};
+use crate::{ChannelIncarnation, NewestAccepted, RunId, Seq, SeqRange, SeqSet};
 
 impl TopicState {
-    /// At a forwarding node: the run of an unfinished message. `None` until the next `BeginRun`.
+    /// At a forwarding node: the run of an unfinished message or a copy. `None` until the next `BeginRun`.
     pub fn run_of(&self, seq: Seq) -> Option<RunId> {
         self.runs.of(seq)
     }
@@ -23,5 +25,60 @@ impl TopicState {
         let mut runs = std::mem::take(&mut self.runs);
         runs.begin(run, |range| !self.needed_within(range).is_empty());
         self.runs = runs;
+    }
+
+    /// Whether a forwarding node has used this topic.
+    pub const fn has_runs(&self) -> bool {
+        !self.runs.is_empty()
+    }
+
+    /// At a forwarding node: the forwarded messages that it keeps.
+    pub const fn copies(&self) -> &Copies {
+        &self.copies
+    }
+
+    pub(super) fn change_copies(&mut self, event: CopyEvent, effects: &mut Vec<Effect>) {
+        match event {
+            CopyEvent::Keep {
+                channel,
+                acknowledgement,
+                bytes,
+                ranges,
+            } => {
+                let numbers = self.unfinished_of(channel, &ranges);
+                let Some(run) = numbers.first().and_then(|first| self.run_of(first)) else {
+                    return;
+                };
+                self.finish(channel, numbers.ranges().collect(), effects);
+                let time = self.time();
+                self.copies.add(Lot {
+                    numbers,
+                    bytes,
+                    run,
+                    acknowledgement,
+                    time,
+                });
+            }
+            CopyEvent::Release(limits) => self.copies.release(limits, self.time()),
+            CopyEvent::Resend { channel, lineage, gap } => {
+                if self.channel(channel).is_none_or(|found| found.as_view().is_some()) {
+                    return;
+                }
+                let numbers = self.copies.take_lost(lineage, &gap, self.wall_time_at(self.time()));
+                self.channels.change(channel, |found| found.reopen(&numbers));
+                effects.push(Effect::Reopened { channel, numbers });
+            }
+        }
+    }
+
+    fn unfinished_of(&self, channel: ChannelIncarnation, ranges: &[SeqRange]) -> SeqSet {
+        let mut numbers = SeqSet::default();
+        let Some(found) = self.channel(channel) else {
+            return numbers;
+        };
+        for range in ranges.iter().filter(|range| range.last() < self.readable_end()) {
+            numbers.append(&found.unfinished_within(*range));
+        }
+        numbers
     }
 }

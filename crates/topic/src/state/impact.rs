@@ -87,6 +87,7 @@ impl TopicState {
             | Event::OpenChannel { .. }
             | Event::KeyFault { .. }
             | Event::BeginRun { .. }
+            | Event::Copies(_)
             | Event::RenameRun { .. }
             | Event::Forwarded { .. }
             | Event::Request(_) => Impact::default(),

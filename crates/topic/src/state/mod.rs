@@ -23,6 +23,7 @@ use nsquorum_protocol::ChannelName;
 use crate::acceptance::BatchWalk;
 use crate::batch::{LeaderStart, Origin};
 use crate::channel::Channel;
+use crate::copies::Copies;
 use crate::deferral::Deferrals;
 use crate::digest::Digest;
 use crate::forwarded::Forwarded;
@@ -87,6 +88,7 @@ pub struct TopicState {
     key_faults: KeyFaults,
     /// At a forwarding node: the runs of its own messages.
     runs: Runs,
+    copies: Copies,
     /// What it has accepted from forwarding nodes.
     forwarded: Forwarded,
     /// Empty before version 9.
@@ -133,6 +135,7 @@ impl TopicState {
             order_rule_from: Seq::default(),
             key_faults: KeyFaults::default(),
             runs: Runs::default(),
+            copies: Copies::default(),
             forwarded: Forwarded::default(),
             term_starts: TermStarts::default(),
         }
@@ -166,6 +169,11 @@ impl TopicState {
     /// The last leader that announced itself.
     pub const fn leader(&self) -> Option<&LeaderStart> {
         self.leader.as_ref()
+    }
+
+    /// The term of that leader; 0 if there was none. The log has all that leaders of earlier terms have acknowledged.
+    pub fn last_led_term(&self) -> Term {
+        self.leader.map_or(Term::new(0), |leader| leader.term)
     }
 
     /// The last entry that was applied.
@@ -338,7 +346,8 @@ impl TopicState {
                 self.points.len() + self.retained.len(),
                 self.sessions.usage(),
             ) + self.settings_bytes()
-                + self.term_starts.encoded_bytes(),
+                + self.term_starts.encoded_bytes()
+                + self.copies.encoded_bytes_max(),
         }
     }
 

@@ -39,6 +39,13 @@ pub struct Accepted {
 /// A change made by an accepted batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
+    /// Finished messages are unfinished again.
+    Reopened {
+        /// The channel.
+        channel: ChannelIncarnation,
+        /// The messages.
+        numbers: SeqSet,
+    },
     /// The name has a channel.
     ChannelCreated {
         /// The name.

@@ -9,9 +9,25 @@ use crate::retained::{Place, RetainedPart};
 use crate::{Seq, SeqRange, SeqSet};
 
 impl TopicState {
-    /// The messages of a range that some channel still needs, or a later one may.
+    /// Finished messages that may become unfinished again. They are stored like unfinished ones.
+    fn revivable(&self) -> &SeqSet {
+        self.copies.numbers()
+    }
+
+    /// No message below it is unfinished, or may become so again without a seek.
+    pub fn stored_floor(&self) -> Seq {
+        let floor = self.purge_floor();
+        self.revivable().first().map_or(floor, |first| first.min(floor))
+    }
+
+    /// The log needs no message below it.
+    pub(super) fn log_floor(&self) -> Seq {
+        self.stored_floor().min(self.kept_from())
+    }
+
+    /// The messages of a range that some channel still needs, or may need later.
     pub fn needed_within(&self, range: SeqRange) -> SeqSet {
-        let mut needed = SeqSet::default();
+        let mut needed = self.revivable().within(range);
         let end = self.readable_end();
         if let Some(reached) = SeqRange::until(range.first(), end.min(range.last().next())) {
             for channel in self.channels.with_floor_below(reached.last().next()) {
@@ -42,7 +58,7 @@ impl TopicState {
 
     /// The lowest number from which on messages are read where they were published.
     pub fn original_from(&self) -> Seq {
-        self.needed_floor().max(self.retained.end())
+        self.log_floor().max(self.retained.end())
     }
 
     /// Only messages below it may be written again: kept ones stay where they were published.
@@ -68,6 +84,9 @@ impl TopicState {
         let mut numbers = SeqSet::default();
         for message in messages {
             numbers.add(message.seq);
+        }
+        if self.revivable().count_common(&numbers) != self.revivable().count_in(range) {
+            return false;
         }
         let end = range.last().next();
         self.channels.with_floor_below(end).all(|channel| {

@@ -43,7 +43,13 @@ spec:
             summary: "Messages of {{ $labels.job }} do not get finished"
             manual: docs/operating/monitoring.md#nsquorumchannellate
         - alert: NsquorumNotForwarding
-          expr: max by (job, instance) (nsquorum_problems{code="not_forwarding"}) > 0
+          expr: |
+            max by (job, instance) (nsquorum_problems{code="not_forwarding"}) > 0
+            or (
+              max by (job, instance) (max_over_time(timestamp(nsquorum_problems{code="not_forwarding"} > 0)[1h:1m]))
+              >= max by (job, instance) (max_over_time(timestamp(up == 1)[1h:1m]))
+              unless on (job, instance) up == 1
+            )
           for: 5m
           labels: {severity: page}
           annotations:
@@ -102,6 +108,19 @@ spec:
           annotations:
             summary: "Topics of {{ $labels.job }} have fewer replicas than configured"
             manual: docs/operating/monitoring.md#nsquorumfewcopies
+        - alert: NsquorumHostSilent
+          expr: max by (job) (nsquorum_advice{code="host_silent"}) > 0
+          for: 5m
+          labels: {severity: ticket}
+          annotations:
+            summary: "A forwarding node of {{ $labels.job }} has gone silent with a backlog"
+            manual: docs/operating/monitoring.md#nsquorumhostsilent
+        - alert: NsquorumResendIncomplete
+          expr: max by (job) (nsquorum_advice{code="resend_incomplete"}) > 0
+          labels: {severity: ticket}
+          annotations:
+            summary: "A restore has lost messages that a forwarding node of {{ $labels.job }} could not resend"
+            manual: docs/operating/monitoring.md#nsquorumresendincomplete
         - alert: NsquorumDeadLetters
           expr: max by (job, topic, channel) (max_over_time(nsquorum_channel_dead[2m])) > 0
           for: 5m

@@ -54,8 +54,8 @@ impl Dispatcher {
         }
     }
 
-    /// Makes the queues anew that cannot follow what the batch did: order was switched, or an ordered channel was
-    /// emptied, whose dead letters stay.
+    /// Makes the queues anew that cannot follow what the batch did: order was switched, messages were reopened, or an
+    /// ordered channel was emptied, whose dead letters stay.
     pub(in crate::topic_leader) fn renew_queues(
         &mut self,
         accepted: &Accepted,
@@ -65,7 +65,7 @@ impl Dispatcher {
         let state = &shared.topic.state;
         for effect in &accepted.effects {
             let channel = match effect {
-                Effect::OrderSwitched(id) => state.channel(*id),
+                Effect::OrderSwitched(id) | Effect::Reopened { channel: id, .. } => state.channel(*id),
                 Effect::ChannelEmptied { channel, .. } => {
                     state.channel(*channel).filter(|found| found.rules().is_ordered)
                 }
@@ -158,8 +158,11 @@ impl Dispatcher {
                 self.postponed.extend(self.channels.with_room());
                 None
             }
-            // These three are followed for the whole batch at once.
-            Effect::ChannelCreated { .. } | Effect::Deferred { .. } | Effect::OrderSwitched(_) => None,
+            // These are followed for the whole batch at once.
+            Effect::ChannelCreated { .. }
+            | Effect::Deferred { .. }
+            | Effect::OrderSwitched(_)
+            | Effect::Reopened { .. } => None,
             Effect::ChannelDeleted { .. }
             | Effect::ChannelPaused { .. }
             | Effect::ChannelRefused { .. }

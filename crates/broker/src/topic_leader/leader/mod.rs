@@ -249,6 +249,7 @@ impl TopicLeader {
 
     /// Proposes the FINs and requeues that wait. [`is_flushed`](Self::is_flushed) says when they are in the log.
     pub(crate) fn flush(&mut self) {
+        self.outbox.flush(&mut self.common.pipeline);
         self.common.pipeline.hurry();
         self.is_flushed = self.common.pipeline.mark(Mark::Flush).is_some();
     }

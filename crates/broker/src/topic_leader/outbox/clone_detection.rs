@@ -18,18 +18,18 @@ pub(super) fn fingerprint(message: &MessageView) -> u64 {
 }
 
 impl Outbox {
-    /// Keeps the mark of the newest accepted message, also in the log: once that is finished, its body is gone.
-    pub(super) fn remember_newest(&mut self, run: RunId, newest: MessageMark, shared: &mut Shared<'_>) {
+    /// Keeps the mark of the newest accepted message. Returns the event that keeps it in the log too: once the message
+    /// is finished, its body may go.
+    pub(super) fn remember_newest(&mut self, run: RunId, newest: MessageMark) -> Option<Event> {
         self.confirmed = Some(Confirmed { run, newest });
         let newest = as_stored(newest);
-        if let Some(range) = SeqRange::until(Seq::new(1), newest.number.next()) {
-            shared.pipeline.note_with_finishes(Event::Forwarded {
-                run,
-                account: 0,
-                newest,
-                ranges: vec![range],
-            });
-        }
+        let range = SeqRange::until(Seq::new(1), newest.number.next())?;
+        Some(Event::Forwarded {
+            run,
+            account: 0,
+            newest,
+            ranges: vec![range],
+        })
     }
 
     pub(super) fn compare_newest(&mut self, comparison: Comparison, shared: &mut Shared<'_>) {
@@ -40,7 +40,7 @@ impl Outbox {
         let state = &shared.topic.state;
         if seq >= state.readable_end() || state.run_of(seq) != Some(comparison.run) {
             self.end_comparison(comparison, false, shared);
-        } else if channel.is_finished(seq) {
+        } else if channel.is_finished(seq) && !state.copies().numbers().contains(seq) {
             let is_own = state.newest_of(comparison.run) == Some(as_stored(comparison.newest));
             // As after a restore of the cluster. If nothing before it can be sent again, its owner does not matter.
             let is_harmless = channel.next_unfinished(Seq::default()) > seq;
@@ -76,6 +76,7 @@ impl Outbox {
 
     pub(super) fn rename_shared_run(&mut self, new: RunId, shared: &mut Shared<'_>) {
         // A finish that a crash loses would send its message again, under an id that the cluster does not know it by.
+        self.copy_log.flush(shared.pipeline);
         if shared.pipeline.finishes_waiting() > 0 {
             shared.pipeline.hurry();
             return;

@@ -4,25 +4,32 @@
 //! message stays unfinished until the cluster has answered for it, and the cluster skips whatever is read twice.
 //! - [`requests`] answers the forwarder.
 //! - [`clone_detection`] notices another machine that forwards under the same run.
+//! - [`copy_log`] keeps forwarded messages as copies, and reopens those that a restore has lost.
 
 mod clone_detection;
+mod copy_log;
 mod requests;
 
 use nsquorum_api::Timestamp;
 use nsquorum_api::forward::{ForwardRequest, MessageMark};
 use nsquorum_environment::{Monotonic, WallTime};
-use nsquorum_topic::{Channel, RunId, Seq};
+use nsquorum_ids::{LogIndex, Mark};
+use nsquorum_topic::{Channel, RunId, Seq, SeqSet};
 use tokio::sync::oneshot;
 
-use super::pipeline::CommandResult;
+use self::copy_log::CopyLog;
+use super::pipeline::{CommandResult, Pipeline};
 use super::served_topic::ServedTopic;
 use crate::figures::ForwardingFailure;
-use crate::forward_requests::{Comparison, OutboxWait, forward_channel};
+use crate::forward_requests::{Comparison, OutboxFigures, OutboxWait, PostedFigures, forward_channel};
 
 /// What messages are being read from the log for.
 #[derive(Debug)]
 enum Reading {
-    Request(oneshot::Sender<ForwardRequest>),
+    Request {
+        mark: Option<Mark>,
+        answer: oneshot::Sender<ForwardRequest>,
+    },
     Comparison(Comparison),
 }
 
@@ -37,7 +44,7 @@ struct Confirmed {
 pub(super) struct Outbox {
     /// Every message below it is finished or dead, or on its way there.
     cursor: Seq,
-    /// Dead letters may have been redriven below the cursor.
+    /// Messages may have been redriven or reopened below the cursor.
     must_rewind: bool,
     waiting: Option<OutboxWait>,
     reading: Option<Reading>,
@@ -45,10 +52,16 @@ pub(super) struct Outbox {
     confirmed: Option<Confirmed>,
     /// A run under which another machine forwards too. It must get a new id before anything more is read.
     shared_run: Option<RunId>,
-    /// The command that creates the channel, or begins or renames a run.
+    /// The command that creates the channel, begins or renames a run, or reopens copies.
     preparing: Option<oneshot::Receiver<CommandResult>>,
     /// Since when the cluster has taken nothing, and the latest cause.
     failing: Option<(Monotonic, String)>,
+    copy_log: CopyLog,
+    /// One past the last reopened copy.
+    resend_end: Seq,
+    figures: Option<PostedFigures>,
+    /// The end of the log of which the posted figures are.
+    posted_for: Option<LogIndex>,
 }
 
 impl Outbox {
@@ -62,6 +75,10 @@ impl Outbox {
             shared_run: None,
             preparing: None,
             failing: None,
+            copy_log: CopyLog::default(),
+            resend_end: Seq::default(),
+            figures: None,
+            posted_for: None,
         }
     }
 
@@ -78,7 +95,42 @@ impl Outbox {
     }
 
     pub(super) fn wake_at(&self) -> Option<Monotonic> {
-        self.waiting.as_ref().map(|wait| wait.until)
+        let wait_end = self.waiting.as_ref().map(|wait| wait.until);
+        wait_end.into_iter().chain(self.copy_log.due()).min()
+    }
+
+    pub(super) fn reopened(&mut self, numbers: &SeqSet) {
+        self.must_rewind = true;
+        // A restored cluster that does not know the run would take this message for its newest.
+        self.confirmed = None;
+        if let Some(last) = numbers.last() {
+            self.resend_end = self.resend_end.max(last.next());
+        }
+    }
+
+    /// Proposes the cluster's answers that linger.
+    pub(super) fn flush(&mut self, pipeline: &mut Pipeline) {
+        self.copy_log.flush(pipeline);
+    }
+
+    fn post_figures(&mut self, topic: &ServedTopic) {
+        let Some(posted) = &self.figures else { return };
+        if self.posted_for.replace(topic.applied_end) == Some(topic.applied_end) && posted.lock().is_some() {
+            return;
+        }
+        let state = &topic.state;
+        let channel = channel_of(topic);
+        let view = channel.and_then(|channel| state.channel(channel.view()?));
+        let dead_below = |end| view.map_or(0, |view| view.unfinished_below(end));
+        let waiting_below = |end| channel.map_or(0, |channel| channel.unfinished_below(end)) - dead_below(end);
+        *posted.lock() = Some(OutboxFigures {
+            published: state.message_count(),
+            waiting: state.held_count() + waiting_below(state.readable_end()),
+            dead_letters: dead_below(state.readable_end()),
+            copy_bytes: state.copies().bytes(),
+            is_resending: waiting_below(self.resend_end) > 0,
+            incomplete_at: state.copies().incomplete_at().map(|time| Timestamp(time.get())),
+        });
     }
 
     /// `wall` is what the clocks show `now`.

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use nsquorum_api::forward::{ForwardRequest, ForwardedMessage, MESSAGES_MAX, OVERHEAD_BYTES_MAX, RefusedMessage};
 use nsquorum_environment::Monotonic;
+use nsquorum_ids::{ClusterId, Gap, Mark};
 use nsquorum_topic::{
-    Attempts, Channel, ChannelSetUp, Event, Failure, Key, MessageView, RequeueCause, RunId, Seq, SeqRange, SetUp,
-    Setting,
+    Acknowledgement, Attempts, Channel, ChannelSetUp, CopyEvent, Event, Failure, Key, MessageView, RequeueCause, RunId,
+    Seq, SeqRange, SetUp, Setting,
 };
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -35,9 +37,30 @@ impl Outbox {
         now: Monotonic,
     ) {
         match request {
-            OutboxRequest::Wait(wait) => self.waiting = Some(wait),
-            OutboxRequest::Read { count_max, answer } => self.read(count_max, answer, dispatcher, shared),
-            OutboxRequest::Settle { request, refused } => self.settle(&request, &refused, dispatcher, shared, now),
+            OutboxRequest::Wait(wait) => {
+                self.figures = Some(Arc::clone(&wait.figures));
+                self.waiting = Some(wait);
+            }
+            // The forwarder will ask again.
+            OutboxRequest::Read { .. } if self.preparing.is_some() => {}
+            OutboxRequest::Read {
+                count_max,
+                lineage,
+                answer,
+            } => {
+                let mark = lineage.and_then(|lineage| self.copy_log.latest_mark(lineage, &shared.topic.state));
+                self.read(count_max, mark, answer, dispatcher, shared);
+            }
+            OutboxRequest::Settle { request, refused, keep } => {
+                self.settle(&request, &refused, keep, dispatcher, shared, now)
+            }
+            OutboxRequest::Resend { lineage, gap } => self.resend(lineage, gap, shared),
+            OutboxRequest::ReleaseCopies { limits, answer } => {
+                if !shared.topic.state.copies().numbers().is_empty() {
+                    shared.pipeline.command(Event::Copies(CopyEvent::Release(limits)), None);
+                }
+                _ = answer.send(());
+            }
             OutboxRequest::Compare(comparison) => self.compare_newest(comparison, shared),
             OutboxRequest::Fail { cause } => {
                 let since = self.failing.take().map_or(now, |(since, _)| since);
@@ -49,6 +72,10 @@ impl Outbox {
 
     /// Answers the forwarder if there are messages, or if it has waited long enough.
     pub(in crate::topic_leader) fn step(&mut self, shared: &mut Shared<'_>, now: Monotonic) {
+        self.post_figures(shared.topic);
+        if self.copy_log.due().is_some_and(|due| due <= now) {
+            self.copy_log.flush(shared.pipeline);
+        }
         let Some(wait) = self.waiting.take() else {
             return;
         };
@@ -146,6 +173,7 @@ impl Outbox {
     fn read(
         &mut self,
         count_max: usize,
+        mark: Option<Mark>,
         answer: oneshot::Sender<ForwardRequest>,
         dispatcher: &mut Dispatcher,
         shared: &mut Shared<'_>,
@@ -153,10 +181,10 @@ impl Outbox {
         let seqs = self.next_to_forward(count_max.min(MESSAGES_MAX), shared);
         let recent: Vec<MessageView> = seqs.iter().map_while(|seq| shared.topic.window.message(*seq)).collect();
         if seqs.is_empty() || !recent.is_empty() {
-            _ = answer.send(self.request_of(recent, dispatcher, shared));
+            _ = answer.send(self.request_of(recent, mark, dispatcher, shared));
             return;
         }
-        self.fetch(&seqs, Reading::Request(answer), shared);
+        self.fetch(&seqs, Reading::Request { mark, answer }, shared);
     }
 
     pub(super) fn fetch(&mut self, seqs: &[Seq], reading: Reading, shared: &mut Shared<'_>) {
@@ -181,14 +209,19 @@ impl Outbox {
                 // Otherwise it was finished, or written into the log again, while it was being read.
                 let is_unfinished =
                     channel_of(shared.topic).is_some_and(|channel| !channel.is_finished(failure.wanted));
-                if is_unfinished && !failure.has_moved(&shared.topic.state) {
-                    self.give_up_unreadable(failure.wanted, &failure.error.to_string(), dispatcher, shared);
+                let is_copy = shared.topic.state.copies().numbers().contains(failure.wanted);
+                if (is_unfinished || is_copy) && !failure.has_moved(&shared.topic.state) {
+                    if is_unfinished {
+                        self.give_up_unreadable(failure.wanted, &failure.error.to_string(), dispatcher, shared);
+                    }
                     damage = Some(failure.error);
                 }
             }
         }
         match self.reading.take() {
-            Some(Reading::Request(answer)) => _ = answer.send(self.request_of(messages, dispatcher, shared)),
+            Some(Reading::Request { mark, answer }) => {
+                _ = answer.send(self.request_of(messages, mark, dispatcher, shared))
+            }
             Some(Reading::Comparison(comparison)) if !messages.is_empty() || damage.is_some() => {
                 self.compare_with(comparison, messages.first(), shared);
             }
@@ -205,10 +238,12 @@ impl Outbox {
     fn request_of(
         &mut self,
         messages: Vec<MessageView>,
+        mark: Option<Mark>,
         dispatcher: &mut Dispatcher,
         shared: &mut Shared<'_>,
     ) -> ForwardRequest {
         let mut request = ForwardRequest::default();
+        request.expected.mark = mark;
         let Some(run) = messages.first().and_then(|first| shared.topic.state.run_of(first.seq)) else {
             return request;
         };
@@ -254,6 +289,7 @@ impl Outbox {
         &mut self,
         request: &ForwardRequest,
         refused: &[RefusedMessage],
+        keep: Option<Acknowledgement>,
         dispatcher: &mut Dispatcher,
         shared: &mut Shared<'_>,
         now: Monotonic,
@@ -272,17 +308,38 @@ impl Outbox {
             return;
         }
         let refused_numbers: BTreeSet<u64> = refused.iter().map(|message| message.number).collect();
-        for message in &request.messages {
-            let seq = Seq::new(message.number);
-            if !refused_numbers.contains(&message.number) && !channel.is_finished(seq) {
-                shared.pipeline.finish(channel.incarnation(), seq, now);
+        let is_newly_accepted = |message: &&ForwardedMessage| {
+            !refused_numbers.contains(&message.number) && !channel.is_finished(Seq::new(message.number))
+        };
+        let accepted: Vec<&ForwardedMessage> = request.messages.iter().filter(is_newly_accepted).collect();
+        let note_of_newest = self.remember_newest(run, request.newest_after(&refused_numbers));
+        if let Some(acknowledgement) = keep {
+            self.copy_log
+                .keep(channel.incarnation(), &accepted, acknowledgement, now);
+            if let Some(note) = note_of_newest {
+                self.copy_log.linger(note, now);
+            }
+        } else {
+            for message in accepted {
+                shared
+                    .pipeline
+                    .finish(channel.incarnation(), Seq::new(message.number), now);
+            }
+            if let Some(note) = note_of_newest {
+                shared.pipeline.note_with_finishes(note);
             }
         }
-        self.remember_newest(run, request.newest_after(&refused_numbers), shared);
         for message in refused {
             bury(Seq::new(message.number), &message.reason, shared);
         }
         self.advance_to(last.next(), dispatcher, shared);
+    }
+
+    fn resend(&mut self, lineage: ClusterId, gap: Gap, shared: &mut Shared<'_>) {
+        if let Some(channel) = channel_of(shared.topic).map(Channel::incarnation) {
+            let event = CopyEvent::Resend { channel, lineage, gap };
+            self.preparing = Some(self.copy_log.resend(event, shared.pipeline));
+        }
     }
 
     /// Also tells the channel's queue, which would otherwise keep the newest entries in memory for its consumers.

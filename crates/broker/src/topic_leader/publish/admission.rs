@@ -73,6 +73,7 @@ impl Publishing {
             state,
             channels: dispatcher.channels(),
             ids: &shared.context.ids,
+            gaps: &shared.context.gaps,
             age,
             room_bytes: state.settings().max_bytes().map_or(u64::MAX, room),
         };

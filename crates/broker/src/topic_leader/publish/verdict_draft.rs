@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nsquorum_api::{Id, Timestamp};
+use nsquorum_ids::{Gap, Mark};
 use nsquorum_keys::Caution;
 use nsquorum_storage::KeyRow;
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
@@ -45,6 +46,7 @@ pub(super) struct PublishInputs<'a> {
     pub(in crate::topic_leader) state: &'a TopicState,
     pub(in crate::topic_leader) channels: &'a Channels,
     pub(in crate::topic_leader) ids: &'a MessageIds,
+    pub(super) gaps: &'a [Gap],
     /// Of the kept log, now.
     pub(in crate::topic_leader) age: std::time::Duration,
     /// What is left of `max_bytes`. The publish that uses it up may have more.
@@ -89,6 +91,7 @@ pub(super) struct VerdictDraft<'a> {
     keys: Vec<Option<Keys>>,
     events: Vec<Event>,
     duplicates: u32,
+    is_forwarded: bool,
     changes: Changes,
 }
 
@@ -116,6 +119,7 @@ impl<'a> VerdictDraft<'a> {
             keys: Vec::new(),
             events: Vec::new(),
             duplicates: 0,
+            is_forwarded: false,
             changes: Changes {
                 holders: BTreeMap::new(),
                 bytes: 0,
@@ -178,6 +182,15 @@ impl<'a> VerdictDraft<'a> {
         looked_up: PublishKeys,
         forwarded: &Forwarded,
     ) -> Result<PublishResult, Arc<ReadError>> {
+        self.is_forwarded = true;
+        // The sender must resend first, or these messages would overtake the lost ones.
+        if let Some(gap) = forwarded
+            .mark
+            .and_then(|mark| mark.gap_at(self.mark(), self.known.gaps))
+        {
+            self.keys.resize(messages.len(), None);
+            return Ok(Ok(Receipt::InGap(gap)));
+        }
         let known_newest = self.known.state.newest_of(forwarded.run);
         // The accepted numbers may be those of a clone, unless the sender has the newest of them too.
         if let Some(newest) = known_newest
@@ -225,7 +238,17 @@ impl<'a> VerdictDraft<'a> {
                 ranges: accepted.ranges().collect(),
             });
         }
-        Ok(Ok(Receipt::Forwarded(refused)))
+        let mark = Some(self.mark());
+        Ok(Ok(Receipt::Forwarded { refused, mark }))
+    }
+
+    /// How far the topic has come with the messages that were judged so far.
+    fn mark(&self) -> Mark {
+        Mark {
+            epoch: self.known.ids.epoch(self.known.state.seq_base()),
+            term: self.known.state.last_led_term().get(),
+            next_id: self.known.ids.of(self.next),
+        }
     }
 
     /// The verdict that stores the messages which were judged to be new.
@@ -325,14 +348,26 @@ impl<'a> VerdictDraft<'a> {
     }
 
     fn duplicate(&mut self, message: &NewMessage, seq: Seq) -> Fate {
-        let mut channels = self.known.channels.iter();
-        if message.defer_ms > 0 && channels.any(|(_, served)| served.in_flight.contains_key(&seq)) {
+        if message.defer_ms > 0 && self.may_be_retry_of(seq) {
             self.changes.observations.dropped_retry = Some(self.incident(message, seq));
         }
         self.changes.observations.counts.duplicates += 1;
         self.duplicates = self.duplicates.saturating_add(1);
         self.keys.push(None);
         Fate::Accepted(seq)
+    }
+
+    /// Whether a consumer may have published this message again. A forwarded publish can arrive after its `FIN`,
+    /// so there it is enough that the message is due.
+    fn may_be_retry_of(&self, seq: Seq) -> bool {
+        if self.is_forwarded {
+            let state = self.known.state;
+            return seq < state.readable_end() && state.due_of(seq).is_none();
+        }
+        self.known
+            .channels
+            .iter()
+            .any(|(_, served)| served.in_flight.contains_key(&seq))
     }
 
     fn incident(&self, message: &NewMessage, seq: Seq) -> Incident {

@@ -10,6 +10,7 @@ use nsquorum_topic::Seq;
 use super::Reports;
 use super::oldest::LOOKED_AT_MAX;
 use crate::figures::{ChannelFigures, Holder, KeyFaultFigures, Oldest, TopicFigures};
+use crate::forward_requests::forward_channel;
 use crate::stats::ChannelStats;
 use crate::topic_leader::delivery::ServedChannel;
 
@@ -111,6 +112,7 @@ impl Reports<'_> {
             dropped_retry: self.publishing.observations().dropped_retry,
             key_faults: self.key_faults(),
             forwarding_failure: self.outbox.failure(now, wall),
+            has_outbox: state.has_runs() && state.channel_by_name(&forward_channel()).is_some(),
             channels: stats.channels.iter().filter_map(of_channel).collect(),
         }
     }

@@ -250,7 +250,7 @@ impl Compaction {
     /// The rewrite up to `end`, if the log before is mostly finished. What it frees includes `superfluous_bytes`.
     fn worth_writing(&self, end: Seq, superfluous_bytes: u64, state: &TopicState) -> Option<Rewrite> {
         let from = state.original_from();
-        let range = SeqRange::until(if self.has_failed { from } else { state.purge_floor() }, end)?;
+        let range = SeqRange::until(if self.has_failed { from } else { state.stored_floor() }, end)?;
         let mut old_log = self.old_log(end, state);
         old_log.bytes += superfluous_bytes;
         // Otherwise one large message at the end of the log could cause one run after the other.
@@ -362,7 +362,7 @@ impl Compaction {
                 let replaced = self.part_counts.extract_if(range.first()..=range.last(), |_, _| true);
                 replaced.for_each(drop);
                 self.part_counts.insert(range.last(), messages.len() as u64);
-                self.part_counts = self.part_counts.split_off(&state.purge_floor());
+                self.part_counts = self.part_counts.split_off(&state.stored_floor());
             }
             let (answer, stored) = oneshot::channel();
             run.stage = Stage::Storing(stored);

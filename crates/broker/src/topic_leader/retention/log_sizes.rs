@@ -53,7 +53,7 @@ impl LogSizes {
         let mut again: Vec<_> = state.retained().map(|part| (part.index, part.bytes)).collect();
         again.sort_unstable();
         let mut again = again.into_iter().peekable();
-        let mut first = state.purge_floor();
+        let mut first = state.stored_floor();
         for point in state.index_points() {
             while let Some((index, all)) = again.next_if(|(index, _)| *index < point.index) {
                 sizes.add(index, first, LogBytes { all, messages: 0 });

@@ -11,7 +11,7 @@ use super::rewrite::{Rewrite, Test};
 pub(super) fn rewrite_for_room(state: &TopicState, part_counts: &BTreeMap<Seq, u64>) -> Option<Rewrite> {
     let is_full = state.needed_bytes() >= state.settings().max_bytes()?;
     let end = end_before_backlog(state)?;
-    let range = SeqRange::until(state.purge_floor(), end)?;
+    let range = SeqRange::until(state.stored_floor(), end)?;
     let wanted = state.needed_within(range);
     let mut old_bytes = 0;
     // If each message has the average size of those that were stored with it.

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use nsquorum_ids::GroupId;
+use nsquorum_protocol::TopicName;
 use nsquorum_topic::Seq;
 
 use super::MetadataState;
+use crate::metadata::command::Remains;
 
 impl MetadataState {
     /// The highest id that is known to be used. `next_seqs` has the next message's number of each topic's group.
@@ -16,6 +18,35 @@ impl MetadataState {
         });
         let retired = self.retired.values().copied();
         topics.chain(retired).fold(self.ids_used, u64::max)
+    }
+
+    /// Whether the cluster was restored or recovered from one with several nodes, which may still run.
+    pub const fn had_peers(&self) -> bool {
+        self.had_peers
+    }
+
+    /// Whether a topic that has ever had so many messages has got one since the cluster began anew.
+    pub fn has_new_messages(&self, name: &TopicName, message_count: u64) -> bool {
+        let Some(topic) = self.topics.get(name.as_str()) else {
+            return false;
+        };
+        let last_id = self
+            .message_ids(name)
+            .of(Seq::new(topic.seq_base.saturating_add(message_count)));
+        message_count > 0 && (last_id > self.ids_used || last_id >= self.epoch_of(name))
+    }
+
+    pub(super) fn take_over(&mut self, remains: &Remains) {
+        if let Some(cluster) = remains.cluster {
+            self.lineage.get_or_insert(cluster);
+            self.had_peers |= self.storage_nodes().len() > 1;
+        }
+        if let Some(terms) = &remains.resend_after_terms {
+            self.add_cluster_gaps(self.ids_used.max(remains.ids_used), &remains.next_seqs, terms);
+        }
+        self.topics.retain(|_, topic| !remains.left_out.contains(&topic.group));
+        self.next_group = self.next_group.max(remains.groups_used.saturating_add(1));
+        self.begin_anew(remains.node, remains.ids_used, &remains.next_seqs);
     }
 
     /// Every replica is the node's, and messages get ids above `ids_used` from now on.
@@ -71,8 +102,7 @@ impl MetadataState {
 
 #[cfg(test)]
 mod tests {
-    use nsquorum_ids::NodeId;
-    use nsquorum_protocol::TopicName;
+    use nsquorum_ids::{ClusterId, Mark, NodeId};
 
     use super::*;
     use crate::metadata::MetadataCommand;
@@ -109,13 +139,15 @@ mod tests {
             last_seq,
         };
         apply(&mut state, delete);
-        let begin = MetadataCommand::BeginAnew {
+        let begin = MetadataCommand::BeginAnew(Remains {
             node: 2,
             ids_used: 1_000,
             next_seqs: BTreeMap::from([(group, 42)]),
             left_out: BTreeSet::from([given_up]),
             groups_used: 70,
-        };
+            cluster: Some(ClusterId::new([1; 16])),
+            resend_after_terms: Some(BTreeMap::from([(group, 3)])),
+        });
         apply(&mut state, begin.clone());
         let once = state.clone();
         apply(&mut state, begin);
@@ -171,5 +203,58 @@ mod tests {
             "behind the last id, not the last number"
         );
         assert_eq!(state.message_ids(&name("orders")).of(Seq::new(1_003)), 1_003);
+    }
+
+    fn is_lost(state: &MetadataState, topic: &str, next_id: u64) -> bool {
+        let mark = Mark {
+            epoch: 1,
+            term: 3,
+            next_id,
+        };
+        state.gaps_of(&name(topic)).iter().any(|gap| gap.contains(mark))
+    }
+
+    #[test]
+    fn the_gap_of_each_name_begins_where_the_name_would_have_gone_on() {
+        let (state, _) = after_a_loss();
+        for (topic, next_id) in [
+            ("orders", 42),
+            ("deleted", 10),
+            ("lost", 1),
+            ("given-up", 1),
+            ("never-seen", 1),
+        ] {
+            let lost = [next_id, next_id + 1, 1_000, 1_001].map(|next_id| is_lost(&state, topic, next_id));
+            assert_eq!(lost, [false, true, true, false], "{topic}");
+        }
+    }
+
+    #[test]
+    fn a_deletion_closes_gaps_and_a_second_restore_keeps_the_others_and_the_lineage() {
+        let (mut state, group) = after_a_loss();
+        let delete = MetadataCommand::DeleteTopic {
+            name: "orders".into(),
+            group,
+            last_seq: 41,
+        };
+        apply(&mut state, delete);
+        let again = Remains {
+            node: 2,
+            ids_used: 2_000,
+            cluster: Some(ClusterId::new([2; 16])),
+            resend_after_terms: Some(BTreeMap::new()),
+            ..Remains::default()
+        };
+        apply(&mut state, MetadataCommand::BeginAnew(again));
+        assert!(!is_lost(&state, "orders", 50) && is_lost(&state, "orders", 1_002));
+        assert!(is_lost(&state, "lost", 50) && is_lost(&state, "never-seen", 50));
+        assert_eq!(state.lineage(ClusterId::new([3; 16])), ClusterId::new([1; 16]));
+    }
+
+    #[test]
+    fn what_was_deleted_stays_so_when_the_deleted_names_are_forgotten() {
+        let (mut state, _) = after_a_loss();
+        state.forget_deleted_names();
+        assert!(!is_lost(&state, "deleted", 10) && is_lost(&state, "deleted", 11));
     }
 }

@@ -100,6 +100,9 @@ impl MetadataState {
         self.retire_ids(name, next_id.max(uploaded.ids_used).max(self.ids_used));
         steps.push((uploaded.next_seq, self.retired[name].saturating_add(1)));
         self.id_steps.insert(name.clone(), steps);
+        if let Some(term) = uploaded.resend_after_term {
+            self.add_topic_gap(uploaded, term, self.retired[name]);
+        }
         let topic = StoredTopic {
             group: uploaded.group,
             seq_base: uploaded.seq_base,
@@ -171,6 +174,7 @@ mod tests {
     /// The messages 1 to 9 of a backup.
     fn uploaded(group: GroupId) -> UploadedTopic {
         UploadedTopic {
+            resend_after_term: None,
             name: NAME.to_owned(),
             group: group.get(),
             seq_base: 0,

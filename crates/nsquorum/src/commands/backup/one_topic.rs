@@ -16,7 +16,7 @@ use nsquorum_protocol::TopicName;
 use nsquorum_recovery::{RecoveryError, TopicCopy};
 use nsquorum_storage::EncryptionKeys;
 
-use super::choosing::{PointArgs, refuse_changed};
+use super::choosing::{PointArgs, refuse_changed, refuse_unrelated};
 use super::scratch::with_scratch;
 use super::terminal::Terminal;
 use super::uploading::{UploadNode, await_replicas};
@@ -84,6 +84,7 @@ pub(super) fn restore(
         topic,
         name: args.new_name.as_ref().unwrap_or(topic),
         is_uploaded: Cell::new(false),
+        no_resend: point.no_resend,
     };
     let interrupted = || {
         if restore.is_uploaded.get() {
@@ -107,6 +108,7 @@ struct Restore<'a> {
     name: &'a TopicName,
     /// From then on the topic may exist.
     is_uploaded: Cell<bool>,
+    no_resend: bool,
 }
 
 impl Restore<'_> {
@@ -118,6 +120,7 @@ impl Restore<'_> {
         let mut begin = BeginRestore {
             topic: name.to_string(),
             source: None,
+            no_resend: self.no_resend,
             dry_run: true,
             reason: args.reason.clone(),
             unaudited: args.unaudited,
@@ -134,6 +137,9 @@ impl Restore<'_> {
         let mut warnings = check_encryption(choice, &keys, &nodes).await?;
 
         let mut copy = read_topic(choice, topic, keys, scratch).await?;
+        if copy.never_had_message() {
+            refuse_unrelated(choice, "in the newest this topic never had a message")?;
+        }
         let paused = args.paused.then(|| copy.pause());
         warnings.extend(warnings_of(choice, topic, &copy));
         warnings.iter().for_each(|warning| complain(warning));
@@ -155,6 +161,11 @@ impl Restore<'_> {
             complain(&warning);
             warnings.push(warning);
         }
+        self.output.say(if begun.hosts_resend {
+            "Forwarding nodes with --forward-keep resend what came after the backup; `nsquorum hosts list` shows them."
+        } else {
+            "Forwarding nodes resend nothing for this restore."
+        });
         let json = serde_json::json!({
             "topic": name.as_str(), "done": !args.dry_run, "bytes": copy.bytes, "time": as_of, "cut": manifest.cut,
             "unfinished": copy.unfinished, "warnings": warnings, "paused": args.paused,

@@ -12,12 +12,12 @@ use nsquorum_display::counted;
 use nsquorum_environment::Environment;
 use nsquorum_node::complaint::complain;
 use nsquorum_node::privacy::{KeyFile, is_root};
-use nsquorum_recovery::{Occasion, RESTORE, Survey, TopicRemains, begin_anew};
+use nsquorum_recovery::{Occasion, RESTORE, Remains, Survey, TopicRemains, begin_anew};
 use nsquorum_storage::{
     DirectoryLock, EncryptionKeys, IDENTITY_FILE, Identity, create_folder, mark_unfinished, refuse_wrong_key,
 };
 
-use super::choosing::{PointArgs, refuse_changed};
+use super::choosing::{PointArgs, refuse_changed, refuse_unrelated};
 use super::one_topic::{self, TopicArgs};
 use crate::commands::new_directory::{DOWNLOAD_FOLDER, make_room};
 use crate::commands::recover::NewClusterOutput;
@@ -111,6 +111,13 @@ fn restored_from(
         }
         Survey::of(&directories, &args.without, keys)?.into_new(data_path.to_owned(), true)
     };
+    let is_unused = |topic: &TopicRemains| {
+        Some(&topic.name) == choice.audit_topic.as_ref()
+            || matches!(topic.remains, Remains::Log { message_count: 0, .. } | Remains::Nothing)
+    };
+    if survey.topics().iter().all(is_unused) {
+        refuse_unrelated(choice, "the newest never had a message")?;
+    }
     let warnings = survey.topics().iter().flat_map(TopicRemains::warnings);
     let warnings: Vec<String> = warnings
         .chain(manifest.warning())
@@ -121,7 +128,8 @@ fn restored_from(
     let topics = survey.topics().to_vec();
     let count = counted(topics.len() as u64, "topic");
     let address = args.peer_broadcast_address.clone();
-    let new = begin_anew(survey, Occasion::Restore { address }, &Environment::system())?;
+    let resends = !args.point.no_resend;
+    let new = begin_anew(survey, Occasion::Restore { address, resends }, &Environment::system())?;
     let path = data_path.display();
     let owner = if is_root() {
         format!("\nThe files belong to root. If the node runs as another user, first: chown -R USER {path}")

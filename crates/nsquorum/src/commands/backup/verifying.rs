@@ -34,6 +34,7 @@ async fn choose_and_check(
         mut backup,
         passed_over,
         notes,
+        ..
     } = Choice::find(address, until, now()).await?;
     notes.iter().for_each(|note| complain(note));
     complain(&format!(

@@ -242,6 +242,8 @@ mod tests {
         Report {
             time: None,
             forward_to: Vec::new(),
+            lineage: None,
+            audit_topic: None,
             advice: Vec::new(),
             last_restore_point: None,
             state: State::Degraded,

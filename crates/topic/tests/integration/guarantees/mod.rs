@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod configuring;
+mod copies;
 mod dead_letters;
 mod failures;
 mod format;

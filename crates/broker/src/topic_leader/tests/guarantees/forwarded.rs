@@ -11,7 +11,17 @@ use super::rig::{DEDUP, Rig};
 use crate::forward_requests::{Forwarded, ForwardedSource, Forwarding};
 use crate::publish::{ForwardRefusal, PublishError, PublishResult, Receipt};
 
-const ALL_ACCEPTED: PublishResult = Ok(Receipt::Forwarded(Vec::new()));
+const ALL_ACCEPTED: PublishResult = Ok(Receipt::Forwarded {
+    refused: Vec::new(),
+    mark: None,
+});
+
+fn without_mark(mut result: PublishResult) -> PublishResult {
+    if let Ok(Receipt::Forwarded { mark, .. }) = &mut result {
+        assert!(mark.take().is_some());
+    }
+    result
+}
 
 fn newest(number: u64) -> NewestAccepted {
     NewestAccepted {
@@ -44,6 +54,7 @@ fn start_naming(
         run: RunId::new(run),
         account: 0,
         newest: named,
+        mark: None,
         sources: (first..).take(words.split(' ').count()).map(source).collect(),
     };
     rig.forwarding = Some(Forwarding::Inbound(Arc::new(forwarded)));
@@ -55,7 +66,7 @@ fn start_naming(
 fn forward(rig: &mut Rig, run: u64, first: u64, words: &str) -> PublishResult {
     let mut answer = start_forward(rig, run, first, words);
     rig.settle();
-    answer.try_recv().expect("answered")
+    without_mark(answer.try_recv().expect("answered"))
 }
 
 #[test]
@@ -103,7 +114,10 @@ fn a_refusal_is_named_again_after_a_lost_answer_and_can_be_redriven() {
     for _ in 0..2 {
         assert_eq!(
             forward(&mut rig, 7, 1, "a a//2 b"),
-            Ok(Receipt::Forwarded(vec![refusal.clone()]))
+            Ok(Receipt::Forwarded {
+                refused: vec![refusal.clone()],
+                mark: None
+            })
         );
         assert_eq!(rig.stored(), "a b");
     }
@@ -120,9 +134,9 @@ fn a_run_has_one_request_under_way() {
     let mut copy = start_forward(&mut rig, 7, 1, "a");
     let mut of_another_run = start_forward(&mut rig, 8, 1, "b");
     rig.settle();
-    assert_eq!(first.try_recv(), Ok(ALL_ACCEPTED));
+    assert_eq!(first.try_recv().map(without_mark), Ok(ALL_ACCEPTED));
     assert_eq!(copy.try_recv(), Ok(Err(PublishError::RunBusy)));
-    assert_eq!(of_another_run.try_recv(), Ok(ALL_ACCEPTED));
+    assert_eq!(of_another_run.try_recv().map(without_mark), Ok(ALL_ACCEPTED));
     assert_eq!(rig.stored(), "a b");
 }
 
@@ -132,7 +146,7 @@ fn a_request_whose_batch_does_not_count_is_stored_once_with_the_next() {
     rig.refusals = 1;
     let mut answer = start_forward(&mut rig, 7, 1, "a b");
     rig.rest();
-    assert_eq!(answer.try_recv(), Ok(ALL_ACCEPTED));
+    assert_eq!(answer.try_recv().map(without_mark), Ok(ALL_ACCEPTED));
     assert_eq!(forward(&mut rig, 7, 1, "a b"), ALL_ACCEPTED);
     assert_eq!(rig.stored(), "a b");
 }

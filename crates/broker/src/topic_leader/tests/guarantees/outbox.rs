@@ -21,12 +21,17 @@ fn read(rig: &mut Rig, new_run: u64) -> ForwardRequest {
     let wait = OutboxWait {
         until: rig.now + std::time::Duration::from_secs(60),
         new_run: RunId::new(new_run),
+        figures: crate::forward_requests::PostedFigures::default(),
         answer: oneshot::channel().0,
     };
     rig.request(ClientRequest::Outbox(OutboxRequest::Wait(wait)));
     rig.settle();
     let (answer, mut answered) = oneshot::channel();
-    rig.request(ClientRequest::Outbox(OutboxRequest::Read { count_max: 100, answer }));
+    rig.request(ClientRequest::Outbox(OutboxRequest::Read {
+        count_max: 100,
+        lineage: None,
+        answer,
+    }));
     rig.settle();
     answered.try_recv().expect("answered")
 }
@@ -44,6 +49,7 @@ fn settle(rig: &mut Rig, request: &ForwardRequest, refused: &[u64]) {
     rig.request(ClientRequest::Outbox(OutboxRequest::Settle {
         request: request.clone(),
         refused: refused.iter().map(refusal).collect(),
+        keep: None,
     }));
     rig.rest();
 }
@@ -138,7 +144,11 @@ fn an_answer_for_another_run_finishes_nothing() {
     let mut request = read(&mut rig, 7);
     request.run = 6;
     let refused = Vec::new();
-    rig.request(ClientRequest::Outbox(OutboxRequest::Settle { request, refused }));
+    rig.request(ClientRequest::Outbox(OutboxRequest::Settle {
+        request,
+        refused,
+        keep: None,
+    }));
     rig.rest();
     assert_eq!(rig.unfinished("forward"), [1]);
 }

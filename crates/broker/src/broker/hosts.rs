@@ -1,0 +1,168 @@
+//! The cluster's side of forwarding: the requests and reports of its hosts.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use nsquorum_api::forward::ForwardRequest;
+use nsquorum_api::host_report::{HostReport, ReportAnswer, Restores};
+use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode};
+use nsquorum_consensus::{HostsChange, MetadataState};
+use nsquorum_ids::{ClusterId, ClusterIdentity, FeatureLevel, Gap, Mark};
+use nsquorum_protocol::{GivenKeys, TopicName};
+use nsquorum_topic::{LogTime, NewMessage, RunId, Seq};
+use tokio::sync::oneshot;
+
+use super::Broker;
+use crate::admission::Admitted;
+use crate::forward_requests::{Forwarded, ForwardedSource, Forwarding, as_stored};
+use crate::publish::{PublishError, PublishTicket};
+use crate::refusals::unavailable;
+use crate::topic_input::Publish;
+
+impl Broker {
+    /// The metadata as applied here; `None` while the node starts.
+    pub fn metadata(&self) -> Option<Arc<MetadataState>> {
+        let metadata = self.inner.cluster.get()?.metadata();
+        Some(Arc::clone(&metadata.borrow()))
+    }
+
+    /// Who this cluster is. `id` is that of the node's directory.
+    pub fn cluster_identity(&self, id: ClusterId) -> ClusterIdentity {
+        let lineage = self.metadata().map_or(id, |metadata| metadata.lineage(id));
+        ClusterIdentity { id, lineage }
+    }
+
+    /// What this cluster tells a host that reports, but for its channels.
+    pub fn answer_report(&self, id: ClusterId, report: &HostReport) -> Result<ReportAnswer, Error> {
+        self.refuse_if_forwarding()?;
+        let cluster = self.started_cluster()?;
+        let metadata = Arc::clone(&cluster.metadata().borrow());
+        if metadata.feature_level() < FeatureLevel::HEALTH {
+            return Err(
+                ErrorCode::UpgradeNotFinished.because("the cluster takes reports once all its nodes are upgraded")
+            );
+        }
+        let is_up_to_date = cluster.verdict(cluster.identity().node).why_not_ready().is_none();
+        let restores = Restores {
+            cluster: id,
+            of_topics: metadata.topic_restores(),
+        };
+        Ok(ReportAnswer {
+            cluster: self.cluster_identity(id),
+            adopts: report
+                .cluster
+                .is_some_and(|own| metadata.hosts().has_adopted(own.lineage)),
+            restores: is_up_to_date.then_some(restores),
+            existing_channels: Vec::new(),
+        })
+    }
+
+    /// The gap in which a host's mark lies. It neither creates nor wakes the topic.
+    pub async fn gap_at(&self, topic: &TopicName, mark: Mark) -> Result<Option<Gap>, Error> {
+        self.catch_up().await?;
+        let metadata = Arc::clone(&self.started_cluster()?.metadata().borrow());
+        // Only the topic's leader knows how far the present epoch has come.
+        let end = Mark {
+            epoch: metadata.epoch_of(topic),
+            term: u64::MAX,
+            next_id: u64::MAX,
+        };
+        Ok(mark.gap_at(end, &metadata.gaps_of(topic)))
+    }
+
+    /// Resolves when the change is on a majority's disks, and applied here.
+    pub async fn change_hosts(&self, change: HostsChange) -> Result<(), Error> {
+        self.started_cluster()?.change_hosts(change).await.map_err(unavailable)
+    }
+
+    pub(super) async fn adopt_hosts(&self, lineage: ClusterId, options: ChangeOptions) -> Result<Effect, Error> {
+        self.refuse_if_forwarding()?;
+        self.await_level(FeatureLevel::HEALTH).await?;
+        if !options.dry_run {
+            self.change_hosts(HostsChange::Adopt(lineage)).await?;
+        }
+        Ok(Effect::default())
+    }
+
+    /// `host` is a name, or the id of a directory.
+    pub(super) async fn forget_host(&self, host: &str, options: ChangeOptions) -> Result<Effect, Error> {
+        self.refuse_if_forwarding()?;
+        self.catch_up().await?;
+        let metadata = Arc::clone(&self.started_cluster()?.metadata().borrow());
+        let id = ClusterId::parse(host);
+        let records = metadata.hosts().records().iter();
+        let named = records.filter(|(_, record)| record.name == host || Some(record.directory) == id);
+        let keys: Vec<String> = named.map(|(key, _)| key.clone()).collect();
+        if keys.is_empty() {
+            return Err(ErrorCode::InvalidRequest.because("no host has this name or id; see `nsquorum hosts list`"));
+        }
+        let count = Some(keys.len() as u64);
+        if !options.dry_run {
+            self.change_hosts(HostsChange::Forget(keys)).await?;
+        }
+        Ok(Effect {
+            count,
+            ..Effect::default()
+        })
+    }
+
+    /// Stores the messages of a forwarding node that the topic has not accepted before, in their order. The receipt
+    /// names those that it refuses. `account` stands for the sender, whose runs share a part of the topic's memory.
+    pub fn accept_forwarded(
+        &self,
+        topic: &TopicName,
+        request: ForwardRequest,
+        account: u64,
+        admitted: Option<Admitted>,
+    ) -> PublishTicket {
+        let published_at = LogTime::new(self.environment().clock.wall().as_nanos());
+        let mut messages = Vec::with_capacity(request.messages.len());
+        let mut sources = Vec::with_capacity(request.messages.len());
+        for message in request.messages {
+            sources.push(ForwardedSource {
+                number: Seq::new(message.number),
+                fingerprint: message.fingerprint,
+                given: GivenKeys {
+                    dedup: given_key(&message.dedup_key),
+                    order: given_key(&message.order_key),
+                    header: None,
+                },
+            });
+            messages.push(NewMessage {
+                body: message.body,
+                crc32c: message.crc32c,
+                defer_ms: message.defer_ms,
+                published_at,
+                origin: None,
+            });
+        }
+        let forwarded = Forwarded {
+            run: RunId::new(request.run),
+            account,
+            newest: as_stored(request.newest),
+            mark: request.expected.mark,
+            sources,
+        };
+        let (answer, receiver) = oneshot::channel();
+        let publish = Publish {
+            messages,
+            only: None,
+            given: GivenKeys::default(),
+            forwarding: Some(Forwarding::Inbound(Arc::new(forwarded))),
+            answer: answer.into(),
+            turn: None,
+            place: None,
+            _room: admitted.into(),
+        };
+        if self.has_level(FeatureLevel::MOVING_IN) {
+            self.send_publish(topic, publish);
+        } else {
+            publish.answer_client(Err(PublishError::ForwardingNeedsUpgrade));
+        }
+        PublishTicket::new(receiver)
+    }
+}
+
+fn given_key(key: &Bytes) -> Option<Box<[u8]>> {
+    (!key.is_empty()).then(|| Box::from(&key[..]))
+}

@@ -1,0 +1,191 @@
+//! The way to the cluster, which all forwarders share, and the choice of that cluster.
+//!
+//! A host stays with its cluster while any of its addresses answers as that one. Otherwise it follows a cluster of the
+//! same lineage, or one that has adopted it. Without `--forward-keep` it also follows a stranger.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use nsquorum_api::host_report::{Holdings, HostReport, ReportAnswer, Restores};
+use nsquorum_consensus::HostsChange;
+use nsquorum_environment::Monotonic;
+use nsquorum_ids::ClusterIdentity;
+use tokio::sync::{Mutex, Semaphore};
+
+use super::destination::Destination;
+use crate::broker::Broker;
+use crate::host::Host;
+
+/// Requests of all topics that are under way. Each holds its messages in memory, and a connection.
+pub const FORWARD_REQUESTS_MAX: usize = 32;
+
+/// So long the forwarders share the result of asking all addresses.
+const SURVEY_HOLDS_FOR: Duration = Duration::from_secs(1);
+
+/// Why the host has not followed the cluster that it has found.
+struct Refusal {
+    at: Monotonic,
+    cause: String,
+}
+
+pub(super) struct Uplink<D> {
+    pub(super) broker: Broker,
+    pub(super) host: Arc<Host>,
+    pub(super) destination: D,
+    /// Random, so that the hosts spread over the cluster's nodes.
+    pub(super) first_address: usize,
+    pub(super) turns: Semaphore,
+    /// Held while the cluster is chosen.
+    last_refusal: Mutex<Option<Refusal>>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Choice {
+    Stay,
+    Follow(ClusterIdentity),
+    Stranger,
+}
+
+/// `found` has answered in place of `own`, and `answers` are those of all addresses.
+fn choose(own: ClusterIdentity, found: ClusterIdentity, answers: &[ReportAnswer]) -> Choice {
+    if answers.iter().any(|answer| answer.cluster.id == own.id) {
+        return Choice::Stay;
+    }
+    let mut clusters = answers.iter().map(|answer| answer.cluster).chain([found]);
+    let restored = clusters.find(|cluster| cluster.lineage == own.lineage);
+    let adopting = answers.iter().find(|answer| answer.adopts).map(|answer| answer.cluster);
+    restored.or(adopting).map_or(Choice::Stranger, Choice::Follow)
+}
+
+impl<D: Destination> Uplink<D> {
+    pub(super) fn new(broker: Broker, host: Arc<Host>, destination: D) -> Self {
+        Self {
+            first_address: broker.environment().random.below(destination.address_count() as u64) as usize,
+            broker,
+            host,
+            destination,
+            turns: Semaphore::new(FORWARD_REQUESTS_MAX),
+            last_refusal: Mutex::default(),
+        }
+    }
+
+    pub(super) fn now(&self) -> Monotonic {
+        self.broker.environment().clock.now()
+    }
+
+    /// A report without holdings only asks who answers.
+    pub(super) fn report_of(&self, holdings: Option<Holdings>) -> HostReport {
+        HostReport {
+            directory: self.host.settings.directory,
+            name: self.host.settings.name.clone(),
+            cluster: self.broker.followed_cluster(),
+            holdings,
+            keeps: self.host.keeps(),
+            resent_for: None,
+            refused_channels: Vec::new(),
+            stops: false,
+        }
+    }
+
+    /// Returns when the cluster that has answered is this host's, and that is on disk.
+    ///
+    /// # Errors
+    /// Why it is not.
+    pub(super) async fn recognise(&self, found: ClusterIdentity) -> Result<(), String> {
+        if self.broker.followed_cluster() == Some(found) {
+            return Ok(());
+        }
+        let mut last_refusal = self.last_refusal.lock().await;
+        let own = match self.broker.followed_cluster() {
+            None => return self.follow(found).await,
+            Some(own) if own == found => return Ok(()),
+            Some(own) => own,
+        };
+        if let Some(last) = &*last_refusal
+            && self.now().since(last.at) < SURVEY_HOLDS_FOR
+        {
+            return Err(last.cause.clone());
+        }
+        let outcome = self.survey(own, found).await;
+        *last_refusal = outcome.clone().err().map(|cause| Refusal { at: self.now(), cause });
+        outcome
+    }
+
+    async fn survey(&self, own: ClusterIdentity, found: ClusterIdentity) -> Result<(), String> {
+        let question = self.report_of(None);
+        let addresses = 0..self.destination.address_count();
+        let answers = join_all(addresses.map(|address| self.destination.report(address, &question))).await;
+        let answers: Vec<ReportAnswer> = answers.into_iter().flatten().collect();
+        match choose(own, found, &answers) {
+            Choice::Stay => {}
+            Choice::Follow(cluster) => self.follow(cluster).await?,
+            Choice::Stranger if self.host.keeps() => {
+                return Err(format!(
+                    "an unrelated cluster ({}) answers in place of this node's. Restore a backup there, or admit this \
+                     node there with `nsquorum hosts adopt {}`",
+                    found.id, own.lineage
+                ));
+            }
+            Choice::Stranger => {
+                tracing::warn!(cluster = %found.id, earlier = %own.id, "an unrelated cluster answers, and gets the messages");
+                self.follow(found).await?;
+                self.host.note_changed_cluster(found.id);
+            }
+        }
+        if self.broker.followed_cluster() != Some(found) {
+            return Err(format!("one of the addresses leads to another cluster ({})", found.id));
+        }
+        Ok(())
+    }
+
+    async fn follow(&self, cluster: ClusterIdentity) -> Result<(), String> {
+        let stored = self.broker.change_hosts(HostsChange::Follow(cluster)).await;
+        stored.map_err(|error| format!("cannot store the cluster's id: {error}"))?;
+        tracing::info!(cluster = %cluster.id, lineage = %cluster.lineage, "this node's cluster");
+        // All topics check their marks now. The next report corrects the count.
+        self.host.note_restores(Restores {
+            cluster: cluster.id,
+            of_topics: 0,
+        });
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nsquorum_ids::ClusterId;
+
+    use super::*;
+
+    const fn cluster(id: u8, lineage: u8) -> ClusterIdentity {
+        ClusterIdentity {
+            id: ClusterId::new([id; 16]),
+            lineage: ClusterId::new([lineage; 16]),
+        }
+    }
+
+    #[test]
+    fn a_host_prefers_its_cluster_then_its_lineage_then_an_adoption() {
+        let own = cluster(1, 1);
+        let restored = cluster(2, 1);
+        let adopting = cluster(3, 3);
+        let stranger = cluster(4, 4);
+        let answers = [stranger, adopting, restored, own].map(|cluster| ReportAnswer {
+            cluster,
+            adopts: cluster == adopting,
+            restores: None,
+            existing_channels: Vec::new(),
+        });
+        let choices = [1, 2, 3, 4].map(|count| choose(own, stranger, &answers[..count]));
+        assert_eq!(
+            choices,
+            [
+                Choice::Stranger,
+                Choice::Follow(adopting),
+                Choice::Follow(restored),
+                Choice::Stay
+            ]
+        );
+    }
+}

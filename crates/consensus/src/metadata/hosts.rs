@@ -1,0 +1,148 @@
+//! The forwarding nodes that a cluster knows, and at a forwarding node the cluster that it knows.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use nsquorum_ids::{ClusterId, ClusterIdentity};
+use serde::{Deserialize, Serialize};
+
+const HOSTS_MAX: usize = 4096;
+const ADOPTED_MAX: usize = 16;
+
+/// What the metadata keep of a forwarding node. It changes rarely.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostRecord {
+    /// The account with which it reports; empty without one.
+    pub account: String,
+    /// The id of its data directory.
+    pub directory: ClusterId,
+    /// What it calls itself. Untrusted.
+    pub name: String,
+    /// Whether it has old messages or dead letters that the cluster lacks.
+    pub has_backlog: bool,
+    /// Whether a restore has lost messages of which it had no copies.
+    pub is_incomplete: bool,
+}
+
+/// A change of [`Hosts`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum HostsChange {
+    /// A host is new, or in another state.
+    Note(HostRecord),
+    /// The hosts with these keys are gone.
+    Forget(Vec<String>),
+    /// The hosts of this other lineage may forward here.
+    Adopt(ClusterId),
+    /// At a forwarding node: this is its cluster from now on.
+    Follow(ClusterIdentity),
+}
+
+/// What the metadata know of forwarding.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hosts {
+    records: BTreeMap<String, HostRecord>,
+    /// Oldest first.
+    adopted: VecDeque<ClusterId>,
+    followed: Option<ClusterIdentity>,
+}
+
+impl HostRecord {
+    /// Has the account, so that no account changes another's hosts, and the name, because clones share a directory's
+    /// id.
+    pub fn key(&self) -> String {
+        format!("{}/{}/{}", self.account, self.directory, self.name)
+    }
+
+    /// Whether an operator must hear of it even if it is gone.
+    pub const fn needs_attention(&self) -> bool {
+        self.has_backlog || self.is_incomplete
+    }
+}
+
+impl Hosts {
+    /// The hosts, by their keys.
+    pub const fn records(&self) -> &BTreeMap<String, HostRecord> {
+        &self.records
+    }
+
+    /// Whether an operator has admitted the hosts of this other lineage.
+    pub fn has_adopted(&self, lineage: ClusterId) -> bool {
+        self.adopted.contains(&lineage)
+    }
+
+    /// At a forwarding node: its cluster, once that has named itself.
+    pub const fn followed(&self) -> Option<ClusterIdentity> {
+        self.followed
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(super) fn apply(&mut self, change: &HostsChange) {
+        match change {
+            HostsChange::Note(record) => {
+                self.records.insert(record.key(), record.clone());
+                if self.records.len() > HOSTS_MAX {
+                    self.evict(record);
+                }
+            }
+            HostsChange::Forget(keys) => {
+                for key in keys {
+                    self.records.remove(key);
+                }
+            }
+            HostsChange::Adopt(lineage) => {
+                self.adopted.retain(|known| known != lineage);
+                self.adopted.push_back(*lineage);
+                self.adopted.drain(..self.adopted.len().saturating_sub(ADOPTED_MAX));
+            }
+            HostsChange::Follow(cluster) => self.followed = Some(*cluster),
+        }
+    }
+
+    /// Evicts a host of the account with the most hosts, if possible one that needs no attention and is not `newest`.
+    fn evict(&mut self, newest: &HostRecord) {
+        let mut counts = BTreeMap::<&str, usize>::new();
+        for record in self.records.values() {
+            *counts.entry(&record.account).or_default() += 1;
+        }
+        let rank = |record: &&HostRecord| {
+            (
+                counts[record.account.as_str()],
+                !record.needs_attention(),
+                *record != newest,
+            )
+        };
+        if let Some(key) = self.records.values().max_by_key(rank).map(HostRecord::key) {
+            self.records.remove(&key);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn host(account: &str, number: usize, has_backlog: bool) -> HostRecord {
+        HostRecord {
+            account: account.to_owned(),
+            directory: ClusterId::new([1; 16]),
+            name: format!("web{number}"),
+            has_backlog,
+            is_incomplete: false,
+        }
+    }
+
+    #[test]
+    fn an_account_with_many_hosts_evicts_its_own_empty_ones() {
+        let mut hosts = Hosts::default();
+        let spared = [host("shop", 0, false), host("flood", 9_999, true)];
+        let flood = (0..HOSTS_MAX + 10).map(|number| host("flood", number, false));
+        for record in spared.iter().cloned().chain(flood) {
+            hosts.apply(&HostsChange::Note(record));
+        }
+        assert_eq!(hosts.records().len(), HOSTS_MAX);
+        assert!(spared.iter().all(|record| hosts.records().contains_key(&record.key())));
+    }
+}

@@ -1,0 +1,110 @@
+//! The events of a forwarding node that keeps copies.
+
+use std::time::Duration;
+
+use bytes::BufMut;
+use nsquorum_ids::{ClusterId, Gap};
+
+use super::ranges::{RANGE_BYTES, read_ranges, write_ranges};
+use crate::copies::{Acknowledgement, CopyLimits};
+use crate::format::{FormatError, Reader};
+use crate::{ChannelIncarnation, SeqRange};
+
+const KEEP: u8 = 1;
+const RELEASE: u8 = 2;
+const RESEND: u8 = 3;
+
+/// A change of a topic's [`Copies`](crate::Copies).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CopyEvent {
+    /// The cluster has taken messages. They are finished, and stay as copies.
+    Keep {
+        /// The channel `forward`.
+        channel: ChannelIncarnation,
+        /// The cluster's answer.
+        acknowledgement: Acknowledgement,
+        /// About how much of the log they take.
+        bytes: u64,
+        /// Their numbers; at least one range. Those that are finished get no copy.
+        ranges: Vec<SeqRange>,
+    },
+    /// The oldest copies go, until the rest is within the limits.
+    Release(CopyLimits),
+    /// The copies whose marks lie in a gap become unfinished messages again.
+    Resend {
+        /// The channel `forward`.
+        channel: ChannelIncarnation,
+        /// Of the cluster that has named the gap.
+        lineage: ClusterId,
+        /// What that cluster lacks.
+        gap: Gap,
+    },
+}
+
+impl CopyEvent {
+    pub(super) const fn encoded_len(&self) -> usize {
+        match self {
+            Self::Keep { ranges, .. } => 17 + Acknowledgement::ENCODED_BYTES + ranges.len() * RANGE_BYTES,
+            Self::Release(_) => 17,
+            Self::Resend { .. } => 17 + Acknowledgement::ENCODED_BYTES,
+        }
+    }
+
+    pub(super) fn write(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::Keep {
+                channel,
+                acknowledgement,
+                bytes,
+                ranges,
+            } => {
+                out.put_u8(KEEP);
+                out.put_u64_le(channel.get());
+                acknowledgement.encode(out);
+                out.put_u64_le(*bytes);
+                write_ranges(ranges, out);
+            }
+            Self::Release(limits) => {
+                out.put_u8(RELEASE);
+                out.put_u64_le(u64::try_from(limits.age_max.as_nanos()).unwrap_or(u64::MAX));
+                out.put_u64_le(limits.bytes_max);
+            }
+            Self::Resend { channel, lineage, gap } => {
+                out.put_u8(RESEND);
+                out.put_u64_le(channel.get());
+                let after = Acknowledgement {
+                    lineage: *lineage,
+                    mark: gap.after,
+                };
+                after.encode(out);
+                out.put_u64_le(gap.last_id);
+            }
+        }
+    }
+
+    pub(super) fn read(content: &mut Reader<'_>) -> Result<Self, FormatError> {
+        let what = "event of copies";
+        match content.u8(what)? {
+            KEEP => Ok(Self::Keep {
+                channel: ChannelIncarnation::new(content.u64(what)?),
+                acknowledgement: Acknowledgement::decode(content)?,
+                bytes: content.u64(what)?,
+                ranges: read_ranges(content)?,
+            }),
+            RELEASE => Ok(Self::Release(CopyLimits {
+                age_max: Duration::from_nanos(content.u64(what)?),
+                bytes_max: content.u64(what)?,
+            })),
+            RESEND => {
+                let channel = ChannelIncarnation::new(content.u64(what)?);
+                let Acknowledgement { lineage, mark } = Acknowledgement::decode(content)?;
+                let gap = Gap {
+                    after: mark,
+                    last_id: content.u64(what)?,
+                };
+                Ok(Self::Resend { channel, lineage, gap })
+            }
+            _ => Err(FormatError::Value { what }),
+        }
+    }
+}

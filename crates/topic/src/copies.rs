@@ -1,0 +1,236 @@
+//! At a forwarding node: the messages that the cluster has taken, and that are kept in case it is restored.
+//!
+//! They are kept in *lots*, each with the mark of the cluster's last answer for it. Neighbouring lots are merged to
+//! bound their number. A merged lot is resent whole, and the cluster skips what it has of it.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use bytes::BufMut;
+use nsquorum_ids::{ClusterId, Gap, Mark};
+
+use crate::format::{FormatError, Reader};
+use crate::{LogTime, RunId, SeqSet};
+
+const LOTS_MAX: usize = 256;
+
+/// Who has taken forwarded messages, and how far its topic had come then.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Acknowledgement {
+    /// The cluster's lineage. The mark means nothing to other clusters.
+    pub lineage: ClusterId,
+    /// From the cluster's answer.
+    pub mark: Mark,
+}
+
+/// Which copies may stay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CopyLimits {
+    /// Since the cluster took them, without the time in which this node was down.
+    pub age_max: Duration,
+    /// For all copies of the topic.
+    pub bytes_max: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Lot {
+    pub(crate) numbers: SeqSet,
+    pub(crate) bytes: u64,
+    /// These three are of its last request.
+    pub(crate) run: RunId,
+    pub(crate) acknowledgement: Acknowledgement,
+    pub(crate) time: LogTime,
+}
+
+/// A topic's copies of forwarded messages.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Copies {
+    /// In the order in which the cluster took them.
+    lots: VecDeque<Lot>,
+    /// Of all lots.
+    numbers: SeqSet,
+    /// Of the last lot that was released.
+    released: Option<Acknowledgement>,
+    incomplete_at: Option<LogTime>,
+}
+
+impl Acknowledgement {
+    pub(crate) const ENCODED_BYTES: usize = 40;
+
+    fn is_in(self, lineage: ClusterId, gap: &Gap) -> bool {
+        self.lineage == lineage && gap.contains(self.mark)
+    }
+
+    /// `16 bytes lineage, u64 epoch, u64 term, u64 next id`.
+    pub(crate) fn encode(self, out: &mut Vec<u8>) {
+        out.put_slice(self.lineage.as_bytes());
+        out.put_u64_le(self.mark.epoch);
+        out.put_u64_le(self.mark.term);
+        out.put_u64_le(self.mark.next_id);
+    }
+
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
+        let what = "the cluster's mark";
+        let mut lineage = [0; 16];
+        lineage.copy_from_slice(reader.take(16, what)?);
+        Ok(Self {
+            lineage: ClusterId::new(lineage),
+            mark: Mark {
+                epoch: reader.u64(what)?,
+                term: reader.u64(what)?,
+                next_id: reader.u64(what)?,
+            },
+        })
+    }
+}
+
+impl Lot {
+    /// The topic of another epoch may not know the earlier lot, and would store it again.
+    fn may_merge_with(&self, later: &Self) -> bool {
+        let own = self.acknowledgement;
+        let other = later.acknowledgement;
+        own.lineage == other.lineage && own.mark.epoch == other.mark.epoch
+    }
+}
+
+impl Copies {
+    /// The messages that are kept.
+    pub const fn numbers(&self) -> &SeqSet {
+        &self.numbers
+    }
+
+    /// About how much of the log they take.
+    pub fn bytes(&self) -> u64 {
+        self.lots.iter().fold(0, |sum, lot| sum.saturating_add(lot.bytes))
+    }
+
+    /// The last mark that a cluster of this lineage has given, also if its copies are released.
+    pub fn latest_mark(&self, lineage: ClusterId) -> Option<Mark> {
+        let mut newest_first = self
+            .lots
+            .iter()
+            .rev()
+            .map(|lot| lot.acknowledgement)
+            .chain(self.released);
+        Some(newest_first.find(|found| found.lineage == lineage)?.mark)
+    }
+
+    /// What the wall clock showed when the cluster last lacked messages whose copies were released.
+    pub const fn incomplete_at(&self) -> Option<LogTime> {
+        self.incomplete_at
+    }
+
+    pub(crate) fn add(&mut self, lot: Lot) {
+        self.numbers.append(&lot.numbers);
+        self.lots.push_back(lot);
+        if self.lots.len() <= LOTS_MAX {
+            return;
+        }
+        // Lots of one run first: the cluster may have forgotten an earlier run.
+        let lots = &self.lots;
+        let cost = |place: &usize| {
+            let earlier = &lots[*place];
+            let later = &lots[place + 1];
+            (earlier.run != later.run, earlier.bytes.saturating_add(later.bytes))
+        };
+        let mergeable = (0..lots.len() - 1).filter(|place| lots[*place].may_merge_with(&lots[place + 1]));
+        let Some(place) = mergeable.min_by_key(cost) else {
+            return self.release_oldest();
+        };
+        if let Some(earlier) = self.lots.remove(place) {
+            let later = &mut self.lots[place];
+            later.numbers.append(&earlier.numbers);
+            later.bytes = later.bytes.saturating_add(earlier.bytes);
+        }
+    }
+
+    pub(crate) fn release(&mut self, limits: CopyLimits, now: LogTime) {
+        while let Some(oldest) = self.lots.front() {
+            let age = Duration::from_nanos(now.get().saturating_sub(oldest.time.get()));
+            if age < limits.age_max && self.bytes() <= limits.bytes_max {
+                return;
+            }
+            self.release_oldest();
+        }
+    }
+
+    fn release_oldest(&mut self) {
+        if let Some(oldest) = self.lots.pop_front() {
+            self.numbers = self.numbers.split_off_missing(&oldest.numbers);
+            self.released = Some(oldest.acknowledgement);
+        }
+    }
+
+    /// Takes out the copies that the cluster may lack. Afterwards no mark lies in the gap.
+    pub(crate) fn take_lost(&mut self, lineage: ClusterId, gap: &Gap, wall_time: LogTime) -> SeqSet {
+        let mut lost = SeqSet::default();
+        for lot in std::mem::take(&mut self.lots) {
+            if lot.acknowledgement.is_in(lineage, gap) {
+                lost.append(&lot.numbers);
+            } else {
+                self.lots.push_back(lot);
+            }
+        }
+        self.numbers = self.numbers.split_off_missing(&lost);
+        if self.released.is_some_and(|released| released.is_in(lineage, gap)) {
+            self.incomplete_at = Some(wall_time);
+            // Earlier copies were released too, which a restore of an older backup would need.
+            self.released = Some(Acknowledgement {
+                lineage,
+                mark: gap.after,
+            });
+        }
+        lost
+    }
+
+    /// A leader start has moved the log clock. That ages no copy, so a wrong clock releases none.
+    pub(crate) fn skip(&mut self, before: LogTime, after: LogTime) {
+        for lot in &mut self.lots {
+            lot.time = LogTime::new(lot.time.get().saturating_add(after.get() - before.get()));
+        }
+    }
+
+    pub(crate) fn encoded_bytes_max(&self) -> u64 {
+        const FIXED: u64 = 56;
+        const LOT: u64 = 128;
+        FIXED + LOT * self.lots.len() as u64 + self.numbers.encoded_bytes_max()
+    }
+
+    /// `u16 lots, each the number set, u64 bytes, u64 run, its mark, u64 log time; u8 1 if a released mark follows;
+    /// u64 wall time of the last incomplete resend, or 0`.
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        out.put_u16_le(self.lots.len() as u16);
+        for lot in &self.lots {
+            lot.numbers.encode(out);
+            out.put_u64_le(lot.bytes);
+            out.put_u64_le(lot.run.get());
+            lot.acknowledgement.encode(out);
+            out.put_u64_le(lot.time.get());
+        }
+        out.put_u8(u8::from(self.released.is_some()));
+        if let Some(released) = self.released {
+            released.encode(out);
+        }
+        out.put_u64_le(self.incomplete_at.map_or(0, LogTime::get));
+    }
+
+    pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
+        let what = "copies";
+        let mut copies = Self::default();
+        for _ in 0..reader.u16(what)? {
+            copies.add(Lot {
+                numbers: SeqSet::decode(reader)?,
+                bytes: reader.u64(what)?,
+                run: RunId::new(reader.u64(what)?),
+                acknowledgement: Acknowledgement::decode(reader)?,
+                time: LogTime::new(reader.u64(what)?),
+            });
+        }
+        if reader.flag(what)? {
+            copies.released = Some(Acknowledgement::decode(reader)?);
+        }
+        let incomplete_at = reader.u64(what)?;
+        copies.incomplete_at = (incomplete_at > 0).then_some(LogTime::new(incomplete_at));
+        Ok(copies)
+    }
+}

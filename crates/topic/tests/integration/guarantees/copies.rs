@@ -1,0 +1,112 @@
+//! The copies of a forwarding node.
+
+use std::time::Duration;
+
+use nsquorum_ids::{ClusterId, FeatureLevel, Gap, Mark};
+use nsquorum_topic::{Acknowledgement, CopyEvent, CopyLimits, Event, RunId, Seq};
+
+use super::topic::{Topic, create, range};
+
+const LINEAGE: ClusterId = ClusterId::new([1; 16]);
+const HOUR: u64 = 3_600_000_000_000;
+
+fn host(messages: usize) -> Topic {
+    let mut topic = Topic::new();
+    topic.level = FeatureLevel::HEALTH;
+    topic.events(&[create("forward"), Event::BeginRun { run: RunId::new(7) }]);
+    topic.publish(messages);
+    topic
+}
+
+const fn mark(epoch: u64, next_id: u64) -> Mark {
+    Mark {
+        epoch,
+        term: 1,
+        next_id,
+    }
+}
+
+fn keep(topic: &mut Topic, number: u64, mark: Mark) {
+    topic.events(&[Event::Copies(CopyEvent::Keep {
+        channel: topic.id("forward"),
+        acknowledgement: Acknowledgement { lineage: LINEAGE, mark },
+        bytes: 100,
+        ranges: vec![range(number, number)],
+    })]);
+}
+
+/// Returns what is unfinished afterwards.
+fn resend(topic: &mut Topic, after: Mark) -> Vec<u64> {
+    let gap = Gap { after, last_id: 9_999 };
+    topic.events(&[Event::Copies(CopyEvent::Resend {
+        channel: topic.id("forward"),
+        lineage: LINEAGE,
+        gap,
+    })]);
+    topic.unfinished("forward")
+}
+
+fn release(topic: &mut Topic, bytes_max: u64) -> u64 {
+    let limits = CopyLimits {
+        age_max: Duration::from_nanos(HOUR),
+        bytes_max,
+    };
+    topic.events(&[Event::Copies(CopyEvent::Release(limits))]);
+    topic.state.copies().numbers().len()
+}
+
+#[test]
+fn only_what_the_cluster_took_in_the_gap_is_reopened_and_keeps_its_run_and_its_log() {
+    let mut topic = host(4);
+    topic.finish("forward", 3, 3);
+    // The first one was refused, and redriven later.
+    for (number, next_id) in [(2, 11), (3, 12), (4, 13), (1, 14)] {
+        keep(&mut topic, number, mark(1, next_id));
+    }
+    topic.start_leader(0);
+    topic.events(&[Event::BeginRun { run: RunId::new(8) }]);
+    assert!(topic.unfinished("forward").is_empty());
+    assert_eq!(resend(&mut topic, mark(1, 11)), [1, 4]);
+    assert_eq!(topic.state.run_of(Seq::new(1)), Some(RunId::new(7)));
+    assert!(topic.state.index_point(Seq::new(1)).is_some());
+    assert_eq!(topic.state.copies().latest_mark(LINEAGE), Some(mark(1, 11)));
+}
+
+#[test]
+fn a_rewrite_of_the_log_must_carry_the_copies() {
+    let mut topic = host(3);
+    keep(&mut topic, 1, mark(1, 2));
+    topic.finish("forward", 2, 3);
+    assert!(!topic.retain(1, 3, &[]));
+    assert!(topic.retain(1, 3, &[1]));
+    assert!(topic.state.retained_at(Seq::new(1)).is_some());
+    release(&mut topic, 0);
+    assert!(topic.state.retained_at(Seq::new(1)).is_none());
+}
+
+#[test]
+fn many_requests_take_bounded_room_and_no_resend_reaches_into_an_earlier_epoch() {
+    let mut topic = host(900);
+    for number in 1..=900 {
+        keep(&mut topic, number, mark(if number < 302 { 1 } else { 302 }, number + 1));
+    }
+    let with_copies = topic.state.encode().len();
+    assert!((595..=601).contains(&resend(&mut topic, mark(302, 601))[0]));
+    assert_eq!(resend(&mut topic, mark(302, 302)), Vec::from_iter(302..=900));
+    assert!(with_copies - host(900).state.encode().len() < 30_000);
+}
+
+#[test]
+fn copies_age_only_while_the_node_runs_and_a_released_one_that_is_lost_is_noted() {
+    let mut topic = host(3);
+    (1..=3).for_each(|number| keep(&mut topic, number, mark(1, number + 1)));
+    topic.start_leader(100 * HOUR);
+    assert_eq!([300, 299].map(|bytes_max| release(&mut topic, bytes_max)), [3, 2]);
+    assert_eq!(resend(&mut topic, mark(1, 3)), [3]);
+    assert_eq!(topic.state.copies().incomplete_at(), None);
+    topic.time += HOUR;
+    assert_eq!(release(&mut topic, 300), 0);
+    resend(&mut topic, mark(1, 2));
+    assert!(topic.state.copies().incomplete_at().is_some());
+    assert_eq!(topic.state.copies().latest_mark(LINEAGE), Some(mark(1, 2)));
+}
