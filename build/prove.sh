@@ -143,6 +143,7 @@ line_upgrade() { # two releases in one cluster
     previous=$(previous_release) && level_12=$(release_program tests/releases/format-3) &&
         NSQUORUM_OTHER_BINARY=$previous cluster_test upgrade &&
         NSQUORUM_OTHER_BINARY=$previous tests/teams/run prove_upgrade &&
+        NSQUORUM_OTHER_BINARY=$previous tests/forwarding/run prove_releases &&
         NSQUORUM_OTHER_BINARY=$level_12 tests/teams/run prove_upgrade &&
         NSQUORUM_OTHER_BINARY=$level_12 tests/forwarding/run prove_upgrade
 }

@@ -255,6 +255,7 @@ simulate_tier() {
     seeds "$1" 15 100 --cuts held --nodes 6 --joining 1
     seeds "$1" 10 50 --cuts held
     seeds "$1" 20 200 --moving
+    seeds "$1" 20 200 --resending
     seeds "$1" 20 100 --racing --faults pause
     seeds "$1" 5 50 --racing
     seeds "$1" 12 24 --sick

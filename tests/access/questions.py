@@ -98,6 +98,7 @@ CLIENTS = [
     *ask("POST /pub", SPECIAL_TOPICS, b"hello"),
     *ask("POST /mpub", TOPICS, b"hello"),
     *ask("POST /forward", TOPICS, FORWARDED_MESSAGE),
+    *ask("POST /forward/report, GET /api/v1/hosts"),
     *ask("POST /receive", SPECIAL_CHANNELS),
     *ask("POST /settle", CHANNELS, b'{"items":[]}'),
     *ask(f"POST /failure?id={ID}", CHANNELS, b"why"),

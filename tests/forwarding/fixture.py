@@ -5,6 +5,7 @@ import contextlib
 import json
 import os
 import pathlib
+import shutil
 import signal
 import subprocess
 import tempfile
@@ -30,6 +31,9 @@ FLAGS = [
     "--disk-refuse-all-below=32MiB",
 ]
 ONE_DISK = "means one disk until the cluster has the message"
+KEEP = "--forward-keep=48h"
+CERTIFICATE = pathlib.Path(__file__).resolve().parents[1] / "interop" / "certificate"
+CERT, KEY = CERTIFICATE / "cert.pem", CERTIFICATE / "key.pem"
 
 
 def numbered(count, prefix="message"):
@@ -77,6 +81,16 @@ class Queue(Node):
         if self.process:
             self.process.stop(signal.SIGKILL)
 
+    def lose_disk(self):
+        self.kill()
+        shutil.rmtree(self.data)
+
+    def restore(self, vault, *flags):
+        """Replaces the node's data by a backup, and starts the node."""
+        self.lose_disk()
+        nsquorum("restore", f"--from={vault}", f"--data-path={self.data}", *flags)
+        self.restart()
+
     def ask(self, *arguments, code=0):
         return nsquorum(*arguments, *self.access, code=code)
 
@@ -106,6 +120,18 @@ class Queue(Node):
         problems = get_json(self.http, "/api/v1/problems")["items"]
         return {problem["subject"]["topic"]: problem["text"] for problem in problems if problem["code"] == code}
 
+    def advice(self):
+        """The texts of the advice, by code."""
+        return {given["code"]: given["text"] for given in get_json(self.http, "/cluster/status")["advice"]}
+
+    def hosts(self):
+        """At a cluster: the states of its hosts, by name."""
+        return {host["name"]: host["state"] for host in self.rows("hosts", "list")}
+
+    def may_retire(self):
+        [node] = get_json(self.http, "/api/v1/nodes")["items"]
+        return self.ask("node", "check", node["id"], code=None).returncode == 0
+
     def stats(self, topic):
         """The topic's entry in /stats, or None."""
         topics = get_json(self.http, f"/stats?format=json&topic={urllib.parse.quote(topic)}")["topics"]
@@ -132,6 +158,22 @@ class Site(contextlib.ExitStack):
     def __enter__(self):
         self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="forwarding-")))
         return self
+
+    def write(self, name, text):
+        """By a rename, so that no node reads half of the file."""
+        draft = self.folder / "draft"
+        draft.touch(0o600)
+        draft.write_text(text)
+        return draft.rename(self.folder / name)
+
+    def accounts(self, **rights):
+        """Writes a file NAME.token for each account. Returns the flags of a cluster that requires them."""
+        lines = ""
+        for name, right in rights.items():
+            account = json.loads(nsquorum("token", "new", name, right, "--json").stdout)
+            self.write(f"{name}.token", account["token"])
+            lines += account["line"] + "\n"
+        return [f"--admin-tokens-file={self.write('tokens', lines)}", "--require-accounts"]
 
     def node(self, name, binary=BINARY):
         """A node that is not started yet."""

@@ -18,7 +18,7 @@ class Request(NamedTuple):
 class Link(http.server.ThreadingHTTPServer):
     """Each topic has a rule: a function from a request to a status and a body, or to None for no answer.
 
-    Without a rule, requests are delivered. `requests` keeps all that arrived, by topic.
+    Without a rule, requests are delivered. `requests` keeps all that arrived, by topic. Reports have the topic None.
     """
 
     def __init__(self, cluster_address):
@@ -63,7 +63,7 @@ class Link(http.server.ThreadingHTTPServer):
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         link = self.server
-        [topic] = urllib.parse.parse_qs(urllib.parse.urlsplit(self.path).query)["topic"]
+        [topic] = urllib.parse.parse_qs(urllib.parse.urlsplit(self.path).query).get("topic", [None])
         # Tests kill the node that sends.
         with contextlib.suppress(ConnectionError):
             request = Request(self.path, self.rfile.read(int(self.headers["Content-Length"])))

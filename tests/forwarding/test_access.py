@@ -1,29 +1,18 @@
 """A cluster that requires TLS or accounts."""
 
 import json
-import pathlib
 import subprocess
 import unittest
 
 from harness.http_client import answers
 from harness.waiting import wait_for
 
-from fixture import Site, nsquorum, numbered
-
-CERTIFICATE = pathlib.Path(__file__).resolve().parents[1] / "interop" / "certificate"
-CERT, KEY = CERTIFICATE / "cert.pem", CERTIFICATE / "key.pem"
+from fixture import CERT, KEY, Site, nsquorum, numbered
 
 
 class Access(unittest.TestCase):
     def setUp(self):
         self.site = self.enterContext(Site())
-
-    def write(self, name, text):
-        """By a rename, so that no node reads half of the file."""
-        draft = self.site.folder / "draft"
-        draft.touch(0o600)
-        draft.write_text(text)
-        return draft.rename(self.site.folder / name)
 
     def until_logged(self, host, text):
         wait_for(f"{host.name} to log {text!r}", lambda: text in host.process.text())
@@ -69,15 +58,15 @@ class Access(unittest.TestCase):
         accounts = {
             name: json.loads(nsquorum("token", "new", name, right, "--json").stdout) for name, right in rights.items()
         }
-        tokens = self.write("tokens", "".join(account["line"] + "\n" for account in accounts.values()))
+        tokens = self.site.write("tokens", "".join(account["line"] + "\n" for account in accounts.values()))
         cluster = self.site.node("cluster")
         cluster.launch(f"--admin-tokens-file={tokens}", "--require-accounts", f"--tls-cert={CERT}", f"--tls-key={KEY}")
         wait_for("the cluster to be ready", lambda: answers(cluster.http, "/ready"))
-        cluster.access.append(f"--token-file={self.write('ops.token', accounts['ops']['token'])}")
+        cluster.access.append(f"--token-file={self.site.write('ops.token', accounts['ops']['token'])}")
         for topic in ("orders", "invoices"):
             cluster.create(topic)
 
-        token_file = self.write("host.token", accounts["shop"]["token"])
+        token_file = self.site.write("host.token", accounts["shop"]["token"])
         host = self.site.host(
             f"https://{cluster.https}", f"--tls-root-ca-file={CERT}", f"--forward-token-file={token_file}"
         )
@@ -92,7 +81,7 @@ class Access(unittest.TestCase):
         self.assertEqual((cluster.bodies("orders"), cluster.bodies("invoices")), (numbered(3), []))
         self.assertEqual((stranger.waiting("orders"), host.waiting("invoices")), (1, 3))
 
-        self.write("host.token", accounts["billing"]["token"] + "\n")
+        self.site.write("host.token", accounts["billing"]["token"] + "\n")
         host.until_forwarded("invoices")
         self.assertEqual(cluster.bodies("invoices"), numbered(3))
         for account in accounts.values():

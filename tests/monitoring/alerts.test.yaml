@@ -229,6 +229,54 @@ tests:
         eval_time: 10m
         exp_samples: []
 
+  - name: a host that dies with its backlog pages for an hour, and one that has forwarded it first does not
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_problems{job="nsquorum-forwarding",instance="a",code="not_forwarding",severity="warning"}'
+        values: '1x9 stale'
+      - series: 'up{job="nsquorum-forwarding",instance="a"}'
+        values: '1x9 stale'
+      - series: 'nsquorum_problems{job="nsquorum-forwarding",instance="b",code="not_forwarding",severity="warning"}'
+        values: '1x9 stale'
+      - series: 'up{job="nsquorum-forwarding",instance="b"}'
+        values: '1x12 stale'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumNotForwarding",alertstate="firing"})
+        eval_time: 60m
+        exp_samples:
+          - {labels: '{job="nsquorum-forwarding",instance="a",severity="page"}', value: 1}
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumNotForwarding",alertstate="firing"})
+        eval_time: 75m
+        exp_samples: []
+
+  - name: a silent host with a backlog and an incomplete resend are tickets, and an unknown backlog is none
+    interval: 1m
+    input_series:
+      - series: 'nsquorum_advice{job="nsquorum",instance="a",code="host_silent"}'
+        values: '1x9 stale'
+      - series: 'nsquorum_advice{job="nsquorum",instance="a",code="resend_incomplete"}'
+        values: '1x9 stale'
+      - series: 'nsquorum_advice{job="nsquorum",instance="a",code="backlog_unknown"}'
+        values: '1x20'
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumHostSilent",alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumHostSilent",alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumHostSilent",alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumResendIncomplete",alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
+      - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumResendIncomplete",alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+
   - name: a disk that fills in five hours pages, as does a full one, and one that fills in a day does not
     interval: 1m
     input_series:

@@ -42,6 +42,8 @@ pub(crate) fn recover(world: &mut World, survivor: NodeId, logs: &mut Logs, hist
         last: *with_log.last().expect("the metadata are there"),
         with_log,
         left_out: BTreeSet::new(),
+        cluster: world.cluster,
+        resends: true,
     };
     let now = world.wall_time();
     let disk = &mut world.machine(survivor).disk;

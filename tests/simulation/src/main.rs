@@ -98,6 +98,12 @@ struct Arguments {
     /// Nodes announce the feature level before verdicts, at which most runs with --sick must fail.
     #[arg(long, requires = "sick")]
     without_verdicts: bool,
+    /// Hosts keep copies, while their cluster and its topic are restored and recovered again and again.
+    #[arg(long, conflicts_with_all = ["joining", "moving", "racing", "restoring", "sick"])]
+    resending: bool,
+    /// Restores of the cluster record no gap, so that most runs with --resending must fail.
+    #[arg(long, requires = "resending")]
+    no_resend: bool,
     /// Virtual seconds with faults.
     #[arg(long, default_value_t = 20)]
     seconds: u64,
@@ -129,6 +135,9 @@ impl Arguments {
         let mut line = vec![format!("--seed={seed}"), format!("--seconds={}", self.seconds)];
         if self.moving {
             line.push("--moving".to_owned());
+        } else if self.resending {
+            line.push("--resending".to_owned());
+            line.extend(self.no_resend.then(|| "--no-resend".to_owned()));
         } else if self.racing {
             line.push("--racing".to_owned());
         } else if self.restoring {
@@ -171,6 +180,8 @@ fn main() -> ExitCode {
         settings: arguments.settings,
         cuts: arguments.cuts,
         moving: arguments.moving,
+        resending: arguments.resending,
+        no_resend: arguments.no_resend,
         racing: arguments.racing,
         sick: arguments
             .sick

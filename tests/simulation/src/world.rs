@@ -9,7 +9,7 @@ use std::time::Duration;
 use nsquorum_broker::Broker;
 use nsquorum_consensus::ClusterNode;
 use nsquorum_environment::WallTime;
-use nsquorum_ids::{FEATURE_LEVEL, FeatureLevel, GroupId, LogIndex, NodeId};
+use nsquorum_ids::{ClusterId, FEATURE_LEVEL, FeatureLevel, GroupId, LogIndex, NodeId};
 use nsquorum_links::{MemoryMesh, MeshOptions, MeshOrder};
 use nsquorum_storage::{GroupLog as _, NodeStore as _};
 
@@ -57,6 +57,8 @@ pub(crate) struct World {
     seed: u64,
     now: Duration,
     pub(crate) mesh: MemoryMesh,
+    /// The id that forwarding nodes are told.
+    pub(crate) cluster: ClusterId,
     /// The feature level that nodes announce when they start.
     pub(crate) level: FeatureLevel,
     machines: BTreeMap<NodeId, Machine>,
@@ -128,6 +130,7 @@ impl World {
         Self {
             seed,
             now: Duration::ZERO,
+            cluster: ClusterId::new(u128::from(seed).to_be_bytes()),
             level: FEATURE_LEVEL,
             mesh: MemoryMesh::new(MeshOptions {
                 order,
@@ -141,6 +144,25 @@ impl World {
             next_node: founders + newcomers,
             dice,
         }
+    }
+
+    /// Another cluster at the same addresses and the same time. Of its three nodes, which are off, one is the founder.
+    pub(crate) fn successor(&self, founder: NodeId) -> Self {
+        let seed = self.dice.next();
+        let mut next = Self {
+            now: self.now,
+            grows: true,
+            next_node: self.next_node + 2,
+            founders: BTreeSet::from([founder]),
+            ..Self::new(seed, 0, 0)
+        };
+        next.machines
+            .insert(founder, Machine::new(seed, founder.get(), Part::Founder));
+        for number in [next.next_node - 1, next.next_node] {
+            next.machines
+                .insert(NodeId::new(number), Machine::new(seed, number, Part::Asks));
+        }
+        next
     }
 
     pub(crate) const fn now(&self) -> Duration {

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use nsquorum_broker::{Broker, forward_topics};
+use nsquorum_broker::{Broker, HostSettings, forward_topics};
 use nsquorum_consensus::{Cluster, ClusterNode, ConsensusOptions};
 use nsquorum_environment::{Environment, Random, TokioClock};
-use nsquorum_ids::{FEATURE_LEVEL, NodeId};
+use nsquorum_ids::{ClusterId, FEATURE_LEVEL, NodeId};
 use nsquorum_storage::NodeStore as _;
 use parking_lot::Mutex;
 use tokio::runtime::Runtime;
@@ -27,6 +27,7 @@ use crate::world::{TICK, World};
 /// The node number of host 0, above those of the cluster.
 const FIRST_NODE: u64 = 100;
 const SHARED_RUN: u64 = 77;
+const KEEP_FOR: Duration = Duration::from_secs(3600);
 /// A power cut comes once in so many ticks, on average.
 const TICKS_PER_POWER_CUT: u64 = 1000;
 
@@ -55,6 +56,8 @@ pub(super) struct Host {
     starts_at: Duration,
     draws_shared_run: Arc<AtomicBool>,
     pub(super) uplink: Uplink,
+    /// Whether it has `--forward-keep`.
+    pub(super) keeps: bool,
     pub(super) ledger: Arc<Mutex<Ledger>>,
     pub(super) power_cuts: usize,
     /// How many publishes it had had when its disk was copied.
@@ -68,6 +71,7 @@ impl Host {
             dice: Dice::new(seed, "host"),
             disk: Disk::new(Dice::new(seed, "disk")),
             process: None,
+            keeps: Dice::new(seed, "keeps").percent(50),
             starts_at: Duration::ZERO,
             draws_shared_run: Arc::new(AtomicBool::new(shares_run)),
             uplink: Uplink::new(id, Dice::new(seed, "uplink")),
@@ -154,7 +158,13 @@ impl Host {
             dice: Dice::new(self.dice.next(), "producer"),
             ledger: Arc::clone(&self.ledger),
         };
-        let serving = serve(options, broker, self.uplink.destination(), producer);
+        let settings = HostSettings {
+            directory: ClusterId::new([0; 16]),
+            name: format!("host{}", self.id),
+            keep_for: self.keeps.then_some(KEEP_FOR),
+            keep_bytes: u64::MAX,
+        };
+        let serving = serve(options, settings, broker, self.uplink.destination(), producer);
         drop(runtime.spawn(async {
             if let Err(error) = serving.await {
                 trace::fail(format_args!("moving: a host does not start: {error}"));
@@ -167,6 +177,7 @@ impl Host {
 
 async fn serve(
     options: ConsensusOptions,
+    settings: HostSettings,
     broker: Broker,
     destination: SimulatedDestination,
     producer: Producer,
@@ -174,7 +185,7 @@ async fn serve(
     let cluster = Arc::new(ClusterNode::start(options, Arc::new(broker.clone())).await?);
     broker.connect(Arc::clone(&cluster) as Arc<dyn Cluster>);
     cluster.announce_level(FEATURE_LEVEL).await?;
-    broker.become_forwarding_node();
-    tokio::join!(forward_topics(broker.clone(), destination), producer.run(broker));
+    let host = broker.become_forwarding_node(settings);
+    tokio::join!(forward_topics(broker.clone(), host, destination), producer.run(broker));
     Ok(())
 }

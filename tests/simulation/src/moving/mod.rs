@@ -7,6 +7,7 @@ mod host;
 mod invoice;
 mod names;
 mod producer;
+pub(crate) mod resending;
 mod uplink;
 
 use std::sync::Arc;

@@ -34,6 +34,8 @@ pub(super) struct Ledger {
     pub(super) is_draining: bool,
     /// Whether the host has had no message left since then.
     pub(super) is_drained: bool,
+    /// Whether every invoice is a new and correct one.
+    pub(super) is_careful: bool,
 }
 
 pub(super) struct Producer {
@@ -52,7 +54,7 @@ impl Producer {
                 redrive(&broker).await;
             }
             if is_draining {
-                let is_drained = broker.unforwarded().await == Some(Unforwarded::default());
+                let is_drained = broker.only_here().await == Some(Unforwarded::default());
                 self.ledger.lock().is_drained = is_drained;
             } else {
                 self.publish(&broker).await;
@@ -74,7 +76,7 @@ impl Producer {
     fn note_next_invoice(&self) -> Invoice {
         let mut ledger = self.ledger.lock();
         let published = Published {
-            invoice: self.invoice_after(&ledger.published),
+            invoice: self.next_invoice(&ledger),
             is_after_switch: ledger.has_keys,
             is_acknowledged: false,
         };
@@ -83,7 +85,8 @@ impl Producer {
     }
 
     /// A new invoice, a repeated one, or one with a reused number or none.
-    fn invoice_after(&self, published: &[Published]) -> Invoice {
+    fn next_invoice(&self, ledger: &Ledger) -> Invoice {
+        let published = &ledger.published;
         let serial = published.len() as u64;
         let new = Invoice {
             host: self.host,
@@ -91,6 +94,9 @@ impl Producer {
             customer: self.dice.below(CUSTOMERS),
             number: Some(serial),
         };
+        if ledger.is_careful {
+            return new;
+        }
         let mut acknowledged = published.iter().rev().filter(|earlier| earlier.is_acknowledged);
         let Some(earlier) = acknowledged.nth(self.dice.below(5) as usize) else {
             return new;

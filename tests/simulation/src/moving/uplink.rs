@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 
-use nsquorum_api::forward::{ForwardAnswer, ForwardRequest, MessageMark, RefusedMessage};
-use nsquorum_broker::{Destination, ForwardAttempt, ForwardFailure, PublishError, Receipt};
+use nsquorum_api::forward::{ForwardAnswer, ForwardRequest};
+use nsquorum_api::host_report::{HostReport, ReportAnswer};
+use nsquorum_broker::{Broker, Destination, ForwardAttempt, ForwardFailure};
+use nsquorum_ids::ClusterId;
 use nsquorum_protocol::TopicName;
 use tokio::sync::oneshot;
 
@@ -23,9 +25,15 @@ struct Sent {
     answer: oneshot::Sender<Result<ForwardAnswer, ForwardFailure>>,
 }
 
+struct SentReport {
+    report: HostReport,
+    answer: oneshot::Sender<ReportAnswer>,
+}
+
 /// The end in the host's process.
 pub(super) struct SimulatedDestination {
     requests: Sender<Sent>,
+    reports: Sender<SentReport>,
     dice: Arc<Dice>,
 }
 
@@ -50,12 +58,41 @@ impl Destination for SimulatedDestination {
         }
     }
 
+    async fn report(&self, _: usize, report: &HostReport) -> Result<ReportAnswer, String> {
+        let (answer, answered) = oneshot::channel();
+        let report = report.clone();
+        drop(self.reports.send(SentReport { report, answer }));
+        answered.await.map_err(|_| "no answer".to_owned())
+    }
+
     async fn renew_credentials(&self) {}
 }
 
 struct UnderWay {
     sent: Sent,
-    receipt: Receiver<Result<Receipt, PublishError>>,
+    answer: Receiver<anyhow::Result<ForwardAnswer>>,
+}
+
+/// What the HTTP server of a node of the cluster `id` asks of its broker.
+async fn serve(broker: Broker, id: ClusterId, request: ForwardRequest, account: u64) -> anyhow::Result<ForwardAnswer> {
+    let cluster = broker.cluster_identity(id);
+    let count = request.messages.len();
+    let mut answer = ForwardAnswer::default();
+    if request.expected.excludes(cluster) {
+        trace::line(format_args!("moving: host {account} expects another cluster"));
+    } else if count > 0 {
+        let receipt = broker
+            .accept_forwarded(&topic(), request, account, None)
+            .receipt()
+            .await?;
+        answer = receipt
+            .into_forward_answer(count)
+            .expect("the receipt of a forwarded request");
+    } else if let Some(mark) = request.expected.mark {
+        answer.gap = broker.gap_at(&topic(), mark).await?;
+    }
+    answer.cluster = Some(cluster);
+    Ok(answer)
 }
 
 /// The network's end. It outlasts the host's processes, as their requests do.
@@ -64,6 +101,14 @@ pub(super) struct Uplink {
     dice: Arc<Dice>,
     sender: Sender<Sent>,
     requests: Receiver<Sent>,
+    report_sender: Sender<SentReport>,
+    reports: Receiver<SentReport>,
+    /// Requests are lost.
+    pub(super) is_cut: bool,
+    /// Whether a request has ever expected a cluster.
+    pub(super) knows_cluster: bool,
+    /// How often the cluster has named a gap.
+    pub(super) gaps: usize,
     under_way: Vec<UnderWay>,
     /// The run under which each number was last the first of a request.
     runs: BTreeMap<u64, u64>,
@@ -78,11 +123,17 @@ pub(super) struct Uplink {
 impl Uplink {
     pub(super) fn new(host: u64, dice: Dice) -> Self {
         let (sender, requests) = channel();
+        let (report_sender, reports) = channel();
         Self {
             host,
             dice: Arc::new(dice),
             sender,
             requests,
+            report_sender,
+            reports,
+            is_cut: false,
+            knows_cluster: false,
+            gaps: 0,
             under_way: Vec::new(),
             runs: BTreeMap::new(),
             refused: BTreeSet::new(),
@@ -94,6 +145,7 @@ impl Uplink {
     pub(super) fn destination(&self) -> SimulatedDestination {
         SimulatedDestination {
             requests: self.sender.clone(),
+            reports: self.report_sender.clone(),
             dice: Arc::clone(&self.dice),
         }
     }
@@ -106,70 +158,61 @@ impl Uplink {
     /// Carries requests to the cluster, and answers back.
     pub(super) fn carry(&mut self, world: &World) {
         while let Ok(sent) = self.requests.try_recv() {
-            self.deliver(sent, world);
+            if !self.is_cut {
+                self.deliver(sent, world);
+            }
+        }
+        while let Ok(sent) = self.reports.try_recv() {
+            let Some(node) = world.running(*self.dice.pick(&world.nodes())) else {
+                continue;
+            };
+            let answer = node.enter(|| node.broker()?.answer_report(world.cluster, &sent.report).ok());
+            if let Some(answer) = answer {
+                drop(sent.answer.send(answer));
+            }
         }
         for under_way in std::mem::take(&mut self.under_way) {
-            match under_way.receipt.try_recv() {
+            match under_way.answer.try_recv() {
                 Err(TryRecvError::Empty) => self.under_way.push(under_way),
                 Err(TryRecvError::Disconnected) => {}
-                Ok(receipt) => self.answer(under_way.sent, receipt),
+                Ok(answer) => self.answer(under_way.sent, answer),
             }
         }
     }
 
     fn deliver(&mut self, sent: Sent, world: &World) {
         let request = sent.request.clone();
-        let Some(first) = request.messages.first() else {
-            // It only reports dead letters, which the HTTP server answers by itself.
-            return drop(sent.answer.send(Ok(ForwardAnswer::default())));
-        };
-        let earlier_run = self.runs.insert(first.number, request.run);
-        self.renamed_runs += usize::from(earlier_run.is_some_and(|run| run != request.run));
+        self.knows_cluster |= request.expected.cluster.is_some();
+        if let Some(first) = request.messages.first() {
+            let earlier_run = self.runs.insert(first.number, request.run);
+            self.renamed_runs += usize::from(earlier_run.is_some_and(|run| run != request.run));
+        }
         let node = *self.dice.pick(&world.nodes());
         let numbers: Vec<u64> = request.messages.iter().map(|message| message.number).collect();
         trace::line(format_args!("moving: host {} sends {numbers:?} to {node}", self.host));
         let account = self.host;
         let delay = self.dice.millis(0, if self.dice.percent(5) { 1000 } else { 50 });
-        let receipt = world.ask(node, |broker| async move {
+        let cluster = world.cluster;
+        let answer = world.ask(node, |broker| async move {
             tokio::time::sleep(delay).await;
-            let ticket = broker.accept_forwarded(&topic(), request, account, None);
-            ticket.receipt().await
+            serve(broker, cluster, request, account).await
         });
-        if let Some(receipt) = receipt {
-            self.under_way.push(UnderWay { sent, receipt });
+        if let Some(answer) = answer {
+            self.under_way.push(UnderWay { sent, answer });
         }
     }
 
-    fn answer(&mut self, sent: Sent, receipt: Result<Receipt, PublishError>) {
-        trace::line(format_args!("moving: host {} is answered {receipt:?}", self.host));
-        let answer = match receipt {
-            Ok(Receipt::Forwarded(refusals)) => {
-                let refused = refusals.iter().map(|refusal| RefusedMessage {
-                    number: refusal.number,
-                    reason: refusal.why.to_string(),
-                });
-                Ok(self.accepted_but_for(refused.collect(), &sent.request))
+    fn answer(&mut self, sent: Sent, answer: anyhow::Result<ForwardAnswer>) {
+        let answer = answer.map_err(|error| ForwardFailure::Other(error.to_string()));
+        trace::line(format_args!("moving: host {} is answered {answer:?}", self.host));
+        if let Ok(answer) = &answer {
+            self.gaps += usize::from(answer.gap.is_some());
+            for message in &sent.request.messages {
+                if answer.refused.iter().any(|refusal| refusal.number == message.number) {
+                    self.refused.extend(Invoice::of_body(&message.body));
+                }
             }
-            Ok(Receipt::OtherNewest(newest)) => Err(ForwardFailure::OtherNewest(MessageMark {
-                number: newest.number.get(),
-                fingerprint: newest.fingerprint,
-            })),
-            Ok(other) => return trace::fail(format_args!("moving: a forwarded request is answered {other:?}")),
-            Err(error) => Err(ForwardFailure::Other(error.to_string())),
-        };
+        }
         self.lost_answers += usize::from(sent.answer.send(answer).is_err());
-    }
-
-    fn accepted_but_for(&mut self, refused: Vec<RefusedMessage>, request: &ForwardRequest) -> ForwardAnswer {
-        for message in &request.messages {
-            if refused.iter().any(|refusal| refusal.number == message.number) {
-                self.refused.extend(Invoice::of_body(&message.body));
-            }
-        }
-        ForwardAnswer {
-            accepted: (request.messages.len() - refused.len()) as u64,
-            refused,
-            ..ForwardAnswer::default()
-        }
     }
 }

@@ -16,20 +16,20 @@ use crate::dice::Dice;
 use crate::trace;
 use crate::world::World;
 
-pub(super) struct Backup {
-    pub(super) topic: TopicName,
+pub(crate) struct Backup {
+    pub(crate) topic: TopicName,
     /// The state before its first entry.
-    pub(super) first_state: TopicState,
+    pub(crate) first_state: TopicState,
     /// The state after its last entry.
-    pub(super) state: TopicState,
-    pub(super) messages: BTreeMap<Seq, Bytes>,
-    pub(super) ids: MessageIds,
+    pub(crate) state: TopicState,
+    pub(crate) messages: BTreeMap<Seq, Bytes>,
+    pub(crate) ids: MessageIds,
     upload: Bytes,
 }
 
 impl Backup {
     /// `None` if the node has no log of the group that a restore would take.
-    pub(super) fn take(world: &World, node: NodeId, topic: &TopicName, group: GroupId) -> Option<Self> {
+    pub(crate) fn take(world: &World, node: NodeId, topic: &TopicName, group: GroupId) -> Option<Self> {
         let metadata = world.running(node)?.cluster()?.metadata().borrow().clone();
         let record = metadata.topic(topic).filter(|record| record.group == group)?;
         let (_, machine) = world.machines().find(|(of, _)| *of == node)?;
@@ -72,14 +72,14 @@ impl Backup {
 }
 
 /// One run of the command, through one node.
-pub(super) struct Attempt {
-    pub(super) backup: Arc<Backup>,
-    pub(super) name: TopicName,
+pub(crate) struct Attempt {
+    pub(crate) backup: Arc<Backup>,
+    pub(crate) name: TopicName,
     /// Known once the upload has begun.
-    pub(super) group: Arc<OnceLock<GroupId>>,
+    pub(crate) group: Arc<OnceLock<GroupId>>,
     /// Whether a byte is changed, left out or added on the way.
-    pub(super) is_spoiled: bool,
-    pub(super) dice: Dice,
+    pub(crate) is_spoiled: bool,
+    pub(crate) dice: Dice,
 }
 
 impl Attempt {
@@ -96,9 +96,10 @@ impl Attempt {
         upload.into()
     }
 
-    pub(super) async fn run(self, broker: Broker) -> Result<(), Error> {
+    pub(crate) async fn run(self, broker: Broker) -> Result<(), Error> {
         let source = UploadSource {
             is_same_topic: self.name == self.backup.topic,
+            resends: self.name == self.backup.topic,
             seq_base: self.backup.state.seq_base(),
             ids: self.backup.ids.clone(),
             replicas: None,

@@ -4,7 +4,7 @@
 //! The copy must equal the backup. Every publish that is answered OK afterwards is in its log and on several disks. No
 //! id of a name is given twice, and no node keeps data of an upload that has failed.
 
-mod backup;
+pub(crate) mod backup;
 mod clients;
 
 use std::collections::BTreeSet;

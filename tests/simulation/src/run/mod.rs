@@ -25,7 +25,7 @@ use crate::growth::Growth;
 use crate::history::{Acknowledgement, History, TopicHistory};
 use crate::invoicing::{self, Invoicing, Tally};
 use crate::lost_majority;
-use crate::moving::Moving;
+use crate::moving::{Moving, resending};
 use crate::paying::Paying;
 use crate::racing::Racing;
 use crate::relaying::{self, Freezing, Relaying};
@@ -54,6 +54,8 @@ pub(crate) struct Plan {
     pub(crate) cuts: Option<Freezing>,
     /// Whether hosts forward to one more topic.
     pub(crate) moving: bool,
+    pub(crate) resending: bool,
+    pub(crate) no_resend: bool,
     pub(crate) racing: bool,
     pub(crate) restoring: bool,
     /// The fault that follows the random ones, and stays.
@@ -93,6 +95,14 @@ struct Run {
 }
 
 pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
+    if plan.resending {
+        let tally = resending::run(seed, plan.length, plan.faults, !plan.no_resend);
+        return Outcome {
+            virtual_time: trace::now(),
+            restoring: Some(tally),
+            ..Outcome::default()
+        };
+    }
     let dice = Dice::new(seed, "run");
     let nodes = plan.nodes.unwrap_or(draw_node_count(&dice, &plan));
     if let Some(kind) = plan.sick {

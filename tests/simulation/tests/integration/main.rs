@@ -28,6 +28,17 @@ fn a_few_seeds_come_to_every_case() {
     comes_to_every_case("--settings=true", "with settings: ");
     comes_to_every_case("--settings=false", "with limits: ");
     comes_to_every_case("--moving", "moving in: ");
+    comes_to_every_case("--resending", "restores: ");
+}
+
+#[test]
+fn without_resending_the_checker_finds_the_loss() {
+    let loses = |seed: u64| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_nsquorum-simulation"));
+        command.args(["--resending", "--no-resend", "--seconds=4", &format!("--seed={seed}")]);
+        String::from_utf8_lossy(&command.output().unwrap().stdout).contains("is lost")
+    };
+    assert!((1..=5).any(loses));
 }
 
 fn comes_to_every_case(settings: &str, heading: &str) {

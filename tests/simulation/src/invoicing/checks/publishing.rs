@@ -94,7 +94,9 @@ impl Evidence<'_> {
             // Of several messages that a session has stored, nobody knows any more which were duplicates.
             Ok(Receipt::Unchecked) if setup.dedup_key.is_none() || invoices.len() > 1 || setup.expires() => Ok(()),
             Ok(Receipt::Unchecked) => Err("answered without an id"),
-            Ok(Receipt::Forwarded(_) | Receipt::OtherNewest(_)) => Err("answered as if it was forwarded"),
+            Ok(Receipt::Forwarded { .. } | Receipt::InGap(_) | Receipt::OtherNewest(_)) => {
+                Err("answered as if it was forwarded")
+            }
             Err(PublishError::Key(KeyError::Missing | KeyError::OrderMissing)) if misses_a_key => Ok(()),
             Err(PublishError::KeyReused(id)) if self.invoice_at(id).is_some_and(conflicts_with) => Ok(()),
             Err(PublishError::KeyReusedWithin) if invoices.iter().copied().any(conflicts_with) => Ok(()),

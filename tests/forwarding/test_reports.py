@@ -1,0 +1,94 @@
+"""What the cluster knows of its hosts."""
+
+import json
+import unittest
+import urllib.error
+import urllib.request
+
+from harness.http_client import answers, call
+from harness.waiting import wait_for
+
+from fixture import KEEP, SharedNodesTest, Site, invoice, until_equal
+
+HOLDINGS = {"waiting": 3, "is_behind": True, "dead_letters": 0}
+
+
+def report(**fields):
+    return json.dumps({"directory": "ab" * 16, "name": "web1", "holdings": HOLDINGS, **fields})
+
+
+class Reports(SharedNodesTest):
+    def test_a_host_is_listed_until_it_stops_empty(self):
+        host = self.site.host(self.link.url, KEEP, "--node-name=leaving")
+        until_equal(lambda: self.cluster.hosts().get("leaving"), "ok")
+        host.process.stop()
+        self.assertNotIn("leaving", self.cluster.hosts())
+
+    def test_a_host_that_stops_with_a_backlog_is_listed_until_it_is_forgotten(self):
+        host = self.site.host(self.link.url, "--forward-drain=1s", "--node-name=stuck")
+        self.link.cut(self.topic)
+        host.publish(self.topic, ["waits"])
+        host.process.stop()
+        self.assertEqual(self.cluster.hosts()["stuck"], "backlog")
+        self.cluster.ask("hosts", "forget", "stuck")
+        self.assertNotIn("stuck", self.cluster.hosts())
+
+    def test_a_refused_channel_is_reported_until_the_cluster_has_it(self):
+        self.host.publish(self.topic, ["first"])
+        self.assertEqual(call(self.host.http, "POST", f"/channel/create?topic={self.topic}&channel=late")[0], 409)
+        nodes = (self.host, self.cluster)
+        wait_for("both warnings", lambda: all("/late" in node.advice().get("channel_refused", "") for node in nodes))
+        self.cluster.ask("channel", "create", self.topic, "late")
+        wait_for("their end", lambda: not any("channel_refused" in node.advice() for node in nodes))
+
+    def test_a_dropped_retry_is_reported_although_its_original_is_finished(self):
+        self.cluster.ask("topic", "set", self.topic, "dedup_key=json:/number")
+        self.cluster.publish(self.topic, [invoice(1)])
+        self.cluster.ask("channel", "empty", self.topic, "kept", "--yes")
+        self.host.post("/pub", invoice(1), topic=self.topic, defer=600_000)
+        wait_for("the warning", lambda: self.topic in self.cluster.problems("retry_dropped"))
+
+    def test_a_bad_report_is_refused(self):
+        channels = [{"topic": "a", "channel": "b"}] * 33
+        for body, status in [
+            ("{}", 400),
+            (report(name=""), 400),
+            (report(name="x" * 256), 400),
+            (report(directory="../x"), 400),
+            (report(refused_channels=channels), 400),
+            (report(refused_channels=[{"topic": "a b", "channel": "c"}]), 400),
+            (report(padding="x" * 20_000), 413),
+        ]:
+            self.assertEqual(call(self.cluster.http, "POST", "/forward/report", body)[0], status, body[:200])
+        self.assertNotIn("web1", self.cluster.hosts())
+
+    def test_a_hosts_name_stays_text(self):
+        self.cluster.post("/forward/report", report(name="<img src=x>\x1b[2J"))
+        page = str(call(self.cluster.http, "GET", "/console/nodes")[1])
+        self.assertIn("img src=x", page)
+        self.assertNotIn("<img src=x", page)
+        self.assertNotIn("\x1b", self.cluster.ask("hosts", "list").stdout)
+
+
+class Rights(unittest.TestCase):
+    def test_a_report_needs_a_right_to_publish_and_changes_only_the_accounts_own_hosts(self):
+        site = self.enterContext(Site())
+        cluster = site.node("cluster")
+        cluster.launch(*site.accounts(ops="--role=operator", a="--publish=a", b="--publish=b", reader="--consume=a/*"))
+        wait_for("the cluster", lambda: answers(cluster.http, "/ready"))
+        cluster.access.append(f"--token-file={site.folder / 'ops.token'}")
+        cluster.create("a")
+
+        def post(account, **fields):
+            headers = {"Authorization": "Bearer " + (site.folder / f"{account}.token").read_text()}
+            request = urllib.request.Request(f"http://{cluster.http}/forward/report", report(**fields).encode(), headers)
+            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
+                return json.load(answer)
+
+        with self.assertRaisesRegex(urllib.error.HTTPError, "403"):
+            post("reader")
+        channels = [{"topic": "a", "channel": "kept"}]
+        until_equal(lambda: post("a", refused_channels=channels)["existing_channels"], channels)
+        self.assertEqual(post("b", refused_channels=channels)["existing_channels"], [])
+        post("b", stops=True, holdings={**HOLDINGS, "is_behind": False})
+        self.assertEqual([host["account"] for host in cluster.rows("hosts", "list")], ["a"])

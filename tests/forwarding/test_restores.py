@@ -1,0 +1,153 @@
+"""What hosts do when their cluster is restored, recovered or replaced."""
+
+import re
+import unittest
+
+from harness.nodes import seed_flags
+from harness.waiting import wait_for
+
+from fixture import KEEP, Site, nsquorum, numbered, until_equal
+
+EARLY, LATE, NEW = (numbered(5, prefix) for prefix in ("early", "late", "new"))
+
+
+class Restores(unittest.TestCase):
+    def begin(self, *host_flags):
+        """The backup has EARLY, and the cluster also LATE."""
+        self.site = self.enterContext(Site())
+        self.vault = self.site.folder / "vault"
+        self.cluster = self.site.cluster()
+        self.cluster.create("invoices")
+        self.host = self.site.host(f"http://{self.cluster.http}", *host_flags)
+        self.forward(EARLY)
+        self.cluster.ask("backup", f"--to={self.vault}")
+        self.forward(LATE)
+
+    def forward(self, bodies):
+        self.host.publish("invoices", bodies)
+        self.host.until_forwarded("invoices")
+
+    def assert_stored(self, bodies):
+        wait_for("the host's word that the cluster has everything", self.host.may_retire)
+        self.assertEqual(self.cluster.bodies("invoices"), bodies)
+
+    def test_an_idle_host_resends_also_when_one_backup_is_restored_twice(self):
+        self.begin(KEEP)
+        self.cluster.restore(self.vault)
+        until_equal(lambda: self.cluster.bodies("invoices"), EARLY + LATE)
+        self.forward(NEW)
+        self.host.kill()
+        self.cluster.restore(self.vault)
+        self.host.restart()
+        self.assert_stored(EARLY + LATE + NEW)
+
+    def test_a_deleted_topic_stays_deleted_until_it_is_restored(self):
+        self.begin(KEEP)
+        self.host.kill()
+        self.cluster.restore(self.vault)
+        self.cluster.ask("backup", f"--to={self.vault}")
+        self.cluster.ask("topic", "delete", "invoices", "--yes")
+        self.host.restart()
+        wait_for("the host's check", self.host.may_retire)
+        self.assertIsNone(self.cluster.stats("invoices"))
+        self.cluster.ask("restore", f"--from={self.vault}", "--topic=invoices")
+        self.assert_stored(EARLY + LATE)
+
+    def test_a_channel_that_was_emptied_before_the_backup_stays_empty(self):
+        self.begin(KEEP)
+        self.cluster.ask("channel", "empty", "invoices", "kept", "--yes")
+        self.cluster.ask("backup", f"--to={self.vault}")
+        self.cluster.restore(self.vault)
+        self.assert_stored([])
+
+    def test_a_rollback_on_purpose_is_not_undone_also_not_by_a_later_restore(self):
+        self.begin(KEEP)
+        self.cluster.restore(self.vault, "--no-resend")
+        self.cluster.ask("backup", f"--to={self.vault}")
+        self.forward(NEW)
+        self.cluster.restore(self.vault)
+        self.assert_stored(EARLY + NEW)
+
+    def test_copies_that_were_released_are_reported_at_both_ends(self):
+        self.begin(KEEP, "--forward-keep-bytes=1KiB")
+        self.forward(["x" * 2000])
+        wait_for("the release", lambda: "copies_released" in self.host.advice())
+        self.cluster.restore(self.vault)
+        self.forward(NEW)
+        self.assert_stored(EARLY + NEW)
+        for node in (self.host, self.cluster):
+            wait_for("the warning", lambda node=node: "invoices" in node.advice().get("resend_incomplete", ""))
+
+    def test_a_host_with_copies_may_not_go_while_its_cluster_is_away(self):
+        self.begin(KEEP, "--forward-drain=1s")
+        self.cluster.kill()
+        self.assertFalse(self.host.may_retire())
+        self.assertEqual(self.host.process.stop(), 1)
+
+    def replace_cluster(self):
+        self.cluster.lose_disk()
+        self.cluster.restart()
+        self.host.publish("invoices", NEW)
+
+    def test_a_keeping_host_waits_at_a_stranger_until_it_is_adopted(self):
+        self.begin(KEEP)
+        self.replace_cluster()
+        named = wait_for("the way out", lambda: re.search(r"hosts adopt (\w+)", self.host.ask("status").stdout.replace("\n   ", "")))
+        self.assertEqual((self.cluster.stats("invoices"), self.cluster.hosts()), (None, {}))
+        self.cluster.create("invoices")
+        self.cluster.ask("hosts", "adopt", named[1])
+        self.assert_stored(NEW)
+
+    def test_another_host_follows_a_stranger_and_says_so(self):
+        self.begin()
+        self.replace_cluster()
+        self.host.until_forwarded("invoices")
+        self.assertEqual(self.cluster.stats("invoices")["message_count"], len(NEW))
+        self.assertIn("cluster_changed", self.host.advice())
+
+    def test_a_forgotten_flag_stops_the_start_until_the_named_file_is_deleted(self):
+        self.begin(KEEP)
+        self.host.kill()
+        self.assertIn("nsquorum.forwarding", nsquorum(*self.host.arguments(), code=2).stderr)
+        (self.host.data / "nsquorum.forwarding").unlink()
+        self.host.serve()
+        wait_for("the warning", lambda: "was_forwarding" in self.host.advice())
+
+    def test_restore_does_not_choose_the_backup_of_an_empty_stranger(self):
+        self.begin(KEEP)
+        [good] = self.vault.glob("2*")
+        self.cluster.lose_disk()
+        self.cluster.serve("--audit-topic=audit")
+        self.cluster.create("invoices")
+        self.assertIn("unrelated cluster", self.cluster.ask("backup", f"--to={self.vault}").stderr)
+        restore = ["restore", f"--data-path={self.site.folder / 'restored'}"]
+        self.assertIn(str(good), nsquorum(*restore, f"--from={self.vault}", code=1).stderr.splitlines()[-1])
+        self.cluster.publish("invoices", NEW)
+        self.cluster.ask("backup", f"--to={self.vault}")
+        self.assertIn("--one-cluster", nsquorum(*restore, f"--from={self.vault}", "--one-cluster", code=1).stderr)
+        nsquorum(*restore, f"--from={good}", "--one-cluster")
+
+
+class RecoveredMember(unittest.TestCase):
+    def test_it_ends_beside_its_old_cluster_unless_it_has_new_messages(self):
+        site = self.enterContext(Site())
+        nodes = [site.node(f"node{number}") for number in range(3)]
+        recovered, *others = nodes
+        for node in nodes:
+            node.launch(*seed_flags(nodes))
+        for node in nodes:
+            node.until_serving()
+        recovered.create("invoices")
+        recovered.publish("invoices", EARLY)
+        recovered.process.stop()
+        nsquorum("recover", f"--data-path={recovered.data}", "--yes")
+        refused = nsquorum(*recovered.arguments(seed_flags(nodes)), code=75)
+        self.assertIn("has a majority", refused.stderr)
+
+        for node in others:
+            node.kill()
+        recovered.restart()
+        recovered.publish("invoices", NEW)
+        for node in others:
+            node.launch(*node.flags)
+        wait_for("the warning", lambda: "second_cluster" in recovered.advice())
