@@ -326,18 +326,23 @@ impl TopicGroups {
         let Some(topic) = self.topics.get_mut(&group) else {
             return;
         };
-        match opened {
+        let started = match opened {
             Ok((raft, started)) => {
                 topic.stage = Stage::Runs(raft);
-                self.host.topic_started(started);
+                started
             }
             Err(error) => {
                 topic.stage = Stage::Lost;
                 let faults = self.context.registry.faults().clone();
                 Condition::new(faults, group, topic.name.clone().into()).found(ReplicaFault::Stopped, &error);
                 // Its clients here are served by the other nodes.
-                self.host.topic_started(lost_topic(topic.name.clone(), group));
+                lost_topic(topic.name.clone(), group)
             }
+        };
+        // A topic that was deleted while it opened must not take the clients of a later one of its name.
+        let latest = self.metadata.borrow().topic(&topic.name);
+        if latest.is_none_or(|latest| latest.group == group) {
+            self.host.topic_started(started);
         }
     }
 
