@@ -1,6 +1,7 @@
 """What hosts do when their cluster is restored, recovered or replaced."""
 
 import re
+import shutil
 import unittest
 
 from harness.nodes import seed_flags
@@ -83,6 +84,22 @@ class Restores(unittest.TestCase):
         self.cluster.kill()
         self.assertFalse(self.host.may_retire())
         self.assertEqual(self.host.process.stop(), 1)
+
+    def test_a_drain_finds_out_that_the_cluster_runs_on_an_old_copy_of_its_directory(self):
+        self.begin(KEEP, "--forward-drain=60s")
+        self.cluster.process.stop()
+        snapshot = shutil.copytree(self.cluster.data, self.site.folder / "snapshot")
+        self.cluster.restart()
+        self.forward(NEW)
+        self.cluster.lose_disk()
+        shutil.copytree(snapshot, self.cluster.data)
+        self.cluster.restart()
+        self.assertEqual(self.host.process.stop(), 0)
+        self.assertEqual(self.cluster.bodies("invoices"), EARLY + LATE + NEW)
+
+    def test_the_preview_of_a_delete_counts_the_copies(self):
+        self.begin(KEEP)
+        self.assertIn("10 ", self.host.ask("topic", "delete", "invoices", "--dry-run").stdout)
 
     def replace_cluster(self):
         self.cluster.lose_disk()

@@ -14,9 +14,11 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::forward_requests::{OutboxFigures, PostedFigures};
 
-/// So long a refused channel, a changed cluster and an early release are shown.
+/// How long an unfinished confirmation is continued. With many topics it takes more than one `node check`.
+const CONFIRMATION_CONTINUED_FOR: Duration = Duration::from_secs(30);
+/// How long a refused channel, a changed cluster and an early release are shown.
 const SHOWN_FOR: Duration = Duration::from_secs(86_400);
-/// So long an incomplete resend is shown.
+/// How long an incomplete resend is shown.
 const INCOMPLETE_SHOWN_FOR: Duration = Duration::from_secs(7 * 86_400);
 /// Reports fail for a moment whenever the cluster restarts.
 const FAILURE_SHOWN_AFTER: Duration = Duration::from_secs(10);
@@ -88,6 +90,7 @@ pub struct Host {
     ask_for_report: mpsc::Sender<ReportRequest>,
     topics: Mutex<BTreeMap<TopicName, Arc<TopicProgress>>>,
     findings: Mutex<Findings>,
+    confirming_since: Mutex<Option<Monotonic>>,
     spare_bytes: AtomicU64,
     clock: Arc<dyn Clock>,
 }
@@ -113,6 +116,7 @@ impl Host {
             ask_for_report,
             topics: Mutex::default(),
             findings: Mutex::default(),
+            confirming_since: Mutex::default(),
             spare_bytes: AtomicU64::new(u64::MAX),
             clock,
         }
@@ -151,6 +155,25 @@ impl Host {
     pub(crate) fn note_restores(&self, restores: Restores) {
         self.restores
             .send_if_modified(|known| known.replace(restores) != Some(restores));
+    }
+
+    /// Has all topics check their marks again. A cluster that runs on an old copy of its data names no restore.
+    pub(crate) fn begin_confirmation(&self) {
+        let now = self.clock.now();
+        let mut since = self.confirming_since.lock();
+        if since.is_some_and(|since| now.since(since) < CONFIRMATION_CONTINUED_FOR) {
+            return;
+        }
+        *since = Some(now);
+        for topic in self.topics().values() {
+            *topic.checked_for.lock() = None;
+        }
+        // Wakes the forwarders.
+        self.restores.send_modify(|_| {});
+    }
+
+    pub(crate) fn end_confirmation(&self) {
+        *self.confirming_since.lock() = None;
     }
 
     /// Sends a report, and returns the restores that the node's cluster names in its answer.

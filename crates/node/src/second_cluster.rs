@@ -38,7 +38,8 @@ pub(crate) async fn guard(
     let weak = Arc::downgrade(cluster);
     links.tell_serving(move || {
         let cluster = weak.upgrade()?;
-        (cluster.verdict(cluster.identity().node) != Verdict::NoMajority).then_some(own.lineage)
+        let lineage = cluster.metadata().borrow().lineage(id);
+        (cluster.verdict(cluster.identity().node) != Verdict::NoMajority).then_some(lineage)
     });
     if !cluster.metadata().borrow().had_peers() {
         return;

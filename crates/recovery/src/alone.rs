@@ -100,7 +100,8 @@ fn ids_used(highest_known: u64, now: WallTime) -> u64 {
     if micros > highest_known {
         micros
     } else {
-        highest_known.saturating_add(IDS_LEFT_OUT)
+        // The clock still tells two restores of one backup apart.
+        highest_known.saturating_add(IDS_LEFT_OUT + micros % IDS_LEFT_OUT)
     }
 }
 
@@ -168,4 +169,17 @@ fn entry_of(events: &[Event], group: GroupId, state: &TopicState, at: LogId) -> 
     events.iter().for_each(|event| batch.push_event(event));
     let payload = batch.finish(at.term, state.next_seq(), state.time(), level);
     Some(Entry::seal(payload, EntryKind::TopicBatch, group, at.term, at.index))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_restores_differ_also_with_ids_beyond_the_clock() {
+        let highest = 1 << 60;
+        let first = ids_used(highest, WallTime::from_nanos(1_000_000_000));
+        let second = ids_used(highest, WallTime::from_nanos(2_000_000_000));
+        assert!(highest < first && first < second);
+    }
 }

@@ -29,7 +29,7 @@ pub struct Unforwarded {
     pub waiting: u64,
     /// Those that the cluster has refused.
     pub dead: u64,
-    /// Whether it has copies of which the cluster has not just confirmed that it has the messages.
+    /// Whether it has copies, and the cluster has not just confirmed that it has their messages.
     pub has_unconfirmed_copies: bool,
 }
 
@@ -146,9 +146,11 @@ async fn confirm_copies(host: &Host) -> bool {
     let Some(restores) = host.report_now(false).await else {
         return false;
     };
+    host.begin_confirmation();
     while !topics.values().all(|topic| topic.is_checked_for(restores)) {
         tokio::time::sleep(CONFIRMATION_CHECKED_EVERY).await;
     }
+    host.end_confirmation();
     true
 }
 

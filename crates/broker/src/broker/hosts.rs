@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nsquorum_api::forward::ForwardRequest;
 use nsquorum_api::host_report::{HostReport, ReportAnswer, Restores};
-use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode};
+use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode, TopicChange};
 use nsquorum_consensus::{HostsChange, MetadataState};
 use nsquorum_ids::{ClusterId, ClusterIdentity, FeatureLevel, Gap, Mark};
 use nsquorum_protocol::{GivenKeys, TopicName};
@@ -32,7 +32,15 @@ impl Broker {
         ClusterIdentity { id, lineage }
     }
 
-    /// What this cluster tells a host that reports, but for its channels.
+    /// Returns when [`cluster_identity`](Self::cluster_identity) is final. A node that has just joined may still have
+    /// metadata from before a restore, which do not name that node.
+    pub async fn learn_identity(&self) -> Result<(), Error> {
+        let cluster = self.started_cluster()?;
+        let is_named = cluster.metadata().borrow().node(cluster.identity().node).is_some();
+        if is_named { Ok(()) } else { self.catch_up().await }
+    }
+
+    /// The answer to a host's report. The caller adds the channels that exist.
     pub fn answer_report(&self, id: ClusterId, report: &HostReport) -> Result<ReportAnswer, Error> {
         self.refuse_if_forwarding()?;
         let cluster = self.started_cluster()?;
@@ -57,17 +65,37 @@ impl Broker {
         })
     }
 
-    /// The gap in which a host's mark lies. It neither creates nor wakes the topic.
+    /// The gap in which a host's mark lies. It does not create the topic.
     pub async fn gap_at(&self, topic: &TopicName, mark: Mark) -> Result<Option<Gap>, Error> {
         self.catch_up().await?;
         let metadata = Arc::clone(&self.started_cluster()?.metadata().borrow());
-        // Only the topic's leader knows how far the present epoch has come.
-        let end = Mark {
-            epoch: metadata.epoch_of(topic),
+        let epoch = metadata.epoch_of(topic);
+        let mut end = Mark {
+            epoch,
             term: u64::MAX,
-            next_id: u64::MAX,
+            next_id: epoch,
         };
+        // A node that was started from an old copy of its directory has the same epoch, and fewer messages.
+        if mark.epoch == epoch && metadata.topic(topic).is_some() {
+            end.next_id = self.next_id_of(topic).await?;
+        }
         Ok(mark.gap_at(end, &metadata.gaps_of(topic)))
+    }
+
+    /// Only the topic's leader knows it, and names it in a preview.
+    async fn next_id_of(&self, topic: &TopicName) -> Result<u64, Error> {
+        let preview = ChangeOptions {
+            dry_run: true,
+            ..ChangeOptions::default()
+        };
+        let effect = self
+            .change_topic(topic, TopicChange::PauseTopic, preview)
+            .await
+            .map_err(unavailable)?;
+        let bound = effect
+            .as_of
+            .ok_or_else(|| unavailable("the topic's leader has not named its end"))?;
+        Ok(bound.end)
     }
 
     /// Resolves when the change is on a majority's disks, and applied here.

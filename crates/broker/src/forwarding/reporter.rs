@@ -16,7 +16,7 @@ const REPORT_EVERY: Duration = Duration::from_secs(10);
 const FOLLOW_UP_AFTER: Duration = Duration::from_millis(500);
 /// However often `node check` asks.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// So long the first report waits for the topics' figures.
+/// How long the first report waits for the topics' figures.
 const FIGURES_AWAITED_MAX: Duration = Duration::from_secs(5);
 
 /// How many messages each topic had ever had at some time.
@@ -128,11 +128,17 @@ impl<'a, D: Destination> Reporter<'a, D> {
 
     async fn report_to_address(&self, is_last: bool) -> Result<Restores, String> {
         let uplink = self.uplink;
-        let answer = uplink
-            .destination
-            .report(self.address, &self.present_report(is_last))
-            .await?;
+        let report = self.present_report(is_last);
+        let mut answer = uplink.destination.report(self.address, &report).await?;
         uplink.recognise(answer.cluster).await?;
+        // A cluster does not record the report of another cluster's host.
+        if report.cluster.is_some_and(|earlier| earlier != answer.cluster) {
+            answer = uplink
+                .destination
+                .report(self.address, &self.present_report(is_last))
+                .await?;
+            uplink.recognise(answer.cluster).await?;
+        }
         uplink.host.forget_refused_channels(&answer.existing_channels);
         let restores = answer.restores.ok_or("the cluster's node is not ready")?;
         uplink.host.note_restores(restores);

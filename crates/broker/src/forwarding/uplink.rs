@@ -20,7 +20,7 @@ use crate::host::Host;
 /// Requests of all topics that are under way. Each holds its messages in memory, and a connection.
 pub const FORWARD_REQUESTS_MAX: usize = 32;
 
-/// So long the forwarders share the result of asking all addresses.
+/// How long the forwarders share the result of asking all addresses.
 const SURVEY_HOLDS_FOR: Duration = Duration::from_secs(1);
 
 /// Why the host has not followed the cluster that it has found.

@@ -18,6 +18,7 @@ mod receipt_key;
 mod repairing;
 mod replay;
 mod state;
+mod stored_gaps;
 mod zones;
 
 pub(crate) use command::{MetadataBatch, MetadataCommand, Remains, UploadedTopic};

@@ -16,13 +16,13 @@ use nsquorum_storage::refuse_later_version;
 use nsquorum_topic::{MessageIds, Seq, TermStarts};
 use serde::{Deserialize, Serialize};
 
-use self::gaps::Gaps;
 use super::command::MetadataCommand;
 use super::first_set_up::FirstSetUp;
 use super::hosts::Hosts;
 use super::nodes::NodeDescription;
 use super::placements::Placements;
 use super::receipt_key::ReceiptKey;
+use super::stored_gaps::Gaps;
 use crate::replica_id::ReplicaId;
 
 /// How many more topics one node may begin to lead than the node that began with the fewest. A few topics stay where

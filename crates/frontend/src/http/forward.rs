@@ -30,6 +30,9 @@ impl HttpFrontend {
             Ok(expected) => expected,
             Err(error) => return Ok(refusal(&error)),
         };
+        if let Err(error) = self.broker.learn_identity().await {
+            return Ok(refusal(&error));
+        }
         // Before the body is judged: the limits of another cluster must make no dead letter.
         if expected.excludes(self.broker.cluster_identity(self.admin.cluster)) {
             return self.forward_reply(ForwardAnswer::default(), expected);
@@ -96,6 +99,9 @@ impl HttpFrontend {
     }
 
     pub(super) async fn take_host_report(&self, request: &mut Request) -> HttpResult {
+        if let Err(error) = self.broker.learn_identity().await {
+            return Ok(refusal(&error));
+        }
         let report = match self.body(request, REPORT_BYTES_MAX).await {
             Ok(body) => HostReport::parse(&body.bytes),
             Err(BodyError::TooLong) => {

@@ -205,6 +205,11 @@ impl Drill {
         let Some(cluster) = serving.and_then(|running| running.cluster()) else {
             return false;
         };
+        // A node that has just joined may have metadata from before the last restore, or none.
+        let lineage = cluster.metadata().borrow().lineage(self.world.cluster);
+        if self.site_backups.first().is_some_and(|first| first.cluster != lineage) {
+            return false;
+        }
         let record = cluster.metadata().borrow().topic(&topic());
         if let Some(record) = record {
             let Some(backup) = Backup::take(&self.world, node, &topic(), record.group) else {
@@ -214,7 +219,6 @@ impl Drill {
         }
         let mut disk = Disk::new(Dice::new(0, "backup"));
         disk.exchange(self.world.machine(node).disk.copy());
-        // A node that has just joined has no metadata yet.
         if !groups_with_log(&disk.store()).contains(&GroupId::METADATA) {
             return false;
         }

@@ -75,6 +75,7 @@ struct UnderWay {
 
 /// What the HTTP server of a node of the cluster `id` asks of its broker.
 async fn serve(broker: Broker, id: ClusterId, request: ForwardRequest, account: u64) -> anyhow::Result<ForwardAnswer> {
+    broker.learn_identity().await?;
     let cluster = broker.cluster_identity(id);
     let count = request.messages.len();
     let mut answer = ForwardAnswer::default();

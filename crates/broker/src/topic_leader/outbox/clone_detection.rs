@@ -43,7 +43,14 @@ impl Outbox {
         } else if channel.is_finished(seq) && !state.copies().numbers().contains(seq) {
             let is_own = state.newest_of(comparison.run) == Some(as_stored(comparison.newest));
             // As after a restore of the cluster. If nothing before it can be sent again, its owner does not matter.
-            let is_harmless = channel.next_unfinished(Seq::default()) > seq;
+            let mut unsent = channel.unfinished_below(seq);
+            // A cluster that is behind its own last answer was restored. It has refused the dead letters before.
+            if state.newest_of(comparison.run).is_some_and(|own| own.number > seq)
+                && let Some(dead) = channel.view().and_then(|view| state.channel(view))
+            {
+                unsent = unsent.saturating_sub(dead.unfinished_below(seq));
+            }
+            let is_harmless = unsent == 0;
             self.end_comparison(comparison, is_own || is_harmless, shared);
         } else if let Some(own) = shared.topic.window.message(seq) {
             self.compare_with(comparison, Some(&own), shared);

@@ -25,7 +25,7 @@ impl MetadataState {
         self.had_peers
     }
 
-    /// Whether a topic that has ever had so many messages has got one since the cluster began anew.
+    /// Whether the topic has got a message since the cluster began anew. `message_count` counts all it ever had.
     pub fn has_new_messages(&self, name: &TopicName, message_count: u64) -> bool {
         let Some(topic) = self.topics.get(name.as_str()) else {
             return false;

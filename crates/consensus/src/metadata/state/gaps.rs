@@ -5,36 +5,13 @@ use std::collections::BTreeMap;
 use nsquorum_ids::{ClusterId, Gap, Mark};
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::{MessageIds, Seq};
-use serde::{Deserialize, Serialize};
 
 use super::MetadataState;
 use crate::metadata::command::UploadedTopic;
+use crate::metadata::stored_gaps::StoredGap;
 
 /// For each name. A host that has missed more restores does not resend for the oldest.
 const GAPS_MAX: usize = 16;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct StoredGap {
-    gap: Gap,
-    /// The `seq_base` of the topic whose deletion has closed it. Restoring that topic opens it again.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    closed_with: Option<u64>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Gaps {
-    by_name: BTreeMap<String, Vec<StoredGap>>,
-    /// Of the names that no restored backup had, and that were not deleted since.
-    of_other_names: Vec<StoredGap>,
-    /// How often a single topic was restored with a gap.
-    topic_restores: u64,
-}
-
-impl Gaps {
-    pub(super) fn is_empty(&self) -> bool {
-        *self == Self::default()
-    }
-}
 
 fn with_gap(mut gaps: Vec<StoredGap>, after: Mark, last_id: u64) -> Vec<StoredGap> {
     if after.next_id <= last_id {

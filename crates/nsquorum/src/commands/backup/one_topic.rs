@@ -16,7 +16,7 @@ use nsquorum_protocol::TopicName;
 use nsquorum_recovery::{RecoveryError, TopicCopy};
 use nsquorum_storage::EncryptionKeys;
 
-use super::choosing::{PointArgs, refuse_changed, refuse_unrelated};
+use super::choosing::{PointArgs, refuse_changed};
 use super::scratch::with_scratch;
 use super::terminal::Terminal;
 use super::uploading::{UploadNode, await_replicas};
@@ -137,8 +137,11 @@ impl Restore<'_> {
         let mut warnings = check_encryption(choice, &keys, &nodes).await?;
 
         let mut copy = read_topic(choice, topic, keys, scratch).await?;
-        if copy.never_had_message() {
-            refuse_unrelated(choice, "in the newest this topic never had a message")?;
+        if copy.never_had_message() && !choice.unrelated.is_empty() {
+            warnings.push(format!(
+                "{topic} never had a message in this backup, and the place has backups of unrelated clusters: {}",
+                choice.unrelated.join("; ")
+            ));
         }
         let paused = args.paused.then(|| copy.pause());
         warnings.extend(warnings_of(choice, topic, &copy));
@@ -173,9 +176,14 @@ impl Restore<'_> {
         let was_paused = copy.was_paused;
         if let Some(upload) = begun.upload {
             self.upload(&node, &nodes, upload, copy).await?;
+            let exception = if begun.hosts_resend {
+                ", unless their forwarding node does"
+            } else {
+                ""
+            };
             self.output.say(&format!(
                 "Done: {name} is restored as of {as_of}, and takes publishes. It has no later message: producers must \
-                 send again what they published from then on."
+                 send again what they published from then on{exception}."
             ));
             if let Some(channels) = paused {
                 self.output.say(&how_to_unpause(name, &channels, has_channels));

@@ -138,6 +138,17 @@ fn a_dead_letter_keeps_its_run_only_if_the_newest_message_behind_it_is_the_own()
 }
 
 #[test]
+fn a_dead_letter_does_not_make_a_restored_cluster_look_like_a_clone() {
+    let mut rig = host(4 << 20);
+    rig.publish("a b c");
+    let sent = read(&mut rig, 7);
+    settle(&mut rig, &sent, &[1]);
+    compare(&mut rig, mark(&sent, 1));
+    rig.publish("d");
+    assert_eq!(read(&mut rig, 8).run, 7);
+}
+
+#[test]
 fn an_answer_for_another_run_finishes_nothing() {
     let mut rig = host(4 << 20);
     rig.publish("a");
