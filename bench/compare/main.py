@@ -19,8 +19,10 @@ from pathlib import Path
 
 import chart
 import forwarding
+import hosts
 import invoices
 import memory
+import outcomes
 import protection
 import restoring
 import table
@@ -76,9 +78,11 @@ def parse() -> argparse.Namespace:
     protecting = commands.add_parser("protection", help="what encryption, accounts and restore points cost")
     protecting.add_argument("part", choices=protection.PARTS)
     forwarder = commands.add_parser("forwarding", help="what a forwarding node costs")
+    keeper = commands.add_parser("hosts", help="what copies, a resend and reports of forwarding nodes cost")
+    tracer = commands.add_parser("outcomes", help="what histories and given-up messages cost")
     weighing = commands.add_parser("memory", help="what a node and each of its topics take in memory")
     restorer = commands.add_parser("restore", help="what restoring one topic costs")
-    for each in (parser, soaking, protecting, forwarder, weighing, restorer):
+    for each in (parser, soaking, protecting, forwarder, keeper, tracer, weighing, restorer):
         text = "an empty or new folder on the disk to measure (a new one in the cache)"
         each.add_argument("--out", type=Path, default=argparse.SUPPRESS, help=text)
     for each in (parser, again):
@@ -157,6 +161,15 @@ def soak(options: argparse.Namespace) -> bool:
         return load.returncode == 0
 
 
+SINGLE_RUNS = {
+    "forwarding": forwarding.run,
+    "hosts": hosts.run,
+    "memory": memory.run,
+    "outcomes": outcomes.run,
+    "restore": restoring.run,
+}
+
+
 def main() -> bool:
     options = parse()
     # An exit unwinds the stack, which ends the servers.
@@ -167,14 +180,8 @@ def main() -> bool:
     if options.command == "protection":
         protection.PARTS[options.part](main_program(), new_folder(options))
         return True
-    if options.command == "forwarding":
-        forwarding.run(main_program(), new_folder(options))
-        return True
-    if options.command == "restore":
-        restoring.run(main_program(), new_folder(options))
-        return True
-    if options.command == "memory":
-        memory.run(main_program(), new_folder(options))
+    if options.command in SINGLE_RUNS:
+        SINGLE_RUNS[options.command](main_program(), new_folder(options))
         return True
     return soak(options) if options.command == "soak" else compare(options)
 

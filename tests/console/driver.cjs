@@ -6,6 +6,7 @@ const actions = require("./actions.cjs");
 const { Tab, launch } = require("./browser.cjs");
 const { Cluster, whileNodesRun } = require("./cluster.cjs");
 const failures = require("./failures.cjs");
+const outcomes = require("./outcomes.cjs");
 const publishing = require("./publishing.cjs");
 const searching = require("./searching.cjs");
 const views = require("./views.cjs");
@@ -78,6 +79,7 @@ const STEPS = {
   "actions on what a filter shows": failures.filteredLetters,
   "a seek with withdrawn messages": failures.withdrawn,
   "due times and retries": failures.retries,
+  "a given-up message and its history": outcomes.givenUp,
   "a refused producer": failures.refusedProducer,
   "publishing shows the keys first": publishing.keysFirst,
   "a publish that fails says why": publishing.refusals,

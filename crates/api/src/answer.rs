@@ -93,6 +93,39 @@ pub enum MessageState {
 
 as_word!(MessageState);
 
+/// Which messages of a channel are wanted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum StateFilter {
+    /// Those that wait.
+    Waiting,
+    /// Those that consumers hold.
+    InFlight,
+    /// Those that wait for their time.
+    Deferred,
+    /// The dead letters.
+    Dead,
+    /// Those that the channel is done with.
+    Finished,
+    /// The finished ones that a client has probably given up, and that can be redriven.
+    GivenUp,
+}
+
+as_word!(StateFilter);
+
+impl StateFilter {
+    /// The state of the messages that pass it.
+    pub const fn state(self) -> MessageState {
+        match self {
+            Self::Waiting => MessageState::Waiting,
+            Self::InFlight => MessageState::InFlight,
+            Self::Deferred => MessageState::Deferred,
+            Self::Dead => MessageState::Dead,
+            Self::Finished | Self::GivenUp => MessageState::Finished,
+        }
+    }
+}
+
 /// How the last attempt of a dead letter ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Death {
@@ -147,6 +180,9 @@ pub struct Message {
     /// Whether an administrator has finished it, so that a seek of the channel skips it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub withdrawn: bool,
+    /// When it was given up in that channel, if it can still be redriven.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub given_up: Option<Timestamp>,
     /// Whether its dedup key was released.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub key_released: bool,

@@ -103,6 +103,10 @@ pub enum TopicChange {
     Redrive(ChannelName, Selection),
     /// Finishes dead letters.
     Discard(ChannelName, Selection),
+    /// Tries given-up messages again.
+    RedriveGivenUp(ChannelName, Selection),
+    /// Ends given-up messages for good.
+    DiscardGivenUp(ChannelName, Selection),
     /// Makes all waiting retries due, or that of one message.
     Retry(ChannelName, Option<Id>),
     /// Lets the dedup key of a dead or withdrawn message be published again.
@@ -137,7 +141,7 @@ pub struct ChannelSetUp {
 /// The most ids of one [`Selection`].
 pub const IDS_MAX: usize = 1000;
 
-/// Which dead letters.
+/// Which dead letters or given-up messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Selection {
     /// All that no consumer of the view holds.
@@ -174,7 +178,8 @@ pub struct Bound {
     /// Where the counted messages end: an id for a seek or the emptying of a topic, else a number of the log. For
     /// settings it is 0 if they gave nothing up.
     pub end: u64,
-    /// How many messages had ever died in the channel. For a seek: how many of those were dead no more.
+    /// How many messages had ever died in the channel. For a seek: how many of those were dead no more. For given-up
+    /// messages: how many the topic ever had.
     pub deaths: u64,
     /// Names the messages that the leader has left out because they were held or dead; 0 if there were none.
     pub spared: u64,
@@ -200,6 +205,9 @@ pub struct Effect {
     /// Withdrawn messages that a seek skips, or brings back if it was asked to.
     #[serde(skip_serializing_if = "is_default")]
     pub withdrawn: u64,
+    /// Given-up messages that go with a deleted topic or channel.
+    #[serde(skip_serializing_if = "is_default")]
+    pub given_up: u64,
     /// At most so many retained messages are lost.
     #[serde(skip_serializing_if = "is_default")]
     pub kept: u64,
@@ -337,6 +345,8 @@ impl TopicChange {
             | Self::Finish(channel, _)
             | Self::Retry(channel, _)
             | Self::Redrive(channel, _)
+            | Self::RedriveGivenUp(channel, _)
+            | Self::DiscardGivenUp(channel, _)
             | Self::Discard(channel, _) => Some(channel),
         }
     }

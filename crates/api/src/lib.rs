@@ -20,7 +20,8 @@ pub mod v1;
 mod word;
 
 pub use answer::{
-    ChannelSettings, Count, Death, FailureReason, Message, MessageState, SettingValues, Sought, TopicSettings,
+    ChannelSettings, Count, Death, FailureReason, Message, MessageState, SettingValues, Sought, StateFilter,
+    TopicSettings,
 };
 pub use change::{
     Bound, Change, ChangeOptions, ChannelSetUp, Effect, IDS_MAX, REPLICAS_MAX, Selection, SetUp, TopicChange,

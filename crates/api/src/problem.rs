@@ -134,6 +134,8 @@ pub enum ProblemCode {
     WasForwarding,
     /// The cluster from which this one was restored or recovered still runs.
     SecondCluster,
+    /// A channel has given-up messages that can be redriven.
+    GivenUp,
     /// A kind of a later release.
     #[serde(other)]
     Other,

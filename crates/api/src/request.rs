@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use nsquorum_protocol::{ChannelName, Query, TopicName};
 
-use crate::answer::{Count, MessageState, Sought};
+use crate::answer::{Count, Sought, StateFilter};
 use crate::change::{Effect, TopicChange};
 use crate::error::{Error, ErrorCode};
 use crate::position::{Id, Position};
@@ -109,7 +109,7 @@ pub struct Peek {
     /// Shows each message's state in this channel. A search then passes over what the channel has finished.
     pub channel: Option<ChannelName>,
     /// Only messages in this state.
-    pub state: Option<MessageState>,
+    pub state: Option<StateFilter>,
     /// Where the search begins.
     pub from: Position,
     /// Only this message.
@@ -118,6 +118,8 @@ pub struct Peek {
     pub dedup_key: Option<Vec<u8>>,
     /// At most so many, from 1 to [`MESSAGES_MAX`].
     pub count: u64,
+    /// Whether `id` also finds a message that is stored only because it was given up. No query sets it.
+    pub finds_given_up: bool,
 }
 
 impl Default for Peek {
@@ -129,6 +131,7 @@ impl Default for Peek {
             id: None,
             dedup_key: None,
             count: MESSAGES_DEFAULT,
+            finds_given_up: false,
         }
     }
 }
@@ -278,6 +281,7 @@ fn peek(given: &mut Parameters<'_>) -> Result<Peek, Error> {
         id: given.optional("id")?,
         dedup_key: given.take("dedup_key").map(<[u8]>::to_vec),
         count: given.optional("count")?.unwrap_or(MESSAGES_DEFAULT),
+        finds_given_up: false,
     };
     let starts = [
         peek.from != Position::Begin,

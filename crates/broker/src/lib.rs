@@ -35,6 +35,7 @@ mod leader_proxy;
 mod leases;
 mod link_news;
 mod lockout;
+mod message_history;
 mod nearness;
 mod operation;
 mod outages;
@@ -86,6 +87,7 @@ pub use wire::hostile;
 
 pub use broker::{Broker, BrokerConfig, CreateError, Health, OtherNode, Poll, Polled, Unforwarded};
 pub use client_description::ClientDescription;
+pub use message_history::{TraceRequest, Traced};
 pub use nearness::{DeliveriesByNearness, Nearness, Topology};
 pub use nsquorum_ids::NodeId;
 pub use outages::Outages;

@@ -9,6 +9,7 @@ use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_topic::{ChannelSetUp, SetUp, Setting, TopicState};
 
 use crate::leases::{LeaseOutcome, LeaseStep, Settled, Settlement};
+use crate::message_history::{TraceRequest, Traced};
 use crate::sifting::{SearchPlace, Sifted};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,6 +23,8 @@ pub(crate) enum Operation {
     /// One step of a search for a text.
     Find(String, SearchPlace),
     Export(PageStart),
+    /// One step of reading a message's history.
+    Trace(TraceRequest),
 }
 
 /// What a consumer says over HTTP. It is answered by [`Answer::Settled`].
@@ -41,6 +44,7 @@ pub(crate) enum Answer {
     Settled(Vec<Settled>),
     Sifted(Sifted),
     Page(Page),
+    Traced(Traced),
 }
 
 pub(crate) type OperationResult = Result<Answer, Error>;
@@ -69,6 +73,7 @@ impl Operation {
             Self::Consume(..) => FeatureLevel::FAILURES,
             Self::Find(..) => FeatureLevel::KEYS,
             Self::Export(_) => FeatureLevel::BACKUPS,
+            Self::Trace(_) => FeatureLevel::HEALTH,
         }
     }
 
@@ -111,6 +116,7 @@ pub(crate) fn level_of(change: &TopicChange) -> FeatureLevel {
                 .fold(FeatureLevel::SETTINGS, Ord::max)
         }
         TopicChange::SetUp(_) | TopicChange::ReleaseKey { force: true, .. } => FeatureLevel::MOVING_IN,
+        TopicChange::RedriveGivenUp(..) | TopicChange::DiscardGivenUp(..) => FeatureLevel::HEALTH,
         TopicChange::ReleaseKey { .. } => FeatureLevel::KEYS,
         TopicChange::Retry(..)
         | TopicChange::Seek {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use nsquorum_consensus::Cluster;
 use nsquorum_ids::{GroupId, NodeId};
 
-/// A peer closes its consumers at its first look after its verdict. The further looks allow for a late one.
+/// A peer closes its consumers at its next health check. Two more checks allow for a delay.
 const LOOKS_UNTIL_CLOSED: u32 = 3;
 
 /// A peer that has no consumers of a topic any more.

@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use nsquorum_api::v1::{Failure, GetMessages, Messages};
-use nsquorum_api::{Death, IDS_MAX, Message, MessageState};
+use nsquorum_api::{Death, IDS_MAX, Message, StateFilter};
 
 use crate::context::Query;
 use crate::source::{Source, fetch};
@@ -41,7 +41,7 @@ pub(crate) async fn find(query: &Query, source: &dyn Source) -> Result<Messages,
     let wanted = GetMessages {
         topic: query.text("topic").to_owned(),
         channel: Some(query.text("channel").to_owned()),
-        state: Some(MessageState::Dead),
+        state: Some(StateFilter::Dead),
         from: query.get("from"),
         matching: query.get("match"),
         order_key: None,

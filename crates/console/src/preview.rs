@@ -51,6 +51,7 @@ pub(crate) async fn dialog(query: &Query, source: &dyn Source) -> Dialog {
         force: query.text("force") == "true",
         reason: query.get("reason"),
         with_withdrawn: query.text("with_withdrawn") == "true",
+        given_up: query.text("given_up") == "true",
         unaudited: query.text("unaudited") == "true",
         dry_run: true,
         ..Action::new(kind)
@@ -112,9 +113,11 @@ impl Dialog {
             "For the audit trail",
             query.text("reason"),
         ));
-        for name in ["kind", "topic", "channel", "node", "client", "id", "pick", "ids"]
-            .into_iter()
-            .chain(FILTER)
+        for name in [
+            "kind", "topic", "channel", "node", "client", "id", "pick", "ids", "given_up",
+        ]
+        .into_iter()
+        .chain(FILTER)
         {
             if self.fields.iter().all(|field| field.name() != name) {
                 self.fields.push(Field::hidden(name, query.text(name)));

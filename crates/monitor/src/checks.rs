@@ -77,6 +77,7 @@ impl Snapshot {
         };
         findings.extend(self.hosts_without_copies());
         findings.extend(self.use_checks());
+        findings.extend(self.client_limits());
         findings.extend(self.status_checks());
         findings.push(self.tokens_check());
         findings.extend(self.sole_seed().map(|node| {
@@ -122,6 +123,32 @@ impl Snapshot {
         let names = Vec::from_iter(without.map(|host| nsquorum_display::visible(&host.row.name)));
         let value = format!("not set at {}", listed(&names));
         (!names.is_empty()).then(|| advice("forward_keep", false, value, "set", KEEP_FIX))
+    }
+
+    fn client_limits(&self) -> Option<Finding> {
+        let mut names = Vec::new();
+        for row in &self.topics {
+            let channels = self
+                .figures(&row.topic)
+                .into_iter()
+                .flat_map(|figures| &figures.channels);
+            for channel in channels.filter(|channel| channel.may_be_given_up) {
+                names.push(format!("{}/{}", row.topic, channel.name));
+            }
+        }
+        if names.is_empty() {
+            return None;
+        }
+        let value = format!("go-nsq or pynsq without max_attempts on {}", listed(&names));
+        let fix = "By default they drop a message after five attempts. Run `nsquorum channel set TOPIC CHANNEL \
+                   max_attempts=5`, which keeps it as a dead letter.";
+        Some(advice(
+            "client_attempts",
+            false,
+            value,
+            "max_attempts on their channels",
+            fix,
+        ))
     }
 
     /// The problems and the advice of the status, except for those that have a check of their own.

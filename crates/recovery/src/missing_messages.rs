@@ -4,8 +4,8 @@
 //! finish those messages or hold them again. If the replica is recovered before it has these entries, the messages are
 //! gone. Every leader that tried to read them would take itself for damaged, so they are given up.
 
-use nsquorum_ids::LogIndex;
-use nsquorum_topic::{Event, TopicState};
+use nsquorum_ids::{FeatureLevel, LogIndex};
+use nsquorum_topic::{DropCause, Event, TopicState};
 use nsquorum_verify::TopicReport;
 
 /// How many unfinished messages [`give_up`] will drop. `None` if the log has all that the state needs.
@@ -24,10 +24,12 @@ pub(crate) fn give_up(state: &TopicState, purged: LogIndex) -> Vec<Event> {
     let Some(last) = ranges.last() else {
         return Vec::new();
     };
-    let finish = |channel| Event::Finish {
-        channel,
-        ranges: ranges.clone(),
+    let level = if state.has_histories() {
+        FeatureLevel::HEALTH
+    } else {
+        FeatureLevel::FIRST
     };
+    let finish = |channel| Event::dropping(channel, DropCause::Unreadable, ranges.clone(), level);
     let mut events: Vec<Event> = state.channels().map(|channel| finish(channel.incarnation())).collect();
     // A FIN does nothing to a message that has not reached the channel.
     if last.last() >= state.readable_end() {

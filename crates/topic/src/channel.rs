@@ -12,6 +12,7 @@ use nsquorum_protocol::ChannelName;
 use crate::dead_letters::DeadLetters;
 use crate::failure::{Failure, read_reason, write_reason};
 use crate::format::{FormatError, Reader, read_name};
+use crate::milestones::Milestones;
 use crate::seq_set::SeqSet;
 use crate::settings::{ChannelRules, ChannelSettings, Setting};
 use crate::{Attempts, ChannelIncarnation, LogTime, RequeueCause, Seq, SeqRange};
@@ -70,6 +71,8 @@ pub struct Channel {
     pub(crate) withdrawn: SeqSet,
     /// Of unfinished messages.
     pub(crate) failures: BTreeMap<Seq, Failure>,
+    /// Empty for a view, and before version 9 of the state.
+    pub(crate) milestones: Milestones,
 }
 
 /// The floor of a view.
@@ -102,6 +105,7 @@ impl Channel {
             dead: None,
             withdrawn: SeqSet::default(),
             failures: BTreeMap::new(),
+            milestones: Milestones::default(),
         }
     }
 
@@ -123,6 +127,7 @@ impl Channel {
             view: self.view,
             withdrawn: self.withdrawn.clone(),
             failures: self.failures.clone(),
+            milestones: self.milestones.clone(),
             ..Self::new(self.name.clone(), incarnation, begin)
         };
         channel.empty(target, dead);
@@ -314,6 +319,11 @@ impl Channel {
         self.counters.requeued
     }
 
+    /// No later entry has redriven a message, or discarded a given-up one.
+    pub const fn last_intervention(&self) -> nsquorum_ids::LogIndex {
+        self.milestones.last_intervention
+    }
+
     /// Messages that came back by timeout.
     pub const fn timeout_count(&self) -> u64 {
         self.counters.timed_out
@@ -342,12 +352,18 @@ impl Channel {
         std::mem::replace(&mut self.is_paused, is_paused) != is_paused
     }
 
+    /// The messages of a range that clients give up at their next delivery, with their deliveries so far.
+    pub(crate) fn often_failed(&self, range: SeqRange) -> impl Iterator<Item = (Seq, Attempts)> + '_ {
+        let came_back = self.exceptions.range(range.first()..=range.last());
+        came_back
+            .map(|(seq, exception)| (*seq, exception.attempts))
+            .filter(|(_, attempts)| *attempts >= CLIENTS_ATTEMPTS_MAX)
+    }
+
     /// Consumers are done with a range; returns how many of its numbers were unfinished. Late finishes are counted
     /// only if there is a time for them.
     pub(crate) fn finish(&mut self, range: SeqRange, time: Option<LogTime>) -> u64 {
-        let came_back = self.exceptions.range(range.first()..=range.last());
-        let late = came_back.filter(|(_, exception)| exception.attempts >= CLIENTS_ATTEMPTS_MAX);
-        let late = late.count() as u64;
+        let late = self.often_failed(range).count() as u64;
         if let Some(time) = time.filter(|_| late > 0 && self.view.is_none()) {
             self.late_finishes = LateFinishes {
                 count: self.late_finishes.count.saturating_add(late),
@@ -397,6 +413,18 @@ impl Channel {
         self.withdrawn = self.withdrawn.split_off_missing(numbers);
     }
 
+    /// Makes given-up messages retries whose attempts count from 0.
+    pub(crate) fn revive(&mut self, numbers: &SeqSet, behind: Seq) {
+        self.reopen(numbers);
+        let exception = Exception {
+            attempts: Attempts::new(0),
+            not_before: None,
+            behind,
+            is_suspect: false,
+        };
+        self.exceptions.extend(numbers.iter().map(|seq| (seq, exception)));
+    }
+
     /// Drops everything below `end` but the dead letters.
     pub(crate) fn empty(&mut self, end: Seq, dead: &SeqSet) {
         if !dead.is_empty() {
@@ -426,6 +454,7 @@ impl Channel {
             exception.attempts = exception.attempts.max(old.attempts);
         }
         self.exceptions.insert(seq, exception);
+        self.milestones.failed_before_limit.remove(seq);
         let counter = match cause {
             RequeueCause::Requeue | RequeueCause::Buried => &mut self.counters.requeued,
             RequeueCause::Timeout => &mut self.counters.timed_out,

@@ -11,6 +11,7 @@
 //! - [`TopicState`]: what the batches add up to: channels with floors and finished sets, requeued and deferred
 //!   messages, pause, sparse points into the log, and where old messages were written again; [`Settings`],
 //!   [`DeadLetters`], and what is [`Kept`] although it is finished.
+//! - [`Trace`]: what has become of one message on each channel, by the log and the state.
 
 mod acceptance;
 pub mod batch;
@@ -19,10 +20,13 @@ mod copies;
 mod dead_letters;
 mod deferral;
 mod digest;
+mod drop_cause;
 mod entry_position;
 mod failure;
 mod format;
 mod forwarded;
+mod given_up;
+mod history;
 mod index_points;
 mod kept;
 mod key_faults;
@@ -30,8 +34,10 @@ mod key_policies;
 mod keying;
 mod log_clock;
 mod message_ids;
+mod milestones;
 mod numbers;
 mod pacing;
+mod past_clocks;
 mod range;
 mod requests;
 mod retained;
@@ -54,10 +60,13 @@ pub use channel::{CLIENTS_ATTEMPTS_MAX, Channel, Exception, LateFinishes};
 pub use copies::{Acknowledgement, Copies, CopyLimits};
 pub use dead_letters::{DeadLetters, Death};
 pub use digest::Digest;
+pub use drop_cause::DropCause;
 pub use entry_position::EntryPosition;
 pub use failure::Failure;
 pub use format::FormatError;
 pub use forwarded::NewestAccepted;
+pub use given_up::{GIVEN_UP_AGE_MAX, GIVEN_UP_MAX, GivenUp, GivenUpMessage};
+pub use history::{Ending, History, Step, StepKind, Trace};
 pub use index_points::{INDEX_POINT_BYTES, INDEX_POINTS_MAX, IndexPoint};
 pub use kept::Kept;
 pub use key_faults::{KeyFault, KeyFaults};

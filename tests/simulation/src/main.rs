@@ -24,6 +24,7 @@ mod links;
 mod lost_majority;
 mod moving;
 mod node;
+mod outcomes;
 mod paying;
 mod racing;
 mod relaying;

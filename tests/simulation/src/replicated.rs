@@ -9,7 +9,9 @@ use nsquorum_topic::{
     Applied, BatchView, ChannelIncarnation, Effect, EntryPosition, Event, LeaderStart, Seq, SeqRange, TopicState,
 };
 
+use crate::dice::Dice;
 use crate::journal::Journal;
+use crate::outcomes::Outcomes;
 use crate::trace;
 
 pub(crate) struct ReplicatedLog {
@@ -30,6 +32,7 @@ pub(crate) struct ReplicatedLog {
     pub(crate) journal: Journal,
     /// Empty unless it was made [`with_steps`](Self::with_steps).
     pub(crate) steps: Vec<Step>,
+    outcomes: Option<Outcomes>,
 }
 
 /// The state after a batch, and the administrators' requests in that batch.
@@ -52,6 +55,7 @@ impl ReplicatedLog {
             finished: BTreeMap::new(),
             journal: Journal::default(),
             steps: Vec::new(),
+            outcomes: None,
         }
     }
 
@@ -69,6 +73,25 @@ impl ReplicatedLog {
             requests: Vec::new(),
         });
         self
+    }
+
+    /// Records what becomes of each message.
+    pub(crate) fn with_outcomes(self) -> Self {
+        Self {
+            outcomes: Some(Outcomes::new(self.state.clone())),
+            ..self
+        }
+    }
+
+    /// Holds all histories against that record. Returns how many were complete.
+    pub(crate) fn check_outcomes(&self, dice: &Dice) -> usize {
+        let Some(outcomes) = &self.outcomes else { return 0 };
+        outcomes
+            .check(&self.state, &self.entries, dice)
+            .unwrap_or_else(|error| {
+                trace::fail(format_args!("group {}: {error}", self.group));
+                0
+            })
     }
 
     pub(crate) const fn group(&self) -> GroupId {
@@ -186,7 +209,11 @@ impl ReplicatedLog {
                     let messages = batch.messages().map(|message| (message.seq, message.body));
                     self.messages.extend(messages);
                     self.retained += batch.retained().count();
-                    self.journal.note(at, before, &batch, &accepted);
+                    // The journal needs a log from its beginning, which a restored topic lacks.
+                    match &mut self.outcomes {
+                        Some(outcomes) => outcomes.note(&batch)?,
+                        None => self.journal.note(at, before, &batch, &accepted),
+                    }
                     if !self.steps.is_empty() {
                         let id_of = |event| match event {
                             Event::Request(mark) => Some(mark.id),

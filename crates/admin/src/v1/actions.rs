@@ -34,6 +34,7 @@ fn refuse_rest(rest: &Action) -> Result<(), Error> {
         ("id", rest.id.is_some()),
         ("ids", rest.ids.is_some()),
         ("with_withdrawn", rest.with_withdrawn),
+        ("given_up", rest.given_up),
         ("count", rest.count.is_some()),
         ("to", rest.to.is_some()),
         ("settings", !rest.settings.is_empty()),
@@ -69,9 +70,21 @@ fn options_of(action: &Action, change: &Change, request: &Request) -> Result<Cha
     let given = Query::parse(request.uri().query()).unwrap_or_default();
     let takes_all = matches!(
         change,
-        Change::Topic(_, TopicChange::Discard(_, Selection::All) | TopicChange::Retry(_, None))
+        Change::Topic(
+            _,
+            TopicChange::Discard(_, Selection::All)
+                | TopicChange::DiscardGivenUp(_, Selection::All)
+                | TopicChange::Retry(_, None)
+        )
     );
     let bounds = ["id", "ids", "count"].into_iter().filter(|_| takes_all);
+    let is_of_dead_letters = matches!(
+        change,
+        Change::Topic(_, TopicChange::Redrive(..) | TopicChange::Discard(..))
+    );
+    if is_of_dead_letters && given.get("given_up").is_some_and(|value| !value.is_empty()) {
+        return Err(invalid("given_up belongs in the body".to_owned()));
+    }
     if let Some(name) = ["dry_run", "as_of"]
         .into_iter()
         .chain(bounds)
@@ -220,10 +233,12 @@ impl Admin {
             ),
             Kind::Retry => Change::Topic(topic()?, TopicChange::Retry(channel()?, action.id.take())),
             Kind::Redrive | Kind::Discard => {
-                let sweep = if action.kind == Kind::Redrive {
-                    TopicChange::Redrive
-                } else {
-                    TopicChange::Discard
+                let is_of_given_up = std::mem::take(&mut action.given_up);
+                let sweep = match action.kind {
+                    Kind::Redrive if is_of_given_up => TopicChange::RedriveGivenUp,
+                    Kind::Redrive => TopicChange::Redrive,
+                    _ if is_of_given_up => TopicChange::DiscardGivenUp,
+                    _ => TopicChange::Discard,
                 };
                 let selection = match (Selection::of(action.id.take(), action.count.take())?, action.ids.take()) {
                     (selection, None) => selection,

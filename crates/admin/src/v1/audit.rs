@@ -8,7 +8,8 @@ use nsquorum_monitor::limit_of;
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::Seq;
 
-use super::messages::{Budget, topic_name};
+use super::budget::Budget;
+use super::messages::topic_name;
 use crate::admin::Admin;
 
 /// Records that are read at once. So many of the longest fit into one answer of the leader.

@@ -17,7 +17,8 @@ use nsquorum_protocol::TopicName;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::messages::{Budget, LISTED_BYTES_MAX, cut, topic_name};
+use super::budget::Budget;
+use super::messages::{LISTED_BYTES_MAX, cut, topic_name};
 use super::{invalid, to_bytes};
 use crate::admin::Admin;
 
@@ -302,6 +303,7 @@ impl Admin {
                     Peek {
                         id,
                         dedup_key,
+                        finds_given_up: true,
                         ..Peek::default()
                     },
                 )

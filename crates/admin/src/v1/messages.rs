@@ -1,27 +1,22 @@
 //! The routes that show messages. The leader hands out pages of them, and this node looks through those.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use nsquorum_access::Need;
-use nsquorum_api::v1::{Found, GetBody, GetMessage, GetMessages, MessageDetail, Messages, Whereabouts};
+use nsquorum_api::v1::{Found, GetBody, GetMessage, GetMessages, MessageDetail, MessageHistory, Messages, Whereabouts};
 use nsquorum_api::{Error, ErrorCode, Id, MESSAGES_MAX, Message, MessageState, Peek, Position};
-use nsquorum_broker::{SearchPlace, Sifted};
+use nsquorum_broker::{SearchPlace, Sifted, TraceRequest};
 use nsquorum_http::Request;
 use nsquorum_keys::SearchText;
 use nsquorum_monitor::limit_of;
 use nsquorum_protocol::{ChannelName, TopicName};
-use tokio::time::Instant;
 
+use super::budget::Budget;
 use super::invalid;
 use crate::admin::Admin;
 
-const SCAN_BYTES_MAX: u64 = 64 << 20;
-const SCAN_TIME_MAX: Duration = Duration::from_secs(2);
 /// Of each body in a list, and of a single one.
 pub(super) const LISTED_BYTES_MAX: usize = 256;
 const SHOWN_BYTES_MAX: usize = 64 << 10;
-const CHANNELS_MAX: usize = 50;
 
 pub(super) fn topic_name(name: &str) -> Result<TopicName, Error> {
     name.parse()
@@ -44,30 +39,6 @@ fn matches(message: &Message, wanted: &SearchText) -> bool {
     texts.any(|text| wanted.is_in_key(text.as_bytes())) || wanted.is_in_body(&message.body)
 }
 
-/// What is left of the bounds of one request.
-pub(super) struct Budget {
-    until: Instant,
-    bytes: u64,
-    scanned: u64,
-    /// Whether a body was too long to be seen whole.
-    pub(super) has_cut: bool,
-}
-
-impl Budget {
-    pub(super) fn new() -> Self {
-        Self {
-            until: Instant::now() + SCAN_TIME_MAX,
-            bytes: 0,
-            scanned: 0,
-            has_cut: false,
-        }
-    }
-
-    pub(super) fn is_spent(&self) -> bool {
-        self.bytes >= SCAN_BYTES_MAX || Instant::now() >= self.until
-    }
-}
-
 /// What a message must be like, and how many of them are wanted.
 #[derive(Clone, Default)]
 struct Wanted {
@@ -85,7 +56,13 @@ impl Wanted {
 impl Admin {
     async fn one(&self, topic: &TopicName, peek: Peek) -> Result<Message, Error> {
         self.broker
-            .peek(topic, peek)
+            .peek(
+                topic,
+                Peek {
+                    finds_given_up: true,
+                    ..peek
+                },
+            )
             .await?
             .pop()
             .ok_or_else(|| ErrorCode::MessageNotFound.because("there is no such message"))
@@ -236,7 +213,7 @@ impl Admin {
         let names = self.broker.channels(&topic).await;
         let names = names.ok_or_else(|| ErrorCode::Unavailable.because(format!("no leader of {topic} answers")))?;
         let (budget, mut channels) = (Budget::new(), Vec::new());
-        for name in names.iter().take(CHANNELS_MAX) {
+        for name in names.iter().take(TraceRequest::CHANNELS_MAX) {
             let peek = Peek {
                 channel: Some(name.clone()),
                 id: Some(message.id),
@@ -265,21 +242,33 @@ impl Admin {
                         .and_then(|there| there.due),
                     failure: there.and_then(|there| there.failure.clone()),
                     withdrawn: there.is_some_and(|there| there.withdrawn),
+                    given_up: there.and_then(|there| there.given_up),
+                    history: MessageHistory::default(),
                 });
             }
         }
-        // The right to publish to a topic does not cover what its consumers say.
-        if channels.iter().any(|place| place.failure.is_some())
-            && nsquorum_http::account_of(request).is_none()
-            && !self.access.allows(request, Need::AllBodies).await
-        {
-            channels.iter_mut().for_each(|place| place.failure = None);
-        }
-        Ok(MessageDetail {
+        let mut detail = MessageDetail {
             topic: query.topic,
             message,
             channels,
-        })
+            history_next: None,
+            has_more_channels: names.len() > TraceRequest::CHANNELS_MAX,
+        };
+        self.add_histories(&topic, query.after.as_deref(), &mut detail).await?;
+        // The right to publish to a topic does not cover what its consumers say.
+        if detail
+            .channels
+            .iter()
+            .any(|place| place.failure.is_some() || place.history.has_reasons())
+            && nsquorum_http::account_of(request).is_none()
+            && !self.access.allows(request, Need::AllBodies).await
+        {
+            for place in &mut detail.channels {
+                place.failure = None;
+                place.history.hide_reasons();
+            }
+        }
+        Ok(detail)
     }
 
     /// Only a view has a name such as this and takes no settings.

@@ -2,10 +2,12 @@
 
 mod actions;
 mod audit;
+mod budget;
 mod disconnect;
 mod figures;
 mod find;
 mod handlers;
+mod history;
 mod messages;
 mod needs;
 mod node_check;

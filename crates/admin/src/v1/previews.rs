@@ -15,8 +15,17 @@ pub(super) fn described(action: &Action, effect: &Effect) -> (String, String, Op
     };
     let (label, words) = words(action, effect);
     let estimate = " Until all nodes are upgraded this may count too little, and the action may still be refused.";
-    let words = words + &losses(action, effect) + if effect.estimated { estimate } else { "" };
+    let words = words + caution(action) + &losses(action, effect) + if effect.estimated { estimate } else { "" };
     (label, words, confirm.map(text))
+}
+
+fn caution(action: &Action) -> &'static str {
+    if action.kind == Kind::Redrive && action.given_up {
+        " Some may have succeeded at their last attempt, and later messages may have overtaken them. Set \
+         max_attempts first: a message that crashes its consumer comes back too."
+    } else {
+        ""
+    }
 }
 
 fn text(field: &Option<String>) -> String {
@@ -41,6 +50,7 @@ fn losses(action: &Action, effect: &Effect) -> String {
     };
     [
         sentence(effect.dropped, "unfinished message", "drops", " before that place"),
+        sentence(effect.given_up, "given-up message", "also deletes", ""),
         sentence(
             effect.withdrawn,
             "cancelled or discarded message",

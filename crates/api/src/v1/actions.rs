@@ -113,6 +113,9 @@ pub struct Action {
     /// Lets a seek bring cancelled and discarded messages back.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub with_withdrawn: bool,
+    /// Lets a redrive or a discard act on the given-up messages, instead of the dead letters.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub given_up: bool,
     /// For the audit trail.
     pub reason: Option<String>,
     /// Only answers what would happen.
@@ -179,6 +182,7 @@ impl Action {
             force: false,
             ids: None,
             with_withdrawn: false,
+            given_up: false,
             reason: None,
             dry_run: false,
             as_of: None,
@@ -245,6 +249,7 @@ impl Action {
                 .chain(self.ids.iter().flatten())
                 .map(|id| format!("--id={id}")),
         );
+        flags.extend(self.given_up.then(|| "--given-up".to_owned()));
         flags.extend(self.with_withdrawn.then(|| "--with-withdrawn".to_owned()));
         flags.extend(self.unaudited.then(|| "--unaudited".to_owned()));
         flags.extend(self.to.iter().map(|to| format!("--to={}", shell_word(to))));

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::history::MessageHistory;
 use crate::FailureReason;
 use crate::answer::{Death, Message, MessageState};
 use crate::as_word;
@@ -40,6 +41,12 @@ pub struct Whereabouts {
     /// Whether an administrator has finished it.
     #[serde(default)]
     pub withdrawn: bool,
+    /// When it was given up, if it can still be redriven.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub given_up: Option<Timestamp>,
+    /// What has become of it.
+    #[serde(flatten)]
+    pub history: MessageHistory,
 }
 
 /// A message, and its state on each channel.
@@ -51,6 +58,12 @@ pub struct MessageDetail {
     pub message: Message,
     /// In at most 50 channels.
     pub channels: Vec<Whereabouts>,
+    /// Whether the topic has channels that are left out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_more_channels: bool,
+    /// For `after`, if the histories go on in a part of the log that was not read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_next: Option<String>,
 }
 
 /// What the searched text is to a message.

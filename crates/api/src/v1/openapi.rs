@@ -7,6 +7,7 @@ use utoipa::IntoParams;
 use utoipa::openapi::path::ParameterIn;
 
 use super::description::{Description, binary, responses};
+use super::hosts::Host;
 use super::nodes::{Finding, Job, Range};
 use super::queries::Sort;
 use super::routes::Route;
@@ -106,9 +107,11 @@ pub fn openapi() -> String {
     // Only queries and lists name these.
     drop([
         api.named::<Sort>(),
+        api.named::<crate::StateFilter>(),
         api.named::<Range>(),
         api.named::<Finding>(),
         api.named::<Job>(),
+        api.named::<Host>(),
     ]);
     api.of_producers();
     api.of_consumers();

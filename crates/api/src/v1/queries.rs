@@ -5,7 +5,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::nodes::Range;
 use super::topics::{ChannelState, TopicState};
-use crate::answer::MessageState;
+use crate::answer::StateFilter;
 use crate::as_word;
 use crate::position::Id;
 
@@ -95,6 +95,8 @@ pub struct GetChannels {
     pub state: Option<ChannelState>,
     /// If true, only those with dead letters.
     pub dead: Option<bool>,
+    /// If true, only those with given-up messages.
+    pub given_up: Option<bool>,
     /// By name if not given.
     pub sort: Option<Sort>,
     /// If true, with trends.
@@ -170,7 +172,7 @@ pub struct GetMessages {
     /// Only what this channel has not finished, with the state of each message.
     pub channel: Option<String>,
     /// Only those in this state; needs `channel`.
-    pub state: Option<MessageState>,
+    pub state: Option<StateFilter>,
     /// `begin` (the default), an id, a date, a time, an age such as `1h`, or `end` for the newest messages.
     pub from: Option<String>,
     /// Text in the body, a key or the failure reason, or `/pointer=value` for a field of JSON.
@@ -192,6 +194,8 @@ pub struct GetMessage {
     pub id: Option<Id>,
     /// Its dedup key.
     pub key: Option<String>,
+    /// `history_next` of the answer before.
+    pub after: Option<String>,
 }
 
 /// The exact bytes of a body, as an attachment.

@@ -81,6 +81,8 @@ pub struct Channel {
     pub retrying: Option<u64>,
     /// Kept messages that a seek would skip.
     pub withdrawn: Option<u64>,
+    /// Finished messages that a client has probably given up, and that can be redriven.
+    pub given_up: Option<u64>,
     /// Whether messages wait because of `rate` or `max_in_flight`.
     #[serde(default)]
     pub limited: bool,

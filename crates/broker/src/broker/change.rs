@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_api::{
-    Change, ChangeOptions, Effect, Error, ErrorCode, Id, Message, Peek, Read, TopicChange, TopicSettings,
+    Change, ChangeOptions, Effect, Error, ErrorCode, Id, Message, Peek, Read, StateFilter, TopicChange, TopicSettings,
 };
 use nsquorum_consensus::{Cluster, NodeChange};
 use nsquorum_ids::FeatureLevel;
@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 
 use super::configuring::MissingTopic;
 use super::{ADMIN_TIMEOUT, Broker};
+use crate::message_history::{TraceRequest, Traced};
 use crate::operation::{Answer, Operation, OperationResult, level_of};
 use crate::publish::PublishError;
 use crate::refusals::{no_topic, unavailable};
@@ -147,9 +148,25 @@ impl Broker {
         }
     }
 
+    /// One step of reading the history of a message. It finds none until all nodes are upgraded.
+    pub async fn trace(&self, topic: &TopicName, request: TraceRequest) -> Result<Traced, Error> {
+        if !self.has_level(FeatureLevel::HEALTH) {
+            return Ok(Traced::default());
+        }
+        match self.ask(topic, Operation::Trace(request)).await? {
+            Answer::Traced(traced) => Ok(traced),
+            _ => Err(misunderstood()),
+        }
+    }
+
     /// Messages of a topic, which stay as they are.
     pub async fn peek(&self, topic: &TopicName, peek: Peek) -> Result<Vec<Message>, Error> {
-        self.await_level(FeatureLevel::SETTINGS).await?;
+        let level = if peek.state == Some(StateFilter::GivenUp) {
+            FeatureLevel::HEALTH
+        } else {
+            FeatureLevel::SETTINGS
+        };
+        self.await_level(level).await?;
         match self.ask(topic, Operation::Read(Read::Messages(peek))).await? {
             Answer::Messages(messages) => Ok(messages),
             _ => Err(misunderstood()),

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use nsquorum_ids::Term;
-use nsquorum_topic::{Attempts, ChannelIncarnation, LogTime, Seq};
+use nsquorum_topic::{Attempts, ChannelIncarnation, DropCause, LogTime, Seq};
 
 /// Names one delivery of one message; never used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -59,6 +59,8 @@ impl Delivery {
 pub enum LeaseOutcome {
     /// FIN.
     Finished,
+    /// The channel is done with it, although no consumer has finished it.
+    Dropped(DropCause),
     /// REQ with a delay in milliseconds (0: at once, at the tail).
     Requeued {
         /// Milliseconds until it may be delivered again.
@@ -77,6 +79,13 @@ pub enum LeaseOutcome {
     Disconnected,
     /// Never written to a socket, or handed back untried: costs no attempt and keeps its place.
     Returned,
+}
+
+impl LeaseOutcome {
+    /// Whether the channel is done with the message.
+    pub const fn is_final(self) -> bool {
+        matches!(self, Self::Finished | Self::Dropped(_))
+    }
 }
 
 /// A decision about one delivery, on its way to the topic leader.

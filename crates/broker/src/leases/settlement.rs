@@ -72,5 +72,5 @@ impl Settled {
 impl DeliveryToken {
     /// Set in the number of a delivery that the leader has taken over. So the end of its poll does not return it, and
     /// no receipt names the delivery of a connection.
-    pub(crate) const LEASED: u64 = 1 << 63;
+    pub const LEASED: u64 = 1 << 63;
 }

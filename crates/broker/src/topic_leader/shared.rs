@@ -67,6 +67,7 @@ impl Shared<'_> {
     pub(super) fn propose(&mut self, now: Monotonic) {
         let limits = &self.context.settings.limits;
         let level = self.context.feature_level;
+        self.pipeline.set_level(level);
         let term = self.topic.term;
         while let Some(ready) =
             self.pipeline

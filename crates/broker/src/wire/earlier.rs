@@ -65,7 +65,7 @@ impl Question {
     /// `UPGRADE_NOT_FINISHED` if there is no such form: most changes have neither a dry run nor a bound.
     pub(crate) fn of(operation: &Operation, topic: &TopicName, group: GroupId) -> Result<Self, Error> {
         let asked = match operation {
-            Operation::Find(..) | Operation::Export(_) | Operation::Consume(..) => None,
+            Operation::Find(..) | Operation::Export(_) | Operation::Trace(_) | Operation::Consume(..) => None,
             Operation::Barrier => Some(Asked::Operation(Read::Settings.path(topic))),
             Operation::Read(read) => Some(Asked::Operation(read.path(topic))),
             Operation::Change(change, options) => {
@@ -109,7 +109,9 @@ impl Question {
         }
         Reply::Answer(match (result, self.operation()) {
             (Err(error), _) => return Reply::Refusal(json(&error)),
-            (Ok(Answer::Barrier | Answer::Settled(_) | Answer::Sifted(_) | Answer::Page(_)), _) => Bytes::new(),
+            (Ok(Answer::Barrier | Answer::Settled(_) | Answer::Sifted(_) | Answer::Page(_) | Answer::Traced(_)), _) => {
+                Bytes::new()
+            }
             (Ok(Answer::Settings(settings)), _) => json(&settings),
             (Ok(Answer::Messages(messages)), _) => Message::lines(&messages).into(),
             (Ok(Answer::Effect(effect)), Ok(Operation::Change(change, options))) if !options.dry_run => {
@@ -228,7 +230,11 @@ impl Reply {
 fn answer_of(body: &[u8], operation: &Operation, group: GroupId) -> serde_json::Result<Answer> {
     let mut effect = Box::<Effect>::default();
     match operation {
-        Operation::Barrier | Operation::Find(..) | Operation::Export(_) | Operation::Consume(..) => {
+        Operation::Barrier
+        | Operation::Find(..)
+        | Operation::Export(_)
+        | Operation::Trace(_)
+        | Operation::Consume(..) => {
             return Ok(Answer::Barrier);
         }
         Operation::Read(Read::Settings) => return serde_json::from_slice(body).map(Answer::Settings),

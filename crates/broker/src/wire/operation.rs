@@ -1,11 +1,12 @@
 //! Administrators' requests and their answers.
 
+use std::str::FromStr;
 use std::time::Duration;
 
 use nsquorum_api::export::{ExportedMessage, Page};
 use nsquorum_api::{
     Bound, ChangeOptions, ChannelSetUp, Death, Effect, Error, ErrorCode, FailureReason, Id, MESSAGES_MAX, Message,
-    MessageState, Peek, Position, Read, Selection, SetUp, SettingValues, Timestamp, TopicChange, TopicSettings,
+    Peek, Position, Read, Selection, SetUp, SettingValues, Timestamp, TopicChange, TopicSettings,
 };
 use nsquorum_ids::GroupId;
 
@@ -17,6 +18,7 @@ use super::messages::reply::Reply;
 use super::messages::{self, Nothing};
 use super::parts::{channel_name, event_from_wire, event_to_wire};
 use crate::leases::{LeaseEvent, LeaseOutcome, LeaseStep, Settled, Settlement};
+use crate::message_history::TraceRequest;
 use crate::operation::{Answer, Consumption, Operation, OperationResult};
 use crate::sifting::{SearchPlace, Sifted};
 
@@ -43,6 +45,11 @@ pub(super) fn operation_to_wire(operation: &Operation) -> Asked {
             text: text.clone(),
             place: Some(search_place_to_wire(place.clone())),
         }),
+        Operation::Trace(request) => Asked::Trace(messages::Trace {
+            id: request.id.0,
+            channels: request.channels.iter().map(ToString::to_string).collect(),
+            after: request.after.clone().map(Into::into),
+        }),
         Operation::Read(Read::Settings) => Asked::Settings(Nothing {}),
         Operation::Read(Read::Messages(peek)) => Asked::Peek(messages::Peek {
             channel: peek.channel.as_ref().map(ToString::to_string),
@@ -51,6 +58,7 @@ pub(super) fn operation_to_wire(operation: &Operation) -> Asked {
             id: peek.id.map(|id| id.0),
             dedup_key: peek.dedup_key.clone().map(Into::into),
             count: peek.count,
+            finds_given_up: peek.finds_given_up,
         }),
         Operation::Change(change, options) => Asked::Change(messages::Change {
             request: options.request,
@@ -173,6 +181,8 @@ fn kind_to_wire(change: TopicChange) -> Kind {
             with_withdrawn,
         }),
         TopicChange::ReleaseKey { id, .. } => Kind::ReleaseKey(id.0),
+        TopicChange::RedriveGivenUp(_, selection) => Kind::RedriveGivenUp(selected(selection)),
+        TopicChange::DiscardGivenUp(_, selection) => Kind::DiscardGivenUp(selected(selection)),
         TopicChange::Finish(_, id) => Kind::Finish(id.0),
         TopicChange::Retry(_, id) => Kind::Retry(selected(id.map_or(Selection::All, Selection::One))),
         TopicChange::Redrive(_, selection) => Kind::Redrive(selected(selection)),
@@ -212,6 +222,8 @@ pub(super) fn change_from_wire(wire: messages::Change) -> Result<Operation, Wire
             with_withdrawn: seek.with_withdrawn,
         },
         (Kind::Retry(selected), Some(channel)) => TopicChange::Retry(channel, selected.id.map(Id)),
+        (Kind::RedriveGivenUp(selected), Some(channel)) => TopicChange::RedriveGivenUp(channel, selection(selected)?),
+        (Kind::DiscardGivenUp(selected), Some(channel)) => TopicChange::DiscardGivenUp(channel, selection(selected)?),
         (Kind::Finish(id), Some(channel)) => TopicChange::Finish(channel, Id(id)),
         (Kind::Redrive(selected), Some(channel)) => TopicChange::Redrive(channel, selection(selected)?),
         (Kind::Discard(selected), Some(channel)) => TopicChange::Discard(channel, selection(selected)?),
@@ -272,6 +284,19 @@ pub(super) fn peek_from_wire(peek: messages::Peek) -> Result<Peek, WireError> {
         id: peek.id.map(Id),
         dedup_key: peek.dedup_key.map(Into::into),
         count: peek.count.clamp(1, MESSAGES_MAX),
+        finds_given_up: peek.finds_given_up,
+    })
+}
+
+pub(super) fn trace_from_wire(trace: messages::Trace) -> Result<TraceRequest, WireError> {
+    Ok(TraceRequest {
+        id: Id(trace.id),
+        channels: trace
+            .channels
+            .iter()
+            .map(|name| channel_name(name))
+            .collect::<Result<_, _>>()?,
+        after: trace.after.map(Into::into),
     })
 }
 
@@ -284,6 +309,7 @@ pub(super) fn result_to_wire(result: OperationResult) -> Reply {
             left: sifted.left,
             next: sifted.next.map(search_place_to_wire),
         }),
+        Ok(Answer::Traced(traced)) => Reply::Traced(serde_json::to_vec(&traced).expect("it is plain data").into()),
         Ok(Answer::Page(page)) => Reply::Page(page_to_wire(page)),
         Ok(Answer::Barrier) => Reply::Barrier(Nothing {}),
         Ok(Answer::Settings(settings)) => Reply::Settings(settings_to_wire(settings)),
@@ -298,6 +324,7 @@ pub(super) fn result_to_wire(result: OperationResult) -> Reply {
             withdrawn: effect.withdrawn,
             missed: effect.missed,
             rekeyed: effect.rekeyed,
+            given_up: effect.given_up,
             channels: effect.channels,
             kept: effect.kept,
             keys: effect.keys,
@@ -326,6 +353,9 @@ pub(super) fn result_from_wire(reply: Reply) -> Result<OperationResult, WireErro
             left: sifted.left,
             next: search_place_from_wire(sifted.next),
         })),
+        Reply::Traced(json) => Ok(Answer::Traced(
+            serde_json::from_slice(&json).map_err(|_| WireError::Value("history"))?,
+        )),
         Reply::Page(page) => Ok(Answer::Page(page_from_wire(page))),
         Reply::Barrier(_) => Ok(Answer::Barrier),
         Reply::Settings(settings) => Ok(Answer::Settings(settings_from_wire(settings))),
@@ -344,6 +374,7 @@ pub(super) fn result_from_wire(reply: Reply) -> Result<OperationResult, WireErro
             withdrawn: effect.withdrawn,
             missed: effect.missed,
             rekeyed: effect.rekeyed,
+            given_up: effect.given_up,
             channels: effect.channels,
             kept: effect.kept,
             keys: effect.keys,
@@ -460,7 +491,7 @@ const fn bound_from_wire(bound: messages::Bound) -> Bound {
     }
 }
 
-fn state_from_wire(state: Option<String>) -> Result<Option<MessageState>, WireError> {
+fn state_from_wire<State: FromStr>(state: Option<String>) -> Result<Option<State>, WireError> {
     state
         .map(|state| state.parse().map_err(|_| WireError::Value("state")))
         .transpose()
@@ -504,6 +535,7 @@ fn message_to_wire(message: Message) -> messages::PeekedMessage {
     messages::PeekedMessage {
         id: message.id.0,
         due: message.due.map(|due| due.0),
+        given_up: message.given_up.map(|time| time.0),
         failure_time: message.failure.as_ref().map_or(0, |failure| failure.time.0),
         failure: message.failure.map(|failure| failure.reason),
         withdrawn: message.withdrawn,
@@ -528,6 +560,7 @@ fn message_from_wire(message: messages::PeekedMessage) -> Result<Message, WireEr
     Ok(Message {
         id: Id(message.id),
         due: message.due.map(Timestamp),
+        given_up: message.given_up.map(Timestamp),
         failure: message.failure.map(|reason| FailureReason {
             reason,
             time: Timestamp(message.failure_time),

@@ -9,7 +9,7 @@ use nsquorum_environment::WallTime;
 use nsquorum_ids::Term;
 use nsquorum_ids::{Gap, Mark};
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Attempts, ChannelIncarnation, KeyError, NewestAccepted, Seq};
+use nsquorum_topic::{Attempts, ChannelIncarnation, DropCause, KeyError, NewestAccepted, Seq};
 
 use super::WireError;
 use super::messages::{self, subscribed};
@@ -55,7 +55,7 @@ pub(super) fn token_from_wire(token: Option<messages::Token>) -> Result<Delivery
 
 pub(super) const fn event_to_wire(event: &LeaseEvent) -> messages::LeaseEvent {
     let (outcome, delay_ms) = match event.outcome {
-        LeaseOutcome::Finished => (messages::Outcome::Finished, 0),
+        LeaseOutcome::Finished | LeaseOutcome::Dropped(_) => (messages::Outcome::Finished, 0),
         LeaseOutcome::Requeued { delay_ms } => (messages::Outcome::Requeued, delay_ms),
         LeaseOutcome::Delayed { delay_ms } => (messages::Outcome::Delayed, delay_ms),
         LeaseOutcome::Buried => (messages::Outcome::Buried, 0),
@@ -66,13 +66,21 @@ pub(super) const fn event_to_wire(event: &LeaseEvent) -> messages::LeaseEvent {
     messages::LeaseEvent {
         token: Some(token_to_wire(&event.token)),
         outcome: outcome as i32,
+        drop_cause: match event.outcome {
+            LeaseOutcome::Dropped(cause) => cause.number() as u32,
+            _ => 0,
+        },
         delay_ms,
     }
 }
 
 pub(super) fn event_from_wire(event: messages::LeaseEvent) -> Result<LeaseEvent, WireError> {
     let outcome = match messages::Outcome::try_from(event.outcome) {
-        Ok(messages::Outcome::Finished) => LeaseOutcome::Finished,
+        Ok(messages::Outcome::Finished) if event.drop_cause == 0 => LeaseOutcome::Finished,
+        Ok(messages::Outcome::Finished) => {
+            let cause = u8::try_from(event.drop_cause).ok().and_then(DropCause::from_number);
+            LeaseOutcome::Dropped(cause.ok_or(WireError::Value("drop_cause"))?)
+        }
         Ok(messages::Outcome::Requeued) => LeaseOutcome::Requeued {
             delay_ms: event.delay_ms,
         },

@@ -81,6 +81,7 @@ fn subscriber(incarnation: Option<u64>) -> Subscriber {
 fn events() -> Vec<LeaseEvent> {
     [
         LeaseOutcome::Finished,
+        LeaseOutcome::Dropped(nsquorum_topic::DropCause::SampledOut),
         LeaseOutcome::Requeued { delay_ms: 5 },
         LeaseOutcome::TimedOut,
         LeaseOutcome::Disconnected,
@@ -343,8 +344,8 @@ fn stats() -> TopicStats {
     }
 }
 
-fn every_from_leader() -> Vec<FromLeader> {
-    let results = [
+fn every_publish_result() -> Vec<Result<crate::Receipt, PublishError>> {
+    vec![
         Ok(crate::Receipt::Unchecked),
         Ok(crate::Receipt::Checked {
             id: Id(7),
@@ -385,7 +386,11 @@ fn every_from_leader() -> Vec<FromLeader> {
         Err(PublishError::TimedOut),
         Err(PublishError::Quarantined),
         Err(PublishError::EndedHere),
-    ];
+    ]
+}
+
+fn every_from_leader() -> Vec<FromLeader> {
+    let results = every_publish_result().into_iter();
     let mut all = vec![
         FromLeader::Lead,
         FromLeader::EventsStored { last: 8 },

@@ -12,7 +12,9 @@ use nsquorum_topic::{ChannelIncarnation, LogTime, NewMessage, RunId, Seq};
 use super::head::frame;
 use super::messages::head::Content;
 use super::messages::{self, question};
-use super::operation::{change_from_wire, operation_to_wire, peek_from_wire, search_place_from_wire, settle_from_wire};
+use super::operation::{
+    change_from_wire, operation_to_wire, peek_from_wire, search_place_from_wire, settle_from_wire, trace_from_wire,
+};
 use super::parts::{
     channel_name, event_from_wire, event_to_wire, mark_from_wire, mark_to_wire, newest_from_wire, newest_to_wire,
     options_from_wire, options_to_wire, split_body, token_from_wire, token_to_wire,
@@ -275,6 +277,7 @@ fn question_from_wire(question: messages::Question) -> Result<Question, WireErro
             find.text,
             search_place_from_wire(find.place).ok_or(WireError::Missing("place"))?,
         )),
+        question::Asked::Trace(trace) => Asked::Operation(Operation::Trace(trace_from_wire(trace)?)),
         question::Asked::Barrier(_) => Asked::Operation(Operation::Barrier),
         question::Asked::Channels(_) => Asked::Channels,
         question::Asked::Stats(request) => Asked::Stats(request.channel.as_deref().map(channel_name).transpose()?),

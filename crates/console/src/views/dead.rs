@@ -7,11 +7,11 @@ use nsquorum_api::v1::{
     ActionKind as Kind, Channel, Failure, GetAudit, GetChannel, GetChannels, GetMessage, GetMessages, MessageDetail,
     Messages, Sort,
 };
-use nsquorum_api::{Message, MessageState};
+use nsquorum_api::{Message, StateFilter};
 use nsquorum_display::{counted, number, shell_word};
 
 use super::parts::{self, channel_href, channel_name, count, message_id, row_class};
-use super::{audit, channels, message, messages};
+use super::{audit, channels, given_up, message, messages};
 use crate::context::{Context, href};
 use crate::letters::{self, FILTER, cause};
 use crate::widgets::block::{Block, View};
@@ -62,7 +62,9 @@ pub(super) async fn channel_list(context: &Context<'_>) -> Result<View, Failure>
     let pager = parts::pager(context, counted(list.total, "channel"), "after", list.next);
     let card = Block::untitled(vec![channel_table(context, &list.items), pager]);
     let lead = "Messages that have used up their attempts. They stay until they are redriven or discarded.";
-    Ok(View::new("Dead letters", text(lead), vec![card]))
+    let mut cards = vec![card];
+    cards.extend(given_up::card(context).await);
+    Ok(View::new("Dead letters", text(lead), cards))
 }
 
 pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
@@ -238,11 +240,11 @@ async fn fetch_open(
     let whole = context.get(GetMessage {
         topic: of_channel.topic.clone(),
         id: Some(letter.id),
-        key: None,
+        ..GetMessage::default()
     });
     let parked = (letter.parked > Some(0)).then(|| {
         context.get(GetMessages {
-            state: Some(MessageState::Waiting),
+            state: Some(StateFilter::Waiting),
             from: Some(letter.id.to_string()),
             order_key: letter.order_key.clone(),
             limit: Some(PARKED_SHOWN),
@@ -338,7 +340,7 @@ fn open_letter(context: &Context<'_>, letter: &Message, whole: &MessageDetail) -
         .iter()
         .filter(|place| place.channel != channel)
         .map(|place| {
-            let (colour, state) = message::state_words(place.state);
+            let (colour, state) = message::state_words(place.state, place.history.outcome);
             tag(colour, format!("{} {state}", place.channel))
         });
     let others: Line = others.collect();

@@ -1,9 +1,12 @@
 //! One message: its body, and its state on each channel.
 
-use nsquorum_api::v1::{self, ActionKind as Kind, Failure, GetBody, GetMessage, MessageDetail, Route, Whereabouts};
+use nsquorum_api::v1::{
+    self, ActionKind as Kind, Failure, GetBody, GetMessage, MessageDetail, MessageOutcome, Route, Whereabouts,
+};
 use nsquorum_api::{FailureReason, Id, Message, MessageState as State, Timestamp};
 use nsquorum_display::{Body, BodyForm, TokenKind, bytes, counted};
 
+use super::history;
 use super::parts::{self, channel_href, message_id, topic_href};
 use crate::context::Context;
 use crate::letters::cause;
@@ -14,20 +17,23 @@ use crate::widgets::table::Table;
 /// 64 KiB of line ends would be that many lines. The hex form of 64 KiB fits.
 const LINES_MAX: usize = 4096;
 
-/// The colour and the words of a state.
-pub(super) const fn state_words(state: Option<State>) -> (&'static str, &'static str) {
+/// The colour and the words of a state, or of the outcome if there is one.
+pub(super) const fn state_words(state: Option<State>, outcome: Option<MessageOutcome>) -> (&'static str, &'static str) {
+    if let Some(outcome) = outcome {
+        return (history::colour(outcome), outcome.words());
+    }
     match state {
         Some(State::Waiting) => ("dim", "waiting"),
         Some(State::InFlight) => ("accent", "in flight"),
         Some(State::Deferred) => ("dim", "deferred"),
         Some(State::Dead) => ("bad", "dead letter"),
-        Some(State::Finished) => ("ok", "finished"),
+        Some(State::Finished) => ("dim", "finished"),
         None => ("dim", "unknown"),
     }
 }
 
-pub(super) fn state_tag(state: Option<State>) -> Line {
-    let (colour, words) = state_words(state);
+pub(super) fn state_tag(state: Option<State>, outcome: Option<MessageOutcome>) -> Line {
+    let (colour, words) = state_words(state, outcome);
     tag(colour, words)
 }
 
@@ -73,15 +79,18 @@ pub(super) fn body(context: &Context<'_>, topic: &str, message: &Message) -> [Bl
 
 fn channel_row(context: &Context<'_>, detail: &MessageDetail, place: &Whereabouts) -> Vec<Line> {
     let id = detail.message.id.to_string();
-    let action = |label, kind| {
-        context.action(
-            label,
-            kind,
-            &[("topic", &detail.topic), ("channel", &place.channel), ("id", &id)],
-        )
-    };
+    let mut fields = vec![
+        ("topic", detail.topic.as_str()),
+        ("channel", &place.channel),
+        ("id", &id),
+    ];
+    if place.given_up.is_some() {
+        fields.push(("given_up", "true"));
+    }
+    let action = |label, kind| context.action(label, kind, &fields);
+    let can_be_redriven = place.state == Some(State::Dead) || place.given_up.is_some();
     let actions = match place.state {
-        Some(State::Dead) => action("Redrive…", Kind::Redrive) + action("Discard…", Kind::Discard).class("bad"),
+        _ if can_be_redriven => action("Redrive…", Kind::Redrive) + action("Discard…", Kind::Discard).class("bad"),
         Some(State::Deferred) if place.attempts > Some(0) => {
             action("Retry now…", Kind::Retry) + action("Cancel…", Kind::Finish)
         }
@@ -98,7 +107,7 @@ fn channel_row(context: &Context<'_>, detail: &MessageDetail, place: &Whereabout
             channel_href("channel", &detail.topic, &place.channel),
             bold(&place.channel),
         ),
-        state_tag(place.state)
+        state_tag(place.state, place.history.outcome)
             + place.withdrawn.then(|| tag("warn", "withdrawn"))
             + outlook(context, place.due, place.failure.as_ref()),
         place
@@ -116,6 +125,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         topic: topic.to_owned(),
         id: Id::typed(context.query.text("id")).ok(),
         key: context.query.get("key"),
+        after: context.query.get("after"),
     });
     let detail = detail.await?;
     let message = &detail.message;
@@ -137,14 +147,13 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
     ]);
     let mut content = vec![facts];
     content.extend(body(context, topic, message));
-    let blocks = vec![
-        Block::Card("Channels", Line::default(), vec![channels]),
-        Block::Card(
-            "Content",
-            parts::more(topic_href(topic, "messages"), "More messages"),
-            content,
-        ),
-    ];
+    let mut blocks = vec![Block::Card("Channels", Line::default(), vec![channels])];
+    blocks.extend(history::card(context, &detail));
+    blocks.push(Block::Card(
+        "Content",
+        parts::more(topic_href(topic, "messages"), "More messages"),
+        content,
+    ));
     let published = format!(
         "at {} UTC, {} ago.",
         context.moment(message.timestamp),

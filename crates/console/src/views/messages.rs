@@ -1,7 +1,7 @@
 //! Lists of the messages of a topic.
 
-use nsquorum_api::v1::{Failure, GetFound, GetMessages, Messages, TopicDetail};
-use nsquorum_api::{Message, MessageState};
+use nsquorum_api::v1::{Failure, GetFound, GetMessages, MessageOutcome, Messages, TopicDetail};
+use nsquorum_api::{Message, StateFilter};
 use nsquorum_display::{bytes, counted, shell_word};
 
 use super::message::{outlook, state_tag};
@@ -23,7 +23,9 @@ fn table(context: &Context<'_>, topic: &str, messages: &[Message]) -> Table {
     for message in messages {
         let cells = vec![
             message_link(topic, message.id)
-                + message.state.map(|state| state_tag(Some(state)))
+                + message
+                    .state
+                    .map(|state| state_tag(Some(state), message.given_up.and(Some(MessageOutcome::GivenUp))))
                 + outlook(context, message.due, message.failure.as_ref()),
             dim(context.moment(message.timestamp)),
             keys(message),
@@ -72,7 +74,7 @@ pub(super) async fn tab(context: &Context<'_>, detail: &TopicDetail) -> Result<B
     let channels = [(String::new(), "any".to_owned())]
         .into_iter()
         .chain(channel_options(detail));
-    let states = parts::options("any", &["waiting", "in_flight", "deferred", "dead"]);
+    let states = parts::options("any", &["waiting", "in_flight", "deferred", "dead", "given_up"]);
     let mut blocks = vec![Block::Filter(vec![
         Field::hidden("topic", topic),
         Field::hidden("tab", "messages"),
@@ -131,7 +133,7 @@ pub(super) async fn scheduled(context: &Context<'_>, detail: &TopicDetail) -> Re
     let list = context.get(GetMessages {
         topic: topic.clone(),
         channel: Some(channel),
-        state: Some(MessageState::Deferred),
+        state: Some(StateFilter::Deferred),
         from: context.query.get("from"),
         ..GetMessages::default()
     });

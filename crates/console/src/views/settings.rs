@@ -114,7 +114,7 @@ pub(super) fn guarantees(detail: &TopicDetail) -> Block {
         None if value(settings, "keep").or(value(settings, "dedup_key")).is_some() => {
             prose("for the longer of `keep` and `dedup_window`")
         }
-        None => dim("until every channel has finished it"),
+        None => dim("until every channel has finished it, or up to a week longer if a client has given it up"),
     };
     let facts = vec![
         (

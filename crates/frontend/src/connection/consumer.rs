@@ -18,7 +18,7 @@ use bytes::{Bytes, BytesMut};
 use nsquorum_broker::{Delivery, LeaseEvent, LeaseOutcome, LeaseTable, NotHeld, OrphanedLeases, UNWRITTEN_BYTES_MAX};
 use nsquorum_environment::{Monotonic, Random};
 use nsquorum_protocol::{ChannelName, MessageId, TopicName, frame};
-use nsquorum_topic::{MessageIds, Seq};
+use nsquorum_topic::{DropCause, MessageIds, Seq};
 
 use super::output::Output;
 use super::prefetch::{self, Prefetch};
@@ -276,7 +276,7 @@ impl Consumer {
         }
         // nsqd's comparison: a rate of r lets r + 1 of 100 pass; what does not pass is gone for this channel.
         if self.sample_rate > 0 && delivery.attempts_max.is_none() && random.below(100) > u64::from(self.sample_rate) {
-            end(LeaseOutcome::Finished);
+            end(LeaseOutcome::Dropped(DropCause::SampledOut));
             return Ok(());
         }
         let seq = delivery.token.seq;

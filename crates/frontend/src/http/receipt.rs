@@ -9,10 +9,13 @@ use nsquorum_api::receiving::ChannelQuery;
 use nsquorum_broker::{DeliveryToken, ReceiptKey};
 use nsquorum_environment::WallTime;
 use nsquorum_ids::{ClusterId, GroupId, Term};
-use nsquorum_topic::{Attempts, ChannelIncarnation, Seq};
+use nsquorum_topic::{Attempts, CLIENTS_ATTEMPTS_MAX, ChannelIncarnation, Seq};
 use ring::{digest, hmac};
 
 const SIGNATURE_BYTES: usize = 16;
+/// Set in the number of a sixth or later delivery, whose repeated finish must not undo a redrive. Leaders of all
+/// releases set this bit anyway.
+const LATE: u64 = DeliveryToken::LEASED;
 
 /// Which signatures are written and accepted at one moment.
 ///
@@ -86,13 +89,14 @@ impl Receipts<'_> {
     }
 
     pub(super) fn write(&self, group: GroupId, token: &DeliveryToken) -> String {
+        let late = if token.attempts > CLIENTS_ATTEMPTS_MAX { LATE } else { 0 };
         let mut bytes = Vec::new();
         for number in [
             group.get(),
             token.channel.get(),
             token.seq.get(),
             token.term.get(),
-            token.delivery,
+            token.delivery | late,
         ] {
             bytes.put_u64_le(number);
         }
@@ -112,9 +116,13 @@ impl Receipts<'_> {
         let token = DeliveryToken {
             channel: ChannelIncarnation::new(channel),
             seq: Seq::new(seq),
-            attempts: Attempts::default(),
+            attempts: if delivery & LATE == 0 {
+                Attempts::default()
+            } else {
+                CLIENTS_ATTEMPTS_MAX.next()
+            },
             term: Term::new(term),
-            delivery,
+            delivery: delivery & !LATE,
         };
         (checksum == self.checksum(content)).then_some((group, token))
     }
@@ -179,6 +187,12 @@ mod tests {
             term: Term::new(4),
             delivery: 5,
         };
+        let sixth = DeliveryToken {
+            attempts: Attempts::new(6),
+            ..token
+        };
+        let text = receipts(1, &own).write(GroupId::new(9), &sixth);
+        assert_eq!(receipts(1, &own).read(&text), Some((GroupId::new(9), sixth)));
         let text = receipts(1, &own).write(GroupId::new(9), &token);
         assert_eq!(receipts(1, &own).read(&text), Some((GroupId::new(9), token)));
         assert_eq!(receipts(2, &own).read(&text), Some((GroupId::METADATA, token)));

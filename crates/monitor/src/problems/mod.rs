@@ -16,7 +16,7 @@ pub(crate) use placement::{of_drains, placement_advice};
 pub(crate) use queues::{of_late_finishes, of_refusals, of_topic};
 pub(crate) use set_up::{access_advice, of_set_up};
 pub(crate) use shared_limits::near_limits;
-pub(crate) use slips::{deleted_files, joined_key_rule, refused_accounts, second_cluster};
+pub(crate) use slips::{deleted_files, given_up, joined_key_rule, refused_accounts, second_cluster};
 
 use nsquorum_api::{Problem, ProblemCode, Severity, Subject};
 

@@ -315,7 +315,10 @@ pub(crate) fn of_late_finishes(channels: &[LateChannel]) -> Option<Problem> {
         listed(&named.collect::<Vec<_>>()),
     );
     let text = format!("messages were finished at their sixth delivery or later on {on}: {named}");
-    let advice = "Either they succeeded then, or the client gave up and they are gone: go-nsq and pynsq do that unless \
-                  MaxAttempts or max_tries is 0.";
-    (!channels.is_empty()).then(|| problem(Code::LateFinishes, Severity::Warning, text, advice))
+    let LateChannel { topic, channel, .. } = channels.first()?;
+    let advice = format!(
+        "Either they succeeded then, or the client gave up, as go-nsq and pynsq do unless MaxAttempts or max_tries is \
+         0. `nsquorum dead list {topic} {channel} --given-up` shows those that can be redriven."
+    );
+    Some(problem(Code::LateFinishes, Severity::Warning, text, advice))
 }

@@ -169,6 +169,7 @@ impl Snapshot {
             query.topic.as_ref().is_none_or(|topic| *topic == row.topic)
                 && query.state.is_none_or(|state| state == row.state)
                 && (query.dead != Some(true) || row.dead > Some(0))
+                && (query.given_up != Some(true) || row.given_up > Some(0))
                 && (fits(q, &row.topic) || fits(q, &row.channel) || fits(q, &name(row).join("/")))
         };
         let figure = |row: &Channel| match query.sort.unwrap_or(Sort::Name) {

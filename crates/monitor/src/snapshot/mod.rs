@@ -19,9 +19,9 @@ use nsquorum_protocol::ChannelName;
 pub use self::nodes::why_forwarding_node_must_stay;
 use crate::hosts::KnownHost;
 use crate::problems::{
-    access_advice, blocked_topics, deleted_files, joined_key_rule, line, near_limits, of_cluster, of_drains, of_health,
-    of_hosts, of_late_finishes, of_refusals, of_replacement, of_set_up, of_this_host, of_topic, placement_advice,
-    problem, refused_accounts, second_cluster, slow_disks, was_forwarding,
+    access_advice, blocked_topics, deleted_files, given_up, joined_key_rule, line, near_limits, of_cluster, of_drains,
+    of_health, of_hosts, of_late_finishes, of_refusals, of_replacement, of_set_up, of_this_host, of_topic,
+    placement_advice, problem, refused_accounts, second_cluster, slow_disks, was_forwarding,
 };
 use crate::rows::Known;
 use crate::settings::Settings;
@@ -176,6 +176,7 @@ impl Snapshot {
             NodeName { name, .. } => name,
         };
         advice.truncate(2 * LISTED_MAX);
+        advice.extend(snapshot.channels.iter().filter_map(given_up).take(LISTED_MAX));
         advice.extend(snapshot.advice_on_nodes(&name));
         snapshot.problems = snapshot.problems_beside(of_queues, &name);
         snapshot.advice = advice;

@@ -27,7 +27,7 @@ fn parse_copy_rate(text: &str) -> Result<CopyRate, String> {
     CopyRate::new(bytes::parse(text)?).ok_or_else(|| "it has to be at least 1MiB".to_owned())
 }
 
-/// A shorter drain might end before the node has counted its messages, and shorter copies would be of no use.
+/// A shorter drain might end before the node has counted its messages, and a shorter keep would be of no use.
 fn parse_forward_time(text: &str) -> Result<Duration, String> {
     let time = duration::parse(text)?;
     if time < Duration::from_secs(1) {
@@ -145,7 +145,7 @@ pub struct ServeArgs {
     /// forwards to no unrelated cluster.
     #[arg(long, value_name = "DURATION", value_parser = parse_forward_time, help_heading = heading::FORWARDING)]
     pub forward_keep: Option<Duration>,
-    /// What the copies of --forward-keep may take. Beyond it, the largest topics release their oldest copies.
+    /// Disk space for the copies of --forward-keep. Beyond it, the largest topics release their oldest copies.
     #[arg(long, value_name = "BYTES", default_value = "1GiB", value_parser = bytes::parse,
         help_heading = heading::FORWARDING)]
     pub forward_keep_bytes: u64,

@@ -1,9 +1,9 @@
 //! `nsquorum dead`.
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use clap::{ArgGroup, Args, Subcommand};
 use nsquorum_api::v1::{Action, ActionKind, GetMessage, MessageDetail};
-use nsquorum_api::{ErrorCode, Id, MessageState, Peek};
+use nsquorum_api::{ErrorCode, Id, Peek, StateFilter};
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::changing::on_channel;
@@ -19,6 +19,10 @@ use super::views;
 pub(crate) struct DeadCommands {
     #[command(subcommand)]
     command: DeadCommand,
+    /// Act on the messages that a client has probably given up, instead of the dead letters. Those are the ones that it
+    /// finished at their sixth delivery or later, on a channel without max_attempts.
+    #[arg(long, global = true)]
+    given_up: bool,
 }
 
 /// Which channel is looked at.
@@ -88,6 +92,7 @@ enum DeadCommand {
 
 /// Carries the command out.
 pub(crate) async fn run(commands: DeadCommands) -> anyhow::Result<()> {
+    let given_up = commands.given_up;
     let (named, id, count, (kind, done), release_key) = match commands.command {
         DeadCommand::List {
             shown,
@@ -98,13 +103,13 @@ pub(crate) async fn run(commands: DeadCommands) -> anyhow::Result<()> {
             return peek::print(
                 &shown.common,
                 &shown.topic,
-                dead_letters(&shown, count),
+                listed(&shown, given_up, count),
                 form,
                 unaudited,
             )
             .await;
         }
-        DeadCommand::Show { shown, id } => return show(&shown, id).await,
+        DeadCommand::Show { shown, id } => return show(&shown, given_up, id).await,
         DeadCommand::Redrive { named, id, count } => (named, id, count, (ActionKind::Redrive, "redriven"), false),
         DeadCommand::Discard {
             named,
@@ -114,11 +119,16 @@ pub(crate) async fn run(commands: DeadCommands) -> anyhow::Result<()> {
             ..
         } => (named, id, count, (ActionKind::Discard, "discarded"), release_key),
     };
-    let words = |count| format!("{count} dead {} {done}", if count == 1 { "letter" } else { "letters" });
+    ensure!(
+        !(given_up && release_key),
+        "discard given-up messages first, and then use `nsquorum key release`"
+    );
+    let words = |count| format!("{count} {}{} {done}", noun(given_up), if count == 1 { "" } else { "s" });
     let action = Action {
         id: id.first().copied().filter(|_| id.len() == 1),
         ids: (id.len() > 1).then(|| id.clone()),
         count,
+        given_up,
         ..on_channel(kind, &named.topic, &named.channel)
     };
     let released = if release_key { &id[..] } else { &[] };
@@ -127,29 +137,37 @@ pub(crate) async fn run(commands: DeadCommands) -> anyhow::Result<()> {
     release_afterwards(named.changing, &named.topic, released).await
 }
 
-fn dead_letters(shown: &Shown, count: u64) -> Peek {
+const fn noun(given_up: bool) -> &'static str {
+    if given_up { "given-up message" } else { "dead letter" }
+}
+
+fn listed(shown: &Shown, given_up: bool, count: u64) -> Peek {
     Peek {
         channel: Some(shown.channel.clone()),
-        state: Some(MessageState::Dead),
+        state: Some(if given_up {
+            StateFilter::GivenUp
+        } else {
+            StateFilter::Dead
+        }),
         count,
         ..Peek::default()
     }
 }
 
-async fn show(shown: &Shown, id: Option<Id>) -> anyhow::Result<()> {
+async fn show(shown: &Shown, given_up: bool, id: Option<Id>) -> anyhow::Result<()> {
     let nodes = shown.common.nodes()?;
     let mut wanted = Peek {
         id,
-        ..dead_letters(shown, 1)
+        ..listed(shown, given_up, 1)
     };
     let found = peek::next_page(&nodes, &shown.topic, &mut wanted, false).await?;
     let dead = found
         .first()
-        .with_context(|| format!("{} has no such dead letter", shown.channel))?;
+        .with_context(|| format!("{} has no such {}", shown.channel, noun(given_up)))?;
     let query = GetMessage {
         topic: shown.topic.to_string(),
         id: Some(dead.id),
-        key: None,
+        ..GetMessage::default()
     };
     let mut detail = match nodes.get(&query).await {
         // The right to one channel does not cover the message's state in the others.
@@ -157,6 +175,8 @@ async fn show(shown: &Shown, id: Option<Id>) -> anyhow::Result<()> {
             topic: query.topic,
             message: dead.clone(),
             channels: Vec::new(),
+            history_next: None,
+            has_more_channels: false,
         },
         detail => detail?,
     };

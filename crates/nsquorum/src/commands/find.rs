@@ -12,16 +12,19 @@ use nsquorum_node::complaint::complain;
 use nsquorum_node::exit::Exit;
 use nsquorum_protocol::TopicName;
 
-use super::output::{Common, print, print_to_reader, table, time};
+use super::output::{Common, print_to_reader, table, time};
 use super::reaching::if_supported;
 use super::reaching::{Nodes, code_of};
-use super::views;
+use super::{history, views};
 
 /// Characters of a body in the table.
 const SHOWN_CHARS_MAX: usize = 80;
 
 /// Messages that are suggested for their ids. Every topic has a message 17.
 const SHORT_IDS_MAX: usize = 5;
+
+/// Hits that are shown in full.
+const DETAILS_MAX: usize = 5;
 
 /// Flags of `find`.
 #[derive(Debug, Args)]
@@ -31,14 +34,15 @@ pub(crate) struct FindArgs {
     /// An id, a dedup key or one of its parts, text in a body, or /pointer=value for a field of JSON.
     #[arg(conflicts_with_all = ["key", "id"])]
     text: Option<String>,
-    /// Show the message with this dedup key, and its state in each channel.
+    /// Show the message with this dedup key, and what became of it in each channel.
     #[arg(long, alias = "dedup-key", conflicts_with = "id")]
     key: Option<String>,
-    /// Show the message with this id, and its state in each channel.
+    /// Show the message with this id, and what became of it in each channel.
     #[arg(long, value_parser = Id::typed)]
     id: Option<Id>,
-    /// Search every body. Without it the search stops after a hit by key or whole id, or after 20 hits.
-    #[arg(long, conflicts_with_all = ["key", "id"])]
+    /// Search every body, and read histories to their end. Without it the search stops after a hit by key or whole id,
+    /// or after 20 hits.
+    #[arg(long)]
     all: bool,
     #[command(flatten)]
     common: Common,
@@ -79,7 +83,17 @@ async fn search(args: FindArgs, nodes: &Nodes) -> anyhow::Result<Exit> {
         common,
     } = args;
     if key.is_some() || id.is_some() {
-        let detail = nodes.get(&GetMessage { topic, id, key }).await?;
+        let mut detail = nodes
+            .get(&GetMessage {
+                topic,
+                id,
+                key,
+                after: None,
+            })
+            .await?;
+        if all {
+            history::read_on(nodes, &mut detail).await;
+        }
         return common.say(&views::message(&detail), &detail).map(Exit::from);
     }
     if text.is_some() && topic.parse::<TopicName>().is_err() {
@@ -131,19 +145,8 @@ async fn search(args: FindArgs, nodes: &Nodes) -> anyhow::Result<Exit> {
         query.after = found.next;
     };
     bar.finish_and_clear();
-    if let Some((topic, id)) = shown.first().cloned().filter(|_| shown.len() == 1 && !common.json) {
-        // A consumer may have finished the message since the search, which has succeeded all the same.
-        if let Some(detail) = if_supported(
-            nodes
-                .answer(&GetMessage {
-                    topic,
-                    id: Some(id),
-                    key: None,
-                })
-                .await,
-        ) {
-            print(&format!("\n{}", views::message(&detail.content)))?;
-        }
+    if !common.json {
+        print_details(&shown, all, nodes).await?;
     }
     let scanned = counted(found.scanned, "message");
     found
@@ -166,6 +169,31 @@ async fn search(args: FindArgs, nodes: &Nodes) -> anyhow::Result<Exit> {
         suggest(&found, &by_short_id);
     }
     Ok(Exit::Failed)
+}
+
+/// Shows the hits in full if no topic has two, as for one invoice that has passed through several topics.
+async fn print_details(hits: &BTreeSet<(String, Id)>, all: bool, nodes: &Nodes) -> anyhow::Result<()> {
+    let topics = BTreeSet::from_iter(hits.iter().map(|(topic, _)| topic));
+    if topics.len() < hits.len() || hits.len() > DETAILS_MAX {
+        return Ok(());
+    }
+    for (topic, id) in hits {
+        let query = GetMessage {
+            topic: topic.clone(),
+            id: Some(*id),
+            ..GetMessage::default()
+        };
+        // A consumer may have finished the message since the search, which has succeeded all the same.
+        if let Some(mut answer) = if_supported(nodes.answer(&query).await) {
+            if all {
+                history::read_on(nodes, &mut answer.content).await;
+            }
+            if !print_to_reader(&format!("\n{}", views::message(&answer.content)))? {
+                break;
+            }
+        }
+    }
+    Ok(())
 }
 
 fn suggest(found: &Found, by_short_id: &[Hit]) {

@@ -16,6 +16,7 @@ mod export;
 mod find;
 mod go;
 mod help;
+mod history;
 mod hosts;
 mod import;
 mod inspect;

@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, Write as _};
 
 use clap::Args;
-use nsquorum_api::{Id, MESSAGES_MAX, Message, MessageState, Peek, Position, Read};
+use nsquorum_api::{Id, MESSAGES_MAX, Message, Peek, Position, Read, StateFilter};
 use nsquorum_display::{lossy_text, visible};
 use nsquorum_keys::join_parts;
 use nsquorum_node::complaint::complain;
@@ -23,9 +23,9 @@ pub(crate) struct PeekArgs {
     /// Show what this channel has not finished, and the state of each message there. Without it: all messages that are
     /// kept, or unfinished in some channel.
     channel: Option<ChannelName>,
-    /// Only messages in this state: waiting, in_flight, deferred, dead or finished.
+    /// Only messages in this state: waiting, in_flight, deferred, dead, finished or given_up.
     #[arg(long, requires = "channel")]
-    state: Option<MessageState>,
+    state: Option<StateFilter>,
     /// Begin at this id, at an age such as 1h, or at a time such as 2026-12-01 or 2026-12-01T09:30:00Z.
     #[arg(long, value_name = "PLACE", value_parser = super::typed::position, conflicts_with_all = ["id", "dedup_key"])]
     from: Option<Position>,
@@ -65,6 +65,7 @@ pub(crate) async fn run(args: PeekArgs) -> anyhow::Result<()> {
         id: args.id,
         dedup_key: (!args.dedup_key.is_empty()).then(|| join_parts(&args.dedup_key)),
         count: args.count,
+        ..Peek::default()
     };
     let form = match (args.raw, args.common.json) {
         (true, _) => Form::Raw,
@@ -166,6 +167,11 @@ fn line(message: &Message) -> String {
             .failure
             .as_ref()
             .map(|failure| format!("reason={:?}", failure.reason)),
+    );
+    words.extend(
+        message
+            .given_up
+            .map(|at| format!("given_up={}", super::output::time(at))),
     );
     words.extend(message.withdrawn.then(|| "withdrawn=true".to_owned()));
     words.extend(message.key_released.then(|| "key_released=true".to_owned()));

@@ -150,6 +150,7 @@ fn as_json(delivered: &nsquorum_client::Message) -> anyhow::Result<Vec<u8>> {
         due: None,
         failure: None,
         withdrawn: false,
+        given_up: None,
         key_released: false,
         size: delivered.body.len() as u64,
         body: delivered.body.to_vec(),

@@ -156,7 +156,11 @@ pub(super) fn channel(detail: &ChannelDetail) -> String {
     figures.extend(channel.done_in_seconds.map(|seconds| ("done in", duration(seconds))));
     figures.extend(channel.last_finish.map(|finish| ("last finish", time(finish))));
     figures.extend(channel.last_consumer.clone().map(|name| ("last consumer", name)));
-    for (name, count) in [("retrying", channel.retrying), ("withdrawn", channel.withdrawn)] {
+    for (name, count) in [
+        ("retrying", channel.retrying),
+        ("withdrawn", channel.withdrawn),
+        ("given up", channel.given_up),
+    ] {
         figures.extend(count.filter(|count| *count > 0).map(|count| (name, number(count))));
     }
     let title = format!("channel {}/{}: {}", channel.topic, channel.channel, channel.state);
@@ -251,6 +255,7 @@ pub(super) fn message(detail: &MessageDetail) -> String {
         } else {
             places
         },
+        super::history::paragraph(detail),
         lines.chain(rest).collect::<Vec<_>>().join("\n"),
     ])
 }

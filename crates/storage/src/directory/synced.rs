@@ -3,7 +3,7 @@
 //! Recovery refuses garbage in the log rather than lose what was acknowledged. After a power cut there may be garbage
 //! behind the last synced byte, which nobody was promised; `repair` may cut that, and this file says where it begins at
 //! the earliest. It is a lower bound: the janitor writes it at most once a second. The writer waits for it only after
-//! its first write into a log, so that no log with acknowledged data can be emptied unnoticed.
+//! its first write into a log, so that a start notices if that log was emptied.
 //!
 //! Two records of 32 bytes, written in turn, little-endian: magic `NSQS`, version u8, three zero bytes, number of the
 //! log file u64, bytes u64, zero u32, CRC32C of the 28 bytes before. A torn write leaves the other one.

@@ -10,7 +10,7 @@ use crate::key_faults::KeyFault;
 use crate::requests::RequestMark;
 use crate::set_up::SetUp;
 use crate::settings::Setting;
-use crate::{Attempts, ChannelIncarnation, LogTime, MedianTime, RunId, Seq, SeqRange, SessionId};
+use crate::{Attempts, ChannelIncarnation, DropCause, LogTime, MedianTime, RunId, Seq, SeqRange, SessionId};
 use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation};
 
 use super::EVENT_HEADER_BYTES;
@@ -64,6 +64,34 @@ pub enum Event {
         channel: ChannelIncarnation,
         /// The finished numbers; at least one range.
         ranges: Vec<SeqRange>,
+    },
+    /// The channel is done with messages that no consumer has finished. They count as finished.
+    Drop {
+        /// The channel.
+        channel: ChannelIncarnation,
+        /// Why.
+        cause: DropCause,
+        /// The numbers; at least one range.
+        ranges: Vec<SeqRange>,
+    },
+    /// Given-up messages become unfinished again, and their attempts count from 0.
+    Revive {
+        /// The channel.
+        channel: ChannelIncarnation,
+        /// The numbers; at least one range. Those that the channel does not list stay as they are.
+        ranges: Vec<SeqRange>,
+    },
+    /// An administrator withdraws given-up messages.
+    DiscardGivenUp {
+        /// The channel.
+        channel: ChannelIncarnation,
+        /// The numbers; at least one range. Those that the channel does not list stay as they are.
+        ranges: Vec<SeqRange>,
+    },
+    /// The oldest given-up messages go. Also saves their age, and so may forget none.
+    ForgetGivenUp {
+        /// The first ordinal that stays.
+        below: u64,
     },
     /// A delivered message comes back.
     Requeue {
@@ -304,9 +332,22 @@ mod kind {
     pub(super) const RENAME_RUN: u8 = 32;
     pub(super) const FORGET_SESSIONS: u8 = 33;
     pub(super) const COPIES: u8 = 34;
+    pub(super) const DROP: u8 = 35;
+    pub(super) const REVIVE: u8 = 36;
+    pub(super) const DISCARD_GIVEN_UP: u8 = 37;
+    pub(super) const FORGET_GIVEN_UP: u8 = 38;
 }
 
 impl Event {
+    /// The event that drops messages in a batch of this level. Before level 14 the log cannot say why.
+    pub fn dropping(channel: ChannelIncarnation, cause: DropCause, ranges: Vec<SeqRange>, level: FeatureLevel) -> Self {
+        if level >= FeatureLevel::HEALTH {
+            Self::Drop { channel, cause, ranges }
+        } else {
+            Self::Finish { channel, ranges }
+        }
+    }
+
     /// The level that the cluster must have before a leader puts this into a batch: a replica that does not know the
     /// event could not read the batch.
     pub fn feature_level(&self) -> FeatureLevel {
@@ -347,7 +388,11 @@ impl Event {
             | Self::Requeue { .. }
             | Self::EndSession { .. }
             | Self::SetClocks { .. } => FeatureLevel::FIRST,
-            Self::Copies(_) => FeatureLevel::HEALTH,
+            Self::Copies(_)
+            | Self::Drop { .. }
+            | Self::Revive { .. }
+            | Self::DiscardGivenUp { .. }
+            | Self::ForgetGivenUp { .. } => FeatureLevel::HEALTH,
             Self::Retain { .. } => FeatureLevel::RETAIN,
             Self::Request(_) => FeatureLevel::REQUESTS,
             Self::Redrive { .. } | Self::Seek { .. } | Self::Release { .. } => FeatureLevel::SETTINGS,
@@ -392,6 +437,10 @@ impl Event {
             Self::RenameRun { .. } => kind::RENAME_RUN,
             Self::Forwarded { .. } => kind::FORWARDED,
             Self::Copies(_) => kind::COPIES,
+            Self::Drop { .. } => kind::DROP,
+            Self::Revive { .. } => kind::REVIVE,
+            Self::DiscardGivenUp { .. } => kind::DISCARD_GIVEN_UP,
+            Self::ForgetGivenUp { .. } => kind::FORGET_GIVEN_UP,
         }
     }
 
@@ -405,13 +454,17 @@ impl Event {
             | Self::SetClocks { .. }
             | Self::ReleaseKey { .. }
             | Self::BeginRun { .. }
+            | Self::ForgetGivenUp { .. }
             | Self::Release { .. } => 8,
+            Self::Drop { ranges, .. } => 9 + ranges.len() * RANGE_BYTES,
             Self::KeyFault { .. } => 9,
             Self::Copies(event) => event.encoded_len(),
             Self::Forwarded { ranges, .. } => 32 + ranges.len() * RANGE_BYTES,
             Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic | Self::ForgetSessions => 0,
             Self::Finish { ranges, .. }
             | Self::Redrive { ranges, .. }
+            | Self::Revive { ranges, .. }
+            | Self::DiscardGivenUp { ranges, .. }
             | Self::Withdraw { ranges, .. }
             | Self::RetryNow { ranges, .. } => 8 + ranges.len() * RANGE_BYTES,
             Self::Requeue { .. } => 28,
@@ -461,6 +514,8 @@ impl Event {
             Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic | Self::ForgetSessions => {}
             Self::Finish { channel, ranges }
             | Self::Redrive { channel, ranges }
+            | Self::Revive { channel, ranges }
+            | Self::DiscardGivenUp { channel, ranges }
             | Self::Withdraw { channel, ranges }
             | Self::RetryNow { channel, ranges } => {
                 out.put_u64_le(channel.get());
@@ -516,6 +571,12 @@ impl Event {
                 out.put_slice(name.as_str().as_bytes());
             }
             Self::Release { below: seq } | Self::ReleaseKey { seq, .. } => out.put_u64_le(seq.get()),
+            Self::Drop { channel, cause, ranges } => {
+                out.put_u64_le(channel.get());
+                out.put_u8(cause.number());
+                write_ranges(ranges, out);
+            }
+            Self::ForgetGivenUp { below } => out.put_u64_le(*below),
             Self::Request(mark) => mark.encode(out),
             Self::Copies(event) => event.write(out),
             Self::SetUp(set_up) => set_up.encode(out),
@@ -652,9 +713,33 @@ impl Event {
             },
             kind::FORWARDED => read_forwarded(content)?,
             kind::COPIES => Self::Copies(CopyEvent::read(content)?),
-            unknown => return Err(FormatError::EventKind(unknown)),
+            other => read_ending(other, content)?,
         })
     }
+}
+
+/// The events about dropped and given-up messages.
+fn read_ending(kind: u8, content: &mut Reader<'_>) -> Result<Event, FormatError> {
+    let what = "cause of a drop";
+    Ok(match kind {
+        kind::DROP => Event::Drop {
+            channel: read_channel(content)?,
+            cause: DropCause::from_number(content.u8(what)?).ok_or(FormatError::Value { what })?,
+            ranges: read_ranges(content)?,
+        },
+        kind::REVIVE => Event::Revive {
+            channel: read_channel(content)?,
+            ranges: read_ranges(content)?,
+        },
+        kind::DISCARD_GIVEN_UP => Event::DiscardGivenUp {
+            channel: read_channel(content)?,
+            ranges: read_ranges(content)?,
+        },
+        kind::FORGET_GIVEN_UP => Event::ForgetGivenUp {
+            below: content.u64("given-up messages")?,
+        },
+        unknown => return Err(FormatError::EventKind(unknown)),
+    })
 }
 
 fn read_configure(content: &mut Reader<'_>) -> Result<Event, FormatError> {

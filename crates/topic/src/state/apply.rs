@@ -8,10 +8,12 @@ use crate::batch::{BatchHeader, BatchView, Event, LeaderStart};
 use crate::channel::{Channel, Exception};
 use crate::copies::Copies;
 use crate::dead_letters::Death;
+use crate::given_up::GivenUp;
 use crate::index_points::UNKNOWN_TIME;
+use crate::milestones::Happening;
 use crate::session::{SessionVerdict, Sessions};
 use crate::settings::Settings;
-use crate::{Attempts, ChannelIncarnation, EntryPosition, LogTime, RequeueCause, Seq, SeqRange};
+use crate::{Attempts, ChannelIncarnation, DropCause, EntryPosition, LogTime, RequeueCause, Seq, SeqRange};
 use nsquorum_ids::{FEATURE_LEVEL, FeatureLevel};
 
 /// As many as a topic can have channels.
@@ -55,6 +57,7 @@ impl TopicState {
             return Ok(());
         }
         self.term_starts.note_leader(start.incarnation);
+        self.note_clock();
         let before = self.clock.time;
         if start.is_of_first_format() {
             self.clock.follow(start.median);
@@ -65,6 +68,7 @@ impl TopicState {
             kept.skip(before, self.clock.time);
         }
         self.copies.skip(before, self.clock.time);
+        self.given_up.skip(before, self.clock.time);
         self.runs.end(self.next_seq());
         // The margin is not encoded. Without it, a decoded state equals this one.
         self.leader = Some(LeaderStart { margin_ms: 0, ..*start });
@@ -116,7 +120,7 @@ impl TopicState {
             _ if self.version < VERSION_FAILURES && event.feature_level() >= FeatureLevel::FAILURES => false,
             _ if self.version < VERSION_MOVING_IN && event.feature_level() >= FeatureLevel::MOVING_IN => false,
             _ if self.version < VERSION_TERM_STARTS && event.feature_level() >= FeatureLevel::HEALTH => false,
-            Event::Finish { ranges, .. } | Event::Withdraw { ranges, .. } => {
+            Event::Finish { ranges, .. } | Event::Drop { ranges, .. } | Event::Withdraw { ranges, .. } => {
                 ranges.iter().all(|range| exists(range.first()) && exists(range.last()))
             }
             Event::Requeue { seq, .. } => exists(*seq),
@@ -137,13 +141,18 @@ impl TopicState {
             self.version = self.version.max(VERSION_MOVING_IN);
         }
         let mut effects = Vec::new();
+        let had_histories = self.has_histories();
         if header.feature_level >= FeatureLevel::HEALTH {
             self.move_to_stored_order_keys(&mut effects);
         }
         self.note_applied(at);
+        if self.has_histories() && !had_histories {
+            self.note_milestones(|channel| Happening::Upgraded { floor: channel.floor() });
+        }
         let mut contradictions = 0;
         let mut next_mark = None;
         for event in batch.events() {
+            self.event_number += 1;
             let mark = next_mark.take();
             if let Event::Request(mark) = &event {
                 next_mark = Some(mark.clone());
@@ -159,6 +168,7 @@ impl TopicState {
                 contradictions += 1;
             }
         }
+        self.event_number = 0;
         for origin in batch.origins() {
             match self.sessions.verdict(&origin) {
                 SessionVerdict::New => self.sessions.record(&origin),
@@ -244,9 +254,19 @@ impl TopicState {
             Event::DeleteTopic => self.delete_topic(effects),
             Event::EndSession { last } => self.sessions.end(last),
             Event::ForgetSessions => self.sessions = Sessions::default(),
-            Event::SetClocks { median } => self.clock.compare(median),
+            Event::SetClocks { median } => {
+                self.note_clock();
+                self.clock.compare(median);
+            }
             Event::Retain { range, messages } => self.retain(range, &messages),
-            Event::Finish { channel, ranges } => self.finish(channel, ranges, effects),
+            Event::Finish { channel, ranges } => {
+                self.note_given_up(channel, &ranges);
+                self.finish(channel, ranges, effects);
+            }
+            Event::Drop { channel, cause, ranges } => self.drop_messages(channel, cause, ranges, effects),
+            Event::Revive { channel, ranges } => self.revive(channel, &ranges, effects),
+            Event::DiscardGivenUp { channel, ranges } => self.discard_given_up(channel, &ranges),
+            Event::ForgetGivenUp { below } => self.given_up.forget_below(below),
             Event::Requeue {
                 channel,
                 seq,
@@ -258,13 +278,7 @@ impl TopicState {
             Event::Request(_) => self.version = self.version.max(VERSION_REQUESTS),
             Event::Withdraw { channel, ranges } => self.withdraw(channel, &ranges, effects),
             Event::NoteFailure { channel, seq, reason } => self.note_failure(channel, seq, reason),
-            Event::RetryNow { channel, ranges } => {
-                let now = self.clock.time;
-                self.channels.change(channel, |found| {
-                    ranges.iter().for_each(|range| found.retry_now(*range, now))
-                });
-                effects.push(Effect::RetriesDue { channel, ranges });
-            }
+            Event::RetryNow { channel, ranges } => self.retry_now(channel, ranges, effects),
             Event::ReleaseKey { seq, force } => {
                 let decision = self.release_key(seq, force, effects);
                 effects.push(Effect::Decided(decision));
@@ -309,6 +323,27 @@ impl TopicState {
                 effects.push(Effect::Decided(decision));
             }
         }
+    }
+
+    fn retry_now(&mut self, channel: ChannelIncarnation, ranges: Vec<SeqRange>, effects: &mut Vec<Effect>) {
+        let now = self.clock.time;
+        self.channels.change(channel, |found| {
+            ranges.iter().for_each(|range| found.retry_now(*range, now))
+        });
+        effects.push(Effect::RetriesDue { channel, ranges });
+    }
+
+    fn drop_messages(
+        &mut self,
+        channel: ChannelIncarnation,
+        cause: DropCause,
+        ranges: Vec<SeqRange>,
+        effects: &mut Vec<Effect>,
+    ) {
+        if cause == DropCause::Unreadable {
+            self.given_up.take(channel, &ranges);
+        }
+        self.finish(channel, ranges, effects);
     }
 
     fn requeue(
@@ -406,6 +441,7 @@ impl TopicState {
         let Some(removed) = self.channels.remove(channel) else {
             return;
         };
+        self.given_up.remove_list(channel);
         let name = removed.name().clone();
         if removed.as_view().is_some() && self.version >= VERSION_REQUESTS {
             self.ended_views.push_back(name.clone());
@@ -423,6 +459,15 @@ impl TopicState {
             self.withdraw(channel, SeqRange::until(Seq::default(), up_to).as_slice(), effects);
         } else {
             let dead = self.dead_numbers(channel).cloned().unwrap_or_default();
+            if found.unfinished_below(up_to) > dead.len() {
+                self.note_milestone(
+                    channel,
+                    Happening::Emptied {
+                        first: found.floor(),
+                        end: up_to,
+                    },
+                );
+            }
             self.channels.change(channel, |found| found.empty(up_to, &dead));
         }
         effects.push(Effect::ChannelEmptied { channel, up_to });
@@ -449,11 +494,12 @@ impl TopicState {
         if self.channels.is_empty() {
             self.floor = next_seq;
         }
-        if let Some(paused_at) = &mut self.paused_at {
-            if let Some(range) = SeqRange::until(*paused_at, next_seq) {
+        if let Some(first) = self.paused_at {
+            if let Some(range) = SeqRange::until(first, next_seq) {
                 self.channels.change_all(|channel| channel.pass_by(range));
+                self.note_milestones(|_| Happening::Emptied { first, end: next_seq });
             }
-            *paused_at = next_seq;
+            self.paused_at = Some(next_seq);
         }
         self.deferrals.drop_unreleased();
         effects.push(Effect::TopicEmptied);
@@ -463,6 +509,7 @@ impl TopicState {
         let next_seq = self.next_seq();
         self.channels = Channels::default();
         self.copies = Copies::default();
+        self.given_up = GivenUp::default();
         (self.settings, self.kept) = (Settings::default(), None);
         self.trim_withdrawn();
         self.paused_at = None;

@@ -20,6 +20,7 @@ pub(super) struct Totals {
     /// What the withdrawn numbers take there.
     pub(super) withdrawn_bytes: u64,
     pub(super) failures: usize,
+    pub(super) milestone_bytes: u64,
 }
 
 /// See the module documentation. Only the channels themselves are encoded; the rest follows from them.
@@ -49,6 +50,7 @@ impl Share {
                 out_of_order_bytes: channel.out_of_order_bytes(),
                 withdrawn_bytes: channel.withdrawn.encoded_bytes_max(),
                 failures: channel.failures.len(),
+                milestone_bytes: channel.milestones.encoded_bytes(),
             },
         }
     }
@@ -136,6 +138,7 @@ impl Channels {
         self.floors.insert((share.floor, id));
         self.totals.withdrawn_bytes += share.totals.withdrawn_bytes;
         self.totals.failures += share.totals.failures;
+        self.totals.milestone_bytes += share.totals.milestone_bytes;
         self.totals.exceptions += share.totals.exceptions;
         self.totals.out_of_order += share.totals.out_of_order;
         self.totals.out_of_order_bytes += share.totals.out_of_order_bytes;
@@ -145,6 +148,7 @@ impl Channels {
         self.floors.remove(&(share.floor, id));
         self.totals.withdrawn_bytes -= share.totals.withdrawn_bytes;
         self.totals.failures -= share.totals.failures;
+        self.totals.milestone_bytes -= share.totals.milestone_bytes;
         self.totals.exceptions -= share.totals.exceptions;
         self.totals.out_of_order -= share.totals.out_of_order;
         self.totals.out_of_order_bytes -= share.totals.out_of_order_bytes;

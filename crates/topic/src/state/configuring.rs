@@ -6,6 +6,7 @@ use super::encoding::{VERSION_MOVING_IN, VERSION_REQUESTS, VERSION_SETTINGS};
 use super::{Decision, Effect, Refusal, TopicState};
 use crate::channel::Channel;
 use crate::kept::Kept;
+use crate::milestones::Happening;
 use crate::settings::{ChannelRules, ChannelSettings, Setting, Settings};
 use crate::{ChannelIncarnation, Seq};
 
@@ -111,6 +112,7 @@ impl TopicState {
         let mut channel = Channel::new(name, id, begin);
         channel.settings = settings;
         self.insert_channel(channel, effects);
+        self.note_milestone(id, Happening::Created { begin });
         if is_first {
             self.floor = Seq::default();
             if self.paused_at.is_none() {
@@ -283,6 +285,7 @@ impl TopicState {
             return;
         };
         let (rules, mut view) = (channel.settings.over(self.settings.of_channels), channel.view());
+        let changes_limit = rules.max_attempts != channel.rules().max_attempts;
         if rules.is_ordered != channel.rules().is_ordered {
             effects.push(Effect::OrderSwitched(id));
         }
@@ -296,8 +299,12 @@ impl TopicState {
         {
             self.insert_channel(Channel::new_view(name, view_id, id), effects);
             view = Some(view_id);
+            self.note_failed_before_limit(id);
         }
         self.channels
             .change(id, |channel| (channel.rules, channel.view) = (rules, view));
+        if changes_limit {
+            self.note_milestone(id, Happening::LimitChanged);
+        }
     }
 }

@@ -56,6 +56,9 @@ impl TopicState {
         self.channel(channel).ok_or(Refusal::ChannelNotFound)?;
         let numbers = self.take_dead(channel, ranges);
         let count = numbers.len();
+        if count > 0 {
+            self.note_intervention(channel);
+        }
         effects.push(Effect::Redriven { channel, numbers });
         Ok(Decision::Redriven(count))
     }

@@ -31,7 +31,8 @@
 //!      version 7: all of version 6, and the number set of messages whose keys are released
 //!      version 8: all of version 7, u8 1 if it was set up, u64 first number under the present order rule,
 //!      key faults (`key_faults`), its own runs (`runs`), and the runs that were forwarded to it (`forwarded`)
-//!      version 9: all of version 8
+//!      version 9: all of version 8, milestones behind each channel, given-up messages (`given_up`), and earlier
+//!      comparisons of the clocks (`history`)
 //! ```
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
@@ -47,10 +48,13 @@ use crate::copies::Copies;
 use crate::deferral::Deferrals;
 use crate::format::{FormatError, Reader, read_name};
 use crate::forwarded::Forwarded;
+use crate::given_up::GivenUp;
 use crate::index_points::IndexPoints;
 use crate::kept::Kept;
 use crate::key_faults::KeyFaults;
 use crate::log_clock::LogClock;
+use crate::milestones::Milestones;
+use crate::past_clocks::PastClocks;
 use crate::requests::Requests;
 use crate::retained::Retained;
 use crate::runs::Runs;
@@ -82,6 +86,8 @@ pub(super) const VERSION_MOVING_IN: u16 = 8;
 pub(super) const VERSION_STORED_ORDER_KEYS: u16 = 9;
 /// With the starts of the latest terms, and copies of forwarded messages.
 pub(super) const VERSION_TERM_STARTS: u16 = VERSION_STORED_ORDER_KEYS;
+/// With milestones and given-up messages.
+pub(super) const VERSION_HISTORIES: u16 = VERSION_STORED_ORDER_KEYS;
 /// Of releases with directory format 1.
 const VERSION_FIRST: u16 = 1;
 
@@ -135,6 +141,15 @@ impl TopicState {
         } else {
             0
         }
+    }
+
+    /// What histories and given-up messages add to the [`estimate`].
+    pub(super) fn history_bytes(&self) -> u64 {
+        if !self.has_histories() {
+            return 0;
+        }
+        let of_parts = self.channels.totals().milestone_bytes + 8 * self.retained.len() as u64;
+        of_parts + self.given_up.encoded_bytes() + self.past_clocks.encoded_bytes()
     }
 
     /// The canonical encoding.
@@ -200,12 +215,15 @@ impl TopicState {
             if has_failures {
                 channel.encode_failures(&mut out);
             }
+            if version >= VERSION_HISTORIES {
+                channel.milestones.encode(&mut out);
+            }
         }
         self.deferrals.encode(&mut out);
         self.points.encode(has_settings, &mut out);
         self.sessions.encode(&mut out);
         if version >= VERSION_RETAINED {
-            self.retained.encode(&mut out);
+            self.retained.encode(version >= VERSION_HISTORIES, &mut out);
         }
         if version >= VERSION_REQUESTS {
             self.requests.encode(&mut out);
@@ -224,6 +242,10 @@ impl TopicState {
         if version >= VERSION_MOVING_IN {
             self.encode_moving_in(&mut out);
         }
+        if version >= VERSION_HISTORIES {
+            self.given_up.encode(&mut out);
+            self.past_clocks.encode(&mut out);
+        }
         out
     }
 
@@ -233,6 +255,25 @@ impl TopicState {
         self.key_faults.encode(out);
         self.runs.encode(out);
         self.forwarded.encode(out);
+    }
+
+    fn read_channels(&mut self, version: u16, reader: &mut Reader<'_>) -> Result<(), FormatError> {
+        // With a channel this is the readable end.
+        let end = self.paused_at.unwrap_or(self.next_seq());
+        for _ in 0..reader.u32("channels")? {
+            let mut channel = Channel::decode(end, version != VERSION_FIRST, reader)?;
+            if version >= VERSION_SETTINGS {
+                channel.decode_settings(self.settings.of_channels, reader)?;
+            }
+            if version >= VERSION_FAILURES {
+                channel.decode_failures(reader)?;
+            }
+            if version >= VERSION_HISTORIES {
+                channel.milestones = Milestones::decode(reader)?;
+            }
+            self.channels.insert(channel);
+        }
+        Ok(())
     }
 
     fn read_moving_in(&mut self, reader: &mut Reader<'_>) -> Result<(), FormatError> {
@@ -323,23 +364,12 @@ impl TopicState {
             state.settings = state.settings.normalized();
             state.kept = state.settings.span().map(|_| Kept::decode(reader)).transpose()?;
         }
-        // With a channel this is the readable end.
-        let end = state.paused_at.unwrap_or(next_seq);
-        for _ in 0..reader.u32("channels")? {
-            let mut channel = Channel::decode(end, version != VERSION_FIRST, reader)?;
-            if has_settings {
-                channel.decode_settings(state.settings.of_channels, reader)?;
-            }
-            if version >= VERSION_FAILURES {
-                channel.decode_failures(reader)?;
-            }
-            state.channels.insert(channel);
-        }
+        state.read_channels(version, reader)?;
         state.deferrals = Deferrals::decode(reader)?;
         state.points = IndexPoints::decode(has_settings, reader)?;
         state.sessions = Sessions::decode(reader)?;
         if version >= VERSION_RETAINED {
-            state.retained = Retained::decode(reader)?;
+            state.retained = Retained::decode(version >= VERSION_HISTORIES, reader)?;
         }
         if version >= VERSION_REQUESTS {
             state.requests = Requests::decode(reader)?;
@@ -356,6 +386,10 @@ impl TopicState {
         }
         if version >= VERSION_MOVING_IN {
             state.read_moving_in(reader)?;
+        }
+        if version >= VERSION_HISTORIES {
+            state.given_up = GivenUp::decode(reader)?;
+            state.past_clocks = PastClocks::decode(reader)?;
         }
         Ok((Layout { version, last_term }, state))
     }
@@ -396,7 +430,7 @@ impl TopicState {
         let retained = self
             .retained
             .is_consistent(self.stored_floor(), self.retainable_end(), applied);
-        lines && channels && messages && retained && self.sessions.is_consistent()
+        lines && channels && messages && retained && self.sessions.is_consistent() && self.has_consistent_given_up()
     }
 }
 

@@ -40,7 +40,11 @@ impl TopicState {
             Event::ReleaseKey { seq, force } => self.impact_of_release(*seq, *force)?,
             Event::EmptyTopic => self.held(),
             Event::PauseTopic | Event::UnpauseTopic => self.backlog(),
-            Event::DeleteTopic => self.with_loss(self.backlog(), &Settings::default(), now),
+            Event::DeleteTopic => {
+                let mut impact = self.with_loss(self.backlog(), &Settings::default(), now);
+                impact.kept += self.copies().numbers().len();
+                impact
+            }
             Event::RetryNow { channel, ranges } => {
                 let channel = found(*channel)?;
                 let waiting = ranges.iter().flat_map(|range| channel.waiting_retries(*range, now));
@@ -49,9 +53,12 @@ impl TopicState {
                     ..unfinished_in(None, ranges)
                 }
             }
-            Event::Finish { channel, ranges } | Event::Withdraw { channel, ranges } => {
-                unfinished_in(Some(found(*channel)?), ranges)
+            Event::Revive { channel, ranges } | Event::DiscardGivenUp { channel, ranges } => {
+                self.impact_on_given_up(found(*channel)?.incarnation(), ranges)
             }
+            Event::Finish { channel, ranges }
+            | Event::Drop { channel, ranges, .. }
+            | Event::Withdraw { channel, ranges } => unfinished_in(Some(found(*channel)?), ranges),
             Event::Redrive { channel, ranges } => {
                 unfinished_in(found(*channel)?.view().and_then(|view| self.channel(view)), ranges)
             }
@@ -88,6 +95,7 @@ impl TopicState {
             | Event::KeyFault { .. }
             | Event::BeginRun { .. }
             | Event::Copies(_)
+            | Event::ForgetGivenUp { .. }
             | Event::RenameRun { .. }
             | Event::Forwarded { .. }
             | Event::Request(_) => Impact::default(),

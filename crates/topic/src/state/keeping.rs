@@ -6,6 +6,7 @@ use super::{Decision, Effect, Refusal, TopicState};
 use crate::batch::SeekTarget;
 use crate::channel::Channel;
 use crate::kept::Kept;
+use crate::milestones::Happening;
 use crate::requests::Impact;
 use crate::settings::ChannelSettings;
 use crate::{LogTime, Seq, SeqRange};
@@ -144,8 +145,10 @@ impl TopicState {
         if let Some(view) = channel.view() {
             self.change_dead(view, |dead| dead.source = id);
         }
+        self.given_up.follow_seek(old, id, target);
         self.remove_channel(old, effects);
         self.insert_channel(channel, effects);
+        self.note_milestone(id, Happening::Sought { target, with_withdrawn });
         Some(())
     }
 }

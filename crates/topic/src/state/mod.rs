@@ -7,9 +7,11 @@ mod dead;
 mod encoding;
 mod failures;
 mod forwarding;
+mod giving_up;
 mod impact;
 mod keeping;
 mod keys;
+mod milestones;
 mod opening;
 mod outcome;
 mod released_keys;
@@ -27,10 +29,12 @@ use crate::copies::Copies;
 use crate::deferral::Deferrals;
 use crate::digest::Digest;
 use crate::forwarded::Forwarded;
+use crate::given_up::GivenUp;
 use crate::index_points::{IndexPoint, IndexPoints};
 use crate::kept::Kept;
 use crate::key_faults::KeyFaults;
 use crate::log_clock::LogClock;
+use crate::past_clocks::PastClocks;
 use crate::requests::Requests;
 use crate::retained::Retained;
 use crate::runs::Runs;
@@ -93,6 +97,10 @@ pub struct TopicState {
     forwarded: Forwarded,
     /// Empty before version 9.
     term_starts: TermStarts,
+    given_up: GivenUp,
+    past_clocks: PastClocks,
+    /// Which event of its batch is being applied, from 1. It is 0 between batches.
+    event_number: u32,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -138,6 +146,9 @@ impl TopicState {
             copies: Copies::default(),
             forwarded: Forwarded::default(),
             term_starts: TermStarts::default(),
+            given_up: GivenUp::default(),
+            past_clocks: PastClocks::default(),
+            event_number: 0,
         }
     }
 
@@ -303,10 +314,13 @@ impl TopicState {
         self.points.bytes_from(point.next_seq)
     }
 
-    /// What counts for `max_bytes`: the log from the oldest needed message on, and the messages written again.
+    /// What counts for `max_bytes`: the log from the oldest unfinished or kept message on, and the unfinished messages
+    /// that were written again.
     pub fn needed_bytes(&self) -> u64 {
-        let original = self.points.iter().next().and_then(|first| self.bytes_from(first));
-        original.unwrap_or(0).saturating_add(self.retained.bytes())
+        let original = self.first_needed_point().and_then(|first| self.bytes_from(first));
+        original
+            .unwrap_or(0)
+            .saturating_add(self.retained.needed_bytes(self.purge_floor()))
     }
 
     /// How many batches and leader starts were void.
@@ -347,7 +361,8 @@ impl TopicState {
                 self.sessions.usage(),
             ) + self.settings_bytes()
                 + self.term_starts.encoded_bytes()
-                + self.copies.encoded_bytes_max(),
+                + self.copies.encoded_bytes_max()
+                + self.history_bytes(),
         }
     }
 

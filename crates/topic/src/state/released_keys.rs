@@ -75,6 +75,10 @@ impl TopicState {
             }
             self.version = self.version.max(VERSION_RELEASED);
             self.released.add(seq);
+            // Otherwise a redrive would deliver it beside its correction.
+            for channel in Vec::from_iter(self.given_up_in(seq)) {
+                self.discard_given_up(channel, &[SeqRange::single(seq)]);
+            }
         }
         Ok(Decision::KeyReleased)
     }

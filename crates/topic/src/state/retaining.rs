@@ -6,18 +6,20 @@ use super::TopicState;
 use super::encoding::VERSION_RETAINED;
 use crate::batch::RetainedMessage;
 use crate::retained::{Place, RetainedPart};
-use crate::{Seq, SeqRange, SeqSet};
+use crate::{IndexPoint, Seq, SeqRange, SeqSet};
 
 impl TopicState {
     /// Finished messages that may become unfinished again. They are stored like unfinished ones.
-    fn revivable(&self) -> &SeqSet {
-        self.copies.numbers()
+    fn revivable(&self) -> [&SeqSet; 2] {
+        [self.copies.numbers(), self.given_up.numbers()]
     }
 
     /// No message below it is unfinished, or may become so again without a seek.
     pub fn stored_floor(&self) -> Seq {
-        let floor = self.purge_floor();
-        self.revivable().first().map_or(floor, |first| first.min(floor))
+        self.revivable()
+            .into_iter()
+            .filter_map(SeqSet::first)
+            .fold(self.purge_floor(), Seq::min)
     }
 
     /// The log needs no message below it.
@@ -27,7 +29,16 @@ impl TopicState {
 
     /// The messages of a range that some channel still needs, or may need later.
     pub fn needed_within(&self, range: SeqRange) -> SeqSet {
-        let mut needed = self.revivable().within(range);
+        let mut needed = self.unfinished_within(range);
+        for revivable in self.revivable() {
+            needed.append(&revivable.within(range));
+        }
+        needed
+    }
+
+    /// The messages of a range that some channel has not finished, or that the topic holds back.
+    pub fn unfinished_within(&self, range: SeqRange) -> SeqSet {
+        let mut needed = SeqSet::default();
         let end = self.readable_end();
         if let Some(reached) = SeqRange::until(range.first(), end.min(range.last().next())) {
             for channel in self.channels.with_floor_below(reached.last().next()) {
@@ -61,6 +72,16 @@ impl TopicState {
         self.log_floor().max(self.retained.end())
     }
 
+    /// Where a reader begins for the oldest unfinished or kept message that was not written again.
+    pub fn first_needed_point(&self) -> Option<IndexPoint> {
+        let first = self.needed_floor().max(self.retained.end());
+        if first < self.next_seq() {
+            self.points.at(first)
+        } else {
+            None
+        }
+    }
+
     /// Only messages below it may be written again: kept ones stay where they were published.
     pub fn retainable_end(&self) -> Seq {
         self.readable_end().min(self.kept_from())
@@ -85,7 +106,8 @@ impl TopicState {
         for message in messages {
             numbers.add(message.seq);
         }
-        if self.revivable().count_common(&numbers) != self.revivable().count_in(range) {
+        let lacks_some = |revivable: &SeqSet| revivable.count_common(&numbers) != revivable.count_in(range);
+        if self.revivable().into_iter().any(lacks_some) {
             return false;
         }
         let end = range.last().next();
@@ -98,9 +120,22 @@ impl TopicState {
     /// The messages are read in the entry that is being applied from now on.
     pub(super) fn retain(&mut self, range: SeqRange, messages: &[RetainedMessage]) {
         let Some((index, _)) = self.applied else { return };
+        let bytes = RetainedMessage::encoded_len(messages) as u64;
+        let mut given_up_bytes = 0;
+        if self.given_up.numbers().count_in(range) > 0 {
+            let unfinished = self.unfinished_within(range);
+            let others = Vec::from_iter(
+                messages
+                    .iter()
+                    .filter(|message| unfinished.contains(message.seq))
+                    .cloned(),
+            );
+            given_up_bytes = bytes - RetainedMessage::encoded_len(&others) as u64;
+        }
         let place = Place {
             index,
-            bytes: RetainedMessage::encoded_len(messages) as u64,
+            bytes,
+            given_up_bytes,
         };
         self.retained.put(range, place);
         self.version = self.version.max(VERSION_RETAINED);

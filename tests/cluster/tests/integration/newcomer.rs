@@ -102,6 +102,17 @@ async fn the_demo_has_a_billing_day_that_outlives_a_node_and_enters_no_other_clu
             });
         shown.await.unwrap();
     };
+    let is_mended = async || Ok(ask(&http, "find RE-99").1.contains("ledger: consumed"));
+    until("RE-99 is paid", DEADLINE, is_mended).await.unwrap();
+    let history = must(&http, "find RE-99");
+    for part in [
+        "billing: consumed",
+        "the tax service",
+        "redriven",
+        "archive: not finished",
+    ] {
+        assert!(history.contains(part), "{part} is not in\n{history}");
+    }
     shows("billing", "dead", 3..=3).await;
     shows("billing", "parked", 6..=99).await;
     shows("mail", "deferred", 12..=12).await;

@@ -171,8 +171,8 @@ fn expected(change: &TopicChange, state: &TopicState) -> Result<Option<u64>, Err
         CreateChannel(_) => channel.map_or(state.paused_at().map_or(state.held_count(), |_| 0), count),
         PauseChannel(_) | UnpauseChannel(_) => count(channel?),
         DeleteChannel(_) | EmptyChannel(_) | DropWaiting(_) => unprotected.and(Ok(count(channel?)))?,
-        Redrive(..) | Retry(..) => channel.and(Ok(0))?,
-        Discard(..) => unprotected.and(channel).and(Ok(0))?,
+        Redrive(..) | TopicChange::RedriveGivenUp(..) | Retry(..) => channel.and(Ok(0))?,
+        Discard(..) | TopicChange::DiscardGivenUp(..) => unprotected.and(channel).and(Ok(0))?,
         Finish(_, id) => {
             unprotected?;
             let is_stored = state.seq_base().get() < id.0 && id.0 < state.next_seq().get();
@@ -215,7 +215,12 @@ fn is_in_effect(change: &TopicChange, before: &TopicState, after: &TopicState) -
         DeleteTopic => after.is_deleted(),
         EmptyTopic | Release => after.readable_end() >= before.next_seq(),
         DeleteChannel(_) => channel.is_none(),
-        CreateChannel(_) | Redrive(..) | Retry(..) | Discard(..) => channel.is_some(),
+        CreateChannel(_)
+        | Redrive(..)
+        | TopicChange::RedriveGivenUp(..)
+        | Retry(..)
+        | Discard(..)
+        | TopicChange::DiscardGivenUp(..) => channel.is_some(),
         PauseChannel(_) | UnpauseChannel(_) => {
             channel.map(Channel::is_paused) == Some(matches!(change, PauseChannel(_)))
         }

@@ -2,7 +2,7 @@
 //! destroy what is protected.
 
 use nsquorum_api::{
-    ChangeOptions, Effect, Error, ErrorCode, Id, MESSAGES_MAX, MessageState, Peek, Position, Selection, TopicChange,
+    ChangeOptions, Effect, Error, ErrorCode, Id, MESSAGES_MAX, Peek, Position, Selection, StateFilter, TopicChange,
 };
 use nsquorum_broker::SearchPlace;
 use nsquorum_protocol::ChannelName;
@@ -31,7 +31,7 @@ pub(super) async fn administer(connection: &Connection) {
 
 /// The ids of a channel's oldest dead letters; `None` without an answer.
 pub(crate) async fn dead_letters(connection: Connection, channel: ChannelName) -> Option<Vec<Id>> {
-    peek(&connection, &channel, Some(MessageState::Dead), MESSAGES_MAX).await
+    peek(&connection, &channel, Some(StateFilter::Dead), MESSAGES_MAX).await
 }
 
 async fn act(connection: &Connection, channel: &ChannelSetup) {
@@ -41,7 +41,7 @@ async fn act(connection: &Connection, channel: &ChannelSetup) {
     if choice >= 80 && setup.is_protected {
         return destroy(connection, channel).await;
     }
-    let state = channel.max_attempts.filter(|_| choice < 60).map(|_| MessageState::Dead);
+    let state = channel.max_attempts.filter(|_| choice < 60).map(|_| StateFilter::Dead);
     let found = peek(connection, &name, state, 5).await.filter(|ids| !ids.is_empty());
     let id = found.map(|ids| *dice.pick(&ids));
     let operation = match (choice, id, channel.max_attempts) {
@@ -141,7 +141,7 @@ async fn find(connection: &Connection) {
     trace::fail(format_args!("a search has ended without {id}"));
 }
 
-async fn peek(connection: &Connection, of: &ChannelName, state: Option<MessageState>, count: u64) -> Option<Vec<Id>> {
+async fn peek(connection: &Connection, of: &ChannelName, state: Option<StateFilter>, count: u64) -> Option<Vec<Id>> {
     let peek = Peek {
         channel: Some(of.clone()),
         state,

@@ -8,9 +8,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use nsquorum_broker::{Broker, LeaseEvent, LeaseOutcome, SubscriptionEvent, SubscriptionOptions};
 use nsquorum_protocol::TopicName;
-use nsquorum_topic::{LogTime, NewMessage};
+use nsquorum_topic::{DropCause, LogTime, NewMessage};
 use parking_lot::Mutex;
 
+use super::operator::{CHANNELS, Fin, Fins, operate};
 use crate::dice::Dice;
 use crate::held_messages::MSG_TIMEOUT;
 use crate::trace;
@@ -19,7 +20,7 @@ use crate::world::World;
 /// A producer waits so long for its answer.
 const PATIENCE: Duration = Duration::from_secs(6);
 /// A consumer stays so long.
-const STAY: Duration = Duration::from_millis(500);
+const STAY: Duration = Duration::from_millis(700);
 
 /// The body that consumers have seen under each name and id.
 type SeenIds = Arc<Mutex<BTreeMap<(TopicName, u64), Bytes>>>;
@@ -30,6 +31,7 @@ pub(super) struct Clients {
     /// Each ends with the body that was answered OK, if there is one.
     running: Vec<Receiver<Option<Bytes>>>,
     seen: SeenIds,
+    fins: Fins,
 }
 
 impl Clients {
@@ -39,6 +41,7 @@ impl Clients {
             sent: 0,
             running: Vec::new(),
             seen: SeenIds::default(),
+            fins: Fins::default(),
         }
     }
 
@@ -50,17 +53,24 @@ impl Clients {
     pub(super) fn connect(&mut self, world: &World, topic: &TopicName) {
         let node = *self.dice.pick(&world.nodes());
         let topic = topic.clone();
+        let fins = Arc::clone(&self.fins);
+        let dice = Dice::new(self.dice.next(), "client");
         if self.dice.percent(15) {
             self.sent += 1;
             let padding = ".".repeat(self.dice.below(8_000) as usize);
             let body = Bytes::from(format!("{} {padding}", self.sent));
             self.running
                 .extend(world.ask(node, |broker| publish(broker, topic, body)));
-        } else if self.dice.below(300) == 0 {
+        } else if self.dice.percent(4) {
+            self.running.extend(world.ask(node, |broker| async move {
+                operate(broker, topic, fins, dice).await;
+                None
+            }));
+        } else if self.dice.below(70) == 0 {
             let seen = Arc::clone(&self.seen);
             self.running.extend(world.ask(node, |broker| async move {
                 // It leaves when its time is over.
-                _ = tokio::time::timeout(STAY, consume(broker, topic, seen)).await;
+                _ = tokio::time::timeout(STAY, consume(broker, topic, seen, fins, dice)).await;
                 None
             }));
         }
@@ -85,13 +95,14 @@ async fn publish(broker: Broker, topic: TopicName, body: Bytes) -> Option<Bytes>
     Some(body)
 }
 
-async fn consume(broker: Broker, topic: TopicName, seen: SeenIds) -> Option<()> {
+async fn consume(broker: Broker, topic: TopicName, seen: SeenIds, fins: Fins, dice: Dice) -> Option<()> {
     let options = SubscriptionOptions {
         client: Arc::default(),
         msg_timeout: MSG_TIMEOUT,
         nearness: None,
     };
-    let channel = "billing".parse().expect("a valid name");
+    let name = *dice.pick(&CHANNELS);
+    let channel = name.parse().expect("a valid name");
     let mut subscription = broker.subscribe(&topic, &channel, options).await.ok()?;
     subscription.handle.ready(20);
     loop {
@@ -104,7 +115,18 @@ async fn consume(broker: Broker, topic: TopicName, seen: SeenIds) -> Option<()> 
         if before.is_some_and(|before| before != delivery.body) {
             trace::fail(format_args!("{topic} has given the id {id} to two messages"));
         }
-        let outcome = LeaseOutcome::Finished;
+        // Each eighth message mostly fails, until the consumer gives it up.
+        let outcome = if id.is_multiple_of(8) && token.attempts.get() <= 5 && dice.percent(95) {
+            LeaseOutcome::Requeued { delay_ms: 0 }
+        } else if dice.percent(10) {
+            LeaseOutcome::Dropped(DropCause::SampledOut)
+        } else {
+            fins.lock().insert(Fin {
+                channel: name.to_owned(),
+                body: delivery.body,
+            });
+            LeaseOutcome::Finished
+        };
         subscription.handle.events(vec![LeaseEvent { token, outcome }]);
     }
 }

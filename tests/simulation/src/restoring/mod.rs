@@ -2,10 +2,12 @@
 //! same happens to the restored topic.
 //!
 //! The copy must equal the backup. Every publish that is answered OK afterwards is in its log and on several disks. No
-//! id of a name is given twice, and no node keeps data of an upload that has failed.
+//! id of a name is given twice, and no node keeps data of an upload that has failed. Meanwhile messages end in
+//! all possible ways, and their histories must be true.
 
 pub(crate) mod backup;
 mod clients;
+mod operator;
 
 use std::collections::BTreeSet;
 use std::sync::mpsc::{Receiver, TryRecvError};
@@ -71,6 +73,7 @@ pub(crate) struct Restoring {
     restores: usize,
     failed_uploads: usize,
     publishes_after_restores: usize,
+    histories: usize,
 }
 
 fn metadata_of_nodes(world: &World) -> impl Iterator<Item = Arc<MetadataState>> {
@@ -95,6 +98,7 @@ impl Restoring {
             restores: 0,
             failed_uploads: 0,
             publishes_after_restores: 0,
+            histories: 0,
         }
     }
 
@@ -103,6 +107,9 @@ impl Restoring {
         if let Some(log) = &mut self.log {
             for (node, machine) in world.machines() {
                 log.follow(node, &machine.disk.store());
+            }
+            if self.dice.below(200) == 0 {
+                self.histories += log.check_outcomes(&self.dice);
             }
         }
         self.take_answers(world);
@@ -136,8 +143,8 @@ impl Restoring {
 
     pub(crate) fn tally(&self) -> String {
         format!(
-            "{} done, {} uploads discarded, {} publishes afterwards",
-            self.restores, self.failed_uploads, self.publishes_after_restores
+            "{} done, {} uploads discarded, {} publishes afterwards, {} histories",
+            self.restores, self.failed_uploads, self.publishes_after_restores, self.histories
         )
     }
 
@@ -164,7 +171,7 @@ impl Restoring {
         let Some(record) = metadata_of_nodes(world).find_map(|metadata| metadata.topic(&self.topic)) else {
             return Phase::Beginning;
         };
-        self.log = Some(ReplicatedLog::new(record.group, record.seq_base));
+        self.log = Some(ReplicatedLog::new(record.group, record.seq_base).with_outcomes());
         self.begin_using(world)
     }
 
@@ -259,7 +266,7 @@ impl Restoring {
             return Phase::Deleting { backup, is_free: None };
         };
         if self.log.is_none() {
-            self.log = Some(ReplicatedLog::after(group, uploading.backup.first_state.clone()));
+            self.log = Some(ReplicatedLog::after(group, uploading.backup.first_state.clone()).with_outcomes());
         }
         uploading.command = None;
         let is_decided = |metadata: &Arc<MetadataState>| metadata.next_group() > group && !metadata.is_reserved(group);
@@ -283,7 +290,8 @@ impl Restoring {
         let is_equal = self.log.as_ref().is_some_and(|log| {
             log.messages == backup.messages
                 && log.state().next_seq() == backup.state.next_seq()
-                && log.state().channels().eq(backup.state.channels())
+                && log.state().given_up().numbers() == backup.state.given_up().numbers()
+                && (log.state().channels().eq(backup.state.channels()) || !backup.state.has_histories())
         });
         if !has_same_ids || !is_equal {
             trace::fail(format_args!("{} differs from its backup", self.topic));

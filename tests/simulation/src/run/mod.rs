@@ -103,6 +103,10 @@ pub(crate) fn run(seed: u64, plan: Plan) -> Outcome {
             ..Outcome::default()
         };
     }
+    run_one_cluster(seed, plan)
+}
+
+fn run_one_cluster(seed: u64, plan: Plan) -> Outcome {
     let dice = Dice::new(seed, "run");
     let nodes = plan.nodes.unwrap_or(draw_node_count(&dice, &plan));
     if let Some(kind) = plan.sick {

@@ -262,8 +262,7 @@ fn reclaim(
                 node,
                 subscription: SubscriptionId(0),
             };
-            let is_finish = event.outcome == LeaseOutcome::Finished;
-            if is_finish || counts(token) && !is_requeued(&shared.topic.state, token) {
+            if event.outcome.is_final() || counts(token) && !is_requeued(&shared.topic.state, token) {
                 put_in_flight(
                     dispatcher.channels_mut(),
                     &shared.topic.state,
@@ -357,6 +356,9 @@ fn put_in_flight(
     let (Some(served), Some(channel)) = (channels.get_mut(token.channel), state.channel(token.channel)) else {
         return false;
     };
+    if state.predates_revival(token.channel, token.seq, token.attempts) {
+        return false;
+    }
     let mut held = InFlight::claimed(consumer, token);
     // A redrive leaves no trace of the message, only fewer dead letters than deaths.
     let dead = state.dead_letters(channel);

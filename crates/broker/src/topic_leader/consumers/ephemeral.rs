@@ -1,6 +1,6 @@
 //! Ephemeral topics and channels: when they end by themselves, and which messages they drop.
 
-use nsquorum_topic::Event;
+use nsquorum_topic::{DropCause, Event};
 
 use crate::topic_leader::delivery::Dispatcher;
 use crate::topic_leader::shared::Shared;
@@ -49,7 +49,9 @@ pub(in crate::topic_leader) fn drop_overflow_of_ephemeral_channels(
         let dropped = dispatcher.overflow(channel, depth_max, room, state);
         metrics::counter!("nsquorum_ephemeral_messages_dropped_total").increment(dropped.len() as u64);
         for seq in dropped {
-            shared.pipeline.finish(channel, seq, shared.topic.stepped_at);
+            shared
+                .pipeline
+                .drop_message(channel, seq, DropCause::Overflow, shared.topic.stepped_at);
         }
     }
 }

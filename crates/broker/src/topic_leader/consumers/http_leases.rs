@@ -169,7 +169,8 @@ fn take_step(
             Some(Settled::granting(deadline.since(now)))
         }
         LeaseStep::End(outcome @ LeaseOutcome::Finished) => {
-            if !(channel.begin()..state.readable_end()).contains(&seq) {
+            let is_stale = held.is_none() && state.predates_revival(id, seq, leased.attempts);
+            if is_stale || !(channel.begin()..state.readable_end()).contains(&seq) {
                 return None;
             }
             if !served.in_flight.contains_key(&seq) {

@@ -39,20 +39,22 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
     };
     let held = served.in_flight.get(&token.seq);
     let mut event = *event;
-    if held.is_some_and(|held| held.is_doubtful) && event.outcome != LeaseOutcome::Finished {
+    if held.is_some_and(|held| held.is_doubtful) && !event.outcome.is_final() {
         event.outcome = LeaseOutcome::Returned;
     }
     let holder = match event.outcome {
-        LeaseOutcome::Finished | LeaseOutcome::Returned => Box::default(),
+        LeaseOutcome::Finished | LeaseOutcome::Dropped(_) | LeaseOutcome::Returned => Box::default(),
         _ => served.holder_name(token.seq).into(),
     };
     let released = served.release(&token, event.outcome);
     // A FIN counts while the message is unfinished, whoever holds it now; everything else only from the holder.
-    if released.is_none() && event.outcome != LeaseOutcome::Finished {
+    let counts_late =
+        event.outcome.is_final() && !topic.state.predates_revival(token.channel, token.seq, token.attempts);
+    if released.is_none() && !counts_late {
         return;
     }
     if let Some(settings) = &shared.context.settings.latency
-        && event.outcome == LeaseOutcome::Finished
+        && event.outcome.is_final()
         && let Some(published_at) = released.and_then(|held| held.published_at)
     {
         // Publishers go by wall clocks, which the log clock does not follow when they are set.
@@ -62,13 +64,17 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
         window.record(latency, now);
     }
     let (cause, label, delay_ms) = match event.outcome {
-        LeaseOutcome::Finished => {
+        LeaseOutcome::Finished | LeaseOutcome::Dropped(_) => {
             if let Some(channel) = topic
                 .state
                 .channel(token.channel)
                 .filter(|found| !found.is_finished(token.seq))
             {
-                shared.pipeline.finish(token.channel, token.seq, now);
+                if let LeaseOutcome::Dropped(cause) = event.outcome {
+                    shared.pipeline.drop_message(token.channel, token.seq, cause, now);
+                } else {
+                    shared.pipeline.finish(token.channel, token.seq, now);
+                }
                 if channel.as_view().is_some() {
                     // A message may be parked behind the dead letter.
                     shared.pipeline.hurry();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Accepted, ChannelIncarnation, Decision, Effect, Seq, SeqRange, SeqSet, TopicState};
+use nsquorum_topic::{Accepted, ChannelIncarnation, Decision, DropCause, Effect, Seq, SeqRange, SeqSet, TopicState};
 
 use super::Dispatcher;
 use crate::topic_leader::shared::Shared;
@@ -33,7 +33,9 @@ impl Dispatcher {
         {
             served.queue.pass_over(range, state);
             for seq in range.first().get()..=range.last().get() {
-                shared.pipeline.finish(channel, Seq::new(seq), shared.topic.stepped_at);
+                shared
+                    .pipeline
+                    .drop_message(channel, Seq::new(seq), DropCause::OtherChannel, shared.topic.stepped_at);
             }
         }
         shared.pipeline.hurry();

@@ -130,6 +130,12 @@ impl TopicLeader {
         let (publishes, mut events) = self.common.pipeline.hand_over(topic.term, topic.clock(now));
         for event in &mut events {
             let channel = topic.state.channel(event.token.channel);
+            // By its attempts the next leader sees whether the message was given up and revived since.
+            if event.outcome.is_final()
+                && let Some(logged) = channel.and_then(|channel| channel.exception(event.token.seq))
+            {
+                event.token.attempts = logged.attempts.next();
+            }
             // Its delay is decided, and the next leader must not replace it.
             if let LeaseOutcome::Requeued { delay_ms } = event.outcome
                 && channel.is_some_and(|channel| channel.rules().retry.is_some())
@@ -187,6 +193,7 @@ impl TopicLeader {
             ReadResult::Keys(keys) => self.publishing.lookup_done(keys, dispatcher, shared)?,
             ReadResult::Key { operation, row } => self.operations.lookup_done(operation, row, &shared.topic.state),
             ReadResult::Search { operation, sifted } => self.operations.search_done(operation, sifted),
+            ReadResult::History { operation, traced } => self.operations.history_done(operation, traced),
         }
         ControlFlow::Continue(())
     }

@@ -95,7 +95,9 @@ impl RunningChange {
                 .as_of
                 .is_some_and(|previewed| previewed.deaths != bound.deaths)
         {
-            return Err(ErrorCode::Changed.because("dead letters were redriven or finished since the preview"));
+            return Err(
+                ErrorCode::Changed.because("messages were redriven, or dead letters finished, since the preview")
+            );
         }
         self.effect.as_of = self.options.as_of.or(Some(bound));
         self.effect.consumers = self.consumers(leader.dispatcher.channels());
@@ -125,7 +127,7 @@ impl RunningChange {
 
     /// The part of its bound that says what it acts on.
     fn subject(&self, leader: &Leader<'_>) -> Bound {
-        use TopicChange::{Discard, Redrive, Seek};
+        use TopicChange::{Discard, DiscardGivenUp, Redrive, RedriveGivenUp, Seek};
         let mut bound = Bound {
             group: leader.context.group.get(),
             ..Bound::default()
@@ -134,12 +136,19 @@ impl RunningChange {
             return bound;
         };
         bound.channel = channel.incarnation().get();
+        if matches!(self.change, RedriveGivenUp(..) | DiscardGivenUp(..)) {
+            bound.deaths = leader.topic.state.given_up().total();
+        }
         if let (Seek { .. } | Redrive(..) | Discard(..), Some(view), Some(dead)) =
             (&self.change, channel.view(), leader.topic.state.dead_letters(channel))
         {
             // Each view counts its deaths from 0.
             bound.channel = bound.channel.max(view.get());
             bound.deaths = dead.total().saturating_sub(dead.numbers().len());
+        }
+        if matches!(self.change, Seek { .. }) {
+            // Both only rise, so the sum also changes when given-up messages are redriven.
+            bound.deaths = bound.deaths.saturating_add(channel.last_intervention().get());
         }
         bound
     }
@@ -219,7 +228,14 @@ impl RunningChange {
         let impact = state.impact_of(event, leader.topic.clock(leader.now));
         let impact = impact.map_err(|why| self.against_bound(explained(&why, &leader.context.ids)))?;
         self.impact = self.impact.followed_by(impact);
+        self.effect.given_up = match event {
+            Event::DeleteTopic => state.given_up().count() as u64,
+            Event::DeleteChannel { channel } => state.given_up().count_of(*channel) as u64,
+            Event::ReleaseKey { seq, .. } if impact.messages > 0 => state.given_up_in(*seq).count() as u64,
+            _ => 0,
+        };
         Ok(match event {
+            Event::Revive { .. } | Event::DiscardGivenUp { .. } => impact.end.get(),
             Event::Seek { name, .. } => {
                 self.effect.withdrawn = state.withdrawn_from(name, impact.first).len();
                 leader.id(impact.first).0
@@ -346,12 +362,18 @@ fn withhold(event: &Event, state: &TopicState, channels: &mut Channels) {
             channels.get_mut(view).map(|served| served.queue.take_away(*seq, state));
         }
     }
-    let (Event::Finish { channel, ranges } | Event::Withdraw { channel, ranges } | Event::Redrive { channel, ranges }) =
-        event
+    let (Event::Finish { channel, ranges }
+    | Event::Drop { channel, ranges, .. }
+    | Event::Withdraw { channel, ranges }
+    | Event::Redrive { channel, ranges }) = event
     else {
         return;
     };
-    let own = matches!(event, Event::Finish { .. } | Event::Withdraw { .. }).then_some(*channel);
+    let own = matches!(
+        event,
+        Event::Finish { .. } | Event::Drop { .. } | Event::Withdraw { .. }
+    )
+    .then_some(*channel);
     let view = state
         .channel(*channel)
         .and_then(|channel| state.channel(channel.view()?));

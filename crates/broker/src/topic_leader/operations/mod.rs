@@ -4,14 +4,15 @@
 //!
 //! A change waits for earlier changes of its channel and of the whole topic, so it is checked against a state that has
 //! them. Reads wait for each other, and so do the steps of searches for a text. [`change`] carries a change out, by the
-//! [`plan`] for its kind; [`search`] finds messages; [`sweep`] goes through many of them;
-//! [`dry_runs`] remembers which messages a preview has left out. [`configure`] checks settings, [`export`] reads a
-//! page, and [`step`] has a step's inputs and results.
+//! [`plan`] for its kind; [`search`] finds messages; [`sweep`] goes through many of them; [`given_up`] chooses among
+//! the given-up ones; [`dry_runs`] remembers which messages a preview has left out. [`configure`] checks settings,
+//! [`export`] reads a page, and [`step`] has a step's inputs and results.
 
 mod change;
 mod configure;
 mod dry_runs;
 mod export;
+mod given_up;
 mod plan;
 mod search;
 mod step;
@@ -35,8 +36,9 @@ use self::step::{Leader, Next};
 use super::delivery::Dispatcher;
 use super::outputs::{Asker, Outputs};
 use super::pipeline::CommandResult;
-use super::reads::{FetchResult, ReadError, ReaderJob, TextSearch};
+use super::reads::{FetchResult, HistoryRead, ReadError, ReaderJob, TextSearch};
 use super::shared::Shared;
+use crate::message_history::{TraceRequest, Traced};
 use crate::operation::{Answer, Operation, OperationResult};
 use crate::refusals::{no_topic, unavailable};
 use crate::sifting::{SearchPlace, Sifted};
@@ -55,6 +57,10 @@ enum Work {
     /// A text search, with the result of each attempt.
     Find(String, SearchPlace, Vec<Result<Sifted, ReadError>>),
     Export(Export),
+    History {
+        request: TraceRequest,
+        read: Option<Result<Traced, ReadError>>,
+    },
     Change(Box<RunningChange>),
 }
 
@@ -64,7 +70,7 @@ impl Work {
         match self {
             Self::Search(search) => Some(search),
             Self::Change(change) => change.search(),
-            Self::Read(_) | Self::Find(..) | Self::Export(_) => None,
+            Self::Read(_) | Self::Find(..) | Self::Export(_) | Self::History { .. } => None,
         }
     }
 }
@@ -96,7 +102,7 @@ struct Asked {
 pub(super) struct Operations {
     reads: VecDeque<Asked>,
     changes: VecDeque<Asked>,
-    /// Steps of text searches, and pages of exports.
+    /// Steps of text searches and of histories, and pages of exports.
     searches: VecDeque<Asked>,
     count: u64,
     has_more: bool,
@@ -115,6 +121,7 @@ impl Operations {
             Operation::Barrier => return shared.outputs.answer(asker, Ok(Answer::Barrier)),
             Operation::Consume(..) => unreachable!("consumers do not wait behind administrators"),
             Operation::Read(read) => Work::Read(read),
+            Operation::Trace(request) => Work::History { request, read: None },
             Operation::Export(from) => Work::Export(Export::new(from)),
             Operation::Find(text, place) => Work::Find(text, place, Vec::new()),
             Operation::Change(change, options) => Work::Change(Box::new(RunningChange::new(change, options, node))),
@@ -122,7 +129,7 @@ impl Operations {
         let (queue, waiting_max) = match work {
             Work::Read(_) | Work::Search(_) => (&mut self.reads, READS_WAITING_MAX),
             Work::Change(_) => (&mut self.changes, CHANGES_WAITING_MAX),
-            Work::Find(..) | Work::Export(_) => (&mut self.searches, SEARCHES_WAITING_MAX),
+            Work::Find(..) | Work::Export(_) | Work::History { .. } => (&mut self.searches, SEARCHES_WAITING_MAX),
         };
         if queue.len() >= waiting_max {
             return shared
@@ -192,6 +199,12 @@ impl Operations {
     pub(super) fn search_done(&mut self, number: u64, sifted: Result<Sifted, ReadError>) {
         if let Some(Work::Find(.., attempts)) = self.resume(number) {
             attempts.push(sifted);
+        }
+    }
+
+    pub(super) fn history_done(&mut self, number: u64, traced: Result<Traced, ReadError>) {
+        if let Some(Work::History { read, .. }) = self.resume(number) {
+            *read = Some(traced);
         }
     }
 
@@ -297,9 +310,20 @@ impl Asked {
             )),
             (Work::Change(change), None) => change.begin(operation, leader),
             // A leader that was replaced would miss the newest messages and settings.
-            (Work::Find(..) | Work::Export(_) | Work::Read(Read::Settings), _) if !leader.topic.is_confirmed => {
+            (Work::Find(..) | Work::Export(_) | Work::History { .. } | Work::Read(Read::Settings), _)
+                if !leader.topic.is_confirmed =>
+            {
                 Ok(Next::Wait)
             }
+            (Work::History { request, read }, _) => match read.take() {
+                Some(Ok(traced)) => Ok(Next::Answer(Answer::Traced(traced))),
+                Some(Err(error)) => Err(unavailable(format!("the log cannot be read: {error}"))),
+                None => Ok(Next::Read(ReaderJob::History {
+                    term: leader.topic.term,
+                    operation,
+                    read: Box::new(HistoryRead::new(request, &leader.topic.state, leader.context)?),
+                })),
+            },
             (Work::Export(export), _) => export.step(operation, leader),
             (Work::Find(text, place, attempts), _) => match attempts.last() {
                 Some(Ok(sifted)) => Ok(Next::Answer(Answer::Sifted(sifted.clone()))),

@@ -5,6 +5,7 @@ use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Channel, ChannelIncarnation, Event, LogTime, Refusal, SeekTarget, Seq, SeqRange};
 
 use super::configure::configure;
+use super::given_up::choose;
 use super::search::Search;
 use super::step::Leader;
 use super::sweep::{Sweep, SweepKind};
@@ -101,6 +102,14 @@ pub(super) fn plan(change: &TopicChange, bound: Option<Bound>, leader: &Leader<'
         TopicChange::Discard(name, selection) => {
             return may_withdraw().and(sweep(SweepKind::Discard, name, selection));
         }
+        TopicChange::RedriveGivenUp(name, selection) => Event::Revive {
+            channel: found(name)?.incarnation(),
+            ranges: choose(found(name)?, selection, bound, leader)?,
+        },
+        TopicChange::DiscardGivenUp(name, selection) => Event::DiscardGivenUp {
+            channel: may_withdraw().and(found(name))?.incarnation(),
+            ranges: choose(found(name)?, selection, bound, leader)?,
+        },
         TopicChange::ReleaseKey { id, force } => may_withdraw().and(release_key(*id, *force, leader))?,
         TopicChange::Finish(name, id) => may_withdraw().and(finish(name, *id, leader))?,
         TopicChange::Seek {

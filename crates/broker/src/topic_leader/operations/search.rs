@@ -1,14 +1,15 @@
 //! Finding messages without consuming them. Numbers are chosen by the state; only then is the log read, a mebibyte at a
 //! time.
 
-use nsquorum_api::{Death, Error, ErrorCode, FailureReason, Id, Message, MessageState, Peek, Position, Timestamp};
+use nsquorum_api::{
+    Death, Error, ErrorCode, FailureReason, Id, Message, MessageState, Peek, Position, StateFilter, Timestamp,
+};
 use nsquorum_environment::Monotonic;
 use nsquorum_storage::{KeyRow, StorageError};
-use nsquorum_topic::{
-    Channel, ChannelIncarnation, LogTime, MessageIds, MessageView, Refusal, RequeueCause, Seq, TopicState,
-};
+use nsquorum_topic::{Channel, ChannelIncarnation, LogTime, MessageIds, MessageView, Refusal, Seq, TopicState};
 
 use super::step::Next;
+use crate::message_history::requeue_word;
 use crate::refusals::no_channel;
 use crate::topic_leader::delivery::Dispatcher;
 use crate::topic_leader::reads::{FetchResult, Fetcher, ReaderJob};
@@ -31,7 +32,8 @@ pub(super) const FAILURES_MAX: u32 = 2;
 #[derive(Debug)]
 pub(super) struct Search {
     channel: Option<ChannelIncarnation>,
-    state: Option<MessageState>,
+    state: Option<StateFilter>,
+    finds_given_up: bool,
     /// A dedup key that has yet to be looked up.
     key: Option<Vec<u8>>,
     /// Whether one message is asked for by its id or key.
@@ -58,7 +60,8 @@ impl Search {
         let mut search = Self {
             channel: dead.map(|dead| dead.source()).or(channel.map(Channel::incarnation)),
             // The right to a view does not cover the healthy messages of its channel.
-            state: dead.map(|_| MessageState::Dead).or(peek.state),
+            state: dead.map(|_| StateFilter::Dead).or(peek.state),
+            finds_given_up: peek.finds_given_up,
             key: peek.dedup_key.clone(),
             is_exact: peek.id.is_some() || peek.dedup_key.is_some(),
             left: peek.count,
@@ -92,6 +95,7 @@ impl Search {
         Self {
             channel: None,
             state: None,
+            finds_given_up: false,
             key: None,
             is_exact: false,
             from: Seq::default(),
@@ -153,7 +157,7 @@ impl Search {
             .map(|id| state.channel(id).ok_or_else(no_channel))
             .transpose()?;
         if let Some(time) = self.since.filter(|_| self.from < self.end) {
-            let readable = state.next_readable(self.from);
+            let readable = state.next_findable(self.from);
             self.from = readable
                 .and_then(|from| state.next_published_since(from, time))
                 .unwrap_or(self.end);
@@ -173,7 +177,7 @@ impl Search {
                 break;
             };
             if self.state.is_none_or(|wanted| {
-                channel.is_some_and(|channel| state_of(seq, channel, topic, dispatcher, now) == wanted)
+                channel.is_some_and(|channel| state_of(seq, channel, topic, dispatcher, now) == wanted.state())
             }) {
                 seqs.push(seq);
             }
@@ -195,10 +199,16 @@ impl Search {
         dispatcher: &Dispatcher,
     ) -> Option<Seq> {
         let state = &topic.state;
+        if self.state == Some(StateFilter::GivenUp) {
+            return state.given_up().listed_from(channel?.incarnation(), from).next();
+        }
+        if self.is_exact && self.finds_given_up {
+            return state.next_findable(from);
+        }
         let Some(channel) = channel.filter(|_| !self.is_exact && from < self.end) else {
             return state.next_readable(from);
         };
-        match self.state {
+        match self.state.map(StateFilter::state) {
             Some(MessageState::Finished) => state.next_readable(from),
             None | Some(MessageState::Waiting) => Some(channel.next_unfinished(from)),
             Some(MessageState::Dead) => state.dead_letters(channel)?.numbers().iter_from(from).next(),
@@ -310,8 +320,9 @@ fn shown(
     let seq = message.seq;
     let state = channel.map(|channel| state_of(seq, channel, topic, dispatcher, now));
     let death = channel.and_then(|channel| topic.state.dead_letters(channel)?.death(seq));
+    let given_up = channel.and_then(|channel| topic.state.given_up().get(channel.incarnation(), seq));
     let attempts = channel.zip(state).and_then(|(channel, state)| match state {
-        MessageState::Finished => None,
+        MessageState::Finished => given_up.map(|given_up| given_up.attempts),
         MessageState::Dead => death.map(|death| death.attempts),
         MessageState::InFlight => Some(
             dispatcher
@@ -328,12 +339,6 @@ fn shown(
                 .unwrap_or_default(),
         ),
     });
-    let cause = |cause| match cause {
-        RequeueCause::Requeue => "requeue",
-        RequeueCause::Timeout => "timeout",
-        RequeueCause::Disconnect => "disconnect",
-        RequeueCause::Buried => "buried",
-    };
     let retry = channel
         .and_then(|channel| channel.exception(seq)?.not_before)
         .filter(|_| state == Some(MessageState::Deferred));
@@ -351,7 +356,7 @@ fn shown(
         state,
         attempts: attempts.map(|attempts| attempts.get()),
         death: death.map(|death| Death {
-            cause: cause(death.cause).to_owned(),
+            cause: requeue_word(death.cause).to_owned(),
             consumer: Some(death.consumer.to_string()).filter(|name| !name.is_empty()),
             time: Timestamp(death.at.get()),
         }),
@@ -371,6 +376,7 @@ fn shown(
                 time: Timestamp(failure.at.get()),
             }),
         withdrawn: channel.is_some_and(|channel| channel.withdrawn().contains(seq)),
+        given_up: given_up.map(|given_up| Timestamp(given_up.at.get())),
         key_released: topic.state.is_released(seq),
         size: message.body.len() as u64,
         body: message.body[..message.body.len().min(BODY_BYTES_MAX)].to_vec(),

@@ -3,7 +3,7 @@
 
 use nsquorum_api::{Bound, Error, ErrorCode, Id, Selection};
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Channel, ChannelIncarnation, Event, Impact, Seq, SeqRange, SeqSet};
+use nsquorum_topic::{Channel, ChannelIncarnation, DropCause, Event, Impact, Seq, SeqRange, SeqSet};
 
 use super::step::Leader;
 use crate::refusals::no_channel;
@@ -102,7 +102,7 @@ impl Sweep {
         Ok(sweep)
     }
 
-    /// What consumers hold or have just answered, and the dead letters among waiting messages.
+    /// What consumers hold or have just answered, and what a redrive could put among waiting messages.
     fn left_out(&self, place: &Channel, leader: &Leader<'_>) -> SeqSet {
         let id = place.incarnation();
         let mut left_out = self.excluded.clone();
@@ -120,6 +120,11 @@ impl Sweep {
             .dead_letters(place)
             .iter()
             .for_each(|dead| left_out.append(dead.numbers()));
+        if self.kind == SweepKind::Drop {
+            for seq in leader.topic.state.given_up().listed_from(id, Seq::default()) {
+                left_out.add(seq);
+            }
+        }
         left_out
     }
 
@@ -197,8 +202,9 @@ impl Sweep {
                 ranges,
             },
             SweepKind::Discard => leader.withdrawal(place.incarnation(), ranges),
-            SweepKind::Drop => Event::Finish {
+            SweepKind::Drop => Event::Drop {
                 channel: place.incarnation(),
+                cause: DropCause::Emptied,
                 ranges,
             },
         };

@@ -8,8 +8,8 @@ use nsquorum_api::forward::{ForwardRequest, ForwardedMessage, MESSAGES_MAX, OVER
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{ClusterId, Gap, Mark};
 use nsquorum_topic::{
-    Acknowledgement, Attempts, Channel, ChannelSetUp, CopyEvent, Event, Failure, Key, MessageView, RequeueCause, RunId,
-    Seq, SeqRange, SetUp, Setting,
+    Acknowledgement, Attempts, Channel, ChannelSetUp, CopyEvent, DropCause, Event, Failure, Key, MessageView,
+    RequeueCause, RunId, Seq, SeqRange, SetUp, Setting,
 };
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
@@ -364,12 +364,13 @@ impl Outbox {
         let Some(dropped) = SeqRange::until(channel.next_unfinished(self.cursor), kept_from) else {
             return;
         };
-        let finish = Event::Finish {
+        let event = Event::Drop {
             channel: channel.incarnation(),
+            cause: DropCause::Overflow,
             ranges: vec![dropped],
         };
         metrics::counter!("nsquorum_ephemeral_messages_dropped_total").increment(dropped.count());
-        shared.pipeline.command(finish, None);
+        shared.pipeline.command(event, None);
         self.advance_to(kept_from, dispatcher, shared);
     }
 }
@@ -394,7 +395,9 @@ fn bury(seq: Seq, reason: &str, shared: &mut Shared<'_>) {
         return;
     }
     if found.view().is_none() {
-        return shared.pipeline.finish(channel, seq, shared.topic.stepped_at);
+        return shared
+            .pipeline
+            .drop_message(channel, seq, DropCause::Refused, shared.topic.stepped_at);
     }
     let reason = Failure::cut(reason);
     shared.pipeline.requeue(Event::NoteFailure { channel, seq, reason });

@@ -1,7 +1,7 @@
 //! The content of one batch, and who waits for it.
 
 use nsquorum_api::Error;
-use nsquorum_ids::Term;
+use nsquorum_ids::{FeatureLevel, Term};
 use nsquorum_topic::{
     Attempts, BatchBuilder, Decision, Event, Keys, LogTime, RequestMark, RequeueCause, Seq, SeqRange, SessionId,
 };
@@ -159,9 +159,10 @@ impl BatchContent {
             },
             outcome,
         };
-        let finished = self.finishes.iter().flat_map(|(channel, seqs)| {
+        let finished = self.finishes.iter().flat_map(|(kind, seqs)| {
+            let outcome = kind.drop_cause.map_or(LeaseOutcome::Finished, LeaseOutcome::Dropped);
             seqs.iter()
-                .map(|seq| event(*channel, *seq, Attempts::default(), LeaseOutcome::Finished))
+                .map(move |seq| event(kind.channel, *seq, Attempts::default(), outcome))
         });
         let requeued = self.requeues.iter().filter_map(|requeue| match requeue {
             Event::Requeue {
@@ -190,7 +191,8 @@ impl BatchContent {
         finished.chain(requeued).collect()
     }
 
-    pub(super) fn build(&self, header_room: usize) -> BatchBuilder {
+    /// `level` is that of the batch. It may have risen since a drop was decided.
+    pub(super) fn build(&self, header_room: usize, level: FeatureLevel) -> BatchBuilder {
         let mut builder = BatchBuilder::with_header_room(header_room);
         for request in &self.requests {
             match request {
@@ -198,7 +200,12 @@ impl BatchContent {
                     if let Some(mark) = mark {
                         builder.push_event(&Event::Request(mark.clone()));
                     }
-                    builder.push_event(event);
+                    match event {
+                        Event::Drop { channel, cause, ranges } => {
+                            builder.push_event(&Event::dropping(*channel, *cause, ranges.clone(), level))
+                        }
+                        other => builder.push_event(other),
+                    }
                 }
                 Request::Confirmation(_) => {}
                 Request::Publish {
@@ -218,10 +225,12 @@ impl BatchContent {
                 }
             }
         }
-        for (channel, seqs) in &self.finishes {
-            builder.push_event(&Event::Finish {
-                channel: *channel,
-                ranges: ranges_of(seqs),
+        for (kind, seqs) in &self.finishes {
+            let channel = kind.channel;
+            let ranges = ranges_of(seqs);
+            builder.push_event(&match kind.drop_cause {
+                Some(cause) => Event::dropping(channel, cause, ranges, level),
+                None => Event::Finish { channel, ranges },
             });
         }
         for event in &self.requeues {

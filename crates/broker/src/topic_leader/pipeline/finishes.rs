@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nsquorum_consensus::BUSY_LINGER;
 use nsquorum_environment::Monotonic;
-use nsquorum_topic::{ChannelIncarnation, Seq};
+use nsquorum_topic::{ChannelIncarnation, DropCause, Seq};
 
 /// FINs without publishes wait this long, so that several share one sync. Nobody waits for a FIN, and the next publish
 /// takes them along. Without this each FIN of a slow consumer would be a sync of its own, which the next publish would
@@ -16,7 +16,27 @@ pub(in crate::topic_leader) const BUSY_FINISHES_MAX: usize = 16;
 /// Finished numbers that do not wait any longer.
 const FINISHES_WAITING_MAX: usize = 4096;
 
-pub(super) type FinishesByChannel = BTreeMap<ChannelIncarnation, Vec<Seq>>;
+/// What the numbers of one event have in common.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FinishKind {
+    pub(super) channel: ChannelIncarnation,
+    /// `None` for the FINs of consumers.
+    pub(super) drop_cause: Option<DropCause>,
+}
+
+pub(super) type FinishesByChannel = BTreeMap<FinishKind, Vec<Seq>>;
+
+/// The finished and the dropped numbers of a channel.
+pub(super) fn of_channel(finishes: &FinishesByChannel, channel: ChannelIncarnation) -> impl Iterator<Item = &Vec<Seq>> {
+    let first = FinishKind {
+        channel,
+        drop_cause: None,
+    };
+    finishes
+        .range(first..)
+        .take_while(move |(kind, _)| kind.channel == channel)
+        .map(|(_, seqs)| seqs)
+}
 
 #[derive(Debug, Default)]
 pub(super) struct WaitingFinishes {
@@ -32,8 +52,8 @@ pub(super) struct WaitingFinishes {
 }
 
 impl WaitingFinishes {
-    pub(super) fn add(&mut self, channel: ChannelIncarnation, seq: Seq, now: Monotonic) {
-        self.by_channel.entry(channel).or_default().push(seq);
+    pub(super) fn add(&mut self, kind: FinishKind, seq: Seq, now: Monotonic) {
+        self.by_channel.entry(kind).or_default().push(seq);
         self.count += 1;
         self.since.get_or_insert(now);
     }
@@ -70,7 +90,11 @@ impl WaitingFinishes {
     }
 
     pub(super) fn hurry_if(&mut self, is_awaited: impl Fn(ChannelIncarnation, &[Seq]) -> bool) {
-        self.is_hurried = self.is_hurried || self.by_channel.iter().any(|(channel, seqs)| is_awaited(*channel, seqs));
+        self.is_hurried = self.is_hurried
+            || self
+                .by_channel
+                .iter()
+                .any(|(kind, seqs)| is_awaited(kind.channel, seqs));
     }
 
     /// Whether they need a batch at once.
@@ -100,22 +124,22 @@ impl WaitingFinishes {
         let mut taken = FinishesByChannel::new();
         let mut room = count_max;
         while room > 0
-            && let Some((channel, mut seqs)) = self.by_channel.pop_first()
+            && let Some((kind, mut seqs)) = self.by_channel.pop_first()
         {
             if seqs.len() > room {
-                self.by_channel.insert(channel, seqs.split_off(room));
+                self.by_channel.insert(kind, seqs.split_off(room));
             }
             room -= seqs.len();
-            taken.insert(channel, seqs);
+            taken.insert(kind, seqs);
         }
         taken
     }
 
     /// Takes back those of a batch that is not in the log. They have lingered already.
     pub(super) fn put_back(&mut self, finishes: FinishesByChannel) {
-        for (channel, seqs) in finishes {
+        for (kind, seqs) in finishes {
             self.count += seqs.len();
-            self.by_channel.entry(channel).or_default().extend(seqs);
+            self.by_channel.entry(kind).or_default().extend(seqs);
         }
         self.hurry();
     }

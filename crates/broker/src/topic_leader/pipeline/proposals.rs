@@ -13,14 +13,16 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::Term;
+use nsquorum_ids::{FeatureLevel, Term};
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
-use nsquorum_topic::{BatchBuilder, ChannelIncarnation, Event, LogTime, RequestMark, RunId, Seq, SeqRange, SessionId};
+use nsquorum_topic::{
+    BatchBuilder, ChannelIncarnation, DropCause, Event, LogTime, RequestMark, RunId, Seq, SeqRange, SessionId,
+};
 use tokio::sync::oneshot;
 
 use super::batch_content::{BatchContent, CommandResult, Mark, Request, Stored, Verdict, deferred_in, number_of};
-use super::finishes::WaitingFinishes;
+use super::finishes::{FinishKind, WaitingFinishes, of_channel};
 use crate::leases::LeaseEvent;
 use crate::publish::{PublishError, Receipt};
 use crate::refusals::{no_topic, unavailable};
@@ -86,6 +88,8 @@ pub(in crate::topic_leader) struct Pipeline {
     not_before: Monotonic,
     next_seq: Seq,
     next_ticket: u64,
+    /// Of the next batch.
+    level: FeatureLevel,
     deferred_waiting: u64,
     /// Channels whose creation waits or is under way.
     creating: usize,
@@ -184,6 +188,11 @@ impl Pipeline {
 
     pub(in crate::topic_leader) const fn is_held(&self) -> bool {
         self.finishes.is_held()
+    }
+
+    /// The feature level of the next batch.
+    pub(in crate::topic_leader) const fn set_level(&mut self, level: FeatureLevel) {
+        self.level = level;
     }
 
     /// Whether this node proposes to many topics.
@@ -353,7 +362,32 @@ impl Pipeline {
     }
 
     pub(in crate::topic_leader) fn finish(&mut self, channel: ChannelIncarnation, seq: Seq, now: Monotonic) {
-        self.finishes.add(channel, seq, now);
+        self.finishes.add(
+            FinishKind {
+                channel,
+                drop_cause: None,
+            },
+            seq,
+            now,
+        );
+    }
+
+    /// It waits for a batch as a FIN does.
+    pub(in crate::topic_leader) fn drop_message(
+        &mut self,
+        channel: ChannelIncarnation,
+        seq: Seq,
+        cause: DropCause,
+        now: Monotonic,
+    ) {
+        self.finishes.add(
+            FinishKind {
+                channel,
+                drop_cause: Some(cause),
+            },
+            seq,
+            now,
+        );
     }
 
     /// Finished numbers that are in no batch yet.
@@ -459,10 +493,10 @@ impl Pipeline {
     /// Messages of a channel whose FIN is decided but not applied.
     pub(in crate::topic_leader) fn finishing(&self, channel: ChannelIncarnation) -> u64 {
         let proposed = self.under_way.iter().map(|proposed| &proposed.content.finishes);
-        let of_channel = proposed
+        let numbers = proposed
             .chain([self.finishes.by_channel()])
-            .filter_map(|finishes| finishes.get(&channel));
-        of_channel.map(Vec::len).sum::<usize>() as u64
+            .flat_map(|finishes| of_channel(finishes, channel));
+        numbers.map(Vec::len).sum::<usize>() as u64
     }
 
     /// Messages of a channel whose FIN or return is decided but not applied.
@@ -477,7 +511,7 @@ impl Pipeline {
             Event::Requeue { channel: of, seq, .. } if *of == channel => Some(*seq),
             _ => None,
         });
-        let finished = finishes.filter_map(move |finishes| finishes.get(&channel));
+        let finished = finishes.flat_map(move |finishes| of_channel(finishes, channel));
         finished.flatten().copied().chain(requeued)
     }
 
@@ -553,7 +587,7 @@ impl Pipeline {
         self.took = self.accepted_since.take().map_or(self.took, |since| now.since(since));
         self.ready_at(under_way_max).filter(|at| *at <= now)?;
         let content = self.take(bytes_max);
-        let builder = content.build(header_room);
+        let builder = content.build(header_room, self.level);
         let ticket = self.next_ticket;
         self.next_ticket += 1;
         let first_seq = self.next_seq;
@@ -589,6 +623,9 @@ impl Pipeline {
                             | Event::SetUp(_)
                             | Event::Redrive { .. }
                             | Event::Finish { .. }
+                            | Event::Drop { .. }
+                            | Event::Revive { .. }
+                            | Event::DiscardGivenUp { .. }
                             | Event::Withdraw { .. }
                             | Event::RetryNow { .. }
                     ) {

@@ -6,12 +6,14 @@ use nsquorum_keys::key_as_printed;
 use nsquorum_storage::{KeyRow, StorageError};
 use nsquorum_topic::{ChannelIncarnation, MessageView, Seq, TopicState};
 
+use super::history_read::HistoryRead;
 use super::key_lookup::{KeyLookup, PublishKeys};
 use super::log_part::{
     Fetched, LogPart, LogPosition, READ_BYTES_MAX, ReadError, ReadPosition, Source, missing, read, read_again, step,
 };
 use super::read_ahead::ReadAhead;
 use super::text_search::TextSearch;
+use crate::message_history::Traced;
 use crate::sifting::Sifted;
 
 /// The queue of a channel. What an earlier queue of the channel has asked for would mislead a later one.
@@ -75,6 +77,11 @@ pub(crate) enum ReaderJob {
         operation: u64,
         search: Box<TextSearch>,
     },
+    History {
+        term: Term,
+        operation: u64,
+        read: Box<HistoryRead>,
+    },
 }
 
 /// The two kinds of jobs of a channel, which has at most one of each under way.
@@ -105,6 +112,10 @@ pub(crate) enum ReadResult {
     Search {
         operation: u64,
         sifted: Result<Sifted, ReadError>,
+    },
+    History {
+        operation: u64,
+        traced: Result<Traced, ReadError>,
     },
 }
 
@@ -152,6 +163,7 @@ impl ReaderJob {
             | Self::Fetch(FetchRequest { term, .. })
             | Self::LookUpKeys { term, .. }
             | Self::LookUpKey { term, .. }
+            | Self::History { term, .. }
             | Self::Search { term, .. } => *term,
         }
     }
@@ -168,13 +180,19 @@ impl ReaderJob {
             }
             Self::Fetch(request) => ReadResult::Fetch(request.fetcher, request.run(log, source)?),
             Self::LookUpKeys { lookup, .. } => ReadResult::Keys(lookup.run(log, source)?),
-            Self::LookUpKey { .. } | Self::Search { .. } if source == Source::Memory => return None,
+            Self::LookUpKey { .. } | Self::Search { .. } | Self::History { .. } if source == Source::Memory => {
+                return None;
+            }
             Self::LookUpKey { operation, key, .. } => ReadResult::Key {
                 operation: *operation,
                 row: match log.key(key) {
                     Ok(None) => log.key(&key_as_printed(&String::from_utf8_lossy(key))),
                     row => row,
                 },
+            },
+            Self::History { operation, read, .. } => ReadResult::History {
+                operation: *operation,
+                traced: read.run(log),
             },
             Self::Search { operation, search, .. } => ReadResult::Search {
                 operation: *operation,

@@ -296,7 +296,7 @@ pub(super) fn batch_at(log: &dyn TopicLog, source: Source, index: LogIndex) -> O
     )
 }
 
-fn batch_of(entry: &Entry) -> Result<BatchView, ReadError> {
+pub(super) fn batch_of(entry: &Entry) -> Result<BatchView, ReadError> {
     BatchView::parse(entry.payload()).map_err(|error| ReadError::Damaged {
         index: entry.header().index.get(),
         what: error.to_string(),

@@ -4,8 +4,9 @@
 //! - [`window`] has the newest batches in memory, and [`log_part`] reads older ones.
 //! - [`read_ahead`] holds what was read for one queue.
 //! - [`key_lookup`] gets the keys of a publish, and the earlier messages with those keys.
-//! - [`text_search`] looks for a text in messages.
+//! - [`text_search`] looks for a text in messages, and [`history_read`] for what has become of one.
 
+mod history_read;
 mod jobs;
 mod key_lookup;
 mod log_part;
@@ -13,6 +14,7 @@ mod read_ahead;
 mod text_search;
 mod window;
 
+pub(super) use self::history_read::HistoryRead;
 pub(super) use self::jobs::{
     Batches, FetchRequest, FetchResult, Fetcher, QueueId, ReadFailure, ReadRequest, ReadResult, ReaderKind,
 };

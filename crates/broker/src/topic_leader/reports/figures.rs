@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nsquorum_api::Timestamp;
 use nsquorum_environment::{Monotonic, WallTime};
-use nsquorum_topic::Seq;
+use nsquorum_topic::{Channel, Seq};
 
 use super::Reports;
 use super::oldest::LOOKED_AT_MAX;
@@ -16,6 +16,15 @@ use crate::topic_leader::delivery::ServedChannel;
 
 /// Consumers of a channel of which the oldest message is told.
 const HOLDERS_MAX: usize = 200;
+
+/// With dead letters, clients are never shown a sixth attempt.
+fn may_be_given_up(channel: &Channel, served: &ServedChannel) -> bool {
+    if !channel.takes_settings() || channel.view().is_some() {
+        return false;
+    }
+    let mut consumers = served.consumers.iter().take(HOLDERS_MAX);
+    consumers.any(|(_, consumer)| consumer.options.client.library_with_limit().is_some())
+}
 
 impl Reports<'_> {
     /// `wall` is what the nodes' clocks show `now`.
@@ -67,6 +76,8 @@ impl Reports<'_> {
                 is_limited: stats.depth > stats.blocked_count.unwrap_or(0)
                     && (is_at_limit || rules.rate.and(served.pace.resumes_at).is_some()),
                 withdrawn: channel.withdrawn().len(),
+                given_up: Some(state.given_up().count_of(channel.incarnation()) as u64).filter(|count| *count > 0),
+                may_be_given_up: may_be_given_up(channel, served),
                 is_full: served.queue.is_full(),
                 consumers: stats.consumer_count,
                 consumer: consumer.map(|(_, consumer)| consumer.options.client.name().to_owned()),

@@ -55,6 +55,8 @@ pub(in crate::topic_leader) struct Compaction {
     look_every: Duration,
     /// Whether the log was looked at since something was applied.
     is_looked_at: bool,
+    /// Whether the last look has tried every rewrite, and begun none.
+    was_look_in_vain: bool,
     next_look: Monotonic,
     /// Bytes of new messages since the last look. A log that grows fast is looked at before `next_look`.
     bytes_since_look: u64,
@@ -132,6 +134,28 @@ impl Compaction {
         self.sizes.total()
     }
 
+    /// About how many bytes of log only given-up messages need.
+    pub(super) fn given_up_bytes(&self, state: &TopicState) -> u64 {
+        let unfinished = state.retained().filter(|part| part.range.last() >= state.purge_floor());
+        let first_needed = unfinished
+            .map(|part| part.index)
+            .chain(state.first_needed_point().map(|point| point.index))
+            .min();
+        let Some(first_needed) = first_needed else {
+            return self.sizes.total();
+        };
+        let is_listed = |part: &RetainedPart| state.given_up().numbers().count_in(part.range) > 0;
+        let later = state
+            .retained()
+            .filter(|part| part.index >= first_needed && is_listed(part));
+        self.sizes.before_entry(first_needed) + later.map(|part| part.given_up_bytes).sum::<u64>()
+    }
+
+    /// Whether it has looked at the log as it is now, and found no rewrite that pays.
+    pub(super) fn has_nothing_to_write(&self) -> bool {
+        self.run.is_none() && self.is_looked_at && self.was_look_in_vain
+    }
+
     pub(in crate::topic_leader) fn new(state: &TopicState, limits: &LeaderLimits) -> Self {
         let bytes_min = bytes_min(state, limits);
         Self {
@@ -139,6 +163,7 @@ impl Compaction {
             bytes_min,
             look_every: limits.retain_look_every,
             is_looked_at: false,
+            was_look_in_vain: false,
             next_look: Monotonic::START,
             bytes_since_look: 0,
             run: None,
@@ -206,11 +231,18 @@ impl Compaction {
                 let without_backlog = backlog_begin(state)
                     .map(|begin| begin.max(from))
                     .filter(|end| *end < newest);
-                let mut ends = without_backlog.into_iter().chain([newest]);
+                // If neither pays, the given-up messages before all unfinished ones may.
+                let unfinished_from = state.needed_floor().max(from).min(state.retainable_end());
+                let given_up_first = state.given_up().numbers().first();
+                let of_given_up = given_up_first
+                    .is_some_and(|first| first < state.needed_floor())
+                    .then_some(unfinished_from);
+                let mut ends = without_backlog.into_iter().chain([newest]).chain(of_given_up);
                 ends.find_map(|end| self.worth_writing(end, 0, state))
                     .or_else(|| self.below_size_limit(state))
             }
         };
+        self.was_look_in_vain = worth.is_none() && closing.is_none();
         let Some(Rewrite {
             range,
             wanted,
@@ -222,14 +254,15 @@ impl Compaction {
         };
         tracing::debug!(%range, messages = wanted.len(), "writing unfinished messages into the log again");
         let weighing = must_be_weighed.then(|| Weighing {
-            unread: wanted.clone(),
+            unread: wanted,
             weight: Weight::new(range),
             began: now,
         });
         self.run = Some(Run {
             from: range.first(),
             end: range.last().next(),
-            wanted,
+            // A rewrite for room has weighed only unfinished messages, but given-up ones must come along.
+            wanted: state.needed_within(range),
             found: BTreeMap::new(),
             stage: Stage::Ready,
             test,
@@ -349,6 +382,8 @@ impl Compaction {
             }
             if !run.test.is_passed_by(weighing.weight.bytes) {
                 self.rejected.add(weighing.weight);
+                // Given-up messages may have to go, which is decided after a look.
+                self.is_looked_at &= state.given_up().count() == 0;
                 // So reading in vain takes half of the time at most.
                 self.next_look = now + now.since(weighing.began);
                 self.end_run(now);

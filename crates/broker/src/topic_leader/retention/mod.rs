@@ -2,13 +2,14 @@
 //!
 //! It may change the pipeline and the outputs. It deletes nothing: each replica does that in
 //! `consensus::group::purging`, once the state needs the log no more.
-//! - [`expiry`] releases kept messages that have had their time.
+//! - [`expiry`] releases kept messages that have had their time, and [`forgetting`] given-up ones.
 //! - [`compaction`] writes old unfinished messages into the log again, so that they keep no old log. [`log_sizes`]
 //!   knows how much that frees, [`rewrite`] whether it pays, and [`size_limit`] whether it makes room below
 //!   `max_bytes`.
 
 mod compaction;
 mod expiry;
+mod forgetting;
 mod log_sizes;
 mod rewrite;
 mod size_limit;
@@ -22,6 +23,7 @@ use nsquorum_topic::{BatchView, Event, SeqRange, TopicState};
 
 use self::compaction::{Compaction, NextStep};
 use self::expiry::Expiry;
+use self::forgetting::Forgetting;
 use self::log_sizes::LogBytes;
 use super::outputs::{LeaderOutput, LeadershipEnd};
 use super::reads::{FetchResult, Fetcher, ReadFailure};
@@ -33,6 +35,7 @@ use crate::topic_context::LeaderLimits;
 pub(super) struct Retention {
     compaction: Compaction,
     expiry: Expiry,
+    forgetting: Forgetting,
 }
 
 impl Retention {
@@ -40,6 +43,7 @@ impl Retention {
         Self {
             compaction: Compaction::new(state, limits),
             expiry: Expiry::default(),
+            forgetting: Forgetting::new(state),
         }
     }
 
@@ -58,13 +62,18 @@ impl Retention {
     pub(super) fn step(&mut self, shared: &mut Shared<'_>, now: Monotonic) {
         self.compact(shared, now);
         self.expiry.step(shared.topic, shared.pipeline, now);
+        self.forgetting.step(&self.compaction, shared, now);
     }
 
     pub(super) fn wake_at(&self, topic: &ServedTopic) -> Option<Monotonic> {
-        [self.compaction.next_look(), self.expiry.due_at(topic)]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            self.compaction.next_look(),
+            self.expiry.due_at(topic),
+            self.forgetting.due_at(topic),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// Begins a run if it is time for one, or goes on with it.
@@ -73,8 +82,12 @@ impl Retention {
         if shared.context.feature_level < FeatureLevel::RETAIN || shared.context.space == SpaceState::RefuseAll {
             return self.compaction.put_off(now);
         }
-        self.compaction
-            .follow_settings(&topic.state, &shared.context.settings.limits);
+        let mut limits = shared.context.settings.limits;
+        if shared.context.space != SpaceState::Ok && topic.state.given_up().count() > 0 {
+            // Even a short log is written again before given-up messages are forgotten for its sake.
+            limits.retain_bytes_min = limits.retain_bytes_min.min(forgetting::BYTES_ON_FULL_DISK);
+        }
+        self.compaction.follow_settings(&topic.state, &limits);
         if self.compaction.next_look().is_some_and(|at| at <= now) {
             self.compaction.look(&topic.state, &shared.context.node_runs, now);
         }

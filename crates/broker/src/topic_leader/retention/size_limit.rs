@@ -9,24 +9,26 @@ use super::rewrite::{Rewrite, Test};
 /// The rewrite of all messages before the backlog, which consumers may finish soon. `part_counts` says how many
 /// messages the parts have that this leader has written again, by their last numbers.
 pub(super) fn rewrite_for_room(state: &TopicState, part_counts: &BTreeMap<Seq, u64>) -> Option<Rewrite> {
-    let is_full = state.needed_bytes() >= state.settings().max_bytes()?;
+    let max_bytes = state.settings().max_bytes()?;
+    let is_full = state.needed_bytes() >= max_bytes;
     let end = end_before_backlog(state)?;
-    let range = SeqRange::until(state.stored_floor(), end)?;
-    let wanted = state.needed_within(range);
+    let range = SeqRange::until(state.purge_floor().min(state.original_from()), end)?;
+    // Given-up messages do not count for the limit, so the test ignores them. They are written only when it is near.
+    if state.given_up().numbers().count_in(range) > 0 && state.needed_bytes() < max_bytes / 2 {
+        return None;
+    }
+    let wanted = state.unfinished_within(range);
     let mut old_bytes = 0;
     // If each message has the average size of those that were stored with it.
     let mut written = 0;
-    for part in state.retained() {
+    for part in state.retained().filter(|part| part.range.last() >= range.first()) {
+        let bytes = part.bytes.saturating_sub(part.given_up_bytes);
         let count = part_counts.get(&part.range.last()).copied();
-        old_bytes += part.bytes;
-        written += share(
-            part.bytes,
-            wanted.count_in(part.range),
-            count.unwrap_or(part.range.count()),
-        );
+        old_bytes += bytes;
+        written += share(bytes, wanted.count_in(part.range), count.unwrap_or(part.range.count()));
     }
-    if let Some(first) = state.index_points().next()
-        && let Some(original) = SeqRange::until(state.original_from(), end)
+    if let Some(first) = state.first_needed_point()
+        && let Some(original) = SeqRange::until(state.original_from().max(first.next_seq), end)
     {
         let bytes = state.bytes_from(first)?.saturating_sub(bytes_from(end, state)?);
         old_bytes += bytes;

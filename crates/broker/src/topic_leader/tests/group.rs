@@ -324,7 +324,7 @@ impl FakeGroup {
     fn note_dropped(&mut self, before: &TopicState, batch: &BatchView) {
         let mut finished = BTreeSet::new();
         for event in batch.events() {
-            if let Event::Finish { channel, ranges } = event {
+            if let Event::Finish { channel, ranges } | Event::Drop { channel, ranges, .. } = event {
                 let seqs = ranges.iter().flat_map(|range| range.first().get()..=range.last().get());
                 finished.extend(seqs.map(|seq| (channel, Seq::new(seq))));
             }

@@ -248,7 +248,10 @@ impl History {
                 match job {
                     ReaderJob::Read(_) => self.reads += 1,
                     ReaderJob::Fetch(_) => self.fetches += 1,
-                    ReaderJob::LookUpKeys { .. } | ReaderJob::LookUpKey { .. } | ReaderJob::Search { .. } => {}
+                    ReaderJob::LookUpKeys { .. }
+                    | ReaderJob::LookUpKey { .. }
+                    | ReaderJob::Search { .. }
+                    | ReaderJob::History { .. } => {}
                 }
                 self.jobs.push(job);
             }

@@ -235,7 +235,7 @@ impl Model {
             leadership.effect(effect);
         }
         for event in batch.events() {
-            if let Event::Finish { channel, .. } = event {
+            if let Event::Finish { channel, .. } | Event::Drop { channel, .. } = event {
                 leadership.forget_finished(channel);
             }
         }
@@ -320,7 +320,7 @@ impl Model {
     pub(super) fn lease_event(&mut self, event: &LeaseEvent, now: Monotonic) {
         let token = event.token;
         let Some(leadership) = &mut self.leadership else {
-            if event.outcome == LeaseOutcome::Finished {
+            if event.outcome.is_final() {
                 self.finished_between.push((token.channel, token.seq));
             }
             return;
@@ -338,7 +338,7 @@ impl Model {
                 consumer
             }
             _ => {
-                if event.outcome == LeaseOutcome::Finished && !is_finished {
+                if event.outcome.is_final() && !is_finished {
                     self.seen.late_fins += 1;
                 }
                 return;
@@ -356,7 +356,7 @@ impl Model {
             Status::Unrecorded { attempts, not_before }
         };
         let status = match event.outcome {
-            LeaseOutcome::Finished => Status::Finishing,
+            LeaseOutcome::Finished | LeaseOutcome::Dropped(_) => Status::Finishing,
             LeaseOutcome::Delayed { .. } | LeaseOutcome::Buried => unreachable!("the topic has no settings"),
             LeaseOutcome::Requeued { delay_ms } => requeueing((delay_ms > 0).then(|| clock.plus_ms(delay_ms))),
             LeaseOutcome::TimedOut | LeaseOutcome::Disconnected => requeueing(None),

@@ -286,7 +286,10 @@ fn a_sample_rate_drops_the_rest_for_good() {
         script.deliver(seq, b"x");
         delivered += script.take_frames().len();
         if let [(of, outcome)] = outcomes(&mut script)[..] {
-            assert_eq!((of, outcome), (seq, LeaseOutcome::Finished));
+            assert_eq!(
+                (of, outcome),
+                (seq, LeaseOutcome::Dropped(nsquorum_topic::DropCause::SampledOut))
+            );
         }
     }
     assert!((760..=960).contains(&delivered), "{delivered} of 2000 at 43 percent");

@@ -9,6 +9,8 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, bail, ensure};
 use nsquorum_api::receiving::FAILURE;
+use nsquorum_api::v1::GetMessage;
+use nsquorum_api::{ErrorCode, MessageState};
 use nsquorum_client::{Event, Producer};
 use nsquorum_http::Method;
 use nsquorum_node::complaint::{complain, explain};
@@ -16,7 +18,7 @@ use serde_json::{Value, json};
 
 use super::plan::NodePlan;
 use super::plan_file::PlanFile;
-use crate::commands::reaching::{Nodes, Repeat, TcpNodes};
+use crate::commands::reaching::{Nodes, Repeat, TcpNodes, code_of};
 
 /// Where the demo is if nothing else is said.
 pub(super) const DIRECTORY: &str = "nsquorum-demo";
@@ -35,8 +37,11 @@ const SET_UP: [&str; 7] = [
 ];
 /// How many invoices are published at the start.
 const MORNING: u64 = 240;
+/// The invoice with a long history: it dies, is redriven, fails once more, and passes.
+const MENDED: &str = "RE-99";
 /// Each fails for its reason until it is a dead letter, and passes when it is redriven.
-const FAILING_INVOICES: [Failure; 3] = [
+const FAILING_INVOICES: [Failure; 4] = [
+    Failure::new(MENDED, 4, "the tax service does not answer"),
     Failure::new("RE-117", 3, "the card has expired"),
     Failure::new("RE-150", 3, "the card has expired"),
     Failure::new("RE-188", 3, "the customer's VAT id is unknown"),
@@ -141,11 +146,41 @@ async fn play(nodes: &[NodePlan], failures: &mut Failures) -> anyhow::Result<()>
     };
     tokio::try_join!(
         shop(&producer),
+        redrive_mended(&http),
         worker("invoices", "billing").consume(&mut failures.invoices, bill),
         worker("payments", "ledger").consume(&mut failures.payments, async |_| Ok(())),
         worker("reminders", "mail").consume(&mut [], async |_| Ok(())),
     )
     .map(drop)
+}
+
+/// Plays the operator. The day's end bounds the wait.
+async fn redrive_mended(http: &Nodes) -> anyhow::Result<()> {
+    let query = GetMessage {
+        topic: "invoices".to_owned(),
+        key: Some(MENDED.to_owned()),
+        ..GetMessage::default()
+    };
+    loop {
+        tokio::time::sleep(STEP).await;
+        let detail = match http.get(&query).await {
+            Err(error) if code_of(&error) == Some(ErrorCode::MessageNotFound) => continue,
+            detail => detail?,
+        };
+        let Some(billing) = detail.channels.iter().find(|place| place.channel == "billing") else {
+            return Ok(());
+        };
+        if billing.state == Some(MessageState::Dead) {
+            let id = detail.message.id;
+            http.change(&format!(
+                "/channel/redrive?topic=invoices&channel=billing&id={id}&reason=the+tax+service+is+back"
+            ))
+            .await?;
+        }
+        if matches!(billing.state, Some(MessageState::Dead | MessageState::Finished)) {
+            return Ok(());
+        }
+    }
 }
 
 fn invoice(number: u64) -> Vec<u8> {

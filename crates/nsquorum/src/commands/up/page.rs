@@ -9,10 +9,11 @@ use super::plan::Plan;
 use super::shell;
 
 const WIDTH: usize = 80;
-const DEMO: [(&str, &str); 7] = [
+const DEMO: [(&str, &str); 8] = [
     ("status", "what needs attention"),
     ("dead list invoices billing", "three invoices fail, and why"),
     ("find RE-117", "one of them"),
+    ("find RE-99", "one with a long history"),
     ("dead redrive invoices billing", "this time they pass"),
     ("peek payments ledger", "two wait for a retry"),
     ("audit", "who has changed what"),

@@ -8,6 +8,7 @@ mod dead_letters;
 mod failures;
 mod format;
 mod forwarding;
+mod given_up;
 mod kept_log;
 mod order_keys;
 mod set_ups;

@@ -291,7 +291,7 @@ impl ChannelConsumers {
             consumer.in_flight = consumer.in_flight.saturating_sub(1);
             consumer.has_timed_out = outcome == LeaseOutcome::TimedOut;
             match outcome {
-                LeaseOutcome::Finished => consumer.finished += 1,
+                LeaseOutcome::Finished | LeaseOutcome::Dropped(_) => consumer.finished += 1,
                 LeaseOutcome::Requeued { .. } | LeaseOutcome::Delayed { .. } | LeaseOutcome::Buried => {
                     consumer.requeued += 1
                 }

@@ -410,7 +410,7 @@ impl Rig {
 
     /// Tells the leader what became of a delivery, which may have ended before.
     pub(super) fn report(&mut self, token: DeliveryToken, outcome: LeaseOutcome) {
-        if outcome == LeaseOutcome::Finished {
+        if outcome.is_final() {
             self.promises.fin(&token);
         }
         let events = vec![LeaseEvent { token, outcome }];

@@ -1,0 +1,100 @@
+//! Adds outcomes and histories to a message. What cannot be read in time is unknown, and fails no request.
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use nsquorum_api::v1::{HistoryEvent, HistoryStep, MessageDetail, MessageOutcome, Whereabouts};
+use nsquorum_api::{Error, ErrorCode, MessageState};
+use nsquorum_broker::TraceRequest;
+use nsquorum_protocol::TopicName;
+
+use super::budget::Budget;
+use super::invalid;
+use crate::admin::Admin;
+
+impl Admin {
+    /// `after` is the `history_next` of an earlier answer.
+    pub(super) async fn add_histories(
+        &self,
+        topic: &TopicName,
+        after: Option<&str>,
+        detail: &mut MessageDetail,
+    ) -> Result<(), Error> {
+        let after = after.map(|text| URL_SAFE_NO_PAD.decode(text)).transpose();
+        let mut request = TraceRequest {
+            id: detail.message.id,
+            channels: detail
+                .channels
+                .iter()
+                .filter_map(|place| place.channel.parse().ok())
+                .collect(),
+            after: after.map_err(|_| invalid("after is not from the history of this message"))?,
+        };
+        if request.after.is_none() {
+            for place in &mut detail.channels {
+                place
+                    .history
+                    .steps
+                    .push(HistoryStep::new(HistoryEvent::Published, detail.message.timestamp));
+            }
+        }
+        let mut budget = Budget::new();
+        let read = tokio::time::timeout_at(
+            budget.until,
+            self.read_histories(topic, &mut request, &mut budget, &mut detail.channels),
+        );
+        if let Ok(Err(error)) = Box::pin(read).await
+            && error.code == ErrorCode::InvalidRequest
+        {
+            return Err(error);
+        }
+        detail.history_next = request.after.map(|next| URL_SAFE_NO_PAD.encode(next));
+        for place in &mut detail.channels {
+            place.history.tidy();
+            agree_with_state(place);
+        }
+        Ok(())
+    }
+
+    /// Leaves in `request` where reading goes on.
+    async fn read_histories(
+        &self,
+        topic: &TopicName,
+        request: &mut TraceRequest,
+        budget: &mut Budget,
+        places: &mut [Whereabouts],
+    ) -> Result<(), Error> {
+        let _turn = self.searches.enter().await?;
+        loop {
+            let mut traced = self.broker.trace(topic, request.clone()).await?;
+            for place in places.iter_mut() {
+                place
+                    .history
+                    .extend(traced.histories.remove(&place.channel).unwrap_or_default());
+            }
+            budget.bytes += traced.bytes;
+            request.after = traced.next;
+            if request.after.is_none() || budget.is_spent() {
+                return Ok(());
+            }
+        }
+    }
+}
+
+/// The state and the history are read separately. If they disagree, the state wins.
+fn agree_with_state(place: &mut Whereabouts) {
+    let history = &mut place.history;
+    let is_finished = match place.state {
+        Some(state) => state == MessageState::Finished,
+        // Only a complete history then proves that it is unfinished.
+        None => history.outcome.is_some() || !history.is_complete,
+    };
+    if is_finished == history.outcome.is_some() {
+        return;
+    }
+    history.is_complete = false;
+    history.outcome = if place.given_up.is_some() {
+        Some(MessageOutcome::GivenUp)
+    } else {
+        is_finished.then_some(MessageOutcome::Unknown)
+    };
+}

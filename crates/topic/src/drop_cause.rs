@@ -1,0 +1,39 @@
+//! Why a channel is done with messages that no consumer has finished.
+
+/// The cause of an [`Event::Drop`](crate::Event::Drop).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum DropCause {
+    /// An administrator has emptied the channel.
+    Emptied = 1,
+    /// A consumer has asked for a sample, and they were not in it.
+    SampledOut = 2,
+    /// An ephemeral channel was full.
+    Overflow = 3,
+    /// They were published for another channel alone.
+    OtherChannel = 4,
+    /// A recovery did not find them in the log.
+    Unreadable = 5,
+    /// The cluster has refused them, and the forwarding node keeps no dead letters.
+    Refused = 6,
+}
+
+impl DropCause {
+    const ALL: [Self; 6] = [
+        Self::Emptied,
+        Self::SampledOut,
+        Self::Overflow,
+        Self::OtherChannel,
+        Self::Unreadable,
+        Self::Refused,
+    ];
+
+    /// Stands for it in the log and between nodes. Never 0.
+    pub const fn number(self) -> u8 {
+        self as u8
+    }
+
+    /// `None` if no cause has this number.
+    pub fn from_number(number: u8) -> Option<Self> {
+        Self::ALL.into_iter().find(|cause| cause.number() == number)
+    }
+}
