@@ -197,9 +197,15 @@ async fn what_is_on_its_way_when_two_disks_fill_up_is_taken() {
 async fn a_full_replica_that_has_missed_no_message_follows_a_new_leader() {
     let (mut cluster, group, _, followers) = begin(1 << 20).await;
     let (leader, behind) = (cluster.leader(group).await, followers[0]);
-    for id in cluster.ids() {
-        cluster.set_space(id, SpaceState::RefuseAll);
+    for id in &followers {
+        cluster.set_space(*id, SpaceState::RefuseAll);
     }
+    // A full leader would hand over to a follower that it believes to have space.
+    until("the leader knows", || {
+        (cluster.cluster(leader).space(group) == SpaceState::RefuseAll).then_some(())
+    })
+    .await;
+    cluster.set_space(leader, SpaceState::RefuseAll);
     cluster.kill(behind);
     let created = cluster.submit(leader, group, None, vec![create_channel("other")]);
     assert!(matches!(within(created).await, Ok(Written::Ok(_))));
