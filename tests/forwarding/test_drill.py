@@ -45,8 +45,12 @@ class Drill(unittest.TestCase):
         urls = ",".join(f"https://{node.https}" for node in nodes)
         flags = [KEEP, key, f"--tls-root-ca-file={CERT}", f"--forward-token-file={site.folder}/web.token"]
         hosts = [site.host(urls, *flags, f"--node-name=web{number}", name=f"web{number}") for number in range(3)]
-        producers = [self.start(f"at-{host.name}", sys.executable, "producer.py", host.tcp, host.name) for host in hosts]
-        follower = self.start("backup", BINARY, "backup", "--follow", "--every=10s", f"--to={vault}", key, *first.access)
+        producers = [
+            self.start(f"at-{host.name}", sys.executable, "producer.py", host.tcp, host.name) for host in hosts
+        ]
+        follower = self.start(
+            "backup", BINARY, "backup", "--follow", "--every=10s", f"--to={vault}", key, *first.access
+        )
         wait_for("a restore point", lambda: list(vault.glob("*/points/*.json")))
         follower.stop()
         until_more_is_stored()
@@ -54,11 +58,15 @@ class Drill(unittest.TestCase):
 
         start_cluster()
         first.create("invoices")
-        wait_for("the hosts to wait", lambda: all("unrelated" in str(host.problems("not_forwarding")) for host in hosts))
+        wait_for(
+            "the hosts to wait", lambda: all("unrelated" in str(host.problems("not_forwarding")) for host in hosts)
+        )
         self.assertEqual(first.bodies("invoices"), [])
         lose_site()
 
-        nsquorum("restore", f"--from={vault}", f"--data-path={first.data}", f"--peer-broadcast-address={first.peer}", key)
+        nsquorum(
+            "restore", f"--from={vault}", f"--data-path={first.data}", f"--peer-broadcast-address={first.peer}", key
+        )
         start_cluster()
         until_equal(first.hosts, {host.name: "ok" for host in hosts})
         until_more_is_stored()

@@ -81,7 +81,9 @@ class Rights(unittest.TestCase):
 
         def post(account, **fields):
             headers = {"Authorization": "Bearer " + (site.folder / f"{account}.token").read_text()}
-            request = urllib.request.Request(f"http://{cluster.http}/forward/report", report(**fields).encode(), headers)
+            request = urllib.request.Request(
+                f"http://{cluster.http}/forward/report", report(**fields).encode(), headers
+            )
             with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
                 return json.load(answer)
 

@@ -109,7 +109,9 @@ class Restores(unittest.TestCase):
     def test_a_keeping_host_waits_at_a_stranger_until_it_is_adopted(self):
         self.begin(KEEP)
         self.replace_cluster()
-        named = wait_for("the way out", lambda: re.search(r"hosts adopt (\w+)", self.host.ask("status").stdout.replace("\n   ", "")))
+        named = wait_for(
+            "the way out", lambda: re.search(r"hosts adopt (\w+)", self.host.ask("status").stdout.replace("\n   ", ""))
+        )
         self.assertEqual((self.cluster.stats("invoices"), self.cluster.hosts()), (None, {}))
         self.cluster.create("invoices")
         self.cluster.ask("hosts", "adopt", named[1])

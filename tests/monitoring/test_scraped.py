@@ -110,7 +110,10 @@ class Scraped(unittest.TestCase):
         by_metric = {"disk_full", "clock_wrong", "dead_letters", "slow_disk"}
         chosen_by_operators = {"moving", "ignored_conflicts", "key_faults", "two_nodes", "node_setup", "sole_seed"}
         chosen_by_operators |= {"near_limit", "joined_key_rules", "account_refused", "files_deleted"}
-        usual_while_a_change_is_rolled_out = {"nodes_differ"}
+        chosen_by_operators |= {"cluster_changed", "second_cluster", "was_forwarding", "channel_refused"}
+        chosen_by_operators |= {"copies_released", "backlog_unknown"}
+        by_metric |= {"given_up"}  # the alert on late finishes
+        usual_while_a_change_is_rolled_out = {"nodes_differ", "not_reporting"}
         usual_with_two_zones = {"zone_majority"}
         self.assertEqual(
             set(schemas["ProblemCode"]["enum"]) - {*named, "other"},

@@ -99,7 +99,7 @@ class Outcomes(unittest.TestCase):
                 worker.command(f"REQ {message_id} 600000".encode())
                 wait_for("the retry", lambda attempt=attempt: attempt in self.ask("find", "RE-1"))
                 self.post(f"/failure?topic=invoices&channel=billing&id={message_id}", attempt)
-                self.ask("channel", "retry", "invoices", "billing")
+                self.ask("channel", "retry", "invoices", "billing", "--id", message_id)
             self.assertEqual(re.findall(r'(attempt \d) failed.*"\1"', self.ask("find", "RE-1")), ["attempt 1", attempt])
 
     def test_every_node_reads_a_history_beyond_one_page_and_a_reason_stays_text(self):
