@@ -1,7 +1,7 @@
 //! Networks that an operator names.
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
 use ipnet::IpNet;
@@ -11,6 +11,8 @@ use ipnet::IpNet;
 pub enum Network {
     /// This machine: `local`.
     Local,
+    /// Only 127.0.0.1 and ::1: `localhost`. A sidecar proxy passes callers on from other addresses of this machine.
+    Localhost,
     /// The other nodes of the cluster: `cluster`.
     Cluster,
     /// Nowhere: `none`.
@@ -26,7 +28,7 @@ impl Network {
     pub const fn trust(&self) -> Trust {
         match self {
             Self::None => Trust::Stranger,
-            Self::Local | Self::Cluster | Self::All => Trust::Nearby,
+            Self::Local | Self::Localhost | Self::Cluster | Self::All => Trust::Nearby,
             Self::Addresses(_) => Trust::Named,
         }
     }
@@ -36,7 +38,7 @@ impl Network {
         match self {
             Self::All => true,
             Self::Addresses(addresses) => addresses.prefix_len() == 0,
-            Self::Local | Self::Cluster | Self::None => false,
+            Self::Local | Self::Localhost | Self::Cluster | Self::None => false,
         }
     }
 
@@ -53,6 +55,7 @@ impl fmt::Display for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Local => f.write_str("local"),
+            Self::Localhost => f.write_str("localhost"),
             Self::Cluster => f.write_str("cluster"),
             Self::None => f.write_str("none"),
             Self::All => f.write_str("all"),
@@ -67,7 +70,7 @@ pub enum Trust {
     /// It is in none of the networks, and may not administer.
     #[default]
     Stranger,
-    /// It is covered by `local`, `cluster` or `all`, and may administer if it proves what all clients must.
+    /// It is covered by a word such as `local`, and may administer if it proves what all clients must.
     Nearby,
     /// It is covered by an IP address or a CIDR range, and administers without proof. So `0.0.0.0/0` grants more than
     /// `all`.
@@ -82,6 +85,7 @@ impl Trust {
             Network::Addresses(addresses) => ip.is_some_and(|ip| addresses.contains(&ip)),
             Network::All => true,
             Network::Local => is_here,
+            Network::Localhost => ip.is_some_and(|ip| ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST),
             Network::Cluster => ip.is_some_and(&is_member),
             Network::None => false,
         });
@@ -142,7 +146,7 @@ impl FromStr for ProxyAddresses {
 
 /// A text that names no network.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not local, cluster, all, none, an address, or a network such as 10.0.0.0/8")]
+#[error("{0:?} is not local, localhost, cluster, all, none, an address, or a network such as 10.0.0.0/8")]
 pub struct InvalidNetwork(String);
 
 impl FromStr for Network {
@@ -151,6 +155,7 @@ impl FromStr for Network {
     fn from_str(text: &str) -> Result<Self, InvalidNetwork> {
         Ok(match text {
             "local" => Self::Local,
+            "localhost" => Self::Localhost,
             "cluster" => Self::Cluster,
             "all" => Self::All,
             "none" => Self::None,
@@ -165,6 +170,14 @@ impl FromStr for Network {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn localhost_leaves_out_a_sidecar_and_spares_no_proof() {
+        let networks = ["localhost".parse().unwrap()];
+        let trust = |ip: &str| Trust::of(&networks, ip.parse().ok(), true, |_| true);
+        assert_eq!(["127.0.0.1", "::1"].map(trust), [Trust::Nearby; 2]);
+        assert_eq!(["127.0.0.6", "::6", "10.0.0.5"].map(trust), [Trust::Stranger; 3]);
+    }
 
     #[test]
     fn networks_have_the_usual_spellings() {

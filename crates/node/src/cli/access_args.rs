@@ -16,8 +16,9 @@ use super::heading;
 #[derive(Debug, Args)]
 pub struct AccessArgs {
     /// From where topics and channels may be created, deleted, emptied, paused and tombstoned, producers registered
-    /// and settings changed: `local` is this machine, `cluster` the other nodes, `all` everywhere, `none` nowhere;
-    /// or addresses and networks such as 10.0.0.0/8, which need neither AUTH nor a certificate for it.
+    /// and settings changed: `local` is this machine, `localhost` only 127.0.0.1 and ::1, `cluster` the other nodes,
+    /// `all` everywhere, `none` nowhere; or addresses and networks such as 10.0.0.0/8, which need neither AUTH nor a
+    /// certificate for it.
     #[arg(long, value_name = "NETWORK,...", value_delimiter = ',', default_value = "local,cluster",
         help_heading = heading::ACCESS)]
     pub admin_networks: Vec<Network>,

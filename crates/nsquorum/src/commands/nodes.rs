@@ -39,8 +39,8 @@ enum NodeCommand {
     /// Say whether a node may be stopped now. The exit code is 0 if so, and 3 if not. For a forwarding node it says
     /// whether the cluster has all its messages, so that its disk may be deleted.
     Check {
-        /// The node's id or name.
-        node: String,
+        /// The node's id or name. Without it: the node that answers.
+        node: Option<String>,
         /// Wait at most so long for the node's turn, so that nodes stop one after the other. This needs an operator,
         /// and takes 3s at least. A node that gets its turn hands over and fails /ready for 30s.
         #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
@@ -105,7 +105,10 @@ pub(crate) async fn run(commands: NodeCommands) -> anyhow::Result<Exit> {
             common.say(&page(&node), &node)?;
         }
         NodeCommand::Check { node, wait, common } => {
-            let find_id = |report: &Report| Ok(find(report, &node)?.id);
+            let find_id = |report: &Report| match &node {
+                Some(node) => Ok(find(report, node)?.id),
+                None => Ok(report.asked.node),
+            };
             return node_check::run(&common, find_id, wait).await;
         }
         NodeCommand::Drain { node, undo, changing } => match undo {
