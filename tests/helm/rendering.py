@@ -12,6 +12,7 @@ ROOT = Path(__file__).resolve().parents[2]
 CHART = ROOT / "deploy/helm/nsquorum"
 MANIFESTS = ROOT / "deploy/kubernetes"
 NAMESPACE = "queue"
+PRODUCTION = yaml.safe_load((CHART / "values-production.yaml").read_text())
 TOPICS = '[topics.invoices]\ndedup_key = "json:/number"\n'
 
 # The values that have no default, and the one that rendering without a cluster needs.
@@ -69,11 +70,17 @@ def template(values, *flags, chart=CHART):
     return objects(helm(*arguments, *flags, stdin=yaml.safe_dump(merged(REQUIRED, values))))
 
 
+def component_path(base, name):
+    """A base may have a variant of its own."""
+    folder = base if (MANIFESTS / base / name).is_dir() else "components"
+    return f"../kubernetes/{folder}/{name}"
+
+
 def kustomize(base, components):
     kustomization = {
         "resources": [f"../kubernetes/{base}"],
         "namespace": NAMESPACE,
-        "components": [f"../kubernetes/components/{name}" for name in components],
+        "components": [component_path(base, name) for name in components],
     }
     if "topics" in components:
         options = {"disableNameSuffixHash": True}

@@ -1,5 +1,6 @@
 """What the chart does and refuses without a cluster. tests/kubernetes covers the checks that look into one."""
 
+import shutil
 import tempfile
 import unittest
 from pathlib import Path
@@ -7,7 +8,19 @@ from pathlib import Path
 import tomllib
 import yaml
 
-from rendering import CHART, NAMESPACE, REQUIRED, ROOT, TOPICS, Failed, helm, pod_specs, template
+from rendering import (
+    CHART,
+    NAMESPACE,
+    PRODUCTION,
+    REQUIRED,
+    ROOT,
+    TOPICS,
+    Failed,
+    containers,
+    helm,
+    pod_specs,
+    template,
+)
 
 ALL_PODS = {"backup": {"enabled": True}, "restorePoints": {"enabled": True}, "topics": TOPICS}
 
@@ -126,6 +139,60 @@ class Values(unittest.TestCase):
         self.assertNotEqual(template(ALL_PODS)["Deployment/nsquorum-backup"], objects["Deployment/nsquorum-backup"])
 
 
+class Adapting(unittest.TestCase):
+    def test_a_pod_template_is_merged_and_null_removes_a_key(self):
+        variable = {"name": "TEAM", "value": "billing"}
+        spec = {
+            "securityContext": {"runAsUser": 1000680000, "fsGroup": None},
+            "containers": [{"name": "nsquorum", "env": [variable]}, {"name": "logs", "image": "logs:1"}],
+        }
+        expected = node_pod({})
+        expected["metadata"]["labels"]["team"] = "billing"
+        expected["spec"]["securityContext"]["runAsUser"] = 1000680000
+        del expected["spec"]["securityContext"]["fsGroup"]
+        expected["spec"]["containers"][0]["env"].append(variable)
+        expected["spec"]["containers"].append(spec["containers"][1])
+        patch = {"metadata": {"labels": {"team": "billing"}}, "spec": spec}
+        self.assertEqual(expected, node_pod({"nodes": {"podTemplate": patch}}))
+
+    def test_a_jobs_container_is_changed_only_where_it_exists(self):
+        expected = template(ALL_PODS)
+        [pod] = pod_specs(expected["CronJob/nsquorum-backup"])
+        pod["containers"][0]["workingDir"] = "/tmp"
+        patch = {"spec": {"containers": [{"name": "verify", "workingDir": "/tmp"}]}}
+        self.assertEqual(expected, template(ALL_PODS | {"jobs": {"podTemplate": patch}}))
+
+    def test_no_job_gets_the_label_of_the_nodes(self):
+        patch = {"metadata": {"labels": {"app.kubernetes.io/name": "nsquorum"}}}
+        with self.assertRaisesRegex(Failed, "cannot set the label"):
+            template(ALL_PODS | {"jobs": {"podTemplate": patch}})
+
+    def test_in_production_every_container_has_a_memory_limit(self):
+        pods = pod_specs(template(PRODUCTION | ALL_PODS))
+        limits = [container["resources"]["limits"] for pod in pods for container in containers(pod)]
+        self.assertEqual([{"memory": "1Gi"}] * 7, limits)
+
+    def test_all_pods_use_the_service_account(self):
+        objects = template(ALL_PODS | {"serviceAccount": {"create": True, "annotations": {"a": "b"}}})
+        self.assertEqual({"a": "b"}, objects["ServiceAccount/nsquorum"]["metadata"]["annotations"])
+        self.assertEqual(["nsquorum"] * 5, [pod["serviceAccountName"] for pod in pod_specs(objects)])
+
+    def test_the_external_service_has_the_ports_of_the_inner_one(self):
+        objects = template({"externalService": {"enabled": True, "sourceRanges": ["10.0.0.0/8"]}})
+        outer = {"type": "LoadBalancer", "loadBalancerSourceRanges": ["10.0.0.0/8"]}
+        self.assertEqual(objects["Service/nsquorum"]["spec"] | outer, objects["Service/nsquorum-external"]["spec"])
+
+    def test_backups_in_a_bucket_need_no_claim(self):
+        objects = template({"backup": {"enabled": True, "bucket": "s3://vault/queue"}})
+        self.assertEqual("s3://vault/queue", objects["ConfigMap/nsquorum-backup"]["data"]["BACKUPS"])
+        self.assertNotIn("PersistentVolumeClaim/nsquorum-backup", objects)
+        self.assertNotIn("claimName: nsquorum-backup", yaml.safe_dump(objects))
+
+    def test_reused_values_need_none_of_these(self):
+        missing = dict.fromkeys(["nodes", "jobs", "serviceAccount", "externalService"])
+        self.assertEqual(template(ALL_PODS), template(ALL_PODS | missing))
+
+
 class Package(unittest.TestCase):
     def test_the_chart_and_its_image_have_the_programs_version(self):
         version = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
@@ -133,12 +200,14 @@ class Package(unittest.TestCase):
         image = node_pod({"image": {"tag": ""}})["spec"]["containers"][0]["image"]
         self.assertEqual(f"registry.example/nsquorum:{version}", image)
 
-    def test_the_package_contains_the_alert_rules(self):
+    def test_a_packaged_copy_of_the_folder_has_the_alert_rules(self):
         with tempfile.TemporaryDirectory() as folder:
-            helm("package", CHART, "--destination", folder)
-            [package] = Path(folder).iterdir()
+            copy = shutil.copytree(CHART, Path(folder, "nsquorum"), symlinks=True)
+            helm("package", copy, "--destination", folder)
+            [package] = Path(folder).glob("*.tgz")
             rule = template({"monitoring": {"enabled": True}}, chart=package)["PrometheusRule/nsquorum"]
-        self.assertEqual(yaml.safe_load((ROOT / "deploy/monitoring/alerts.yaml").read_text()), rule["spec"])
+        alerts = yaml.safe_load((ROOT / "deploy/monitoring/alerts.yaml").read_text())
+        self.assertEqual(alerts, rule["spec"], "copy deploy/monitoring/alerts.yaml into the chart's folder files")
 
     def test_helm_lint_finds_nothing(self):
         values = yaml.safe_dump(REQUIRED | ALL_PODS)

@@ -5,7 +5,7 @@ import unittest
 
 import yaml
 
-from rendering import MANIFESTS, NAMESPACE, TOPICS, containers, kustomize, merged, pod_specs, template
+from rendering import MANIFESTS, NAMESPACE, PRODUCTION, TOPICS, containers, kustomize, merged, pod_specs, template
 
 # The values for each component, in the order in which a kustomization lists the components.
 COMPONENTS = {
@@ -28,7 +28,10 @@ BASES = {"one": {"replicas": 1}, "three": {}}
 def without_helm_details(objects):
     """Removes what only the chart needs. Each removal fails if the chart lacks it."""
     if claim := objects.get("PersistentVolumeClaim/nsquorum-backup"):
-        del claim["metadata"]["annotations"]
+        del claim["metadata"]["annotations"]["helm.sh/resource-policy"]
+        if "Deployment/nsquorum-backup" not in objects:
+            [first_consumer] = [name for name in objects if name.startswith("Job/nsquorum-claim-")]
+            del objects[first_consumer]
     if job := objects.get("Job/nsquorum-topics"):
         del job["metadata"]["annotations"]
     if deployment := objects.get("Deployment/nsquorum-backup"):
@@ -49,6 +52,8 @@ def without_kustomize_details(objects):
     # Neither is part of a release.
     del objects[f"Namespace/{NAMESPACE}"]
     del objects["Secret/nsquorum"]
+    if claim := objects.get("PersistentVolumeClaim/nsquorum-backup"):
+        del claim["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/prune"]
     objects["StatefulSet/nsquorum"]["spec"].setdefault("replicas", 1)
     for item in objects.values():
         if item["kind"].startswith("ValidatingAdmissionPolicy"):
@@ -107,3 +112,12 @@ class SameObjects(unittest.TestCase):
     def test_all_components_together(self):
         self.assert_same("three", *(name for name in COMPONENTS if name != "tls"))
         self.assert_same("one", *(name for name in COMPONENTS if name != "tls-required"))
+
+    def test_production_is_the_same_but_owns_no_namespace_and_no_claim(self):
+        names = ["backup", "tls", "accounts", "encryption"]
+        values = merged({"scaleGuard": {"enabled": False}}, PRODUCTION, *(COMPONENTS[name] for name in names))
+        chart = without_helm_details(template(values))
+        del chart["PersistentVolumeClaim/nsquorum-backup"]
+        manifests = kustomize("production", names)
+        del manifests["Secret/nsquorum"]
+        self.assertEqual(comparable(manifests), comparable(chart))

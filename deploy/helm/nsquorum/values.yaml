@@ -60,9 +60,12 @@ monitoring:
 
 backup:
   # A verified backup every night, and the template of a Job that restores it. The optional Secret nsquorum-backup
-  # holds the variables for S3. If the storage class has WaitForFirstConsumer, the claim is pending until the first
-  # backup, and `helm --wait` waits for it.
+  # holds the variables for S3.
   enabled: false
+  # Such as s3://BUCKET/PREFIX. There is then no claim, and the Jobs need room for one backup on their machine's disk.
+  bucket: ""
+  # The restore Job refuses to choose between backups of unrelated clusters.
+  oneCluster: false
   # In UTC.
   schedule: "17 2 * * *"
   # How many backups are kept.
@@ -100,3 +103,33 @@ priorityClassName: ""
 # Of all pods, also those of Jobs.
 nodeSelector: {}
 tolerations: []
+
+# A podTemplate has `metadata` and `spec`, and is merged into the chart's. Maps are merged key by key, and null removes
+# a key. Containers, variables, volumes and pull Secrets are merged by name, mounts by path and ports by number; a new
+# container needs an image. Other lists are replaced.
+nodes:
+  # Before it stops, a node waits at most so long until the others can do without it. With 0 it does not wait.
+  stopWaitSeconds: 0
+  # Its container is named nsquorum.
+  podTemplate: {}
+
+# Also for the Deployment of restorePoints.
+jobs:
+  # Merged into the resources of each container.
+  resources: {}
+  # Their containers are named backup, verify, restore, claim, wait and apply.
+  podTemplate: {}
+
+serviceAccount:
+  # All pods run as a new ServiceAccount nsquorum. For an existing one, set serviceAccountName in both podTemplates.
+  create: false
+  annotations: {}
+
+externalService:
+  # The Service nsquorum-external. Without accounts, anybody who reaches it can publish and consume everything.
+  enabled: false
+  # LoadBalancer or NodePort.
+  type: LoadBalancer
+  annotations: {}
+  # Networks that may reach a load balancer. Empty means everybody.
+  sourceRanges: []

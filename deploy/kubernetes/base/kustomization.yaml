@@ -1,4 +1,4 @@
-# What one node and three have in common. Apply ../one or ../three.
+# What one node and three have in common. Apply ../production, ../three or ../one.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: nsquorum

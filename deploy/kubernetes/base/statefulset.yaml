@@ -43,7 +43,8 @@ spec:
         - name: POD_NAMESPACE
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
         # `kubectl exec` and `port-forward`. Not `cluster`: the address of a deleted pod goes to some other pod.
-        - {name: NSQUORUM_ADMIN_NETWORKS, value: local}
+        # Not `local`: a service mesh's proxy connects from the pod itself.
+        - {name: NSQUORUM_ADMIN_NETWORKS, value: localhost}
         - {name: NSQUORUM_ADMIN_TOKENS_FILE, value: /etc/nsquorum/tokens}
         - {name: NSQUORUM_AUDIT_TOPIC, value: nsquorum-audit}
         ports:

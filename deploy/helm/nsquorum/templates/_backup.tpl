@@ -10,7 +10,11 @@ volumeMounts:
 {{- end }}
 
 {{- define "nsquorum.backupVolumes" -}}
+{{- if .Values.backup.bucket -}}
+- {name: backups, emptyDir: {}}
+{{- else -}}
 - {name: backups, persistentVolumeClaim: {claimName: nsquorum-backup}}
+{{- end }}
 - {name: tmp, emptyDir: {}}
 {{- include "nsquorum.encryptionVolume" . | nindent 0 }}
 {{- end }}

@@ -3,6 +3,9 @@
 {{- define "nsquorum.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
+{{- if (.Values.serviceAccount).create }}
+serviceAccountName: nsquorum
+{{- end }}
 securityContext:
   runAsNonRoot: true
   runAsUser: 1000

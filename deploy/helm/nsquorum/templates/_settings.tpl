@@ -18,7 +18,8 @@ NSQUORUM_ADMIN_NETWORKS: {value: none}
 NSQUORUM_ADMIN_TOKENS_FILE: {value: /etc/nsquorum-accounts/tokens}
 {{- else }}
 # `kubectl exec` and `port-forward`. Not `cluster`: the address of a deleted pod goes to some other pod.
-NSQUORUM_ADMIN_NETWORKS: {value: local}
+# Not `local`: a service mesh's proxy connects from the pod itself.
+NSQUORUM_ADMIN_NETWORKS: {value: localhost}
 NSQUORUM_ADMIN_TOKENS_FILE: {value: /etc/nsquorum/tokens}
 {{- end }}
 

@@ -1,3 +1,55 @@
+{{- define "nsquorum.backupPod" -}}
+metadata:
+  # Not the nodes' label, which the Services and the disruption budget select.
+  labels: {app.kubernetes.io/name: nsquorum-backup}
+spec:
+  restartPolicy: Never
+  {{- include "nsquorum.pod" . | nindent 2 }}
+  initContainers: # the image has no shell to run two commands
+  - name: backup
+    args:
+    - backup
+    {{- include "nsquorum.backupFlags" . | nindent 4 }}
+    env:
+    {{- include "nsquorum.backupEnv" . | nindent 4 }}
+    {{- include "nsquorum.backupContainer" . | nindent 4 }}
+    {{- include "nsquorum.clientMounts" . | nindent 4 }}
+  containers:
+  - name: verify
+    args:
+    - verify
+    - $(BACKUPS)
+    {{- include "nsquorum.encryptionFlag" . | nindent 4 }}
+    {{- include "nsquorum.backupContainer" . | nindent 4 }}
+  volumes:
+  {{- include "nsquorum.backupVolumes" . | nindent 2 }}
+  {{- include "nsquorum.clientVolumes" . | nindent 2 }}
+{{- end }}
+
+{{- define "nsquorum.restorePod" -}}
+metadata:
+  labels: {app.kubernetes.io/name: nsquorum-restore}
+spec:
+  restartPolicy: Never
+  {{- include "nsquorum.pod" . | nindent 2 }}
+  containers:
+  - name: restore
+    args:
+    - restore
+    - --from=$(BACKUPS)
+    - --data-path=/data
+    - --peer-broadcast-address=nsquorum-0.nsquorum-headless:4170
+    {{- if .Values.backup.oneCluster }}
+    - --one-cluster
+    {{- end }}
+    {{- include "nsquorum.encryptionFlag" . | nindent 4 }}
+    {{- include "nsquorum.backupContainer" . | nindent 4 }}
+    - {name: data, mountPath: /data}
+  volumes:
+  {{- include "nsquorum.backupVolumes" . | nindent 2 }}
+  - {name: data, persistentVolumeClaim: {claimName: data-nsquorum-0}}
+{{- end }}
+
 {{- if .Values.backup.enabled }}
 # Defaults. A Secret of the same name overrides them, and can add the variables for S3.
 apiVersion: v1
@@ -6,25 +58,11 @@ metadata:
   name: nsquorum-backup
   namespace: {{ quote .Release.Namespace }}
 data:
-  BACKUPS: /backups/nsquorum
+  BACKUPS: {{ .Values.backup.bucket | default "/backups/nsquorum" | quote }}
   KEEP: {{ int .Values.backup.keep | quote }}
   {{- if .Values.restorePoints.enabled }}
   EVERY: {{ quote .Values.restorePoints.every }}
   {{- end }}
----
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: nsquorum-backup
-  namespace: {{ quote .Release.Namespace }}
-  annotations: # the backups outlive the release, and the value backup.enabled
-    helm.sh/resource-policy: keep
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-spec:
-  accessModes: [ReadWriteOnce]
-  storageClassName: {{ .Values.backup.storage.className | default .Values.storage.className | quote }}
-  resources:
-    requests: {storage: {{ .Values.backup.storage.size | default .Values.storage.size | quote }}}
 ---
 apiVersion: batch/v1
 kind: CronJob
@@ -43,31 +81,7 @@ spec:
       backoffLimit: 1
       activeDeadlineSeconds: 82800 # a Job that hangs must not hold up the next night's
       template:
-        metadata:
-          # Not the nodes' label, which the Services and the disruption budget select.
-          labels: {app.kubernetes.io/name: nsquorum-backup}
-        spec:
-          restartPolicy: Never
-          {{- include "nsquorum.pod" . | nindent 10 }}
-          initContainers: # the image has no shell to run two commands
-          - name: backup
-            args:
-            - backup
-            {{- include "nsquorum.backupFlags" . | nindent 12 }}
-            env:
-            {{- include "nsquorum.backupEnv" . | nindent 12 }}
-            {{- include "nsquorum.backupContainer" . | nindent 12 }}
-            {{- include "nsquorum.clientMounts" . | nindent 12 }}
-          containers:
-          - name: verify
-            args:
-            - verify
-            - $(BACKUPS)
-            {{- include "nsquorum.encryptionFlag" . | nindent 12 }}
-            {{- include "nsquorum.backupContainer" . | nindent 12 }}
-          volumes:
-          {{- include "nsquorum.backupVolumes" . | nindent 10 }}
-          {{- include "nsquorum.clientVolumes" . | nindent 10 }}
+        {{- include "nsquorum.jobTemplate" (dict "root" . "pod" "nsquorum.backupPod") | nindent 8 }}
 ---
 # Never runs by itself: it is the template for `kubectl create job --from`. It refuses a volume that is not empty.
 apiVersion: batch/v1
@@ -82,22 +96,5 @@ spec:
     spec:
       backoffLimit: 0
       template:
-        metadata:
-          labels: {app.kubernetes.io/name: nsquorum-restore}
-        spec:
-          restartPolicy: Never
-          {{- include "nsquorum.pod" . | nindent 10 }}
-          containers:
-          - name: restore
-            args:
-            - restore
-            - --from=$(BACKUPS)
-            - --data-path=/data
-            - --peer-broadcast-address=nsquorum-0.nsquorum-headless:4170
-            {{- include "nsquorum.encryptionFlag" . | nindent 12 }}
-            {{- include "nsquorum.backupContainer" . | nindent 12 }}
-            - {name: data, mountPath: /data}
-          volumes:
-          {{- include "nsquorum.backupVolumes" . | nindent 10 }}
-          - {name: data, persistentVolumeClaim: {claimName: data-nsquorum-0}}
+        {{- include "nsquorum.jobTemplate" (dict "root" . "pod" "nsquorum.restorePod") | nindent 8 }}
 {{- end }}

@@ -48,3 +48,28 @@ spec:
   {{- if .Values.tls.enabled }}
   - {name: https, port: 4152}
   {{- end }}
+{{- if (.Values.externalService).enabled }}
+---
+# For clients outside Kubernetes, which cannot resolve the names that discovery returns.
+apiVersion: v1
+kind: Service
+metadata:
+  name: nsquorum-external
+  namespace: {{ quote .Release.Namespace }}
+  labels: {app.kubernetes.io/name: nsquorum}
+  {{- with .Values.externalService.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
+spec:
+  type: {{ .Values.externalService.type | default "LoadBalancer" }}
+  {{- with .Values.externalService.sourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  selector: {app.kubernetes.io/name: nsquorum}
+  ports:
+  - {name: tcp, port: 4150}
+  - {name: http, port: 4151}
+  {{- if .Values.tls.enabled }}
+  - {name: https, port: 4152}
+  {{- end }}
+{{- end }}

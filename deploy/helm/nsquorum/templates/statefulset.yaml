@@ -1,3 +1,93 @@
+{{- define "nsquorum.nodePod" -}}
+metadata:
+  labels: {app.kubernetes.io/name: nsquorum}
+  {{- with .Values.podAnnotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
+spec:
+  {{- include "nsquorum.pod" . | nindent 2 }}
+  {{- with .Values.priorityClassName }}
+  priorityClassName: {{ quote . }}
+  {{- end }}
+  {{- with (.Values.nodes).stopWaitSeconds }}
+  terminationGracePeriodSeconds: {{ add . 30 }}
+  {{- end }}
+  affinity:
+    podAntiAffinity: # a machine that dies takes one node along, not two
+      requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: kubernetes.io/hostname
+        labelSelector:
+          matchLabels: {app.kubernetes.io/name: nsquorum}
+  {{- if .Values.zones.enabled }}
+  topologySpreadConstraints:
+  - topologyKey: topology.kubernetes.io/zone
+    maxSkew: 1
+    minDomains: 3
+    whenUnsatisfiable: DoNotSchedule
+    labelSelector:
+      matchLabels: {app.kubernetes.io/name: nsquorum}
+  {{- end }}
+  containers:
+  - name: nsquorum
+    {{- include "nsquorum.container" . | nindent 4 }}
+    args:
+    - serve
+    - --data-path=/data
+    # What discovery tells clients; they may be in other namespaces.
+    - --broadcast-address=$(POD_NAME).nsquorum-headless.$(POD_NAMESPACE).svc
+    - --cluster-seeds=$(CLUSTER_SEEDS)
+    - --peer-broadcast-address=$(POD_NAME).nsquorum-headless:4170
+    - --cluster-secret-file=/etc/nsquorum/secret
+    {{- include "nsquorum.encryptionFlag" . | nindent 4 }}
+    {{- if .Values.secret.acceptOther }}
+    - --cluster-other-secret-file=/etc/nsquorum/other-secret
+    {{- end }}
+    env:
+    {{- include "nsquorum.env" . | nindent 4 }}
+    ports:
+    - {name: tcp, containerPort: 4150}
+    - {name: http, containerPort: 4151}
+    - {name: lookup, containerPort: 4161}
+    - {name: peers, containerPort: 4170}
+    {{- if .Values.tls.enabled }}
+    - {name: https, containerPort: 4152}
+    {{- end }}
+    readinessProbe: # not before its replicas are in sync, and not without a majority
+      httpGet: {path: /ready, port: http}
+      periodSeconds: 2
+      timeoutSeconds: 5 # until it is ready, the node asks the others
+    livenessProbe: # the port alone: a restart helps against none of these
+      tcpSocket: {port: http}
+    lifecycle:
+      {{- with (.Values.nodes).stopWaitSeconds }}
+      preStop: {exec: {command: [nsquorum, node, check, --wait={{ int . }}s]}}
+      {{- else }}
+      preStop: {sleep: {seconds: 3}} # until Services no longer send clients here
+      {{- end }}
+    {{- with .Values.resources }}
+    resources: {{ toJson . }}
+    {{- end }}
+    volumeMounts:
+    - {name: data, mountPath: /data}
+    - {name: secret, mountPath: /etc/nsquorum, readOnly: true}
+    {{- if .Values.tls.enabled }}
+    - {name: tls, mountPath: /etc/nsquorum-tls, readOnly: true}
+    {{- end }}
+    {{- if .Values.accounts.enabled }}
+    - {name: accounts, mountPath: /etc/nsquorum-accounts, readOnly: true}
+    {{- end }}
+    {{- include "nsquorum.encryptionMount" . | nindent 4 }}
+  volumes:
+  - {name: secret, secret: {secretName: nsquorum, defaultMode: 0440}}
+  {{- if .Values.tls.enabled }}
+  - {name: tls, secret: {secretName: nsquorum-tls, defaultMode: 0440}}
+  {{- end }}
+  {{- if .Values.accounts.enabled }}
+  - {name: accounts, secret: {secretName: nsquorum-accounts, defaultMode: 0440}}
+  {{- end }}
+  {{- include "nsquorum.encryptionVolume" . | nindent 2 }}
+{{- end }}
+
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -11,86 +101,7 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: nsquorum}
   template:
-    metadata:
-      labels: {app.kubernetes.io/name: nsquorum}
-      {{- with .Values.podAnnotations }}
-      annotations: {{ toJson . }}
-      {{- end }}
-    spec:
-      {{- include "nsquorum.pod" . | nindent 6 }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ quote . }}
-      {{- end }}
-      affinity:
-        podAntiAffinity: # a machine that dies takes one node along, not two
-          requiredDuringSchedulingIgnoredDuringExecution:
-          - topologyKey: kubernetes.io/hostname
-            labelSelector:
-              matchLabels: {app.kubernetes.io/name: nsquorum}
-      {{- if .Values.zones.enabled }}
-      topologySpreadConstraints:
-      - topologyKey: topology.kubernetes.io/zone
-        maxSkew: 1
-        minDomains: 3
-        whenUnsatisfiable: DoNotSchedule
-        labelSelector:
-          matchLabels: {app.kubernetes.io/name: nsquorum}
-      {{- end }}
-      containers:
-      - name: nsquorum
-        {{- include "nsquorum.container" . | nindent 8 }}
-        args:
-        - serve
-        - --data-path=/data
-        # What discovery tells clients; they may be in other namespaces.
-        - --broadcast-address=$(POD_NAME).nsquorum-headless.$(POD_NAMESPACE).svc
-        - --cluster-seeds=$(CLUSTER_SEEDS)
-        - --peer-broadcast-address=$(POD_NAME).nsquorum-headless:4170
-        - --cluster-secret-file=/etc/nsquorum/secret
-        {{- include "nsquorum.encryptionFlag" . | nindent 8 }}
-        {{- if .Values.secret.acceptOther }}
-        - --cluster-other-secret-file=/etc/nsquorum/other-secret
-        {{- end }}
-        env:
-        {{- include "nsquorum.env" . | nindent 8 }}
-        ports:
-        - {name: tcp, containerPort: 4150}
-        - {name: http, containerPort: 4151}
-        - {name: lookup, containerPort: 4161}
-        - {name: peers, containerPort: 4170}
-        {{- if .Values.tls.enabled }}
-        - {name: https, containerPort: 4152}
-        {{- end }}
-        readinessProbe: # not before its replicas are in sync, and not without a majority
-          httpGet: {path: /ready, port: http}
-          periodSeconds: 2
-          timeoutSeconds: 5 # until it is ready, the node asks the others
-        livenessProbe: # the port alone: a restart helps against none of these
-          tcpSocket: {port: http}
-        lifecycle:
-          preStop: {sleep: {seconds: 3}} # until Services no longer send clients here
-        {{- with .Values.resources }}
-        resources: {{ toJson . }}
-        {{- end }}
-        volumeMounts:
-        - {name: data, mountPath: /data}
-        - {name: secret, mountPath: /etc/nsquorum, readOnly: true}
-        {{- if .Values.tls.enabled }}
-        - {name: tls, mountPath: /etc/nsquorum-tls, readOnly: true}
-        {{- end }}
-        {{- if .Values.accounts.enabled }}
-        - {name: accounts, mountPath: /etc/nsquorum-accounts, readOnly: true}
-        {{- end }}
-        {{- include "nsquorum.encryptionMount" . | nindent 8 }}
-      volumes:
-      - {name: secret, secret: {secretName: nsquorum, defaultMode: 0440}}
-      {{- if .Values.tls.enabled }}
-      - {name: tls, secret: {secretName: nsquorum-tls, defaultMode: 0440}}
-      {{- end }}
-      {{- if .Values.accounts.enabled }}
-      - {name: accounts, secret: {secretName: nsquorum-accounts, defaultMode: 0440}}
-      {{- end }}
-      {{- include "nsquorum.encryptionVolume" . | nindent 6 }}
+    {{- include "nsquorum.nodeTemplate" (dict "root" . "pod" "nsquorum.nodePod") | nindent 4 }}
   volumeClaimTemplates: # immutable, so no label may name a version
   - metadata:
       name: data

@@ -1,3 +1,24 @@
+{{- define "nsquorum.topicsPod" -}}
+metadata:
+  # Not the nodes' label, which the Services and the disruption budget select.
+  labels: {app.kubernetes.io/name: nsquorum-topics}
+spec:
+  restartPolicy: Never
+  {{- include "nsquorum.pod" . | nindent 2 }}
+  initContainers: # the Job may be created together with the nodes
+  - name: wait
+    args: [status, --wait=5m, --token-file=/etc/nsquorum/token]
+    {{- include "nsquorum.topicsContainer" . | nindent 4 }}
+  containers:
+  - name: apply
+    args: [apply, /topics/topics.toml, --reason=Job nsquorum-topics, --token-file=/etc/nsquorum/token]
+    {{- include "nsquorum.topicsContainer" . | nindent 4 }}
+    - {name: topics, mountPath: /topics, readOnly: true}
+  volumes:
+  - {name: topics, configMap: {name: nsquorum-topics}}
+  {{- include "nsquorum.clientVolumes" . | nindent 2 }}
+{{- end }}
+
 {{- /* What the Job's two containers have in common. It ends within the list of mounts. */}}
 {{- define "nsquorum.topicsContainer" -}}
 {{ include "nsquorum.container" . }}
@@ -34,22 +55,5 @@ spec:
   backoffLimit: 3
   ttlSecondsAfterFinished: 600 # Helm deletes no hook when it uninstalls
   template:
-    metadata:
-      # Not the nodes' label, which the Services and the disruption budget select.
-      labels: {app.kubernetes.io/name: nsquorum-topics}
-    spec:
-      restartPolicy: Never
-      {{- include "nsquorum.pod" . | nindent 6 }}
-      initContainers: # the Job may be created together with the nodes
-      - name: wait
-        args: [status, --wait=5m, --token-file=/etc/nsquorum/token]
-        {{- include "nsquorum.topicsContainer" . | nindent 8 }}
-      containers:
-      - name: apply
-        args: [apply, /topics/topics.toml, --reason=Job nsquorum-topics, --token-file=/etc/nsquorum/token]
-        {{- include "nsquorum.topicsContainer" . | nindent 8 }}
-        - {name: topics, mountPath: /topics, readOnly: true}
-      volumes:
-      - {name: topics, configMap: {name: nsquorum-topics}}
-      {{- include "nsquorum.clientVolumes" . | nindent 6 }}
+    {{- include "nsquorum.jobTemplate" (dict "root" . "pod" "nsquorum.topicsPod") | nindent 4 }}
 {{- end }}

@@ -13,4 +13,7 @@ kind: PersistentVolumeClaim
 metadata:
   name: nsquorum-backup
   namespace: nsquorum
+  annotations: # the backups outlive these manifests
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec: {} # as the nodes' volumes

@@ -1,0 +1,23 @@
+# Three nodes with safeguards for production. Create the namespace first: `kubectl delete -k` leaves it, and the claims.
+# For backups, list the component production/backup in place of components/backup.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources: [../three]
+patches:
+- patch: |
+    apiVersion: v1
+    kind: Namespace
+    metadata:
+      name: nsquorum
+    $patch: delete
+- target: {kind: StatefulSet, name: nsquorum}
+  patch: |
+    # With one pod down, a rollout waits for it instead of stopping a second one.
+    - op: replace
+      path: /spec/template/spec/containers/0/lifecycle/preStop
+      value: {exec: {command: [nsquorum, node, check, --wait=600s]}}
+    - {op: add, path: /spec/template/spec/terminationGracePeriodSeconds, value: 630}
+    # Consumers leave a node that is cut off, and the Service sends them to another.
+    - op: add
+      path: /spec/template/spec/containers/0/env/-
+      value: {name: NSQUORUM_CLOSE_CONSUMERS_AFTER, value: 10s}
