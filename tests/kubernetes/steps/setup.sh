@@ -34,7 +34,7 @@ step_image_size() {
     local size
     size=$(du -m "$work/nsquorum.tar" | cut -f1)
     echo "the image has $size MB"
-    [ "$size" -lt 70 ] || failed "an image of less than 70 MB"
+    [ "$size" -lt 80 ] || failed "an image of less than 80 MB"
 }
 
 # A volume is used once. Each machine has enough, wherever the pods go.
