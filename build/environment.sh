@@ -105,6 +105,7 @@ prepare_rocksdb() {
     version="$(sed -n '/name = "librocksdb-sys"/{n;s/version = "\(.*\)"/\1/p}' Cargo.lock)"
     ROCKSDB_LIB_DIR="$(build/rocksdb.sh - "$version" "$cache" "$1" where)"
     export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
+    prefer_static_libstdcxx
     [ ! -f "$ROCKSDB_LIB_DIR/librocksdb.a" ] || return 0
     say "The first build: downloads, RocksDB, then nsquorum. An estimate for this machine follows."
     free_gib="$(($(df --output=avail -k "$cache" | tail -n1) >> 20))"
@@ -114,6 +115,20 @@ prepare_rocksdb() {
     cargo fetch --locked --quiet --target "$(rustc --version --verbose | sed -n 's/^host: //p')"
     local sources=("${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/librocksdb-sys-"$version")
     with_progress RocksDB "$rocksdb_work" "$crates_work" build/rocksdb.sh "${sources[0]}" "$version" "$cache" "$1" build
+}
+
+# RHEL 9's libstdc++ is older than Debian 12's. The linker looks beside RocksDB first, and finds only the static one.
+prefer_static_libstdcxx() {
+    local library work
+    library="$("${CXX:-g++}" -print-file-name=libstdc++.a)"
+    [ -f "$library" ] && [ ! -f "$ROCKSDB_LIB_DIR/libstdc++.a" ] || return 0
+    mkdir -p "$ROCKSDB_LIB_DIR"
+    work="$(mktemp -d -p "$ROCKSDB_LIB_DIR")"
+    install -m 644 "$library" "$work/libstdc++.a"
+    "${CXX:-g++}" -x c -O2 -fPIC -fvisibility=hidden -c build/arc4random.c -o "$work/arc4random.o"
+    ar rs "$work/libstdc++.a" "$work/arc4random.o"
+    mv "$work/libstdc++.a" "$ROCKSDB_LIB_DIR/"
+    rm -r "$work"
 }
 
 # prepare for_build|for_tests|for_all_tests

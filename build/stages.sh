@@ -15,7 +15,8 @@ heavy_stages=(nodes-rest clusters-rest)
 # These mostly wait, and run in parallel. Each takes its ports from tests/harness, and stage_install_rest must install
 # what it uses.
 script_stages=(console interop-rest stock-nsqd interop-nodes stock-tools ledger snippets backups-rest interop-kills
-    refusals forwarding access move migration nsqjs-suite stock-lookup s3 invoices monitoring openapi script-tests)
+    forwarding refusals access move migration outcomes nsqjs-suite stock-lookup s3 invoices monitoring openapi
+    script-tests)
 
 deploy_process_stages=(package docker kubernetes)
 # shellcheck disable=SC2034 # for ./dev
@@ -210,6 +211,7 @@ stage_install_rest() {
     node_client examples/ledger/tests/node
     go_client examples/ledger/tests/go
     go_client tests/refusals/go
+    go_client tests/outcomes/go
     java_client "$PWD/tests/interop/java"
     java_client "$PWD/tests/refusals/java"
     stock_programs
@@ -297,6 +299,7 @@ stage_forwarding() { step tests/forwarding/run; }
 stage_access() { step tests/access/run; }
 stage_move() { step tests/stock/move/run; }
 stage_refusals() { step tests/refusals/run; }
+stage_outcomes() { step tests/outcomes/run; }
 stage_console() { step tests/console/run; }
 stage_openapi() { step tests/openapi/run; }
 stage_monitoring() { step tests/monitoring/run; }
@@ -340,6 +343,7 @@ stage_script_tests() {
 stage_package() {
     cargo package --quiet --locked --workspace --no-verify --allow-dirty
     tests/package/checksums "$NSQUORUM_BIN"
+    tests/package/symbols "$NSQUORUM_BIN"
     tests/package/tag
     tests/package/run
 }
