@@ -87,7 +87,7 @@ class Rights(unittest.TestCase):
             with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
                 return json.load(answer)
 
-        with self.assertRaisesRegex(urllib.error.HTTPError, "403"):
+        with self.assertRaisesRegex(urllib.error.HTTPError, "401"):
             post("reader")
         channels = [{"topic": "a", "channel": "kept"}]
         until_equal(lambda: post("a", refused_channels=channels)["existing_channels"], channels)
