@@ -157,6 +157,8 @@ class Site(contextlib.ExitStack):
 
     def __enter__(self):
         self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="forwarding-")))
+        # Freed when all nodes have ended: the others would dial a port's next owner.
+        self.ports = self.enter_context(contextlib.ExitStack())
         return self
 
     def write(self, name, text):
@@ -178,7 +180,7 @@ class Site(contextlib.ExitStack):
     def node(self, name, binary=BINARY):
         """A node that is not started yet."""
         node = Queue(self.folder, name, binary)
-        self.callback(node.ports.close)
+        self.ports.callback(node.ports.close)
         self.callback(node.kill)
         return node
 

@@ -35,6 +35,9 @@ class Scraped(unittest.TestCase):
         cls.nodes = start_nodes(os.environ["NSQUORUM_BIN"], cls.folder, 3, FLAGS)
         for node in cls.nodes:
             cls.addClassCleanup(node.stop)
+        # Before any port is freed: the other members would dial its next owner.
+        for node in cls.nodes:
+            cls.addClassCleanup(node.process.stop)
         cls.addresses = [node.http for node in cls.nodes]
         cls.prometheus = Prometheus(cls.folder, cls.nodes)
         cls.addClassCleanup(cls.prometheus.stop)

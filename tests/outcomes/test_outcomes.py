@@ -29,6 +29,8 @@ class Outcomes(unittest.TestCase):
         self.nodes = start_nodes(BINARY, self.folder, 3, FLAGS)
         for node in self.nodes:
             self.addCleanup(node.ports.close)
+        # Before any port is freed: the other members would dial its next owner.
+        self.addCleanup(stop_all)
         self.ask("topic", "create", "invoices")
         self.ask("channel", "create", "invoices", "billing")
         wait_for("the newest feature level", lambda: self.command("dead", "list", *GIVEN_UP).returncode == 0)
