@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that every test that docs/internals/nsq-conformance.md names is in the tree, and counts what is shown.
+"""Checks that every test that behaviours.md names is in the tree, and counts what is shown.
 
     check.py [--root DIR] [--missing]
 
@@ -12,7 +12,7 @@ A row of its tables is `| number | behaviour | shown by |`. The last cell names 
     `nsqjs_suite/run`                              a program that is a test as a whole
     missing: what                                  no test shows this (all of the row if no test is named, otherwise this part)
     not ours: why                                  nothing of ours could show it, such as how a client is written
-    differs: D3                                    it is different on purpose; the list of differences has D3
+    differs: D3                                    it is different on purpose; docs/internals/nsq-conformance.md lists D3
 
 A path is the end of a file's path and has to fit one file only.
 """
@@ -25,7 +25,8 @@ import re
 import sys
 from dataclasses import dataclass, field
 
-TABLE = "docs/internals/nsq-conformance.md"
+TABLE = "tests/compatibility/behaviours.md"
+DIFFERENCES = "docs/internals/nsq-conformance.md"
 # Section 8 of the list of behaviours has this many numbered traps; leaving one out must be noticed.
 TRAPS = 55
 FOLDERS = ["crates", "tests", "examples"]
@@ -78,12 +79,15 @@ def read_row(number, line, behaviour, cell):
     return row
 
 
+def read_differences(text):
+    """The names of the listed differences."""
+    return re.findall(r"^- \*\*(D\d+)\*\*", text, re.MULTILINE)
+
+
 def read_table(text):
-    """The rows, the names of the listed differences and what is wrong with the form."""
-    rows, differences, problems = [], [], []
+    """The rows, and what is wrong with their form."""
+    rows, problems = [], []
     for number, line in enumerate(text.splitlines(), 1):
-        if listed := re.match(r"- \*\*(D\d+)\*\*", line):
-            differences.append(listed.group(1))
         if not line.startswith("|"):
             continue
         parts = cells(line)
@@ -93,7 +97,7 @@ def read_table(text):
             problems.append(f"line {number}: {parts[0]} has {len(parts)} cells, not 3")
             continue
         rows.append(read_row(parts[0], number, parts[1], parts[2]))
-    return rows, differences, problems
+    return rows, problems
 
 
 def is_made_by_tools(folder, files_beside):
@@ -220,7 +224,8 @@ def main():
     parser.add_argument("--root", type=pathlib.Path, default=pathlib.Path(__file__).resolve().parents[2])
     parser.add_argument("--missing", action="store_true", help="print what no test shows")
     options = parser.parse_args()
-    rows, differences, problems = read_table((options.root / TABLE).read_text(encoding="utf-8"))
+    rows, problems = read_table((options.root / TABLE).read_text(encoding="utf-8"))
+    differences = read_differences((options.root / DIFFERENCES).read_text(encoding="utf-8"))
     problems += check(rows, differences, Tree(options.root))
     for problem in problems:
         print(f"{TABLE}: {problem}", file=sys.stderr)

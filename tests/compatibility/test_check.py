@@ -1,4 +1,4 @@
-"""The checker of docs/internals/nsq-conformance.md finds what it has to find."""
+"""The checker of behaviours.md finds what it has to find."""
 
 import pathlib
 import tempfile
@@ -95,11 +95,11 @@ class Rows(unittest.TestCase):
             return None
 
     def problems(self, text):
-        rows, differences, problems = check.read_table(text)
-        return problems + check.check(rows, differences, self.Everything())
+        rows, problems = check.read_table(text)
+        return problems + check.check(rows, check.read_differences(text), self.Everything())
 
     def test_states(self):
-        rows, _, _ = check.read_table("| 1.1.1 | a \\| b | `x::y`, `z` |\n| 1.1.2 | `no::test` | missing |\n| 1.1.3 | c | `x::y`; missing: the rest |\n| 1.1.4 | d | not ours: clients |")
+        rows, _ = check.read_table("| 1.1.1 | a \\| b | `x::y`, `z` |\n| 1.1.2 | `no::test` | missing |\n| 1.1.3 | c | `x::y`; missing: the rest |\n| 1.1.4 | d | not ours: clients |")
         self.assertEqual([row.state() for row in rows], ["shown", "missing", "partly shown", "not ours"])
         self.assertEqual(rows[0].tests, ["x::y", "z"])
         self.assertEqual(rows[2].missing, "the rest")
@@ -124,8 +124,8 @@ class Rows(unittest.TestCase):
 
     def test_a_missing_test_is_a_problem(self):
         with tempfile.TemporaryDirectory() as root:
-            rows, differences, _ = check.read_table(table("| 1.1.1 | a | `x.rs::y` |"))
-            self.assertEqual(check.check(rows, differences, check.Tree(root)), ["line 3: 1.1.1: x.rs::y: there is no file x.rs"])
+            rows, _ = check.read_table(table("| 1.1.1 | a | `x.rs::y` |"))
+            self.assertEqual(check.check(rows, [], check.Tree(root)), ["line 3: 1.1.1: x.rs::y: there is no file x.rs"])
 
 
 if __name__ == "__main__":
