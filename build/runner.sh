@@ -11,6 +11,7 @@ begin_run() {
     mkdir -p "$CARGO_TARGET_DIR/stages"
     find "$CARGO_TARGET_DIR/stages" -mindepth 1 -maxdepth 1 -mtime +7 -exec rm -rf {} +
     logs="$(mktemp -d "$CARGO_TARGET_DIR/stages/XXXXXX")"
+    echo "The output of each stage is in $logs"
     # The terminal's Ctrl-C does not reach other process groups.
     trap 'signal_stages INT; exit 130' INT
     trap 'signal_stages TERM' EXIT
@@ -118,20 +119,31 @@ start() {
     running[$started]=$1
 }
 
-# finish PID: waits for a stage and prints its time.
-finish() {
-    local stage="${running[$1]}"
-    wait "$1" || true
-    unset "running[$1]"
-    say "$stage: $(result_of "$stage")"
-    if has_failed "$stage"; then repeats_of "$stage"; fi
+# On a terminal: one line that the next result replaces.
+show_running() { [ ! -t 2 ] || printf '\033[Krunning: %.70s\r' "${running[*]}" >&2; }
+
+# The lines with which unittest, nextest, cargo, Go and the simulation end a run.
+closing_lines_of() {
+    grep -aE '^(Ran [0-9]+ tests? in |OK( \(.*\))?$| *Summary \[|test result: |ok\s|figure: )' "$logs/$1.log" || true
 }
 
-# follow PID: shows a stage's output, from its beginning, until the stage ends.
-follow() {
-    say "${running[$1]}"
-    tail --lines=+1 --follow --sleep-interval=0.1 --pid="$1" "$logs/${running[$1]}.log"
-    finish "$1"
+# finish PID: waits for a stage, and prints its result. Only a failed or repeated test shows its whole output.
+finish() {
+    local stage="${running[$1]}"
+    if [ "$stage" = command ]; then
+        tail --lines=+1 --follow --sleep-interval=0.1 --pid="$1" "$logs/$stage.log"
+    fi
+    show_running
+    wait "$1" || true
+    [ ! -t 2 ] || printf '\033[K' >&2
+    unset "running[$1]"
+    say "$stage: $(result_of "$stage")"
+    if has_failed "$stage"; then
+        [ "$stage" = command ] || cat "$logs/$stage.log"
+        repeats_of "$stage"
+    elif [ "${CI:-}" = true ]; then
+        closing_lines_of "$stage"
+    fi
 }
 
 # one_by_one STAGE...
@@ -139,26 +151,26 @@ one_by_one() {
     local stage
     for stage in "$@"; do
         start "$stage"
-        follow "$started"
+        finish "$started"
     done
 }
 
-# in_parallel STAGE...: one stage for each core. A stage's output is shown in one piece when the stage has ended.
+# in_parallel STAGE...: one stage for each core.
 in_parallel() {
     local pid pids=() remaining cores
     cores="$(nproc)"
     while [ $# -gt 0 ] || [ ${#pids[@]} -gt 0 ]; do
         if [ $# -gt 0 ] && [ ${#pids[@]} -lt "$cores" ]; then
-            say "starting $1"
             start "$1"
             pids+=("$started")
             shift
             continue
         fi
+        show_running
         sleep 0.2
         remaining=()
         for pid in "${pids[@]}"; do
-            if kill -0 "$pid" 2>/dev/null; then remaining+=("$pid"); else follow "$pid"; fi
+            if kill -0 "$pid" 2>/dev/null; then remaining+=("$pid"); else finish "$pid"; fi
         done
         pids=("${remaining[@]}")
     done
@@ -188,7 +200,6 @@ summary() {
     echo "${skips:-Nothing was skipped.}"
     [ -z "$(refused_skips_in "$logs"/*.log)" ] ||
         echo "With CI=true a skip fails, unless a kernel feature or the advisory database is missing."
-    echo "The output of each stage is in $logs"
     for stage in "${stages_started[@]}"; do
         if has_failed "$stage"; then repeats_of "$stage"; fi
     done

@@ -52,7 +52,7 @@ run_quick() {
     # shellcheck disable=SC2154 # set by `start`
     installation=$started
     one_by_one build
-    follow "$installation"
+    finish "$installation"
     if has_failed build; then
         leave_out build fast-tests "${quick_process_stages[@]}" simulation-quick
         return
@@ -61,7 +61,7 @@ run_quick() {
     start simulation-quick
     simulation=$started
     in_parallel_if_installed install-quick fast-tests "${quick_process_stages[@]}"
-    follow "$simulation"
+    finish "$simulation"
 }
 
 run_rest() {
@@ -77,7 +77,7 @@ run_rest() {
     simulation=$started
     one_by_one "${static_stages[@]}" "${compiling_stages[@]}" install-rest "${heavy_stages[@]}"
     in_parallel_if_installed install-rest "${script_stages[@]}"
-    follow "$simulation"
+    finish "$simulation"
 }
 
 # run_named STAGE...: one by one. The programs are built before the first stage that needs them.

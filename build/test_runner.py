@@ -14,7 +14,7 @@ say() { echo "== $*"; }
 use_release() { :; }
 . build/runner.sh
 . build/stages.sh
-begin_run
+begin_run >/dev/null
 """
 
 
@@ -56,6 +56,27 @@ class Repeating(unittest.TestCase):
         suite = r"suite() { printf '%s\n' 'FAIL: test_a (m.C.test_a) (n=1)' 'ERROR: setUpClass (m.D)'; false; }"
         lines = self.last_lines(suite + "; stage_one() { step suite; }")
         self.assertEqual(lines, ["./dev test -- suite m.C.test_a", "./dev test -- suite m.D"])
+
+
+class Output(unittest.TestCase):
+    STAGES = "stage_good() { echo detail; echo 'Ran 3 tests in 1s'; }; stage_bad() { echo cause; false; }"
+
+    def lines(self, ci, runner):
+        return run(f"CI={ci}\n{self.STAGES}\n{runner} good bad").stdout.splitlines()
+
+    def test_only_a_failed_stage_shows_its_output(self):
+        for runner in ("one_by_one", "in_parallel"):
+            with self.subTest(runner):
+                lines = self.lines("false", runner)
+                self.assertEqual(sum(line.startswith("== good") for line in lines), 1)
+                self.assertIn("cause", lines)
+                self.assertNotIn("detail", lines)
+                self.assertNotIn("Ran 3 tests in 1s", lines)
+
+    def test_ci_keeps_the_closing_lines_of_a_stage_that_passed(self):
+        lines = self.lines("true", "one_by_one")
+        self.assertIn("Ran 3 tests in 1s", lines)
+        self.assertNotIn("detail", lines)
 
 
 class Skipping(unittest.TestCase):
