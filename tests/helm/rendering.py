@@ -28,6 +28,9 @@ secret=a
 otherSecret=b
 token=c
 tokenHash=d
+bucket=s3://vault/queue
+generation=2
+survivor=data-1-nsquorum-2
 """
 
 
@@ -108,3 +111,10 @@ def pod_specs(value):
 
 def containers(pod):
     return pod.get("initContainers", []) + pod["containers"]
+
+
+def mounted_claims(pod):
+    """The claim at each path of the pod's first container."""
+    claims = {volume["name"]: volume.get("persistentVolumeClaim") for volume in pod["volumes"]}
+    mounts = pod["containers"][0]["volumeMounts"]
+    return {mount["mountPath"]: claims[mount["name"]]["claimName"] for mount in mounts if claims[mount["name"]]}

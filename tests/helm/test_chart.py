@@ -18,6 +18,7 @@ from rendering import (
     Failed,
     containers,
     helm,
+    mounted_claims,
     pod_specs,
     template,
 )
@@ -67,6 +68,8 @@ class Refusals(unittest.TestCase):
         self.assert_refused({"replicas": 2}, "two nodes cannot survive")
         self.assert_refused({"tls": {"required": True}}, "tls.required needs tls.enabled")
         self.assert_refused({"restorePoints": {"enabled": True}}, "needs backup.enabled")
+        self.assert_refused(ALL_PODS | {"restore": {"enabled": True}}, "raise restore.generation")
+        self.assert_refused({"restore": {"enabled": True, "generation": 1}}, "or restore.survivors")
 
     def test_no_secret_is_generated_without_a_cluster(self):
         self.assert_refused({"secret": {"create": True}}, "Set secret.create=false")
@@ -189,8 +192,34 @@ class Adapting(unittest.TestCase):
         self.assertNotIn("claimName: nsquorum-backup", yaml.safe_dump(objects))
 
     def test_reused_values_need_none_of_these(self):
-        missing = dict.fromkeys(["nodes", "jobs", "serviceAccount", "externalService"])
+        missing = dict.fromkeys(["nodes", "jobs", "serviceAccount", "externalService", "restore"])
         self.assertEqual(template(ALL_PODS), template(ALL_PODS | missing))
+
+
+class Restoring(unittest.TestCase):
+    def job_pod(self, objects):
+        [name] = [name for name in objects if name.startswith("Job/")]
+        return objects[name]["spec"]["template"]["spec"]
+
+    def test_only_the_job_runs_and_it_gets_its_flags(self):
+        restore = {"enabled": True, "generation": 3, "from": "/backups/old", "flags": ["--no-resend"]}
+        objects = template(PRODUCTION | ALL_PODS | {"restore": restore})
+        self.assertFalse({"StatefulSet/nsquorum", "Deployment/nsquorum-backup"} & objects.keys())
+        pod = self.job_pod(objects)
+        self.assertLessEqual({"--from=/backups/old", "--no-resend"}, set(pod["containers"][0]["args"]))
+        self.assertEqual({"/backups": "nsquorum-backup", "/data": "data-3-nsquorum-0"}, mounted_claims(pod))
+
+    def test_survivors_need_no_backups(self):
+        survivors = ["data-nsquorum-1", "data-nsquorum-4"]
+        pod = self.job_pod(template({"restore": {"enabled": True, "generation": 1, "survivors": survivors}}))
+        paths = {f"/survivors/{claim}": claim for claim in survivors}
+        self.assertEqual(paths | {"/data": "data-1-nsquorum-0"}, mounted_claims(pod))
+        flags = [f"--data-path={path}" for path in paths]
+        self.assertEqual(["recover", *flags, "--into=/data", "--yes"], pod["containers"][0]["args"])
+
+    def test_values_that_stay_after_a_restore_change_nothing(self):
+        left = {"generation": 1, "from": "/backups/old", "flags": ["--no-resend"], "survivors": ["data-nsquorum-1"]}
+        self.assertEqual(template(ALL_PODS | {"restore": {"generation": 1}}), template(ALL_PODS | {"restore": left}))
 
 
 class Package(unittest.TestCase):

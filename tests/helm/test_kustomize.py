@@ -5,7 +5,18 @@ import unittest
 
 import yaml
 
-from rendering import MANIFESTS, NAMESPACE, PRODUCTION, TOPICS, containers, kustomize, merged, pod_specs, template
+from rendering import (
+    MANIFESTS,
+    NAMESPACE,
+    PRODUCTION,
+    TOPICS,
+    containers,
+    kustomize,
+    merged,
+    mounted_claims,
+    pod_specs,
+    template,
+)
 
 # The values for each component, in the order in which a kustomization lists the components.
 COMPONENTS = {
@@ -23,15 +34,20 @@ COMPONENTS = {
     "other-secret": {"secret": {"acceptOther": True}},
 }
 BASES = {"one": {"replicas": 1}, "three": {}}
+RESTORED_CLAIM = "PersistentVolumeClaim/data-2-nsquorum-0"
 
 
 def without_helm_details(objects):
     """Removes what only the chart needs. Each removal fails if the chart lacks it."""
     if claim := objects.get("PersistentVolumeClaim/nsquorum-backup"):
         del claim["metadata"]["annotations"]["helm.sh/resource-policy"]
-        if "Deployment/nsquorum-backup" not in objects:
+        if "EVERY" not in objects["ConfigMap/nsquorum-backup"]["data"]:
             [first_consumer] = [name for name in objects if name.startswith("Job/nsquorum-claim-")]
             del objects[first_consumer]
+    if claim := objects.get(RESTORED_CLAIM):
+        del claim["metadata"]["annotations"]["helm.sh/resource-policy"]
+        [name] = [name for name in objects if name.startswith("Job/nsquorum-restore-")]
+        objects["Job/nsquorum-restore-2"] = merged(objects.pop(name), {"metadata": {"name": "nsquorum-restore-2"}})
     if job := objects.get("Job/nsquorum-topics"):
         del job["metadata"]["annotations"]
     if deployment := objects.get("Deployment/nsquorum-backup"):
@@ -113,11 +129,35 @@ class SameObjects(unittest.TestCase):
         self.assert_same("three", *(name for name in COMPONENTS if name != "tls"))
         self.assert_same("one", *(name for name in COMPONENTS if name != "tls-required"))
 
-    def test_production_is_the_same_but_owns_no_namespace_and_no_claim(self):
-        names = ["backup", "tls", "accounts", "encryption"]
-        values = merged({"scaleGuard": {"enabled": False}}, PRODUCTION, *(COMPONENTS[name] for name in names))
+    def assert_same_in_production(self, components, values):
+        """Production owns no namespace, and no claim for backups."""
+        chosen = [COMPONENTS[name] for name in components if name in COMPONENTS]
+        values = merged({"scaleGuard": {"enabled": False}}, PRODUCTION, *chosen, values)
         chart = without_helm_details(template(values))
-        del chart["PersistentVolumeClaim/nsquorum-backup"]
-        manifests = kustomize("production", names)
+        chart.pop("PersistentVolumeClaim/nsquorum-backup", None)
+        manifests = kustomize("production", components)
         del manifests["Secret/nsquorum"]
+        if claim := manifests.get(RESTORED_CLAIM):
+            del claim["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/prune"]
+            del manifests["ConfigMap/nsquorum-topics"]  # the user's own
         self.assertEqual(comparable(manifests), comparable(chart))
+
+    def test_production(self):
+        self.assert_same_in_production(["backup", "tls", "accounts", "encryption"], {})
+
+    def test_production_with_a_bucket(self):
+        values = {"backup": {"bucket": "s3://vault/queue"}}
+        self.assert_same_in_production(["backup", "restore-points", "bucket", "tls", "encryption"], values)
+
+    def test_both_steps_of_a_restore(self):
+        names = ["backup", "restore-points", "topics", "pull-secret", "tls", "encryption"]
+        self.assert_same_in_production([*names, "restoring"], {"restore": {"generation": 2, "enabled": True}})
+        self.assert_same_in_production([*names, "restored"], {"restore": {"generation": 2}})
+
+    def test_recovering_reads_the_survivor_and_fills_the_new_claim(self):
+        objects = kustomize("production", ["backup", "encryption", "recovering"])
+        [pod] = pod_specs(objects["Job/nsquorum-restore-2"])
+        [container] = pod["containers"]
+        key = "--encryption-key-file=/etc/nsquorum-encryption/keys"
+        self.assertEqual(["recover", "--data-path=/survivor", "--into=/data", "--yes", key], container["args"])
+        self.assertEqual({"/survivor": "data-1-nsquorum-2", "/data": "data-2-nsquorum-0"}, mounted_claims(pod))

@@ -80,6 +80,20 @@ restorePoints:
   enabled: false
   every: 30s
 
+# A restore takes two upgrades. First raise `generation` and set `enabled`. When the Job is complete, unset `enabled`.
+restore:
+  # Names the nodes' claims, such as data-1-nsquorum-0, so each restore gets new volumes. Keep it afterwards. Above 0,
+  # nodes on empty volumes only join the restored cluster, and never found a new one.
+  generation: 0
+  # Stops the nodes and the backups, and runs a Job that fills the new volume of pod 0. It overwrites no data.
+  enabled: false
+  # One backup, or the .json file of a restore point. Empty means the newest.
+  from: ""
+  # Further flags of the Job's command, such as --until=2027-01-12T09:41:00Z.
+  flags: []
+  # Claims that have survived a lost majority, such as data-nsquorum-2. The Job then runs `recover` on them.
+  survivors: []
+
 # The text of a topics file: --set-file topics=topics.toml. A Job applies it after each install and upgrade, but not
 # after a rollback. Helm waits for that Job.
 topics: ""
@@ -117,7 +131,7 @@ nodes:
 jobs:
   # Merged into the resources of each container.
   resources: {}
-  # Their containers are named backup, verify, restore, claim, wait and apply.
+  # Their containers are named backup, verify, restore, recover, claim, wait and apply.
   podTemplate: {}
 
 serviceAccount:

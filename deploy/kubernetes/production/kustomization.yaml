@@ -1,5 +1,5 @@
 # Three nodes with safeguards for production. Create the namespace first: `kubectl delete -k` leaves it, and the claims.
-# For backups, list the component production/backup in place of components/backup.
+# The folders here are components. List one in place of the folder of the same name in ../components.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../three]

@@ -18,6 +18,14 @@
   {{- if and .Values.restorePoints.enabled (not .Values.backup.enabled) }}
     {{- fail "restorePoints.enabled needs backup.enabled, for its claim and its restore Job." }}
   {{- end }}
+  {{- if (.Values.restore).enabled }}
+    {{- if not .Values.restore.generation }}
+      {{- fail "restore.enabled needs new volumes: raise restore.generation." }}
+    {{- end }}
+    {{- if not (or .Values.backup.enabled .Values.restore.survivors) }}
+      {{- fail "restore.enabled needs backup.enabled, or restore.survivors." }}
+    {{- end }}
+  {{- end }}
 {{- end }}
 
 {{/*
@@ -33,9 +41,10 @@ ConfigMap. Only a namespace that Helm has yet to create needs the second lookup,
 {{/* How many pods it takes to use all of the nodes' claims that exist. */}}
 {{- define "nsquorum.podsWithClaims" }}
   {{- $pods := 0 }}
+  {{- $prefix := printf "%s-nsquorum-" (include "nsquorum.dataVolume" .) }}
   {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
-    {{- if regexMatch "^data-nsquorum-[0-9]+$" .metadata.name }}
-      {{- $pods = trimPrefix "data-nsquorum-" .metadata.name | atoi | add1 | max $pods }}
+    {{- if regexMatch (printf "^%s[0-9]+$" $prefix) .metadata.name }}
+      {{- $pods = trimPrefix $prefix .metadata.name | atoi | add1 | max $pods }}
     {{- end }}
   {{- end }}
   {{- $pods }}
@@ -55,6 +64,22 @@ ConfigMap. Only a namespace that Helm has yet to create needs the second lookup,
         "Install each cluster into a namespace of its own.") }}
     {{- end }}
 
+    {{- $volume := (first .spec.volumeClaimTemplates).metadata.name }}
+    {{- $generation := trimPrefix "data" $volume | trimPrefix "-" | atoi }}
+    {{- $wanted := int ($.Values.restore).generation }}
+    {{- if and ($.Values.restore).enabled (le $wanted $generation) }}
+      {{- fail (printf "restore.enabled needs new volumes: raise restore.generation to %d." (add1 $generation)) }}
+    {{- else if and (not ($.Values.restore).enabled) (ne $wanted $generation) }}
+      {{- include "nsquorum.refuse" (list
+        (printf "restore.generation is %d, but the nodes run on the volumes of generation %d." $wanted $generation)
+        "Keep that number. To restore, raise it and set restore.enabled.") }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{/* A restore makes a new StatefulSet, which may have fewer pods and other storage. */}}
+{{- define "nsquorum.checkSizes" }}
+  {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "nsquorum" }}
     {{- if lt (int $.Values.replicas) (int .spec.replicas) }}
       {{- include "nsquorum.refuse" (list
         (printf "replicas is %d, but there are %d pods." (int $.Values.replicas) (int .spec.replicas))
@@ -77,10 +102,25 @@ ConfigMap. Only a namespace that Helm has yet to create needs the second lookup,
 {{- define "nsquorum.checkClaims" }}
   {{- $pods := include "nsquorum.podsWithClaims" . | atoi }}
   {{- if lt (int .Values.replicas) $pods }}
+    {{- $last := printf "%s-nsquorum-%d" (include "nsquorum.dataVolume" .) (sub $pods 1) }}
     {{- include "nsquorum.refuse" (list
-      (printf "replicas is %d, but the claim data-nsquorum-%d exists." (int .Values.replicas) (sub $pods 1))
+      (printf "replicas is %d, but the claim %s exists." (int .Values.replicas) $last)
       "Its node may still hold topics."
       (printf "Set replicas to %d. Afterwards deploy/kubernetes/scale-down can remove nodes." $pods)) }}
+  {{- end }}
+{{- end }}
+
+{{/* Without a StatefulSet, only the claims tell that these values would start the cluster from before a restore. */}}
+{{- define "nsquorum.checkGeneration" }}
+  {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
+    {{- if and (regexMatch "^data-[0-9]+-nsquorum-[0-9]+$" .metadata.name) (not .metadata.deletionTimestamp) }}
+      {{- $generation := index (splitList "-" .metadata.name) 1 | atoi }}
+      {{- if gt $generation (int ($.Values.restore).generation) }}
+        {{- include "nsquorum.refuse" (list
+          (printf "The claim %s is of a later restore than these values." .metadata.name)
+          (printf "Set restore.generation to %d. To give that restore up, delete its claims." $generation)) }}
+      {{- end }}
+    {{- end }}
   {{- end }}
 {{- end }}
 

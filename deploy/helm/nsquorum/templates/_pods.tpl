@@ -27,6 +27,21 @@ tolerations: {{ toJson . }}
 {{- end }}
 {{- end }}
 
+{{/* The name of a node's volume. Its claims are named VOLUME-POD. With --reuse-values, `restore` may be missing. */}}
+{{- define "nsquorum.dataVolume" -}}
+data{{ with (.Values.restore).generation }}-{{ int . }}{{ end }}
+{{- end }}
+
+{{/* Keeps a pod off the machines that have a node. */}}
+{{- define "nsquorum.awayFromNodes" -}}
+affinity:
+  podAntiAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+    - topologyKey: kubernetes.io/hostname
+      labelSelector:
+        matchLabels: {app.kubernetes.io/name: nsquorum}
+{{- end }}
+
 {{- define "nsquorum.container" -}}
 image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 securityContext:

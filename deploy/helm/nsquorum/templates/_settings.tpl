@@ -2,7 +2,7 @@
 {{- define "nsquorum.settings" -}}
 NSQUORUM_AUDIT_TOPIC: {value: nsquorum-audit}
 
-{{- if eq (int .Values.replicas) 1 }}
+{{- if and (eq (int .Values.replicas) 1) (not (.Values.restore).generation) }}
 CLUSTER_SEEDS: {value: "nsquorum-0.nsquorum-headless:4170"}
 # Once the cluster has grown, pod 0 on an empty volume must join the others, and not found a second cluster.
 NSQUORUM_JOIN: {value: "nsquorum-1.nsquorum-headless:4170,nsquorum-2.nsquorum-headless:4170"}

@@ -26,30 +26,6 @@ spec:
   {{- include "nsquorum.clientVolumes" . | nindent 2 }}
 {{- end }}
 
-{{- define "nsquorum.restorePod" -}}
-metadata:
-  labels: {app.kubernetes.io/name: nsquorum-restore}
-spec:
-  restartPolicy: Never
-  {{- include "nsquorum.pod" . | nindent 2 }}
-  containers:
-  - name: restore
-    args:
-    - restore
-    - --from=$(BACKUPS)
-    - --data-path=/data
-    - --peer-broadcast-address=nsquorum-0.nsquorum-headless:4170
-    {{- if .Values.backup.oneCluster }}
-    - --one-cluster
-    {{- end }}
-    {{- include "nsquorum.encryptionFlag" . | nindent 4 }}
-    {{- include "nsquorum.backupContainer" . | nindent 4 }}
-    - {name: data, mountPath: /data}
-  volumes:
-  {{- include "nsquorum.backupVolumes" . | nindent 2 }}
-  - {name: data, persistentVolumeClaim: {claimName: data-nsquorum-0}}
-{{- end }}
-
 {{- if .Values.backup.enabled }}
 # Defaults. A Secret of the same name overrides them, and can add the variables for S3.
 apiVersion: v1
@@ -72,6 +48,8 @@ metadata:
 spec:
   {{- if .Values.restorePoints.enabled }}
   suspend: true # the Deployment makes the daily backup, and holds the volume
+  {{- else if (.Values.restore).enabled }}
+  suspend: true # no node runs
   {{- end }}
   schedule: {{ quote .Values.backup.schedule }}
   timeZone: Etc/UTC

@@ -1,6 +1,10 @@
 {{- include "nsquorum.checkValues" . }}
 {{- include "nsquorum.checkStatefulSet" . }}
+{{- if not (.Values.restore).enabled }}
+  {{- include "nsquorum.checkSizes" . }}
+{{- end }}
 {{- include "nsquorum.checkClaims" . }}
+{{- include "nsquorum.checkGeneration" . }}
 {{- if and .Release.IsUpgrade (include "nsquorum.seesKubernetes" .) }}
   {{- include "nsquorum.checkSecrets" . }}
 {{- end }}

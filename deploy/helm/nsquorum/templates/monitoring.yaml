@@ -38,7 +38,7 @@ metadata:
   labels: {{ toJson . }}
   {{- end }}
 spec:
-  {{- /* A link to deploy/monitoring/alerts.yaml. `helm package` includes the file's content. */}}
+  {{- /* A copy of deploy/monitoring/alerts.yaml, so that the chart's folder renders anywhere. */}}
   {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
 {{- end }}
 {{- end }}

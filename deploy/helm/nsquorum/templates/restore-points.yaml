@@ -22,7 +22,7 @@ spec:
   {{- include "nsquorum.clientVolumes" . | nindent 2 }}
 {{- end }}
 
-{{- if .Values.restorePoints.enabled }}
+{{- if and .Values.restorePoints.enabled (not (.Values.restore).enabled) }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:

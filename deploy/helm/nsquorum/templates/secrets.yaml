@@ -19,7 +19,7 @@ Kubernetes has said that there is none.
     {{- if include "nsquorum.podsWithClaims" . | atoi }}
       {{- include "nsquorum.refuse" (list
         "The volumes of an earlier cluster are here, but its Secret nsquorum is missing."
-        "Create that Secret again to keep the data, or delete the claims data-nsquorum-* to start empty.") }}
+        "Create that Secret again to keep the data, or delete the claims data-* to start empty.") }}
     {{- end }}
     {{- if and .Values.accounts.enabled $accounts }}
       {{- include "nsquorum.refuse" (list

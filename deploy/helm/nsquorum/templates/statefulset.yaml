@@ -12,12 +12,8 @@ spec:
   {{- with (.Values.nodes).stopWaitSeconds }}
   terminationGracePeriodSeconds: {{ add . 30 }}
   {{- end }}
-  affinity:
-    podAntiAffinity: # a machine that dies takes one node along, not two
-      requiredDuringSchedulingIgnoredDuringExecution:
-      - topologyKey: kubernetes.io/hostname
-        labelSelector:
-          matchLabels: {app.kubernetes.io/name: nsquorum}
+  # A machine that dies takes one node along, not two.
+  {{- include "nsquorum.awayFromNodes" . | nindent 2 }}
   {{- if .Values.zones.enabled }}
   topologySpreadConstraints:
   - topologyKey: topology.kubernetes.io/zone
@@ -35,7 +31,11 @@ spec:
     - --data-path=/data
     # What discovery tells clients; they may be in other namespaces.
     - --broadcast-address=$(POD_NAME).nsquorum-headless.$(POD_NAMESPACE).svc
+    {{- if (.Values.restore).generation }}
+    - --join=$(CLUSTER_SEEDS) # if the restore has failed, the nodes wait and do not found an empty cluster
+    {{- else }}
     - --cluster-seeds=$(CLUSTER_SEEDS)
+    {{- end }}
     - --peer-broadcast-address=$(POD_NAME).nsquorum-headless:4170
     - --cluster-secret-file=/etc/nsquorum/secret
     {{- include "nsquorum.encryptionFlag" . | nindent 4 }}
@@ -68,7 +68,7 @@ spec:
     resources: {{ toJson . }}
     {{- end }}
     volumeMounts:
-    - {name: data, mountPath: /data}
+    - {name: {{ include "nsquorum.dataVolume" . }}, mountPath: /data}
     - {name: secret, mountPath: /etc/nsquorum, readOnly: true}
     {{- if .Values.tls.enabled }}
     - {name: tls, mountPath: /etc/nsquorum-tls, readOnly: true}
@@ -88,6 +88,8 @@ spec:
   {{- include "nsquorum.encryptionVolume" . | nindent 2 }}
 {{- end }}
 
+{{- /* Only a new StatefulSet can have other claims, so a restore removes this one. */}}
+{{- if not (.Values.restore).enabled }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -104,10 +106,11 @@ spec:
     {{- include "nsquorum.nodeTemplate" (dict "root" . "pod" "nsquorum.nodePod") | nindent 4 }}
   volumeClaimTemplates: # immutable, so no label may name a version
   - metadata:
-      name: data
+      name: {{ include "nsquorum.dataVolume" . }}
       labels: {app.kubernetes.io/name: nsquorum}
     spec:
       accessModes: [ReadWriteOnce]
       storageClassName: {{ quote .Values.storage.className }}
       resources:
         requests: {storage: {{ quote .Values.storage.size }}}
+{{- end }}

@@ -34,7 +34,7 @@ volumeMounts:
 {{ include "nsquorum.clientMounts" . }}
 {{- end }}
 
-{{- if .Values.topics }}
+{{- if and .Values.topics (not (.Values.restore).enabled) }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

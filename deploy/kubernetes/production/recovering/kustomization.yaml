@@ -1,0 +1,27 @@
+# ../restoring after a lost majority: the Job runs `recover`, and reads no backup. `survivor` in
+# ../../settings/settings.env names the claim that is left, such as data-nsquorum-2.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+components: [../restoring]
+patches:
+# The survivor takes the place of the backups' volume, and is only read. The flag of components/encryption stays.
+- target: {kind: Job, labelSelector: app.kubernetes.io/name=nsquorum-restore}
+  patch: |
+    - {op: replace, path: /spec/template/spec/containers/0/name, value: recover}
+    - {op: replace, path: /spec/template/spec/containers/0/args/0, value: recover}
+    - {op: replace, path: /spec/template/spec/containers/0/args/1, value: --data-path=/survivor}
+    - {op: replace, path: /spec/template/spec/containers/0/args/2, value: --into=/data}
+    - {op: replace, path: /spec/template/spec/containers/0/args/3, value: --yes}
+    - {op: test, path: /spec/template/spec/containers/0/args/4, value: --one-cluster}
+    - {op: remove, path: /spec/template/spec/containers/0/args/4}
+    - op: replace
+      path: /spec/template/spec/containers/0/volumeMounts/0
+      value: {name: survivor, mountPath: /survivor}
+    - op: replace
+      path: /spec/template/spec/volumes/0
+      value: {name: survivor, persistentVolumeClaim: {claimName: ""}}
+replacements:
+- source: {kind: ConfigMap, name: settings, fieldPath: data.survivor}
+  targets:
+  - select: {kind: Job, labelSelector: app.kubernetes.io/name=nsquorum-restore}
+    fieldPaths: ["spec.template.spec.volumes.[name=survivor].persistentVolumeClaim.claimName"]

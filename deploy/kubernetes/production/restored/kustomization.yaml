@@ -1,0 +1,29 @@
+# Runs the nodes on the volumes of a restore. List it last, and keep it. `generation` in ../../settings/settings.env
+# names the claims, such as data-1-nsquorum-0.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+patches:
+- target: {kind: StatefulSet, name: nsquorum}
+  patch: |
+    - {op: replace, path: /spec/volumeClaimTemplates/0/metadata/name, value: data-GENERATION}
+    # If the restore has failed, the nodes wait and do not found an empty cluster.
+    - {op: test, path: /spec/template/spec/containers/0/args/3, value: --cluster-seeds=$(CLUSTER_SEEDS)}
+    - {op: replace, path: /spec/template/spec/containers/0/args/3, value: --join=$(CLUSTER_SEEDS)}
+- target: {kind: CronJob, name: nsquorum-restore}
+  patch: |
+    - op: replace
+      path: /spec/jobTemplate/spec/template/spec/volumes/1/persistentVolumeClaim/claimName
+      value: data-GENERATION-nsquorum-0
+replacements:
+- source: {kind: ConfigMap, name: settings, fieldPath: data.generation}
+  targets:
+  - select: {kind: StatefulSet, name: nsquorum}
+    fieldPaths: [spec.volumeClaimTemplates.0.metadata.name]
+    options: {delimiter: "-", index: 1}
+  - select: {kind: CronJob, name: nsquorum-restore}
+    fieldPaths: ["spec.jobTemplate.spec.template.spec.volumes.[name=data].persistentVolumeClaim.claimName"]
+    options: {delimiter: "-", index: 1}
+- source: {kind: StatefulSet, name: nsquorum, fieldPath: spec.volumeClaimTemplates.0.metadata.name}
+  targets:
+  - select: {kind: StatefulSet, name: nsquorum}
+    fieldPaths: ["spec.template.spec.containers.[name=nsquorum].volumeMounts.[mountPath=/data].name"]

@@ -1,0 +1,21 @@
+# kustomization.yaml fills in the generation and both specs.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: data-GENERATION-nsquorum-0
+  namespace: nsquorum
+  labels: {app.kubernetes.io/name: nsquorum}
+  annotations: # pod 0 takes the claim over when it leaves the manifests
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+    kustomize.toolkit.fluxcd.io/prune: disabled
+spec: {}
+---
+# It has no time to live, because self-healing would create it again. A second run would refuse the filled volume.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: nsquorum-restore-GENERATION
+  namespace: nsquorum
+  labels: {app.kubernetes.io/name: nsquorum-restore}
+spec: {}

@@ -1,0 +1,53 @@
+# Leaves out the nodes and the backups, and runs a Job that restores the newest backup to a new volume of pod 0.
+# List it last; it needs ../backup. When the Job is complete, list ../restored in its place.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+resources: [job.yaml]
+components: [../restored]
+patches:
+# Only a new StatefulSet can have other claims. Unlike `$patch: delete`, this mark lets your own patches find it.
+- target: {kind: StatefulSet|Deployment, name: nsquorum|nsquorum-backup}
+  patch: |
+    apiVersion: apps/v1
+    kind: StatefulSet
+    metadata:
+      name: nsquorum
+      annotations: {config.kubernetes.io/local-config: "true"}
+- target: {kind: Job, name: nsquorum-topics}
+  patch: |
+    apiVersion: batch/v1
+    kind: Job
+    metadata:
+      name: nsquorum-topics
+      annotations: {config.kubernetes.io/local-config: "true"}
+- target: {kind: CronJob, name: nsquorum-backup}
+  patch: |
+    - {op: add, path: /spec/suspend, value: true}
+# The Job waits for a machine without a node, because pod 0 will need the machine of the new volume.
+- target: {kind: CronJob, name: nsquorum-restore}
+  patch: |
+    - op: add
+      path: /spec/jobTemplate/spec/template/spec/affinity
+      value:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - topologyKey: kubernetes.io/hostname
+            labelSelector:
+              matchLabels: {app.kubernetes.io/name: nsquorum}
+replacements:
+- source: {kind: CronJob, name: nsquorum-restore, fieldPath: spec.jobTemplate.spec}
+  targets:
+  - select: {kind: Job, labelSelector: app.kubernetes.io/name=nsquorum-restore}
+    fieldPaths: [spec]
+- source: {kind: StatefulSet, name: nsquorum, fieldPath: spec.volumeClaimTemplates.0.spec}
+  targets:
+  - select: {kind: PersistentVolumeClaim, name: data-GENERATION-nsquorum-0}
+    fieldPaths: [spec]
+- source: {kind: ConfigMap, name: settings, fieldPath: data.generation}
+  targets:
+  - select: {kind: PersistentVolumeClaim, name: data-GENERATION-nsquorum-0}
+    fieldPaths: [metadata.name]
+    options: {delimiter: "-", index: 1}
+  - select: {kind: Job, labelSelector: app.kubernetes.io/name=nsquorum-restore}
+    fieldPaths: [metadata.name]
+    options: {delimiter: "-", index: 2}
