@@ -58,7 +58,7 @@ place() {
     [ "$1" != check ] || inputs+=(build/lint)
     case "$1" in invoices | ledger) inputs+=(examples) ;; esac
     [ "$1" != fuzz ] || inputs+=(fuzz build/fuzz.sh)
-    case "$1" in cargo-install | release | docker | kubernetes | helm) inputs+=(deploy) ;; esac
+    case "$1" in cargo-install | release | docker | kubernetes | helm | kubernetes-production) inputs+=(deploy) ;; esac
     [ "$1" != cargo-install ] || inputs+=(docs/operating/install.md)
     local key
     case "$commit" in
@@ -69,7 +69,7 @@ place() {
 }
 
 # Names of the lines, in the order in which they run: cheap ones first.
-lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness simulated-kinds storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade slips disasters false-verdicts membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install release docker kubernetes helm fuzz invoices ledger bench cluster-bench fresh-debian)
+lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness simulated-kinds storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade slips disasters false-verdicts membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install release docker kubernetes helm kubernetes-production fuzz invoices ledger bench cluster-bench fresh-debian)
 
 line_check() { ./dev check; }
 line_nsqjs_suite() { tests/interop/nsqjs_suite/run; }
@@ -88,6 +88,9 @@ line_release() { tests/package/release; }
 line_docker() { tests/docker/run --build; }
 line_kubernetes() { tests/kubernetes/run --rounds 10; }
 line_helm() { tests/kubernetes/run --chart; }
+line_kubernetes_production() { # also upgrades the last release's chart and manifests
+    other=${NSQUORUM_OTHER_BINARY:-$(previous_release)} && NSQUORUM_OTHER_BINARY=$other tests/kubernetes/run --production
+}
 line_fuzz() { build/fuzz.sh --runs 10000000; }
 line_invoices() { examples/invoices/run --count 5000; }
 line_ledger() { examples/ledger/tests/run --count 200000; }

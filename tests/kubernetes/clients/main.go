@@ -31,11 +31,13 @@ const (
 var (
 	authority = flag.String("tls-root-ca-file", "", "with it go-nsq uses TLS")
 	token     = flag.String("token", "", "of an account; with it the HTTP producer uses HTTPS, and trusts SSL_CERT_FILE")
+	maxPause  = flag.Duration("max-pause", 0, "the run fails if a producer gets no OK for longer; 0 allows any pause")
 )
 
 type journal struct {
 	mutex        sync.Mutex
 	happens      string
+	longestPause time.Duration
 	acknowledged map[string]bool
 	received     map[string]bool
 	progress     chan struct{} // full while there is news of received messages
@@ -71,6 +73,7 @@ func (j *journal) produce(name string, publish func(body string) error, stop <-c
 		longest = max(longest, length)
 		j.mutex.Lock()
 		j.acknowledged[body] = true
+		j.longestPause = max(j.longestPause, length)
 		if length > notable {
 			fmt.Printf("figure: %s: no OK for %.1f s while %s %s\n", name, length.Seconds(), j.happens, failure)
 		}
@@ -206,6 +209,10 @@ func main() {
 	}
 	fmt.Printf("%d passed, %d failed\n", len(j.acknowledged)-len(missing), len(missing))
 	if len(missing) > 0 || len(j.acknowledged) == 0 {
+		os.Exit(1)
+	}
+	if *maxPause > 0 && j.longestPause > *maxPause {
+		fmt.Printf("FAILED: a producer got no OK for %.1f s\n", j.longestPause.Seconds())
 		os.Exit(1)
 	}
 }

@@ -24,6 +24,9 @@ scale_down() { "$work/kubernetes/scale-down" "$1" --namespace "$queue"; }
 step_grow() {
     scale_up 3
     same 3 "$(for i in 0 1 2; do nsquorum node show "nsquorum-$i" | grep -o 'zone-[0-9]'; done | sort -u | wc -l)"
+}
+
+step_five() {
     scale_up 5
     apply one zones scale-guard backup tls
     same 5 "$(q get statefulset nsquorum -o 'jsonpath={.spec.replicas}')"

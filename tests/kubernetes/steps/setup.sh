@@ -98,5 +98,5 @@ step_delivered() {
         echo "clients $where the cluster:"
         cat "$work/$where.out"
     done
-    [ $status = 0 ] || failed "messages are missing"
+    [ $status = 0 ] || failed "messages are missing, or a producer has waited too long"
 }

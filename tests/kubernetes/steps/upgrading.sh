@@ -1,0 +1,128 @@
+# shellcheck shell=bash
+# From the last release's chart and manifests to these, and on to production.
+: "${here:?}" "${work:?}" "${binary:?}" "${chart:?}"
+previous=$work/previous
+
+image_of_chart() { echo "registry.example/nsquorum:$(sed -n 's/^appVersion: //p' "$1/Chart.yaml")"; }
+
+# Both images get the tags that their charts expect.
+step_previous_release() {
+    local release i
+    release=$(printf '%s\n' "$here"/../releases/format-* | sort -V | tail -n 1)
+    mkdir -p "$previous"
+    git -C "$here/../.." archive "$(cat "$release/commit"):deploy" | tar --extract --directory "$previous"
+    [ -n "${NSQUORUM_OTHER_BINARY:-}" ] ||
+        echo "NOT RUN: the last release's program, which NSQUORUM_OTHER_BINARY names; its manifests get this one"
+    "$here/../../deploy/image" "${NSQUORUM_OTHER_BINARY:-$binary}" "$(image_of_chart "$previous/helm/nsquorum")" \
+        "$work/previous.tar"
+    import_image "$work/previous.tar"
+    for i in {1..5}; do
+        "$here/cluster" on "node-$i" ctr -n k8s.io images tag --force registry.example/nsquorum:1 \
+            "$(image_of_chart "$chart")" > /dev/null
+    done
+}
+
+# What an upgrade must keep.
+identities() { node_ids && q get secret/nsquorum pvc/nsquorum-backup -o 'jsonpath={.items[*].metadata.uid}'; }
+
+runs_in_production() {
+    local i
+    rolled_out
+    healthy 3
+    same '630 630 630' "$(node_pods spec.terminationGracePeriodSeconds)"
+    for i in 0 1 2; do same "$("$binary" --version)" "$(q exec "nsquorum-$i" -- nsquorum --version)"; done
+}
+
+step_upgrade_chart() {
+    local queue=upgraded before
+    restricted_namespace "$queue"
+    quietly h install main "$previous/helm/nsquorum" --set backup.enabled=true,backup.schedule=@yearly \
+        --set image.repository=registry.example/nsquorum,storage.className=local,storage.size=5Gi
+    healthy 3
+    publish_ledger
+    step_backup
+    before=$(identities)
+    start_clients
+
+    event "the last release's chart is upgraded"
+    quietly h upgrade main "$chart" --reuse-values --wait
+    rolled_out
+    healthy 3
+    event "it gets the production values"
+    quietly h upgrade main "$chart" --reuse-values --values "$chart/values-production.yaml" --wait
+    runs_in_production
+    step_delivered
+    same "$before" "$(identities)"
+    has_ledger
+    step_backup
+    kubectl delete namespace "$queue" --wait=false > /dev/null
+}
+
+# apply_folder BASE COMPONENT...: an operator's own folder. The paths are relative to $work.
+apply_folder() {
+    mkdir -p "$work/moved"
+    cat > "$work/moved/kustomization.yaml" <<YAML
+resources: [../$1]
+namespace: moved
+replicas: [{name: nsquorum, count: 3}]
+components: [$(printf '../%s, ' "${@:2}")]
+patches:
+- target: {kind: CronJob}
+  patch: |
+    - {op: add, path: /spec/suspend, value: true} # whatever the time of day
+YAML
+    kubectl apply -k "$work/moved" > /dev/null
+}
+
+apply_production() { apply_folder kubernetes/production kubernetes/production/backup "${@/#/kubernetes/production/}"; }
+
+step_move_manifests() {
+    local queue=moved before
+    setting image "$(image_of_chart "$previous/helm/nsquorum")"
+    cp "$work/kubernetes/settings/settings.env" "$previous/kubernetes/settings/"
+    apply_folder previous/kubernetes/three previous/kubernetes/components/backup
+    healthy 3
+    publish_ledger
+    step_backup
+    before=$(identities)
+    start_clients
+
+    event "the last release's manifests are moved to production"
+    setting image "$(image_of_chart "$chart")"
+    apply_production
+    runs_in_production
+    step_delivered
+    same "$before" "$(identities)"
+    has_ledger
+}
+
+# both_steps COMPONENT GENERATION: `kubectl apply` prunes nothing, so the StatefulSet and the Job are deleted here.
+both_steps() {
+    setting generation "$2"
+    apply_production "$1"
+    q delete statefulset nsquorum > /dev/null
+    job_succeeds "nsquorum-restore-$2"
+    q delete job "nsquorum-restore-$2" > /dev/null
+    apply_production restored
+    healthy 3
+    has_ledger
+}
+
+# Restores the backup that the last release has made.
+step_restore_manifests() {
+    local queue=moved before
+    limit_by_quota
+    printf 'generation=\nsurvivor=data-1-nsquorum-1\n' >> "$work/kubernetes/settings/settings.env"
+    both_steps restoring 1
+
+    publish_ledger
+    healthy 3
+    lose_volumes nsquorum-{0,2}
+    both_steps recovering 2
+
+    before=$(claims)
+    kubectl delete -k "$work/moved" > /dev/null
+    ready 0
+    same "$before" "$(claims)"
+    same Active "$(kubectl get namespace "$queue" -o 'jsonpath={.status.phase}')"
+}
