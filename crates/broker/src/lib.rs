@@ -27,6 +27,7 @@ mod forwarding;
 mod histories;
 mod host;
 mod hosted_topics;
+mod idle_stats;
 mod known_channels;
 mod known_nodes;
 mod late_finishes;

@@ -66,6 +66,7 @@ impl TopicHost for Broker {
                 cluster,
                 windows: inner.windows.clone(),
                 figures: inner.figures.clone(),
+                idle_stats: inner.idle_stats.clone(),
                 space: Arc::clone(&inner.config.space),
                 peers: inner.peers.get().cloned(),
                 known_channels: inner.config.known_channels.clone(),

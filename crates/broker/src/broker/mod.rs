@@ -48,6 +48,7 @@ use crate::allowances::Allowances;
 use crate::figures::FigureBoard;
 use crate::forward_requests::Forwarding;
 use crate::host::Host;
+use crate::idle_stats::IdleStats;
 use crate::known_channels::ChannelSource;
 use crate::latency::LatencySettings;
 use crate::lockout::LastLockout;
@@ -132,6 +133,7 @@ struct Inner {
     subscriptions: AtomicU64,
     publishers: AtomicU64,
     figures: FigureBoard,
+    idle_stats: IdleStats,
     audit_topic: Arc<OnceLock<TopicName>>,
     last_lockout: LastLockout,
     host: OnceLock<Arc<Host>>,
@@ -170,6 +172,7 @@ impl Broker {
             subscriptions: AtomicU64::new(1),
             publishers: AtomicU64::new(1),
             figures: FigureBoard::default(),
+            idle_stats: IdleStats::default(),
             audit_topic: Arc::default(),
             last_lockout: LastLockout::default(),
             host: OnceLock::new(),

@@ -110,16 +110,22 @@ impl Broker {
         topics.map(|(name, _)| name).collect()
     }
 
-    /// Statistics of the topics that this node leads, by name.
+    /// Statistics for the metrics of the topics that this node leads, by name. It wakes no idle topic, so it is no
+    /// source for lists of clients or for latencies.
     pub async fn led_stats(&self) -> Vec<TopicStats> {
-        let tasks = self
-            .led_topics()
-            .iter()
-            .filter_map(|topic| self.existing(topic))
-            .collect();
+        let mut idle = Vec::new();
+        let mut tasks = Vec::new();
+        for topic in self.led_topics() {
+            match self.group_of(&topic).and_then(|group| self.inner.idle_stats.of(group)) {
+                Some(stats) => idle.push(stats),
+                None => tasks.extend(self.existing(&topic)),
+            }
+        }
         // If the leadership has just moved, another node answers, and shows the topic itself.
         let mut led = stats_of(tasks, None, LED_STATS_TIMEOUT).await;
         led.retain(|topic| topic.is_leader);
+        led.append(&mut idle);
+        led.sort_by(|one, other| one.name.cmp(&other.name));
         led
     }
 

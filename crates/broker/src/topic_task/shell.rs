@@ -16,7 +16,8 @@ use super::roles::{RoleOutput, TopicRoles};
 use super::window_budget::WindowBudget;
 use super::work_timer::WorkTimer;
 use crate::allowances::Allowances;
-use crate::figures::{FigureBoard, TopicFigures};
+use crate::figures::{FigureBoard, Poster, TopicFigures};
+use crate::idle_stats::{IdleStats, IdleStatsSlot};
 use crate::known_channels::ChannelSource;
 use crate::latency::LatencySettings;
 use crate::leader_proxy::ProxyOutput;
@@ -68,6 +69,7 @@ pub(crate) struct TopicTask {
     pub(crate) cluster: Arc<dyn Cluster>,
     pub(crate) windows: WindowBudget,
     pub(crate) figures: FigureBoard,
+    pub(crate) idle_stats: IdleStats,
     pub(crate) audit_topic: Arc<OnceLock<TopicName>>,
     pub(crate) last_lockout: LastLockout,
     pub(crate) space: Arc<dyn Fn() -> SpaceState + Send + Sync>,
@@ -97,6 +99,7 @@ impl TopicTask {
         leader.mark_changed();
         let mut timer = WorkTimer::new();
         let mut poster = self.figures.poster(self.name.clone(), self.group);
+        let mut idle_stats = self.idle_stats.slot(self.group);
         loop {
             let (mut read, mut first_event) = (Vec::new(), None);
             if !roles.has_more() {
@@ -121,11 +124,12 @@ impl TopicTask {
                     found = located(&mut leader) => roles.located(found, self.now()),
                     () = self.sleep_until(wake_at), if wake_at.is_some() => {}
                     () = poster.due() => {
-                        poster.post(self.figures(&roles, false));
+                        self.post(&roles, &mut poster, &mut idle_stats);
                         continue;
                     }
                 }
             }
+            idle_stats.clear();
             timer.begin(self.now());
             if let Some(peers) = &self.peers {
                 peers.inform(self.group);
@@ -168,7 +172,7 @@ impl TopicTask {
             self.transmit(&mut bundles);
             roles.tell_flushed();
             if poster.stepped(roles.leads().is_some()) {
-                poster.post(self.figures(&roles, false));
+                self.post(&roles, &mut poster, &mut idle_stats);
             }
             let bytes = roles.window_bytes();
             roles.set_window_bytes_max(self.windows.report(window_bytes, bytes));
@@ -201,6 +205,13 @@ impl TopicTask {
             inputs.for_each(|input| roles.input(input, now));
             roles.step(now)
         })
+    }
+
+    fn post(&self, roles: &TopicRoles, poster: &mut Poster, idle_stats: &mut IdleStatsSlot) {
+        poster.post(self.figures(roles, false));
+        if let Some(leader) = roles.as_leader() {
+            idle_stats.fill(leader.stats(self.now()));
+        }
     }
 
     fn figures(&self, roles: &TopicRoles, with_holders: bool) -> Option<TopicFigures> {

@@ -15,7 +15,7 @@ use clap::{Args, value_parser};
 use nsquorum_consensus::BUSY_FROM_TOPICS;
 use nsquorum_links::MeshOrder;
 
-use self::cluster::SteadyCluster;
+use self::cluster::{Node, SteadyCluster};
 use self::counts::{Footprint, print_work};
 use self::load::Load;
 use crate::tuning::Tuning;
@@ -105,6 +105,8 @@ fn count(arguments: &Arguments) -> Result<()> {
         Ok(COUNTED.as_secs_f64())
     })?;
     print_work(cluster, "per second with a console", poll_console)?;
+    let waking = cluster.nodes.iter().filter(|node| scrape_wakes_a_topic(node));
+    println!("while idle: nodes whose scrape wakes a topic: {}", waking.count());
     print_work(cluster, "per topic after a scrape", scrape)?;
     print_bursts_after_new_links(cluster);
     print_work(cluster, "per change of leader", kill_leader)?;
@@ -124,6 +126,14 @@ fn poll_console(cluster: &mut SteadyCluster) -> Result<f64> {
     cluster.pass(CONSOLE_POLL);
     ensure!(answered.try_recv() == Ok(true), "the console got no snapshot");
     Ok(CONSOLE_POLL.as_secs_f64())
+}
+
+/// A scrape that has asked a topic has to wait for the answer.
+fn scrape_wakes_a_topic(node: &Node) -> bool {
+    let broker = node.broker();
+    let scrape = std::pin::pin!(broker.led_stats());
+    let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+    node.running.enter(|| scrape.poll(&mut context).is_pending())
 }
 
 /// Asks every node for what `/metrics` shows of its topics, and waits for the monitors' reports. Returns the topics.

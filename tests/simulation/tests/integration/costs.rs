@@ -66,7 +66,7 @@ fn between_distant_nodes_the_pipeline_fills_and_a_lease_is_kept_for_a_while() {
 }
 
 #[test]
-fn idle_topics_take_turns_after_new_links_and_send_no_rows_after_a_scrape() {
+fn idle_topics_take_turns_after_new_links_and_sleep_through_a_scrape() {
     let printed = costs(&["--topics=600"]);
     for kind in ["raft", "broker"] {
         let all = count(&printed, &format!("after new links: {kind} frames"));
@@ -75,4 +75,6 @@ fn idle_topics_take_turns_after_new_links_and_send_no_rows_after_a_scrape() {
     }
     let rows = count(&printed, "per topic after a scrape: monitor bytes");
     assert!(rows <= 100.0, "{printed}");
+    let waking = count(&printed, "while idle: nodes whose scrape wakes a topic");
+    assert!(waking < 1.0, "{printed}");
 }

@@ -7,6 +7,7 @@ use nsquorum_topic::SessionId;
 use super::TopicLeader;
 use crate::figures::TopicFigures;
 use crate::operation::Operation;
+use crate::stats::TopicStats;
 use crate::topic_input::{BodyRoom, ClientRequest, Publish};
 use crate::topic_leader::consumers::{Attaching, acknowledge_events, lease_events};
 use crate::topic_leader::delivery::ConsumerId;
@@ -136,6 +137,10 @@ impl TopicLeader {
     /// `wall` is what the nodes' clocks show `now`.
     pub(crate) fn figures(&self, now: Monotonic, wall: WallTime, with_holders: bool) -> TopicFigures {
         self.reports().figures(now, wall, with_holders)
+    }
+
+    pub(crate) fn stats(&self, now: Monotonic) -> TopicStats {
+        self.reports().stats(None, None, now)
     }
 
     const fn reports(&self) -> Reports<'_> {
