@@ -254,6 +254,12 @@ impl Channel {
         self.exceptions.get(&seq).copied()
     }
 
+    /// Whether the message was given up and redriven, and has not failed since.
+    pub fn is_revived(&self, seq: Seq) -> bool {
+        self.exception(seq)
+            .is_some_and(|exception| exception.attempts == Attempts::new(0))
+    }
+
     /// How many numbers below `end` are unfinished; `end` is normally [`crate::TopicState::readable_end`].
     pub fn unfinished_below(&self, end: Seq) -> u64 {
         SeqRange::until(Seq::default(), end).map_or(0, |range| self.unfinished_in(range))

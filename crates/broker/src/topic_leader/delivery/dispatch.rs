@@ -141,6 +141,8 @@ impl Dispatcher {
                     cause: RequeueCause::Requeue,
                     consumer: Box::default(),
                 });
+            } else if served.is_overtaken(seq, found) {
+                served.queue.keep_overtaken(seq, attempts);
             } else if alone.is_none() && found.goes_alone(seq, attempts) {
                 served.queue.keep_for_lone_attempt(seq, attempts);
                 alone = served.isolate(found, topic.stepped_at);
@@ -173,6 +175,9 @@ impl Dispatcher {
             if let Next::Message { message, attempts } = &stop {
                 served.queue.give_back(message.seq, *attempts);
             }
+        }
+        if served.release_overtaken(found) {
+            self.postponed.insert(channel);
         }
         if served.is_in_doubt(topic.stepped_at) {
             self.hold_back(channel, topic.stepped_at);

@@ -69,6 +69,16 @@ impl Line {
         }
     }
 
+    /// The numbers behind `first`, ascending.
+    fn numbers(&self, first: Seq) -> impl Iterator<Item = Seq> + '_ {
+        let mut seq = first;
+        self.gaps.iter().filter_map(move |gap| {
+            let is_long = *gap == LONG_GAP;
+            seq = seq.plus(u64::from(if is_long { u32::MAX } else { *gap }));
+            (!is_long).then_some(seq)
+        })
+    }
+
     fn bytes(&self) -> u64 {
         (LINE_BYTES + self.gaps.capacity() * size_of::<u32>()) as u64
     }
@@ -240,6 +250,12 @@ impl KeyOrder {
                 .any(|seq| self.behind(*seq) > 0 || self.unreadable == Some(*seq))
     }
 
+    /// The messages that were read and wait behind this one, ascending. Some may be finished.
+    pub(super) fn numbers_behind(&self, seq: Seq) -> impl Iterator<Item = Seq> + '_ {
+        let line = self.firsts.get(&seq).and_then(|key| self.lines.get(key)?.1.as_ref());
+        line.into_iter().flat_map(move |line| line.numbers(seq))
+    }
+
     /// How many messages were read that wait behind this one.
     pub(super) fn behind(&self, seq: Seq) -> u64 {
         let line = self.firsts.get(&seq).and_then(|key| self.lines.get(key)?.1.as_ref());
@@ -260,6 +276,7 @@ mod tests {
             last: Seq::new(1),
         };
         numbers.into_iter().for_each(|seq| line.push(seq));
+        assert_eq!(Vec::from_iter(line.numbers(Seq::new(1))), numbers);
         let popped = std::iter::successors(Some(Seq::new(1)), |seq| line.pop(*seq));
         assert_eq!(popped.skip(1).collect::<Vec<_>>(), numbers);
     }

@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Channel, Seq, SeqSet, TopicState};
+use nsquorum_topic::{Channel, GIVEN_UP_MAX, Seq, SeqSet, TopicState};
 
 use self::in_flight::MessagesInFlight;
 use self::pace::Pace;
@@ -100,6 +100,29 @@ impl ServedChannel {
             numbers.add(seq);
             self.queue.revive(&numbers);
         }
+    }
+
+    /// Whether a given-up message that was redriven has to wait: later messages of its key went on while it was
+    /// finished, and one of them may still be in flight.
+    pub(in crate::topic_leader) fn is_overtaken(&self, seq: Seq, channel: &Channel) -> bool {
+        if !channel.rules().is_ordered || !channel.is_revived(seq) {
+            return false;
+        }
+        // The keys of unread messages are not known yet.
+        let unread = self.in_flight.range(self.queue.unread_from()..).map(|(seq, _)| *seq);
+        // Only other redriven messages can stand between this one and the one in flight.
+        let of_its_key = self.queue.numbers_behind(seq).take(GIVEN_UP_MAX);
+        let mut suspects = unread.chain(of_its_key.filter(|later| self.in_flight.contains_key(later)));
+        suspects.any(|later| !channel.is_finished(later))
+    }
+
+    /// Lets the overtaken messages go on that need not wait any more. Returns whether there were any.
+    pub(in crate::topic_leader) fn release_overtaken(&mut self, channel: &Channel) -> bool {
+        let free = Vec::from_iter(self.queue.overtaken().filter(|seq| !self.is_overtaken(*seq, channel)));
+        for seq in &free {
+            self.queue.release_overtaken(*seq);
+        }
+        !free.is_empty()
     }
 
     /// Tells the node's budget how many messages are in flight. Returns how many may be.

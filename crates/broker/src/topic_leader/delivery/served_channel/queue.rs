@@ -147,6 +147,26 @@ impl ChannelQueue {
         self.set_aside.lone.insert(seq, attempts);
     }
 
+    /// The message that was next has to wait, because a later message of its key may be in flight.
+    pub(in crate::topic_leader) fn keep_overtaken(&mut self, seq: Seq, attempts: Attempts) {
+        self.set_aside.overtaken.insert(seq, attempts);
+    }
+
+    pub(super) fn overtaken(&self) -> impl Iterator<Item = Seq> + '_ {
+        self.set_aside.overtaken.keys().copied()
+    }
+
+    pub(super) fn release_overtaken(&mut self, seq: Seq) {
+        if let Some(attempts) = self.set_aside.overtaken.remove(&seq) {
+            self.give_back(seq, attempts);
+        }
+    }
+
+    /// Of an ordered channel: see [`KeyOrder::numbers_behind`].
+    pub(super) fn numbers_behind(&self, seq: Seq) -> impl Iterator<Item = Seq> + '_ {
+        self.order.iter().flat_map(move |order| order.numbers_behind(seq))
+    }
+
     /// Those that need no lone attempt any more, being finished or under other settings, go back to their places.
     pub(super) fn has_lone_attempt(&mut self, channel: &Channel) -> bool {
         while let Some(first) = self.set_aside.lone.first_entry() {

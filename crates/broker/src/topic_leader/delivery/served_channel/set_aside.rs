@@ -36,6 +36,8 @@ pub(super) struct SetAside {
     returned: BTreeMap<Seq, Attempts>,
     /// They wait for a consumer that holds nothing else.
     pub(super) lone: BTreeMap<Seq, Attempts>,
+    /// Given-up messages that were redriven. They wait until no later message of their key is in flight.
+    pub(super) overtaken: BTreeMap<Seq, Attempts>,
     /// Bodies of some of these messages that are not in the window.
     fetched: Cached<BTreeMap<Seq, MessageView>>,
     is_fetching: bool,
@@ -95,6 +97,7 @@ impl SetAside {
         }
         self.returned.remove(&seq).is_some()
             || self.lone.remove(&seq).is_some()
+            || self.overtaken.remove(&seq).is_some()
             || self.deferred.remove(seq)
             || self.sets.remove(seq)
     }
@@ -106,6 +109,7 @@ impl SetAside {
         self.places.clear();
         self.returned.clear();
         self.lone.clear();
+        self.overtaken.clear();
         self.fetched = Cached::default();
     }
 

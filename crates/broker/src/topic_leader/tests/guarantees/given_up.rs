@@ -3,7 +3,7 @@
 use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode, Selection, TopicChange};
 use nsquorum_storage::SpaceState;
 
-use super::rig::{NOTHING, REQ, Rig};
+use super::rig::{NOTHING, ORDER, REQ, Rig};
 use crate::leases::{DeliveryToken, LeaseOutcome};
 use crate::topic_context::LeaderLimits;
 use crate::topic_leader::tests::channel;
@@ -72,6 +72,42 @@ fn a_fin_that_is_sent_again_does_not_finish_a_redriven_message() {
         assert_eq!(rig.held(worker), [1]);
         assert_eq!(rig.consumers[worker].held[0].token.attempts.get(), 1);
     }
+}
+
+#[test]
+fn a_redriven_message_waits_for_the_later_one_of_its_key_that_is_in_flight() {
+    for (outcome, changes_leader) in [
+        (LeaseOutcome::Finished, false),
+        (REQ, false),
+        (LeaseOutcome::Finished, true),
+    ] {
+        let mut rig = Rig::new(ORDER);
+        rig.publish("a/x b/x c/x d/y");
+        let worker = rig.subscribe("billing", 10);
+        give_up(&mut rig, worker, 1);
+        redrive(&mut rig, "billing", ChangeOptions::default()).unwrap();
+        if changes_leader {
+            rig.lead_again();
+        }
+        rig.publish("e/z");
+        rig.rest();
+        assert_eq!(rig.held(worker), [4, 2, 5]);
+        rig.end(worker, 2, outcome);
+        assert_eq!(rig.held(worker), [4, 5, 1]);
+        rig.finish(worker, 1);
+        assert_eq!(rig.held(worker), [4, 5, if outcome == REQ { 2 } else { 3 }]);
+    }
+}
+
+#[test]
+fn a_redriven_message_does_not_wait_for_other_keys() {
+    let mut rig = Rig::new(ORDER);
+    rig.publish("a/x b/y c/x");
+    let worker = rig.subscribe("billing", 10);
+    give_up(&mut rig, worker, 1);
+    give_up(&mut rig, worker, 2);
+    redrive(&mut rig, "billing", ChangeOptions::default()).unwrap();
+    assert_eq!(rig.held(worker), [3, 2]);
 }
 
 #[test]
