@@ -203,13 +203,11 @@ impl Outcomes {
                 let steps = Vec::from_iter(history.steps.iter().map(|step| step.kind.clone()));
                 let is_exact = history.ending == ending && steps == life.steps;
                 let is_true = history.ending == ending || ending.is_some() && history.ending == Some(Ending::Unknown);
-                // Cancelling a dead letter discards it, but only the log before shows that it was dead.
-                let was_cancelled_dead = history.ending == Some(Ending::Cancelled) && ending == Some(Ending::Discarded);
                 let lacks_proof = state.index_point(seq).is_none() || ending == Some(Ending::Unknown);
                 let is_right = if history.is_complete {
                     is_exact
                 } else {
-                    (is_true || was_cancelled_dead) && lacks_proof
+                    is_true && lacks_proof
                 };
                 ensure!(
                     is_right,

@@ -35,6 +35,10 @@ pub enum MessageOutcome {
 as_word!(MessageOutcome);
 
 impl MessageOutcome {
+    /// Explains [`BeforeChannel`](Self::BeforeChannel). A deleted channel takes its histories along.
+    pub const BEFORE_CHANNEL_NOTE: &str =
+        "The channel was created later. A deleted channel of the same name may have had the message.";
+
     /// For people.
     pub const fn words(self) -> &'static str {
         match self {
@@ -44,7 +48,7 @@ impl MessageOutcome {
             Self::Cancelled => "cancelled",
             Self::Discarded => "discarded",
             Self::SkippedBySeek => "skipped by a seek",
-            Self::BeforeChannel => "never had it",
+            Self::BeforeChannel => "older than the channel",
             Self::SampledOut => "sampled out",
             Self::Dropped => "dropped",
             Self::Unknown => "ending unknown",

@@ -35,7 +35,7 @@ pub(super) fn card(context: &Context<'_>, detail: &MessageDetail) -> Option<Bloc
 fn timeline(context: &Context<'_>, place: &Whereabouts) -> Block {
     let mut rows = vec![Block::Row("free", bold(&place.channel))];
     if place.history.outcome == Some(MessageOutcome::BeforeChannel) {
-        rows.push(Block::Row("", small("The channel was created later.")));
+        rows.push(Block::Row("", small(MessageOutcome::BEFORE_CHANNEL_NOTE)));
     } else {
         rows.extend(place.history.steps.iter().map(|step| step_row(context, step)));
     }

@@ -44,6 +44,7 @@ pub(super) fn paragraph(detail: &MessageDetail) -> String {
     for place in detail.channels.iter().filter(|place| !place.history.steps.is_empty()) {
         lines.push(format!("{}: {}", place.channel, verdict(place)));
         if place.history.outcome == Some(MessageOutcome::BeforeChannel) {
+            lines.push(format!("  {}", MessageOutcome::BEFORE_CHANNEL_NOTE));
             continue;
         }
         for step in &place.history.steps {
@@ -73,9 +74,7 @@ pub(super) fn paragraph(detail: &MessageDetail) -> String {
 
 fn verdict(place: &Whereabouts) -> String {
     let words = place.history.outcome.map_or("not finished", MessageOutcome::words);
-    if place.history.outcome == Some(MessageOutcome::BeforeChannel) {
-        format!("{words}; the channel was created later")
-    } else if place.history.is_complete {
+    if place.history.is_complete || place.history.outcome == Some(MessageOutcome::BeforeChannel) {
         words.to_owned()
     } else {
         format!("{words}; steps may be missing")

@@ -220,7 +220,14 @@ impl ChannelTrace {
                 self.end(Ending::Dropped(*cause), time)
             }
             Event::Withdraw { channel, .. } if is_own(channel) && phase == Phase::Open => {
-                self.withdraw(Ending::Cancelled, time)
+                // Cancelling a dead letter discards it, and the event is the same.
+                let may_have_died = milestone.view.is_some() && self.progress.may_have_missed_death();
+                let ending = if may_have_died {
+                    Ending::Unknown
+                } else {
+                    Ending::Cancelled
+                };
+                self.withdraw(ending, time)
             }
             Event::Withdraw { channel, .. } if (is_own(channel) || is_view(channel)) && may_be(Phase::Dead) => {
                 self.withdraw(Ending::Discarded, time)

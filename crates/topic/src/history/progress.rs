@@ -61,6 +61,11 @@ impl Progress {
         ..Self::FRESH
     };
 
+    /// After a gap, only a reopening or a failure that the message has survived proves that it is no dead letter.
+    pub(super) fn may_have_missed_death(self) -> bool {
+        self.has_gap && !self.is_under_limit && self.attempts != Some(Attempts::new(0))
+    }
+
     pub(super) fn encode(self, out: &mut Vec<u8>) {
         let plain = PLAIN_PHASES.iter().position(|phase| *phase == self.phase);
         out.put_u8(plain.unwrap_or_default() as u8);

@@ -9,6 +9,7 @@ mod failures;
 mod format;
 mod forwarding;
 mod given_up;
+mod histories;
 mod kept_log;
 mod order_keys;
 mod set_ups;

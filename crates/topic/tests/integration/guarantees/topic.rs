@@ -17,6 +17,8 @@ pub(super) struct Topic {
     term: u64,
     pub(super) time: u64,
     pub(super) level: nsquorum_ids::FeatureLevel,
+    /// By their indexes.
+    pub(super) batches: std::collections::BTreeMap<LogIndex, BatchView>,
 }
 
 impl Topic {
@@ -27,6 +29,7 @@ impl Topic {
             term: 1,
             time: 0,
             level: FeatureLevel::SETTINGS,
+            batches: std::collections::BTreeMap::new(),
         }
     }
 
@@ -60,7 +63,9 @@ impl Topic {
         let (term, time) = (Term::new(self.term), LogTime::new(self.time));
         let payload = builder.finish(term, Seq::new(first), time, self.level);
         let at = self.position();
-        let applied = self.state.apply_batch(at, &BatchView::parse(payload.freeze()).unwrap());
+        let batch = BatchView::parse(payload.freeze()).unwrap();
+        let applied = self.state.apply_batch(at, &batch);
+        self.batches.insert(at.index, batch);
         assert!(TopicState::decode(&self.state.encode()).as_ref() == Ok(&self.state));
         applied.unwrap()
     }
