@@ -9,4 +9,4 @@ mod visible;
 
 pub use body::{Body, BodyForm, Token, TokenKind, hex_dump, lossy_text};
 pub use units::{bytes, counted, duration, number, rate};
-pub use visible::{Piece, pieces, shell_word, shortened, visible};
+pub use visible::{Piece, pieces, shell_word, shortened, visible, visible_json};

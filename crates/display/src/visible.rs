@@ -47,6 +47,13 @@ pub fn visible(text: &str) -> Cow<'_, str> {
     Cow::Owned(shown.collect())
 }
 
+/// JSON without white space between its tokens, with an escape for each hidden character. Its values stay the same.
+pub fn visible_json(json: &str) -> Cow<'_, str> {
+    HIDDEN.replace_all(json, |hidden: &regex::Captures<'_>| -> String {
+        hidden[0].encode_utf16().map(|unit| format!("\\u{unit:04x}")).collect()
+    })
+}
+
 /// At most so many characters of the text, and a sign that there were more.
 pub fn shortened(text: &str, chars_max: usize) -> Cow<'_, str> {
     match text.char_indices().nth(chars_max) {
@@ -78,6 +85,14 @@ mod tests {
             "a<U+001B>[2J<U+202E>ü<U+200B><U+000A><U+009B>"
         );
         assert_eq!(shortened("äöü", 2), "äö…");
+    }
+
+    #[test]
+    fn json_gets_escapes_that_stand_for_the_same_text() {
+        assert_eq!(
+            visible_json("{\"a\":\"\u{9b}2J\u{202e}ü\u{e0041}\"}"),
+            r#"{"a":"\u009b2J\u202eü\udb40\udc41"}"#
+        );
     }
 
     proptest! {

@@ -12,7 +12,7 @@ use nsquorum_node::complaint::complain;
 use nsquorum_node::exit::Exit;
 use nsquorum_protocol::TopicName;
 
-use super::output::{Common, print};
+use super::output::{Common, json_line, print};
 use super::reaching::{Nodes, Refusal, Unreached, lacks_route, parse};
 
 /// For a page, while the topic has no leader.
@@ -88,7 +88,7 @@ pub(crate) async fn verify(address: &str, digest: Option<&str>, json: bool) -> a
     }
     checked.warnings.iter().for_each(|warning| complain(&visible(warning)));
     print(&match &checked.damage {
-        _ if json => serde_json::to_string(&checked)?,
+        _ if json => json_line(&checked)?,
         Some(damage) => format!("DAMAGED: {}", visible(damage)),
         None => format!(
             "{}: {} in {}, from number {} on\ndigest {}",

@@ -12,7 +12,7 @@ use nsquorum_node::complaint::complain;
 use nsquorum_node::exit::Exit;
 use nsquorum_protocol::TopicName;
 
-use super::output::{Common, print_to_reader, table, time};
+use super::output::{Common, json_line, print_to_reader, table, time};
 use super::reaching::if_supported;
 use super::reaching::{Nodes, code_of};
 use super::{history, views};
@@ -40,8 +40,8 @@ pub(crate) struct FindArgs {
     /// Show the message with this id, and what became of it in each channel.
     #[arg(long, value_parser = Id::typed)]
     id: Option<Id>,
-    /// Search every body, and read histories to their end. Without it the search stops after a hit by key or whole id,
-    /// or after 20 hits.
+    /// Search every body, and read histories to their end. Without it the search stops after 20 hits, or with the page
+    /// that has a hit by key or whole id.
     #[arg(long)]
     all: bool,
     #[command(flatten)]
@@ -121,7 +121,7 @@ async fn search(args: FindArgs, nodes: &Nodes) -> anyhow::Result<Exit> {
         if !found.hits.is_empty() {
             let heading_lines = usize::from(shown.len() > found.hits.len());
             let lines: Vec<String> = match common.json {
-                true => found.hits.iter().map(serde_json::to_string).collect::<Result<_, _>>()?,
+                true => found.hits.iter().map(json_line).collect::<Result<_, _>>()?,
                 false => hits(&found.hits)
                     .lines()
                     .skip(heading_lines)

@@ -106,7 +106,7 @@ fn show_backup(verified: &backup::Verified, args: &VerifyArgs) -> Exit {
 
 fn show(report: &Report, args: &VerifyArgs) -> Exit {
     let text = if args.json {
-        report.to_json()
+        nsquorum_display::visible_json(&report.to_json()).into_owned()
     } else {
         report.to_string()
     };
@@ -120,7 +120,7 @@ fn show(report: &Report, args: &VerifyArgs) -> Exit {
 /// Cuts unsynced bytes behind the durable mark; refuses if acknowledged data would be lost.
 pub(crate) fn repair(args: &RepairArgs) -> Exit {
     let say = |text: &str, cut: Value| match args.json {
-        true => print(&json!({"cut": cut}).to_string()),
+        true => print(&nsquorum_display::visible_json(&json!({"cut": cut}).to_string())),
         false => print(text),
     };
     match nsquorum_storage::inspect::repair(&args.directory) {

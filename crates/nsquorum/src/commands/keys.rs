@@ -17,7 +17,7 @@ use nsquorum_protocol::{ChannelName, Limits, TopicName};
 use serde::Serialize;
 
 use super::changing::{Changing, on_topic};
-use super::output::print;
+use super::output::{json_line, print};
 use super::reaching::code_of;
 
 #[derive(Debug, Subcommand)]
@@ -163,7 +163,7 @@ fn test(rule: &KeyRule, files: &[PathBuf], json: bool) -> anyhow::Result<Exit> {
             (tested.error, exit) = (Some(format!("{error:#}")), Exit::Failed);
         }
         if json {
-            print(&serde_json::to_string(&tested)?)?;
+            print(&json_line(&tested)?)?;
             continue;
         }
         let key = tested.key.map(|key| key.replace('\n', "\\n"));

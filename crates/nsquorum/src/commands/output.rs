@@ -7,7 +7,7 @@ use comfy_table::presets::NOTHING;
 use comfy_table::{CellAlignment, Table};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use nsquorum_api::Timestamp;
-use nsquorum_display::visible;
+use nsquorum_display::{visible, visible_json};
 use nsquorum_node::complaint::complain;
 use serde::Serialize;
 
@@ -34,7 +34,7 @@ impl Common {
     /// Prints what has happened, for people or for programs.
     pub(super) fn say(&self, text: &str, json: &impl Serialize) -> anyhow::Result<()> {
         match self.json {
-            true => print(&serde_json::to_string(json)?),
+            true => print(&json_line(json)?),
             false => print(text),
         }
     }
@@ -55,6 +55,11 @@ impl Common {
         }
         print(&text(rows))
     }
+}
+
+/// The value as one line of JSON in which no character acts on a terminal.
+pub(super) fn json_line(value: &impl Serialize) -> serde_json::Result<String> {
+    Ok(visible_json(&serde_json::to_string(value)?).into_owned())
 }
 
 /// Prints the text and a newline. A reader that has had enough is no error.

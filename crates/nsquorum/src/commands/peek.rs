@@ -9,7 +9,7 @@ use nsquorum_keys::join_parts;
 use nsquorum_node::complaint::complain;
 use nsquorum_protocol::{ChannelName, TopicName};
 
-use super::output::Common;
+use super::output::{Common, json_line};
 use super::reaching::{Nodes, parse};
 
 /// Characters of a body in a line for people.
@@ -125,7 +125,7 @@ pub(super) async fn print(
         for message in &messages {
             let bytes = match form {
                 Form::Line => format!("{}\n", line(message)).into_bytes(),
-                Form::Json => format!("{}\n", serde_json::to_string(message)?).into_bytes(),
+                Form::Json => format!("{}\n", json_line(message)?).into_bytes(),
                 Form::Raw => [if is_first { &b""[..] } else { b"\n" }, whole_body(message)?].concat(),
             };
             is_first = false;

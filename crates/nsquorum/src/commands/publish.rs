@@ -14,7 +14,7 @@ use nsquorum_node::complaint::complain;
 use nsquorum_protocol::TopicName;
 use serde::Serialize;
 
-use super::output::print;
+use super::output::{json_line, print};
 use crate::commands::reaching::{NodeArgs, Refusal, Repeat, Unreached, in_query, with_advice};
 use crate::commands::reading::announce_creation;
 
@@ -112,7 +112,7 @@ pub(crate) async fn run(args: PubArgs) -> anyhow::Result<()> {
         };
         published.dedup_key = args.key.or_else(|| key("dedup_key"));
         published.order_key = args.order_key.or_else(|| key("order_key"));
-        print(&serde_json::to_string(&published)?)?;
+        print(&json_line(&published)?)?;
     }
     Ok(())
 }

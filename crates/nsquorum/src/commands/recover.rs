@@ -67,7 +67,11 @@ impl NewClusterOutput {
         fields["data_path"] = json!(new.directory.to_string_lossy());
         fields["peer_address"] = json!(new.address);
         fields["topics"] = kept.map(|topic| topic.name.as_str()).collect();
-        _ = writeln!(io::stdout().lock(), "{fields}");
+        _ = writeln!(
+            io::stdout().lock(),
+            "{}",
+            nsquorum_display::visible_json(&fields.to_string())
+        );
     }
 }
 

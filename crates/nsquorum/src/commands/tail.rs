@@ -12,6 +12,7 @@ use nsquorum_environment::Environment;
 use nsquorum_node::complaint::complain;
 use nsquorum_protocol::{ChannelName, LOOKING_CHANNEL_PREFIX, TopicName};
 
+use super::output::json_line;
 use super::peek::{next_page, whole_body};
 use super::reading::{announce_creation, ask};
 use crate::commands::reaching::{NodeArgs, Nodes, TcpNodes, Unreached, parse};
@@ -155,7 +156,7 @@ fn as_json(delivered: &nsquorum_client::Message) -> anyhow::Result<Vec<u8>> {
         size: delivered.body.len() as u64,
         body: delivered.body.to_vec(),
     };
-    Ok(serde_json::to_vec(&message)?)
+    Ok(json_line(&message)?.into_bytes())
 }
 
 struct Tail {
@@ -228,8 +229,8 @@ impl Tail {
             let messages = next_page(&self.peek_at, &self.topic, &mut wanted, false).await?;
             for message in &messages {
                 let body = whole_body(message)?;
-                let json = self.json.then(|| serde_json::to_vec(message)).transpose()?;
-                if !print_body(json.as_deref().unwrap_or(body), out)? {
+                let json = self.json.then(|| json_line(message)).transpose()?;
+                if !print_body(json.as_ref().map_or(body, String::as_bytes), out)? {
                     return Ok(false);
                 }
             }

@@ -7,7 +7,7 @@ use nsquorum_api::v1::Role;
 use ring::digest::{SHA256, digest};
 use ring::rand::{SecureRandom as _, SystemRandom};
 
-use super::output::print;
+use super::output::{json_line, print};
 
 const TOKEN_BYTES: usize = 32;
 
@@ -89,7 +89,7 @@ pub(crate) fn run(commands: TokenCommands) -> anyhow::Result<()> {
             .map(|grant| format!(" {grant}")),
     );
     print(&match json {
-        true => serde_json::json!({"name": name, "role": role, "token": token, "line": line}).to_string(),
+        true => json_line(&serde_json::json!({"name": name, "role": role, "token": token, "line": line}))?,
         false => format!(
             "The token, for --token-file, the console and a client's AUTH secret. It is stored nowhere:\n{token}\n\n\
              Its line for --admin-tokens-file of every node:\n{line}"

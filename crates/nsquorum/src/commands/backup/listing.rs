@@ -8,7 +8,7 @@ use nsquorum_backup::{Catalog, Point, StoredBackup, Target, keys_of};
 use nsquorum_node::complaint::complain;
 use serde::Serialize;
 
-use crate::commands::output::{or_dash, print, table};
+use crate::commands::output::{json_line, or_dash, print, table};
 
 /// Flags of `backups`.
 #[derive(Debug, Args)]
@@ -90,7 +90,7 @@ pub(crate) async fn list(args: ListArgs) -> anyhow::Result<()> {
     }
     anyhow::ensure!(!rows.is_empty(), "there is no backup in {}", args.place);
     if args.json {
-        return rows.iter().try_for_each(|row| print(&serde_json::to_string(row)?));
+        return rows.iter().try_for_each(|row| print(&json_line(row)?));
     }
     let cells = |row: Row<'_>| {
         [

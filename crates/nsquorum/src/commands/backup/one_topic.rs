@@ -21,7 +21,7 @@ use super::scratch::with_scratch;
 use super::terminal::Terminal;
 use super::uploading::{UploadNode, await_replicas};
 use crate::commands::changing::HEADING;
-use crate::commands::output::print;
+use crate::commands::output::{json_line, print};
 use crate::commands::reaching::{AskedArgs, Nodes, code_of};
 use crate::commands::recover::NewClusterOutput;
 
@@ -200,7 +200,7 @@ impl Restore<'_> {
             ));
         }
         if self.output.json {
-            print(&json.to_string())?;
+            print(&json_line(&json)?)?;
         }
         Ok(())
     }

@@ -77,7 +77,7 @@ impl Observer for Terminal {
                 "incomplete_topics": manifest.incomplete_topics, "cut": manifest.cut, "time": manifest.as_of(),
                 "held_ms": held_ms,
             });
-            say(&json.to_string());
+            say(&nsquorum_display::visible_json(&json.to_string()));
         } else {
             say(&format!(
                 "{path}: {} sent, {} there before",

@@ -72,7 +72,7 @@ impl Report {
                 "dry_run": is_dry, "messages": self.messages, "queues": self.queues, "uncertain": self.uncertain,
                 "damaged": self.is_damaged, "notes": self.text.lines().collect::<Vec<_>>(),
             });
-            _ = writeln!(out, "{object}");
+            _ = writeln!(out, "{}", nsquorum_display::visible_json(&object.to_string()));
             return;
         }
         _ = write!(out, "{}", self.text);

@@ -10,6 +10,7 @@ use std::time::Duration;
 use clap::Args;
 use nsquorum_api::cluster::{self, Report};
 use nsquorum_api::{ProblemCode, State};
+use nsquorum_display::visible_json;
 use nsquorum_node::cli::parse_duration;
 use nsquorum_node::complaint::explain;
 use nsquorum_node::exit::Exit;
@@ -86,7 +87,9 @@ async fn watch(args: &StatusArgs, nodes: &Nodes) {
     loop {
         let text = match look(args, nodes).await {
             Ok((text, _)) => text,
-            Err(error) if args.json => serde_json::json!({"error": explain(&error)}).to_string(),
+            Err(error) if args.json => {
+                visible_json(&serde_json::json!({"error": explain(&error)}).to_string()).into_owned()
+            }
             Err(error) => explain(&error),
         };
         if writeln!(std::io::stdout(), "{clear}{text}").is_err() {
@@ -100,7 +103,7 @@ async fn look(args: &StatusArgs, nodes: &Nodes) -> anyhow::Result<(String, Exit)
     let (_, answer) = nodes.read(cluster::STATUS).await?;
     let report: Report = parse(&answer)?;
     let text = match args.json {
-        true => String::from_utf8_lossy(&answer).into_owned(),
+        true => visible_json(String::from_utf8_lossy(&answer).as_ref()).into_owned(),
         false => page::text(&report, args.all),
     };
     let has_warnings = match &report.details[..] {
