@@ -2,12 +2,13 @@
 
 import re
 import shutil
+import time
 import unittest
 
 from harness.nodes import seed_flags
 from harness.waiting import wait_for
 
-from fixture import KEEP, Site, nsquorum, numbered, until_equal
+from fixture import KEEP, Site, invoice, nsquorum, numbered, until_equal
 
 EARLY, LATE, NEW = (numbered(5, prefix) for prefix in ("early", "late", "new"))
 
@@ -108,14 +109,53 @@ class Restores(unittest.TestCase):
 
     def test_a_keeping_host_waits_at_a_stranger_until_it_is_adopted(self):
         self.begin(KEEP)
+        self.adopt_at_stranger()
+
+    def adopt_at_stranger(self):
         self.replace_cluster()
-        named = wait_for(
-            "the way out", lambda: re.search(r"hosts adopt (\w+)", self.host.ask("status").stdout.replace("\n   ", ""))
-        )
+        waiting = self.id_to_adopt("unrelated cluster")
         self.assertEqual((self.cluster.stats("invoices"), self.cluster.hosts()), (None, {}))
         self.cluster.create("invoices")
-        self.cluster.ask("hosts", "adopt", named[1])
+        self.cluster.ask("hosts", "adopt", waiting)
         self.assert_stored(NEW)
+
+    def id_to_adopt(self, cause):
+        """What the host's status names when it waits for this cause."""
+
+        def found():
+            return re.search(rf"{cause}.*hosts adopt (\w+)", " ".join(self.host.ask("status").stdout.split()))
+
+        return wait_for("the way out", found)[1]
+
+    def test_a_host_that_returns_resends_what_the_stranger_took_and_stays(self):
+        self.begin(KEEP)
+        self.adopt_at_stranger()
+        self.cluster.kill()
+        stranger = shutil.copytree(self.cluster.data, self.site.folder / "stranger")
+        self.cluster.restore(self.vault)
+        self.host.publish("invoices", ["last"])
+        self.cluster.ask("hosts", "adopt", self.id_to_adopt("earlier cluster"))
+        self.assert_stored([*EARLY, *LATE, *NEW, "last"])
+        self.cluster.lose_disk()
+        shutil.copytree(stranger, self.cluster.data)
+        self.cluster.restart()
+        self.host.publish("invoices", ["later"])
+        self.id_to_adopt("unrelated cluster")
+        self.assertEqual(self.cluster.bodies("invoices"), NEW)
+
+    def test_a_key_that_was_reused_after_its_window_is_resent_and_a_retry_is_not(self):
+        self.begin(KEEP)
+        self.cluster.create("reminders", "dedup_key=json:/number", "dedup_window=1s")
+        self.cluster.ask("backup", f"--to={self.vault}")
+        self.host.publish("reminders", [invoice(1), invoice(1)])
+        self.host.until_forwarded("reminders")
+        time.sleep(2)  # Nothing but time ends a window.
+        self.host.publish("reminders", [invoice(1), invoice(1)])
+        self.host.until_forwarded("reminders")
+        self.assertEqual(len(self.cluster.bodies("reminders")), 2)
+        self.cluster.restore(self.vault)
+        wait_for("the host's word that the cluster has everything", self.host.may_retire)
+        self.assertEqual(len(self.cluster.bodies("reminders")), 2)
 
     def test_another_host_follows_a_stranger_and_says_so(self):
         self.begin()

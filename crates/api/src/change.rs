@@ -40,7 +40,7 @@ pub enum Change {
     UndrainNode(NodeId),
     /// Drains a node, and then removes it for good.
     RemoveNode(NodeId),
-    /// Admits the forwarding nodes of another lineage.
+    /// Admits the forwarding nodes of the cluster with this id.
     AdoptHosts(ClusterId),
     /// Forgets the forwarding nodes with this name or id.
     ForgetHost(String),

@@ -3,7 +3,7 @@
 //! The body is little-endian:
 //!
 //! ```text
-//! 4    "NSQf"
+//! 4    "NSQf", or "NSQr" for a resend, which has at least one message
 //! u64  run
 //! u64  dead letters at the forwarding node, if it reports them now; else 0
 //! u64  number of the newest message that the cluster has of the run; 0 for none
@@ -11,6 +11,7 @@
 //! then the messages, ascending by number:
 //!   u64  number
 //!   u64  fingerprint
+//!   u64  age in milliseconds; only in a resend
 //!   u32  remaining delay in milliseconds
 //!   u32  CRC32C of the body
 //!   u8   bytes of the given dedup key, the key
@@ -35,11 +36,13 @@ pub const FORWARD: &str = "/forward";
 pub const MESSAGES_MAX: usize = 8192;
 
 /// What a request with one message has beside that message's body, at most.
-pub const OVERHEAD_BYTES_MAX: usize = HEADER_BYTES + MESSAGE_HEADER_BYTES + 2 * u8::MAX as usize;
+pub const OVERHEAD_BYTES_MAX: usize = HEADER_BYTES + MESSAGE_HEADER_BYTES + AGE_BYTES + 2 * u8::MAX as usize;
 
 const MAGIC: &[u8] = b"NSQf";
+const RESEND_MAGIC: &[u8] = b"NSQr";
 const HEADER_BYTES: usize = 36;
 const MESSAGE_HEADER_BYTES: usize = 30;
+const AGE_BYTES: usize = 8;
 
 /// Messages of one run of a forwarding node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -124,6 +127,8 @@ pub struct ForwardedMessage {
     pub number: u64,
     /// Made from its body and the nanosecond of its publish.
     pub fingerprint: u64,
+    /// Set if it is resent after a restore: the time since its publish. All messages of a request have one, or none.
+    pub age_ms: Option<u64>,
     /// What is left of its delay.
     pub defer_ms: u32,
     /// Of the body, made where the producer's bytes arrived.
@@ -197,7 +202,8 @@ impl ForwardRequest {
     pub fn encode(&self) -> Bytes {
         let bytes: usize = self.messages.iter().map(ForwardedMessage::encoded_len).sum();
         let mut out = Vec::with_capacity(HEADER_BYTES + bytes);
-        out.put_slice(MAGIC);
+        let is_resend = self.messages.iter().any(|message| message.age_ms.is_some());
+        out.put_slice(if is_resend { RESEND_MAGIC } else { MAGIC });
         out.put_u64_le(self.run);
         out.put_u64_le(self.dead_letters);
         out.put_u64_le(self.newest.number);
@@ -205,6 +211,9 @@ impl ForwardRequest {
         for message in &self.messages {
             out.put_u64_le(message.number);
             out.put_u64_le(message.fingerprint);
+            if is_resend {
+                out.put_u64_le(message.age_ms.unwrap_or_default());
+            }
             out.put_u32_le(message.defer_ms);
             out.put_u32_le(message.crc32c);
             for key in [&message.dedup_key, &message.order_key] {
@@ -223,9 +232,11 @@ impl ForwardRequest {
     /// What is wrong with it.
     pub fn parse(body: &Bytes) -> Result<Self, InvalidRequest> {
         let mut reader = Reader::new(body);
-        if reader.take(MAGIC.len()) != Some(MAGIC) {
-            return Err(InvalidRequest::Header);
-        }
+        let is_resend = match reader.take(MAGIC.len()) {
+            Some(MAGIC) => false,
+            Some(RESEND_MAGIC) if body.len() > HEADER_BYTES => true,
+            _ => return Err(InvalidRequest::Header),
+        };
         let run = reader.u64().ok_or(InvalidRequest::Header)?;
         let dead_letters = reader.u64().ok_or(InvalidRequest::Header)?;
         let newest = MessageMark {
@@ -238,7 +249,8 @@ impl ForwardRequest {
                 return Err(InvalidRequest::TooMany);
             }
             let place = messages.len() + 1;
-            let message = ForwardedMessage::read(&mut reader, body).ok_or(InvalidRequest::Truncated(place))?;
+            let message =
+                ForwardedMessage::read(&mut reader, body, is_resend).ok_or(InvalidRequest::Truncated(place))?;
             let previous = messages.last().map_or(0, |last| last.number);
             // Ranges of numbers need room behind their last one.
             if message.number <= previous || message.number > u64::MAX / 2 {
@@ -284,12 +296,14 @@ impl RefusedMessage {
 impl ForwardedMessage {
     /// The bytes that it takes in a request.
     pub const fn encoded_len(&self) -> usize {
-        MESSAGE_HEADER_BYTES + self.dedup_key.len() + self.order_key.len() + self.body.len()
+        let age_bytes = if self.age_ms.is_some() { AGE_BYTES } else { 0 };
+        MESSAGE_HEADER_BYTES + age_bytes + self.dedup_key.len() + self.order_key.len() + self.body.len()
     }
 
-    fn read(reader: &mut Reader<'_>, whole: &Bytes) -> Option<Self> {
+    fn read(reader: &mut Reader<'_>, whole: &Bytes, is_resent: bool) -> Option<Self> {
         let number = reader.u64()?;
         let fingerprint = reader.u64()?;
+        let age_ms = if is_resent { Some(reader.u64()?) } else { None };
         let defer_ms = reader.u32()?;
         let crc32c = reader.u32()?;
         let dedup_bytes = reader.u8()?.into();
@@ -301,6 +315,7 @@ impl ForwardedMessage {
         Some(Self {
             number,
             fingerprint,
+            age_ms,
             defer_ms,
             crc32c,
             dedup_key,
@@ -318,6 +333,7 @@ mod tests {
         ForwardedMessage {
             number,
             fingerprint: 11,
+            age_ms: None,
             defer_ms: 7,
             crc32c: crc32c::crc32c(body.as_bytes()),
             dedup_key: "RE-17".into(),
@@ -346,6 +362,18 @@ mod tests {
         let request = ForwardRequest::parse(&encoded(messages.clone())).unwrap();
         assert_eq!((request.run, request.dead_letters, request.messages), (9, 2, messages));
         assert_eq!((request.newest.number, request.newest.fingerprint), (2, 5));
+    }
+
+    #[test]
+    fn a_resend_carries_the_age_of_each_message() {
+        let resent = |number, age_ms| ForwardedMessage {
+            age_ms: Some(age_ms),
+            ..message(number, "a")
+        };
+        let messages = vec![resent(3, 60_000), resent(4, 0)];
+        let body = encoded(messages.clone());
+        assert_eq!(body.len(), HEADER_BYTES + 2 * messages[0].encoded_len());
+        assert_eq!(ForwardRequest::parse(&body).unwrap().messages, messages);
     }
 
     #[test]

@@ -78,7 +78,7 @@ pub struct ChannelOfTopic {
 pub struct ReportAnswer {
     /// Who answers.
     pub cluster: ClusterIdentity,
-    /// Whether an operator has admitted the hosts of the report's lineage.
+    /// Whether an operator has admitted the hosts of the report's cluster.
     pub adopts: bool,
     /// `None` from a node that may not know of all restores.
     pub restores: Option<Restores>,

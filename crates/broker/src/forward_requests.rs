@@ -46,6 +46,8 @@ pub(crate) struct Forwarded {
 pub(crate) struct ForwardedSource {
     pub(crate) number: Seq,
     pub(crate) fingerprint: u64,
+    /// Whether it comes in a resend, whose messages have the timestamps of their first publish.
+    pub(crate) is_resent: bool,
     pub(crate) given: GivenKeys,
 }
 
@@ -84,6 +86,8 @@ pub(crate) enum OutboxRequest {
         count_max: usize,
         /// The request expects the last mark that this lineage has given.
         lineage: Option<ClusterId>,
+        /// The copies that these lineages have taken are reopened first.
+        stand_ins: Vec<ClusterId>,
         answer: oneshot::Sender<ForwardRequest>,
     },
     /// The cluster has answered for the messages of this request.

@@ -54,6 +54,12 @@ impl Mark {
 }
 
 impl Gap {
+    /// Has every mark that a topic can give.
+    pub const EVERYTHING: Self = Self {
+        after: Mark::without_log(0),
+        last_id: u64::MAX,
+    };
+
     /// A restored log may end with entries that were never committed, and whose ids a later leader has given to other
     /// messages. So the marks of later terms are lost whatever their ids.
     pub const fn contains(&self, mark: Mark) -> bool {

@@ -10,7 +10,7 @@ use bytes::BufMut;
 use nsquorum_ids::{ClusterId, Gap, Mark};
 
 use crate::format::{FormatError, Reader};
-use crate::{LogTime, RunId, SeqSet};
+use crate::{LogTime, RunId, Seq, SeqSet};
 
 const LOTS_MAX: usize = 256;
 
@@ -52,6 +52,7 @@ pub struct Copies {
     /// Of the last lot that was released.
     released: Option<Acknowledgement>,
     incomplete_at: Option<LogTime>,
+    resend_end: Seq,
 }
 
 impl Acknowledgement {
@@ -120,6 +121,11 @@ impl Copies {
         self.incomplete_at
     }
 
+    /// One past the last copy that was ever reopened. Unfinished messages below it are being resent.
+    pub const fn resend_end(&self) -> Seq {
+        self.resend_end
+    }
+
     pub(crate) fn add(&mut self, lot: Lot) {
         self.numbers.append(&lot.numbers);
         self.lots.push_back(lot);
@@ -172,6 +178,9 @@ impl Copies {
             }
         }
         self.numbers = self.numbers.split_off_missing(&lost);
+        if let Some(last) = lost.last() {
+            self.resend_end = self.resend_end.max(last.next());
+        }
         if self.released.is_some_and(|released| released.is_in(lineage, gap)) {
             self.incomplete_at = Some(wall_time);
             // Earlier copies were released too, which a restore of an older backup would need.
@@ -191,13 +200,13 @@ impl Copies {
     }
 
     pub(crate) fn encoded_bytes_max(&self) -> u64 {
-        const FIXED: u64 = 56;
+        const FIXED: u64 = 64;
         const LOT: u64 = 128;
         FIXED + LOT * self.lots.len() as u64 + self.numbers.encoded_bytes_max()
     }
 
     /// `u16 lots, each the number set, u64 bytes, u64 run, its mark, u64 log time; u8 1 if a released mark follows;
-    /// u64 wall time of the last incomplete resend, or 0`.
+    /// u64 wall time of the last incomplete resend, or 0; u64 end of the reopened numbers`.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.put_u16_le(self.lots.len() as u16);
         for lot in &self.lots {
@@ -212,6 +221,7 @@ impl Copies {
             released.encode(out);
         }
         out.put_u64_le(self.incomplete_at.map_or(0, LogTime::get));
+        out.put_u64_le(self.resend_end.get());
     }
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
@@ -231,6 +241,7 @@ impl Copies {
         }
         let incomplete_at = reader.u64(what)?;
         copies.incomplete_at = (incomplete_at > 0).then_some(LogTime::new(incomplete_at));
+        copies.resend_end = Seq::new(reader.u64(what)?);
         Ok(copies)
     }
 }

@@ -30,7 +30,7 @@ fn refuse_rest(rest: &Action) -> Result<(), Error> {
         ("node", rest.node.is_some()),
         ("client", rest.client.is_some()),
         ("host", rest.host.is_some()),
-        ("lineage", rest.lineage.is_some()),
+        ("cluster", rest.cluster.is_some()),
         ("id", rest.id.is_some()),
         ("ids", rest.ids.is_some()),
         ("with_withdrawn", rest.with_withdrawn),
@@ -281,11 +281,11 @@ impl Admin {
                 to: self.node_id(take(&mut action.to, "to")?).await?,
             },
             Kind::DisconnectClient => return Err(invalid("that changes neither a topic nor a node")),
-            Kind::AdoptHosts => match ClusterId::parse(&take(&mut action.lineage, "lineage")?) {
-                Some(lineage) => Change::AdoptHosts(lineage),
+            Kind::AdoptHosts => match ClusterId::parse(&take(&mut action.cluster, "cluster")?) {
+                Some(cluster) => Change::AdoptHosts(cluster),
                 None => {
                     return Err(invalid(
-                        "a lineage has 32 hex digits; `nsquorum status` at a host names it",
+                        "a cluster's id has 32 hex digits; `nsquorum status` at a host names it",
                     ));
                 }
             },

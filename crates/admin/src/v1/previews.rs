@@ -98,9 +98,10 @@ fn settings(action: &Action, effect: &Effect) -> String {
 
 fn of_hosts(action: &Action, effect: &Effect) -> (String, String) {
     if action.kind == Kind::AdoptHosts {
-        let words = "They forward their backlogs here unless their own cluster answers. They resend no copies.";
+        let words = "They forward their backlogs here unless their own cluster answers. Hosts that have forwarded \
+                     here before also resend what they have forwarded elsewhere since.";
         return (
-            format!("Adopt the hosts of {}", text(&action.lineage)),
+            format!("Adopt the hosts of {}", text(&action.cluster)),
             words.to_owned(),
         );
     }

@@ -63,7 +63,7 @@ pub enum ActionKind {
     RemoveNode,
     /// Needs `client`, and `node` if several nodes have that address: closes the connection.
     DisconnectClient,
-    /// Needs `lineage`: the forwarding nodes of that other cluster may forward to this one.
+    /// Needs `cluster`: the forwarding nodes of that other cluster may forward to this one.
     AdoptHosts,
     /// Needs `host`: drops a forwarding node from the list until it reports again.
     ForgetHost,
@@ -88,9 +88,9 @@ pub struct Action {
     /// The name or id of a forwarding node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
-    /// The first id of another cluster.
+    /// The id of another cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lineage: Option<String>,
+    pub cluster: Option<String>,
     /// One message.
     pub id: Option<Id>,
     /// 1 to 1,000 dead letters. Those that are dead no more are passed over.
@@ -173,7 +173,7 @@ impl Action {
             node: None,
             client: None,
             host: None,
-            lineage: None,
+            cluster: None,
             id: None,
             count: None,
             to: None,
@@ -230,7 +230,7 @@ impl Action {
         use ActionKind as Kind;
         let (mut names, mut flags): (Vec<String>, Vec<String>) = (Vec::new(), Vec::new());
         names.extend(self.topic.iter().chain(&self.channel).chain(&self.client).cloned());
-        names.extend(self.host.iter().chain(&self.lineage).cloned());
+        names.extend(self.host.iter().chain(&self.cluster).cloned());
         names.extend(self.settings.iter().map(|(name, value)| format!("{name}={value}")));
         let count = self.count.map(|count| count.to_string());
         match self.kind {

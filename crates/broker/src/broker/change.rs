@@ -73,7 +73,7 @@ impl Broker {
             Change::DrainNode(node) => self.change_node(NodeChange::Drain(node), options).await,
             Change::UndrainNode(node) => self.change_node(NodeChange::Undrain(node), options).await,
             Change::RemoveNode(node) => self.change_node(NodeChange::Remove(node), options).await,
-            Change::AdoptHosts(lineage) => self.adopt_hosts(lineage, options).await,
+            Change::AdoptHosts(cluster) => self.adopt_hosts(cluster, options).await,
             Change::ForgetHost(host) => self.forget_host(&host, options).await,
         }
     }

@@ -169,12 +169,18 @@ impl Outbox {
     }
 
     /// The oldest messages of one run: up to `count_max` and 1 MiB, or one larger message. They stay in the outbox.
-    /// The request expects the last mark of `lineage`.
-    pub(crate) async fn read(&self, count_max: usize, lineage: Option<ClusterId>) -> Option<ForwardRequest> {
+    /// The request expects the last mark of `lineage`. The copies that `stand_ins` have taken are reopened first.
+    pub(crate) async fn read(
+        &self,
+        count_max: usize,
+        lineage: Option<ClusterId>,
+        stand_ins: Vec<ClusterId>,
+    ) -> Option<ForwardRequest> {
         let (answer, answered) = oneshot::channel();
         self.send(OutboxRequest::Read {
             count_max,
             lineage,
+            stand_ins,
             answer,
         });
         answered.await.ok()

@@ -57,9 +57,7 @@ impl Broker {
         };
         Ok(ReportAnswer {
             cluster: self.cluster_identity(id),
-            adopts: report
-                .cluster
-                .is_some_and(|own| metadata.hosts().has_adopted(own.lineage)),
+            adopts: report.cluster.is_some_and(|own| metadata.hosts().has_adopted(own.id)),
             restores: is_up_to_date.then_some(restores),
             existing_channels: Vec::new(),
         })
@@ -103,11 +101,11 @@ impl Broker {
         self.started_cluster()?.change_hosts(change).await.map_err(unavailable)
     }
 
-    pub(super) async fn adopt_hosts(&self, lineage: ClusterId, options: ChangeOptions) -> Result<Effect, Error> {
+    pub(super) async fn adopt_hosts(&self, cluster: ClusterId, options: ChangeOptions) -> Result<Effect, Error> {
         self.refuse_if_forwarding()?;
         self.await_level(FeatureLevel::HEALTH).await?;
         if !options.dry_run {
-            self.change_hosts(HostsChange::Adopt(lineage)).await?;
+            self.change_hosts(HostsChange::Adopt(cluster)).await?;
         }
         Ok(Effect::default())
     }
@@ -143,24 +141,27 @@ impl Broker {
         account: u64,
         admitted: Option<Admitted>,
     ) -> PublishTicket {
-        let published_at = LogTime::new(self.environment().clock.wall().as_nanos());
+        let knows_resends = self.has_level(FeatureLevel::HEALTH);
+        let now_ns = self.environment().clock.wall().as_nanos();
         let mut messages = Vec::with_capacity(request.messages.len());
         let mut sources = Vec::with_capacity(request.messages.len());
         for message in request.messages {
             sources.push(ForwardedSource {
                 number: Seq::new(message.number),
                 fingerprint: message.fingerprint,
+                is_resent: message.age_ms.is_some() && knows_resends,
                 given: GivenKeys {
                     dedup: given_key(&message.dedup_key),
                     order: given_key(&message.order_key),
                     header: None,
                 },
             });
+            let age_ns = message.age_ms.unwrap_or_default().saturating_mul(1_000_000);
             messages.push(NewMessage {
                 body: message.body,
                 crc32c: message.crc32c,
                 defer_ms: message.defer_ms,
-                published_at,
+                published_at: LogTime::new(now_ns.saturating_sub(age_ns)),
                 origin: None,
             });
         }

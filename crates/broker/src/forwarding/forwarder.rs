@@ -105,15 +105,26 @@ impl<D: Destination> Forwarder<D> {
         let uplink = Arc::clone(&self.uplink);
         // The semaphore is never closed.
         let _turn = uplink.turns.acquire().await;
-        let cluster = uplink.broker.followed_cluster();
-        let lineage = if self.keeps {
-            cluster.map(|cluster| cluster.lineage)
-        } else {
-            None
-        };
-        let Some(mut request) = self.outbox.read(self.retry.count_max(), lineage).await else {
+        let Some(metadata) = uplink.broker.metadata() else {
             return Outcome::TryAgainAfter(FIRST_LEADER_PAUSE);
         };
+        let cluster = metadata.hosts().followed();
+        let mut lineage = None;
+        let mut stand_ins = Vec::new();
+        if self.keeps {
+            lineage = cluster.map(|cluster| cluster.lineage);
+            stand_ins = metadata.hosts().stand_ins().to_vec();
+        }
+        drop(metadata);
+        let Some(mut request) = self.outbox.read(self.retry.count_max(), lineage, stand_ins).await else {
+            return Outcome::TryAgainAfter(FIRST_LEADER_PAUSE);
+        };
+        if !self.keeps {
+            // The host may forward to a cluster of an earlier release by now, which cannot read a resend.
+            for message in &mut request.messages {
+                message.age_ms = None;
+            }
+        }
         request.dead_letters = dead_letters;
         request.expected.cluster = cluster.map(|cluster| cluster.id);
         if request.messages.is_empty() {

@@ -120,11 +120,18 @@ impl<D: Destination> Uplink<D> {
         match choose(own, found, &answers) {
             Choice::Stay => {}
             Choice::Follow(cluster) => self.follow(cluster).await?,
+            Choice::Stranger if self.host.keeps() && self.has_left(found) => {
+                return Err(format!(
+                    "this node's earlier cluster ({}) answers in place of its present one. After `nsquorum hosts adopt \
+                     {}` there, this node returns, and resends what its present cluster has taken",
+                    found.id, own.id
+                ));
+            }
             Choice::Stranger if self.host.keeps() => {
                 return Err(format!(
                     "an unrelated cluster ({}) answers in place of this node's. Restore a backup there, or admit this \
                      node there with `nsquorum hosts adopt {}`",
-                    found.id, own.lineage
+                    found.id, own.id
                 ));
             }
             Choice::Stranger => {
@@ -137,6 +144,11 @@ impl<D: Destination> Uplink<D> {
             return Err(format!("one of the addresses leads to another cluster ({})", found.id));
         }
         Ok(())
+    }
+
+    fn has_left(&self, cluster: ClusterIdentity) -> bool {
+        let metadata = self.broker.metadata();
+        metadata.is_some_and(|metadata| metadata.hosts().has_left(cluster.lineage))
     }
 
     async fn follow(&self, cluster: ClusterIdentity) -> Result<(), String> {

@@ -242,6 +242,7 @@ fn forwarded_publish() -> PublishFrame {
     let source = crate::forward_requests::ForwardedSource {
         number: Seq::new(4),
         fingerprint: 11,
+        is_resent: true,
         given: nsquorum_protocol::GivenKeys {
             dedup: Some(Box::from(*b"RE-17")),
             order: Some(Box::from(*b"acme")),

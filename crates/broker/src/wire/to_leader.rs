@@ -121,6 +121,7 @@ fn forwarded_to_wire(forwarded: &Forwarded) -> messages::Forwarded {
     let sources = forwarded.sources.iter().map(|source| messages::ForwardedSource {
         number: source.number.get(),
         fingerprint: source.fingerprint,
+        is_resent: source.is_resent,
         dedup_key: source.given.dedup.as_deref().map(Bytes::copy_from_slice),
         order_key: source.given.order.as_deref().map(Bytes::copy_from_slice),
     });
@@ -140,6 +141,7 @@ fn forwarded_from_wire(forwarded: messages::Forwarded, message_count: usize) -> 
     let sources = forwarded.sources.into_iter().map(|source| ForwardedSource {
         number: Seq::new(source.number),
         fingerprint: source.fingerprint,
+        is_resent: source.is_resent,
         given: GivenKeys {
             dedup: source.dedup_key.as_deref().map(Box::from),
             order: source.order_key.as_deref().map(Box::from),

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 const HOSTS_MAX: usize = 4096;
 const ADOPTED_MAX: usize = 16;
+const EARLIER_LINEAGES_MAX: usize = 16;
 
 /// What the metadata keep of a forwarding node. It changes rarely.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,7 +32,7 @@ pub enum HostsChange {
     Note(HostRecord),
     /// The hosts with these keys are gone.
     Forget(Vec<String>),
-    /// The hosts of this other lineage may forward here.
+    /// The hosts of the cluster with this id may forward here.
     Adopt(ClusterId),
     /// At a forwarding node: this is its cluster from now on.
     Follow(ClusterIdentity),
@@ -44,6 +45,11 @@ pub struct Hosts {
     /// Oldest first.
     adopted: VecDeque<ClusterId>,
     followed: Option<ClusterIdentity>,
+    /// The lineages that the forwarding node has followed before its present one, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    earlier_lineages: Vec<ClusterId>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    stand_ins: Vec<ClusterId>,
 }
 
 impl HostRecord {
@@ -65,14 +71,26 @@ impl Hosts {
         &self.records
     }
 
-    /// Whether an operator has admitted the hosts of this other lineage.
-    pub fn has_adopted(&self, lineage: ClusterId) -> bool {
-        self.adopted.contains(&lineage)
+    /// Whether an operator has admitted the hosts of the cluster with this id. That leaves out the hosts of its
+    /// restores, which would otherwise come here whenever their cluster restarts.
+    pub fn has_adopted(&self, cluster: ClusterId) -> bool {
+        self.adopted.contains(&cluster)
     }
 
     /// At a forwarding node: its cluster, once that has named itself.
     pub const fn followed(&self) -> Option<ClusterIdentity> {
         self.followed
+    }
+
+    /// At a forwarding node: whether it has followed this lineage before its present one.
+    pub fn has_left(&self, lineage: ClusterId) -> bool {
+        self.earlier_lineages.contains(&lineage)
+    }
+
+    /// At a forwarding node that has returned to an earlier lineage: the lineages that it followed in between. Its
+    /// cluster lacks all that they have taken.
+    pub fn stand_ins(&self) -> &[ClusterId] {
+        &self.stand_ins
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -92,13 +110,28 @@ impl Hosts {
                     self.records.remove(key);
                 }
             }
-            HostsChange::Adopt(lineage) => {
-                self.adopted.retain(|known| known != lineage);
-                self.adopted.push_back(*lineage);
+            HostsChange::Adopt(cluster) => {
+                self.adopted.retain(|known| known != cluster);
+                self.adopted.push_back(*cluster);
                 self.adopted.drain(..self.adopted.len().saturating_sub(ADOPTED_MAX));
             }
-            HostsChange::Follow(cluster) => self.followed = Some(*cluster),
+            HostsChange::Follow(cluster) => self.follow(*cluster),
         }
+    }
+
+    fn follow(&mut self, cluster: ClusterIdentity) {
+        let previous = self.followed.replace(cluster);
+        let Some(previous) = previous.filter(|previous| previous.lineage != cluster.lineage) else {
+            return;
+        };
+        let earlier = &mut self.earlier_lineages;
+        earlier.push(previous.lineage);
+        self.stand_ins.clear();
+        if let Some(place) = earlier.iter().position(|lineage| *lineage == cluster.lineage) {
+            self.stand_ins = earlier[place + 1..].to_vec();
+            earlier.truncate(place);
+        }
+        earlier.drain(..earlier.len().saturating_sub(EARLIER_LINEAGES_MAX));
     }
 
     /// Evicts a host of the account with the most hosts, if possible one that needs no attention and is not `newest`.
@@ -132,6 +165,28 @@ mod tests {
             has_backlog,
             is_incomplete: false,
         }
+    }
+
+    #[test]
+    fn a_cluster_to_which_a_host_returns_lacks_what_others_took_in_between() {
+        let id = |number| ClusterId::new([number; 16]);
+        let stand_ins_after = |clusters: &[(u8, u8)]| {
+            let mut hosts = Hosts::default();
+            for (own, lineage) in clusters {
+                hosts.apply(&HostsChange::Follow(ClusterIdentity {
+                    id: id(*own),
+                    lineage: id(*lineage),
+                }));
+            }
+            hosts.stand_ins().to_vec()
+        };
+        assert_eq!(stand_ins_after(&[(1, 1), (2, 2)]), []);
+        assert_eq!(stand_ins_after(&[(1, 1), (2, 2), (1, 1)]), [id(2)]);
+        assert_eq!(stand_ins_after(&[(1, 1), (2, 2), (9, 1), (8, 1)]), [id(2)]);
+        assert_eq!(
+            stand_ins_after(&[(4, 4), (1, 1), (2, 2), (3, 3), (9, 1)]),
+            [id(2), id(3)]
+        );
     }
 
     #[test]

@@ -22,10 +22,10 @@ enum HostCommand {
         #[command(flatten)]
         common: Common,
     },
-    /// Let the forwarding nodes of a cluster that will not be restored forward to this one.
+    /// Let the forwarding nodes of a cluster that is gone forward to this one.
     Adopt {
-        /// The other cluster's first id, as `status` shows it on a waiting host.
-        lineage: String,
+        /// The other cluster's id, as `status` shows it on a waiting host.
+        cluster: String,
         #[command(flatten)]
         changing: Changing,
     },
@@ -45,9 +45,9 @@ pub(crate) async fn run(commands: HostCommands) -> anyhow::Result<()> {
             let hosts = common.nodes()?.get(&GetHosts {}).await?.items;
             common.list(&hosts, "no forwarding node has reported", as_table)
         }
-        HostCommand::Adopt { lineage, changing } => {
+        HostCommand::Adopt { cluster, changing } => {
             let action = Action {
-                lineage: Some(lineage),
+                cluster: Some(cluster),
                 ..Action::new(ActionKind::AdoptHosts)
             };
             changing.act(action).await

@@ -367,7 +367,7 @@ mod tests {
         action.reason = Some("-why".to_owned());
         action.client = word.ends_with("client").then(|| "10.0.0.1:5000".to_owned());
         action.host = (kind == ActionKind::ForgetHost).then(|| topic.to_owned());
-        action.lineage = (kind == ActionKind::AdoptHosts).then(|| "0".repeat(32));
+        action.cluster = (kind == ActionKind::AdoptHosts).then(|| "0".repeat(32));
         action.topic =
             (!word.ends_with("node") && !word.contains("host") && action.client.is_none()).then(|| topic.to_owned());
         action.channel = of_channel.then(|| "billing".to_owned());

@@ -93,6 +93,13 @@ pub enum Event {
         /// The first ordinal that stays.
         below: u64,
     },
+    /// These messages of the batch were resent after a restore, and have the timestamps of their first publish.
+    Resent {
+        /// The first of them.
+        first: Seq,
+        /// One past the last.
+        end: Seq,
+    },
     /// A delivered message comes back.
     Requeue {
         /// The channel.
@@ -336,6 +343,7 @@ mod kind {
     pub(super) const REVIVE: u8 = 36;
     pub(super) const DISCARD_GIVEN_UP: u8 = 37;
     pub(super) const FORGET_GIVEN_UP: u8 = 38;
+    pub(super) const RESENT: u8 = 39;
 }
 
 impl Event {
@@ -392,6 +400,7 @@ impl Event {
             | Self::Drop { .. }
             | Self::Revive { .. }
             | Self::DiscardGivenUp { .. }
+            | Self::Resent { .. }
             | Self::ForgetGivenUp { .. } => FeatureLevel::HEALTH,
             Self::Retain { .. } => FeatureLevel::RETAIN,
             Self::Request(_) => FeatureLevel::REQUESTS,
@@ -441,6 +450,7 @@ impl Event {
             Self::Revive { .. } => kind::REVIVE,
             Self::DiscardGivenUp { .. } => kind::DISCARD_GIVEN_UP,
             Self::ForgetGivenUp { .. } => kind::FORGET_GIVEN_UP,
+            Self::Resent { .. } => kind::RESENT,
         }
     }
 
@@ -458,6 +468,7 @@ impl Event {
             | Self::Release { .. } => 8,
             Self::Drop { ranges, .. } => 9 + ranges.len() * RANGE_BYTES,
             Self::KeyFault { .. } => 9,
+            Self::Resent { .. } => 16,
             Self::Copies(event) => event.encoded_len(),
             Self::Forwarded { ranges, .. } => 32 + ranges.len() * RANGE_BYTES,
             Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic | Self::ForgetSessions => 0,
@@ -577,6 +588,10 @@ impl Event {
                 write_ranges(ranges, out);
             }
             Self::ForgetGivenUp { below } => out.put_u64_le(*below),
+            Self::Resent { first, end } => {
+                out.put_u64_le(first.get());
+                out.put_u64_le(end.get());
+            }
             Self::Request(mark) => mark.encode(out),
             Self::Copies(event) => event.write(out),
             Self::SetUp(set_up) => set_up.encode(out),
@@ -737,6 +752,10 @@ fn read_ending(kind: u8, content: &mut Reader<'_>) -> Result<Event, FormatError>
         },
         kind::FORGET_GIVEN_UP => Event::ForgetGivenUp {
             below: content.u64("given-up messages")?,
+        },
+        kind::RESENT => Event::Resent {
+            first: Seq::new(content.u64("resent messages")?),
+            end: Seq::new(content.u64("resent messages")?),
         },
         unknown => return Err(FormatError::EventKind(unknown)),
     })

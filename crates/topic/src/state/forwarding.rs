@@ -21,6 +21,11 @@ impl TopicState {
         self.forwarded.newest(run)
     }
 
+    /// One past the last message that a forwarding node has resent to this topic.
+    pub const fn resent_end(&self) -> Seq {
+        self.resent_end
+    }
+
     pub(super) fn begin_run(&mut self, run: RunId) {
         let mut runs = std::mem::take(&mut self.runs);
         runs.begin(run, |range| !self.needed_within(range).is_empty());
@@ -66,7 +71,7 @@ impl TopicState {
                 }
                 let numbers = self.copies.take_lost(lineage, &gap, self.wall_time_at(self.time()));
                 self.channels.change(channel, |found| found.reopen(&numbers));
-                effects.push(Effect::Reopened { channel, numbers });
+                effects.push(Effect::Reopened { channel });
             }
         }
     }

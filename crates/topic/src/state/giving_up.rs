@@ -81,7 +81,7 @@ impl TopicState {
         let behind = self.next_seq();
         self.channels.change(channel, |found| found.revive(&numbers, behind));
         self.note_intervention(channel);
-        effects.push(Effect::Reopened { channel, numbers });
+        effects.push(Effect::Reopened { channel });
     }
 
     /// A seek skips them from now on, as it skips discarded dead letters.

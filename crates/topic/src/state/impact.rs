@@ -95,6 +95,7 @@ impl TopicState {
             | Event::KeyFault { .. }
             | Event::BeginRun { .. }
             | Event::Copies(_)
+            | Event::Resent { .. }
             | Event::ForgetGivenUp { .. }
             | Event::RenameRun { .. }
             | Event::Forwarded { .. }

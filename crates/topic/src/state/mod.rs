@@ -99,6 +99,7 @@ pub struct TopicState {
     term_starts: TermStarts,
     given_up: GivenUp,
     past_clocks: PastClocks,
+    resent_end: Seq,
     /// Which event of its batch is being applied, from 1. It is 0 between batches.
     event_number: u32,
 }
@@ -148,6 +149,7 @@ impl TopicState {
             term_starts: TermStarts::default(),
             given_up: GivenUp::default(),
             past_clocks: PastClocks::default(),
+            resent_end: Seq::default(),
             event_number: 0,
         }
     }

@@ -43,8 +43,6 @@ pub enum Effect {
     Reopened {
         /// The channel.
         channel: ChannelIncarnation,
-        /// The messages.
-        numbers: SeqSet,
     },
     /// The name has a channel.
     ChannelCreated {

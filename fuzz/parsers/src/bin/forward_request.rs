@@ -8,7 +8,7 @@ use nsquorum_fuzz_parsers::{bounded, write_seeds};
 use nsquorum_topic::{LogTime, NewMessage};
 
 fuzz_target!(
-    init: write_seeds([seed(0), seed(1), seed(3)]),
+    init: write_seeds([seed(0, None), seed(1, None), seed(3, None), seed(2, Some(60_000))]),
     |data: &[u8]| {
         let body = Bytes::copy_from_slice(data);
         let Ok(request) = bounded(16 * body.len() + 4096, || ForwardRequest::parse(&body)) else {
@@ -20,11 +20,12 @@ fuzz_target!(
     }
 );
 
-fn seed(message_count: u64) -> Bytes {
+fn seed(message_count: u64, age_ms: Option<u64>) -> Bytes {
     let stored = NewMessage::new(Bytes::from_static(b"invoice"), LogTime::new(0));
     let message = |number| ForwardedMessage {
         number,
         fingerprint: 11,
+        age_ms,
         defer_ms: 500,
         crc32c: stored.crc32c,
         dedup_key: Bytes::from_static(b"RE-17"),

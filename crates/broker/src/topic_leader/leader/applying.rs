@@ -122,7 +122,7 @@ impl TopicLeader {
             self.consumers.follow(effect, &mut self.dispatcher, shared);
             match effect {
                 Effect::Redriven { .. } => self.outbox.redriven(),
-                Effect::Reopened { numbers, .. } => self.outbox.reopened(numbers),
+                Effect::Reopened { .. } => self.outbox.reopened(),
                 Effect::TopicDeleted { next_seq } => {
                     let last_seq = Seq::new(next_seq.get() - 1);
                     let request = shared.topic.state.requests().latest_id();

@@ -14,7 +14,7 @@ use nsquorum_api::Timestamp;
 use nsquorum_api::forward::{ForwardRequest, MessageMark};
 use nsquorum_environment::{Monotonic, WallTime};
 use nsquorum_ids::{LogIndex, Mark};
-use nsquorum_topic::{Channel, RunId, Seq, SeqSet};
+use nsquorum_topic::{Channel, RunId, Seq};
 use tokio::sync::oneshot;
 
 use self::copy_log::CopyLog;
@@ -57,8 +57,6 @@ pub(super) struct Outbox {
     /// Since when the cluster has taken nothing, and the latest cause.
     failing: Option<(Monotonic, String)>,
     copy_log: CopyLog,
-    /// One past the last reopened copy.
-    resend_end: Seq,
     figures: Option<PostedFigures>,
     /// The end of the log of which the posted figures are.
     posted_for: Option<LogIndex>,
@@ -76,7 +74,6 @@ impl Outbox {
             preparing: None,
             failing: None,
             copy_log: CopyLog::default(),
-            resend_end: Seq::default(),
             figures: None,
             posted_for: None,
         }
@@ -99,13 +96,10 @@ impl Outbox {
         wait_end.into_iter().chain(self.copy_log.due()).min()
     }
 
-    pub(super) fn reopened(&mut self, numbers: &SeqSet) {
+    pub(super) const fn reopened(&mut self) {
         self.must_rewind = true;
         // A restored cluster that does not know the run would take this message for its newest.
         self.confirmed = None;
-        if let Some(last) = numbers.last() {
-            self.resend_end = self.resend_end.max(last.next());
-        }
     }
 
     /// Proposes the cluster's answers that linger.
@@ -128,7 +122,7 @@ impl Outbox {
             waiting: state.held_count() + waiting_below(state.readable_end()),
             dead_letters: dead_below(state.readable_end()),
             copy_bytes: state.copies().bytes(),
-            is_resending: waiting_below(self.resend_end) > 0,
+            is_resending: waiting_below(state.copies().resend_end()) > 0,
             incomplete_at: state.copies().incomplete_at().map(|time| Timestamp(time.get())),
         });
     }

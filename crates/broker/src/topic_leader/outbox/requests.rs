@@ -46,8 +46,19 @@ impl Outbox {
             OutboxRequest::Read {
                 count_max,
                 lineage,
+                stand_ins,
                 answer,
             } => {
+                // A resend leaves a stand-in no mark, or one before its first message.
+                let has_taken_copies = |stand_in: &ClusterId| {
+                    let mark = self.copy_log.latest_mark(*stand_in, &shared.topic.state);
+                    mark.is_some_and(|mark| mark != Gap::EVERYTHING.after)
+                };
+                if let Some(stand_in) = stand_ins.into_iter().find(has_taken_copies) {
+                    let topic = &shared.context.settings.name;
+                    tracing::warn!(%topic, %stand_in, "resending the copies that another cluster has taken");
+                    return self.resend(stand_in, Gap::EVERYTHING, shared);
+                }
                 let mark = lineage.and_then(|lineage| self.copy_log.latest_mark(lineage, &shared.topic.state));
                 self.read(count_max, mark, answer, dispatcher, shared);
             }
@@ -140,7 +151,8 @@ impl Outbox {
         false
     }
 
-    /// The numbers of the oldest messages that are neither finished nor dead, all of one run.
+    /// The numbers of the oldest messages that are neither finished nor dead, all of one run. Either all are resent,
+    /// or none is.
     fn next_to_forward(&mut self, count_max: usize, shared: &Shared<'_>) -> Vec<Seq> {
         if std::mem::take(&mut self.must_rewind) {
             self.cursor = Seq::default();
@@ -161,7 +173,13 @@ impl Outbox {
         }
         self.cursor = seq.min(state.readable_end());
         let run = state.run_of(seq);
-        while seq < state.readable_end() && seqs.len() < count_max && run.is_some() && state.run_of(seq) == run {
+        let resend_end = state.copies().resend_end();
+        let end = if seq < resend_end {
+            resend_end
+        } else {
+            state.readable_end()
+        };
+        while seq < end && seqs.len() < count_max && run.is_some() && state.run_of(seq) == run {
             if !is_dead(seq) {
                 seqs.push(seq);
             }
@@ -250,6 +268,7 @@ impl Outbox {
         request.run = run.get();
         request.newest = self.newest_of(run);
         let clock = shared.topic.clock(shared.topic.stepped_at);
+        let wall_time = shared.topic.state.wall_time_at(clock);
         let key = |key: Option<Key>| key.map(|key| key.bytes().clone()).unwrap_or_default();
         let mut bytes = OVERHEAD_BYTES_MAX;
         for message in messages {
@@ -261,9 +280,12 @@ impl Outbox {
             }
             let due = shared.topic.state.due_of(message.seq);
             let delay_ns = due.map_or(0, |due| due.get().saturating_sub(clock.get()));
+            let is_resent = message.seq < shared.topic.state.copies().resend_end();
+            let age_ns = wall_time.get().saturating_sub(message.published_at.get());
             let message = ForwardedMessage {
                 number: message.seq.get(),
                 fingerprint: fingerprint(&message),
+                age_ms: is_resent.then_some(age_ns / 1_000_000),
                 defer_ms: u32::try_from(delay_ns.div_ceil(1_000_000)).unwrap_or(u32::MAX),
                 crc32c: message.crc32c,
                 dedup_key: key(message.keys.dedup),

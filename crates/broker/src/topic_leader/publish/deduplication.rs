@@ -4,13 +4,13 @@
 //! verdict rides through the pipeline, also one that stores nothing: only an applied batch proves that this node still
 //! led, and that the first publish of a key is stored. A leader that ends forgets all verdicts.
 
-use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use nsquorum_ids::FeatureLevel;
-use nsquorum_topic::{Key, Seq, SessionVerdict, TopicState};
+use nsquorum_topic::{Seq, SessionVerdict, TopicState};
 
-use super::verdict_draft::{Holder, Observations, PublishInputs, VerdictDraft};
+use super::admitted_keys::AdmittedKeys;
+use super::verdict_draft::{Observations, PublishInputs, VerdictDraft};
 use crate::publish::{PublishError, Receipt};
 use crate::topic_input::Publish;
 use crate::topic_leader::pipeline::{Pipeline, Verdict};
@@ -35,9 +35,7 @@ enum Job {
 #[derive(Debug, Default)]
 pub(super) struct Deduplication {
     /// Keys that were admitted, and not yet applied when the last lookup began.
-    admitted: BTreeMap<Key, Holder>,
-    /// The same, by their numbers.
-    in_order: VecDeque<(Seq, Key)>,
+    admitted: AdmittedKeys,
     job: Job,
     pub(in crate::topic_leader) observations: Observations,
 }
@@ -59,9 +57,7 @@ impl Deduplication {
         if self.job != Job::None {
             return None;
         }
-        while let Some((_, key)) = self.in_order.pop_front_if(|(seq, _)| *seq < state.next_seq()) {
-            self.admitted.remove(&key);
-        }
+        self.admitted.forget_below(state.next_seq());
         let mut publishes = Vec::new();
         let mut bytes = 0;
         let mut count = 0;
@@ -87,6 +83,7 @@ impl Deduplication {
             publishes,
             level,
             has_second_keys: state.may_have_second_keys(),
+            resent_end: state.resent_end(),
         })
     }
 
@@ -100,9 +97,7 @@ impl Deduplication {
         if self.job == Job::Running {
             self.job = Job::Obsolete;
         }
-        while let Some((_, key)) = self.in_order.pop_back_if(|(seq, _)| *seq >= admitted_end) {
-            self.admitted.remove(&key);
-        }
+        self.admitted.forget_from(admitted_end);
     }
 
     /// Decides on the first publish that waits in the pipeline.
@@ -149,15 +144,8 @@ impl Deduplication {
         let (verdict, changes) = draft.finish(receipt);
         self.observations = changes.observations;
         known.room_bytes = known.room_bytes.saturating_sub(changes.bytes);
-        self.remember(changes.holders);
+        self.admitted.add(changes.holders);
         Ok(verdict)
-    }
-
-    fn remember(&mut self, new: BTreeMap<Key, Holder>) {
-        let mut in_order: Vec<(Seq, Key)> = new.iter().map(|(key, holder)| (holder.seq, key.clone())).collect();
-        in_order.sort_unstable_by_key(|(seq, _)| *seq);
-        self.in_order.extend(in_order);
-        self.admitted.extend(new);
     }
 }
 

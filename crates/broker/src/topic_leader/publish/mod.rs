@@ -7,6 +7,7 @@
 //! - [`channel_bootstrap`] gives a new topic its settings and channels before its first message.
 
 mod admission;
+mod admitted_keys;
 mod channel_bootstrap;
 mod deduplication;
 mod sessions;

@@ -2,18 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use bytes::Bytes;
 use nsquorum_api::{Id, Timestamp};
 use nsquorum_ids::{Gap, Mark};
 use nsquorum_keys::Caution;
 use nsquorum_storage::KeyRow;
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
 use nsquorum_topic::{
-    DedupConflict, Event, Key, KeyError, KeyFault, Keys, MessageIds, NewMessage, NewestAccepted, Seq, SeqSet,
+    DedupConflict, Event, Key, KeyError, KeyFault, Keys, LogTime, MessageIds, NewMessage, NewestAccepted, Seq, SeqSet,
     TopicState,
 };
 
+use super::admitted_keys::{AdmittedKeys, Holder};
 use crate::figures::Incident;
 use crate::forward_requests::Forwarded;
 use crate::publish::{BadMessage, ForwardRefusal, PublishError, PublishResult, Receipt};
@@ -21,14 +22,6 @@ use crate::stats::KeyCounts;
 use crate::topic_leader::delivery::Channels;
 use crate::topic_leader::pipeline::Verdict;
 use crate::topic_leader::reads::{IndexAnswer, KeysOfMessage, PublishKeys, ReadError, Unkeyed, is_same};
-
-/// An admitted message that has a dedup key. The pipeline holds its body anyway.
-#[derive(Debug)]
-pub(in crate::topic_leader) struct Holder {
-    pub(in crate::topic_leader) seq: Seq,
-    body: Bytes,
-    keys: Keys,
-}
 
 /// What a leader tells operators of its verdicts.
 #[derive(Clone, Copy, Debug, Default)]
@@ -48,7 +41,7 @@ pub(super) struct PublishInputs<'a> {
     pub(in crate::topic_leader) ids: &'a MessageIds,
     pub(super) gaps: &'a [Gap],
     /// Of the kept log, now.
-    pub(in crate::topic_leader) age: std::time::Duration,
+    pub(in crate::topic_leader) age: Duration,
     /// What is left of `max_bytes`. The publish that uses it up may have more.
     pub(super) room_bytes: u64,
 }
@@ -58,11 +51,14 @@ impl PublishInputs<'_> {
         Id(self.ids.of(seq))
     }
 
-    /// A row counts while its message is kept, not released, and younger than the window.
-    fn seq_if_current(&self, row: KeyRow) -> Option<Seq> {
+    /// A row counts while its message is kept and not released.
+    fn seq_if_kept(&self, row: KeyRow) -> Option<Seq> {
         let seq = Seq::new(row.seq);
-        let is_young = self.age.saturating_sub(row.age) < self.state.settings().dedup_window();
-        (seq >= self.state.kept_from() && is_young && !self.state.is_released(seq)).then_some(seq)
+        (seq >= self.state.kept_from() && !self.state.is_released(seq)).then_some(seq)
+    }
+
+    fn is_within_window(&self, distance: Duration) -> bool {
+        distance < self.state.settings().dedup_window()
     }
 }
 
@@ -83,7 +79,7 @@ enum Fate {
 pub(super) struct VerdictDraft<'a> {
     known: &'a PublishInputs<'a>,
     /// The keys of earlier publishes that the index may not show yet.
-    admitted: &'a BTreeMap<Key, Holder>,
+    admitted: &'a AdmittedKeys,
     /// The number of its first new message.
     begin: Seq,
     /// The number of its next new message.
@@ -98,16 +94,16 @@ pub(super) struct VerdictDraft<'a> {
 /// What a verdict that stores its publish changes at the leader.
 pub(super) struct Changes {
     /// The dedup keys of the new messages.
-    pub(in crate::topic_leader) holders: BTreeMap<Key, Holder>,
+    pub(super) holders: BTreeMap<Key, Holder>,
     /// What the new messages count towards `max_bytes`.
     pub(in crate::topic_leader) bytes: u64,
     pub(in crate::topic_leader) observations: Observations,
 }
 
 impl<'a> VerdictDraft<'a> {
-    pub(in crate::topic_leader) const fn new(
+    pub(super) const fn new(
         known: &'a PublishInputs<'a>,
-        admitted: &'a BTreeMap<Key, Holder>,
+        admitted: &'a AdmittedKeys,
         begin: Seq,
         observations: Observations,
     ) -> Self {
@@ -238,6 +234,12 @@ impl<'a> VerdictDraft<'a> {
                 ranges: accepted.ranges().collect(),
             });
         }
+        if self.next > self.begin && forwarded.sources.iter().any(|source| source.is_resent) {
+            self.events.push(Event::Resent {
+                first: self.begin,
+                end: self.next,
+            });
+        }
         let mark = Some(self.mark());
         Ok(Ok(Receipt::Forwarded { refused, mark }))
     }
@@ -265,13 +267,17 @@ impl<'a> VerdictDraft<'a> {
     fn judge_message(&mut self, message: &NewMessage, mut looked_up: KeysOfMessage) -> Result<Fate, Arc<ReadError>> {
         // A stored conflicting copy is looked for first: the original's key may have expired, or the topic may refuse
         // conflicts by now.
-        let under_second = self.earlier(looked_up.second.as_ref(), message, &looked_up.keys);
+        let under_second = self.earlier(looked_up.second.as_ref(), message, &looked_up);
         if let Some(earlier) = &under_second
             && earlier.is_same.clone()?
         {
             return Ok(self.duplicate(message, earlier.seq));
         }
-        let Some(earlier) = self.earlier(looked_up.first.as_ref(), message, &looked_up.keys) else {
+        let Some(earlier) = self.earlier(looked_up.first.as_ref(), message, &looked_up) else {
+            if self.is_key_used_again_since(message, &looked_up) {
+                looked_up.first = looked_up.second.take();
+                looked_up.keys.dedup = looked_up.first.as_ref().map(|lookup| lookup.key.clone());
+            }
             let fault = looked_up.fault.map(KeyFault::NoKey);
             return Ok(self.store(message, looked_up, fault));
         };
@@ -295,18 +301,64 @@ impl<'a> VerdictDraft<'a> {
         })
     }
 
-    fn earlier(&self, lookup: Option<&IndexAnswer>, message: &NewMessage, keys: &Keys) -> Option<Earlier> {
+    fn holder_of(&self, key: &Key) -> Option<&Holder> {
+        self.changes.holders.get(key).or_else(|| self.admitted.holder_of(key))
+    }
+
+    /// The timestamp of the message that holds the key, if that message or the new one is resent. A resend brings at
+    /// once what was published over days, so its arrival says nothing about the window.
+    fn deciding_timestamp(&self, lookup: &IndexAnswer, is_resent: bool) -> Option<LogTime> {
+        match self.holder_of(&lookup.key) {
+            Some(holder) => (is_resent || holder.is_resent).then_some(holder.published_at),
+            None => lookup.deciding_timestamp,
+        }
+    }
+
+    fn earlier(
+        &self,
+        lookup: Option<&IndexAnswer>,
+        message: &NewMessage,
+        looked_up: &KeysOfMessage,
+    ) -> Option<Earlier> {
         let lookup = lookup?;
-        if let Some(holder) = self.changes.holders.get(&lookup.key).or(self.admitted.get(&lookup.key)) {
+        let holder = self.holder_of(&lookup.key);
+        let distance = match self.deciding_timestamp(lookup, looked_up.is_resent) {
+            Some(timestamp) => Duration::from_nanos(timestamp.get().abs_diff(message.published_at.get())),
+            None if holder.is_some() => Duration::ZERO,
+            None => self.known.age.saturating_sub(lookup.row?.age),
+        };
+        if !self.known.is_within_window(distance) {
+            return None;
+        }
+        if let Some(holder) = holder {
             let settings = self.known.state.settings();
             return Some(Earlier {
                 seq: holder.seq,
-                is_same: Ok(is_same(settings, (&holder.body, &holder.keys), (&message.body, keys))),
+                is_same: Ok(is_same(
+                    settings,
+                    (&holder.body, &holder.keys),
+                    (&message.body, &looked_up.keys),
+                )),
             });
         }
         Some(Earlier {
-            seq: self.known.seq_if_current(lookup.row?)?,
+            seq: self.known.seq_if_kept(lookup.row?)?,
             is_same: lookup.is_same.clone(),
+        })
+    }
+
+    /// Whether this is a resent message whose key belongs to a use after its window. That later use keeps the key.
+    fn is_key_used_again_since(&self, message: &NewMessage, looked_up: &KeysOfMessage) -> bool {
+        if !looked_up.is_resent {
+            return false;
+        }
+        let timestamp = looked_up
+            .first
+            .as_ref()
+            .and_then(|lookup| self.deciding_timestamp(lookup, true));
+        timestamp.is_some_and(|timestamp| {
+            let later_by = Duration::from_nanos(timestamp.get().saturating_sub(message.published_at.get()));
+            !self.known.is_within_window(later_by)
         })
     }
 
@@ -340,6 +392,8 @@ impl<'a> VerdictDraft<'a> {
                 seq,
                 body: message.body.clone(),
                 keys: looked_up.keys.clone(),
+                published_at: message.published_at,
+                is_resent: looked_up.is_resent,
             };
             self.changes.holders.insert(lookup.key, holder);
         }

@@ -9,7 +9,9 @@ use nsquorum_ids::FeatureLevel;
 use nsquorum_keys::Caution;
 use nsquorum_protocol::GivenKeys;
 use nsquorum_storage::{KeyRow, StorageError};
-use nsquorum_topic::{Key, KeyError, KeyRule, Keys, MessageKeys, MessageView, NewMessage, NoKey, Seq, Settings};
+use nsquorum_topic::{
+    BatchView, Event, Key, KeyError, KeyRule, Keys, LogTime, MessageKeys, MessageView, NewMessage, NoKey, Seq, Settings,
+};
 
 use super::log_part::{ReadError, Source, batch_at, message_of, missing};
 use crate::forward_requests::Forwarding;
@@ -23,13 +25,14 @@ const LOOKUP_BYTES: usize = 512;
 #[derive(Debug)]
 pub(crate) struct KeysOfMessage {
     pub(in crate::topic_leader) keys: Keys,
+    pub(in crate::topic_leader) is_resent: bool,
     pub(in crate::topic_leader) is_doubtful: bool,
     pub(in crate::topic_leader) cautions: Vec<Caution>,
     /// Under `missing_key=store`: why `refuse` would have refused it.
     pub(in crate::topic_leader) fault: Option<KeyError>,
     /// Of its dedup key. `None` if it has none, and at a forwarding node.
     pub(in crate::topic_leader) first: Option<IndexAnswer>,
-    /// Of its [second key](Key::second), if the topic may have such keys.
+    /// Of its [second key](Key::second), if the topic may have such keys or the message is resent.
     pub(in crate::topic_leader) second: Option<IndexAnswer>,
 }
 
@@ -40,6 +43,8 @@ pub(in crate::topic_leader) struct IndexAnswer {
     pub(in crate::topic_leader) row: Option<KeyRow>,
     /// Whether the row's message is the same. An error counts only if the row does: an expired one may have no entry.
     pub(in crate::topic_leader) is_same: Result<bool, Arc<ReadError>>,
+    /// The timestamp of the row's message, if that message or the new one is resent.
+    pub(in crate::topic_leader) deciding_timestamp: Option<LogTime>,
 }
 
 /// The messages of one publish, each with its keys or why it has none. A publish that is refused as a whole has that
@@ -69,6 +74,8 @@ pub(crate) struct KeyLookup {
     pub(in crate::topic_leader) publishes: Vec<PublishToLookUp>,
     pub(in crate::topic_leader) level: FeatureLevel,
     pub(in crate::topic_leader) has_second_keys: bool,
+    /// No message from this number on was resent.
+    pub(in crate::topic_leader) resent_end: Seq,
 }
 
 impl KeyLookup {
@@ -108,11 +115,11 @@ impl KeyLookup {
         let mut all = Vec::with_capacity(publish.messages.len());
         for (index, message) in publish.messages.iter().enumerate() {
             let looked_up = match &publish.forwarding {
-                None => self.keys_of(message, &publish.given, &publish.given),
+                None => self.keys_of(message, &publish.given, &publish.given, false),
                 Some(Forwarding::Outbound) => Ok(as_given(&publish.given)),
                 Some(Forwarding::Inbound(from)) => {
-                    let given = &from.sources[index].given;
-                    self.keys_of(message, &self.expected(given), given)
+                    let source = &from.sources[index];
+                    self.keys_of(message, &self.expected(&source.given), &source.given, source.is_resent)
                 }
             };
             let looked_up = looked_up.map_err(|why| Unkeyed { index, why });
@@ -137,7 +144,13 @@ impl KeyLookup {
     }
 
     /// The rules apply to the keys that are `given`. `sent` has all that the producer gave.
-    fn keys_of(&self, message: &NewMessage, given: &GivenKeys, sent: &GivenKeys) -> Result<KeysOfMessage, NoKey> {
+    fn keys_of(
+        &self,
+        message: &NewMessage,
+        given: &GivenKeys,
+        sent: &GivenKeys,
+        is_resent: bool,
+    ) -> Result<KeysOfMessage, NoKey> {
         let found = self.settings.keys_of(&message.body, given, self.level);
         let MessageKeys {
             keys,
@@ -146,7 +159,7 @@ impl KeyLookup {
             fault,
         } = found?;
         let mut second = None;
-        if self.has_second_keys {
+        if self.has_second_keys || is_resent {
             // Whatever the order rule is, so that a retry finds its second key after a change of that rule.
             let sent_order = sent.order.as_deref().and_then(Key::fitted);
             second = keys
@@ -158,37 +171,44 @@ impl KeyLookup {
             first: keys.dedup.clone().map(IndexAnswer::of),
             second: second.map(IndexAnswer::of),
             keys,
+            is_resent,
             is_doubtful: doubt.is_some(),
             cautions,
             fault: fault.map(|fault| fault.error),
         })
     }
 
-    /// Reads the stored messages that have the length and the checksum of these: each entry once, and one at a time.
+    /// Reads the stored messages that have the length and the checksum of these, or whose timestamps may be needed:
+    /// each entry once, and one at a time.
     fn compare(&self, looked_up: &mut [PublishKeys], log: &dyn TopicLog, source: Source) -> Option<()> {
         let mut by_entry = BTreeMap::<_, Vec<_>>::new();
         for (looked_up, publish) in looked_up.iter_mut().zip(&self.publishes) {
             for (looked_up, message) in looked_up.iter_mut().zip(&publish.messages) {
                 let Ok(looked_up) = looked_up else { continue };
                 let is_alike = |row: &KeyRow| (row.length as usize, row.crc32c) == (message.body.len(), message.crc32c);
+                let is_resent = looked_up.is_resent;
                 for lookup in looked_up.first.iter_mut().chain(&mut looked_up.second) {
-                    if let Some(row) = lookup.row.filter(is_alike) {
+                    let is_needed = |row: &KeyRow| is_alike(row) || is_resent || row.seq < self.resent_end.get();
+                    if let Some(row) = lookup.row.filter(is_needed) {
                         let own = (&message.body, &looked_up.keys);
                         by_entry
                             .entry(row.index)
                             .or_default()
-                            .push((Seq::new(row.seq), own, lookup));
+                            .push((Seq::new(row.seq), own, is_resent, lookup));
                     }
                 }
             }
         }
         for (index, alike) in by_entry {
             let batch = batch_at(log, source, index)?.map_err(Arc::new);
-            for (seq, own, lookup) in alike {
+            for (seq, own, is_resent, lookup) in alike {
                 lookup.is_same = batch.as_ref().map_err(Arc::clone).and_then(|batch| {
                     let stored = message_of(batch, seq)
                         .filter(MessageView::is_intact)
                         .ok_or_else(|| missing(seq, index.next()))?;
+                    if is_resent || seq < self.resent_end && is_resent_in(batch, seq) {
+                        lookup.deciding_timestamp = Some(stored.published_at);
+                    }
                     Ok(is_same(&self.settings, own, (&stored.body, &stored.keys)))
                 });
             }
@@ -203,8 +223,15 @@ impl IndexAnswer {
             key,
             row: None,
             is_same: Ok(false),
+            deciding_timestamp: None,
         }
     }
+}
+
+fn is_resent_in(batch: &BatchView, seq: Seq) -> bool {
+    batch
+        .events()
+        .any(|event| matches!(event, Event::Resent { first, end } if (first..end).contains(&seq)))
 }
 
 /// Finds the rows of all keys. `None` if the disk is needed.
@@ -232,6 +259,7 @@ fn as_given(given: &GivenKeys) -> KeysOfMessage {
     };
     KeysOfMessage {
         keys,
+        is_resent: false,
         is_doubtful: false,
         cautions: Vec::new(),
         fault: None,

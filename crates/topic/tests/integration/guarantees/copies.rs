@@ -67,6 +67,7 @@ fn only_what_the_cluster_took_in_the_gap_is_reopened_and_keeps_its_run_and_its_l
     topic.events(&[Event::BeginRun { run: RunId::new(8) }]);
     assert!(topic.unfinished("forward").is_empty());
     assert_eq!(resend(&mut topic, mark(1, 11)), [1, 4]);
+    assert_eq!(topic.state.copies().resend_end(), Seq::new(5));
     assert_eq!(topic.state.run_of(Seq::new(1)), Some(RunId::new(7)));
     assert!(topic.state.index_point(Seq::new(1)).is_some());
     assert_eq!(topic.state.copies().latest_mark(LINEAGE), Some(mark(1, 11)));

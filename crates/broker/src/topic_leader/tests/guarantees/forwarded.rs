@@ -7,7 +7,7 @@ use nsquorum_protocol::GivenKeys;
 use nsquorum_topic::{NewestAccepted, RunId, Seq};
 use tokio::sync::oneshot;
 
-use super::rig::{DEDUP, Rig};
+use super::rig::{DEDUP, Rig, checked};
 use crate::forward_requests::{Forwarded, ForwardedSource, Forwarding};
 use crate::publish::{ForwardRefusal, PublishError, PublishResult, Receipt};
 
@@ -45,9 +45,11 @@ fn start_naming(
     words: &str,
 ) -> oneshot::Receiver<PublishResult> {
     let given = std::mem::take(&mut rig.given);
+    let is_resent = rig.promises.are_resent;
     let source = |number| ForwardedSource {
         number: Seq::new(number),
         fingerprint: newest(number).fingerprint,
+        is_resent,
         given: given.clone(),
     };
     let forwarded = Forwarded {
@@ -163,4 +165,70 @@ fn given_keys_count_under_a_rule_and_are_ignored_without_one() {
         assert_eq!(forward(&mut rig, 7, 1, words), ALL_ACCEPTED);
         assert_eq!(rig.stored(), stored);
     }
+}
+
+/// Resends one message of this time, in a run of its own.
+fn start_resend(rig: &mut Rig, timestamp: u64, word: &str) -> oneshot::Receiver<PublishResult> {
+    rig.promises.are_resent = true;
+    rig.timestamp = timestamp;
+    let run = rig.group.state.next_seq().get() * 1_000_000 + timestamp;
+    start_forward(rig, run, 1, word)
+}
+
+fn resend(rig: &mut Rig, timestamp: u64, word: &str) -> String {
+    let mut answer = start_resend(rig, timestamp, word);
+    rig.settle();
+    assert_eq!(answer.try_recv().map(without_mark), Ok(ALL_ACCEPTED));
+    rig.stored()
+}
+
+#[test]
+fn a_resent_message_is_a_duplicate_only_of_one_that_was_published_within_its_window() {
+    for (conflict, again) in [("refuse", "a"), ("refuse", "a//2"), ("ignore", "a//2"), ("store", "a")] {
+        let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h&dedup_conflict={conflict}"));
+        rig.timestamp = 10_000;
+        rig.publish("a");
+        rig.timestamp = 20_000;
+        assert_eq!(forward(&mut rig, 7, 1, "a"), ALL_ACCEPTED);
+        assert_eq!(rig.stored(), "a", "only a resend goes by timestamps");
+        assert_eq!(resend(&mut rig, 20_000, again), "a a");
+        assert_eq!(resend(&mut rig, 20_000 + 3599, again), "a a");
+        assert_eq!(resend(&mut rig, 20_000 + 3600, again), "a a a");
+    }
+}
+
+#[test]
+fn a_resent_retry_is_recognised_after_the_window_while_the_original_is_kept() {
+    let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h&keep=2d"));
+    rig.publish("a");
+    rig.pass_ms(2 * 3_600_000);
+    assert_eq!(resend(&mut rig, 2, "a"), "a");
+}
+
+#[test]
+fn the_window_of_a_resent_message_runs_from_its_timestamp_also_while_it_is_in_the_pipeline() {
+    for is_applied in [false, true] {
+        let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h"));
+        let _answer = start_resend(&mut rig, 10_000, "a");
+        if is_applied {
+            rig.settle();
+            rig.lead_again();
+        }
+        rig.timestamp = 10_000 + 3600;
+        assert_eq!(rig.try_publish("a//2", 0), checked(2, 0));
+        // Between two ordinary messages, timestamps decide nothing.
+        rig.timestamp = 99_000;
+        assert_eq!(rig.try_publish("a//2", 0), checked(2, 1));
+    }
+}
+
+#[test]
+fn an_old_resent_message_leaves_its_key_to_a_later_use() {
+    let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h"));
+    rig.timestamp = 20_000;
+    rig.publish("a//2");
+    assert_eq!(resend(&mut rig, 10_000, "a"), "a a");
+    assert_eq!(resend(&mut rig, 10_001, "a"), "a a");
+    rig.timestamp = 20_001;
+    assert_eq!(rig.try_publish("a//2", 0), checked(1, 1));
 }

@@ -1,6 +1,7 @@
 //! What must hold whatever happens. Keys are taken from the bodies, not from what the leader has stored beside them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use nsquorum_api::TopicChange;
 use nsquorum_environment::Monotonic;
@@ -29,6 +30,8 @@ pub(super) struct Promises {
     /// Ids that an administrator has asked to finish, or that a forwarding node's cluster has accepted.
     cancelled: BTreeSet<u64>,
     may_discard: bool,
+    /// Whether forwarded messages are resent ones, whose keys go by their timestamps.
+    pub(super) are_resent: bool,
     /// Deliveries on ordered channels that had to wait for an earlier message of their key.
     pub(super) successors: u64,
     pub(super) deaths: u64,
@@ -76,8 +79,14 @@ impl Promises {
                     key.push_str(&String::from_utf8_lossy(&message.body));
                 }
                 let earlier = self.dedup_keys.insert(key.clone(), (now, *seq));
-                let is_forgotten =
-                    earlier.is_none_or(|(at, seq)| before.is_released(seq) || now.since(at) >= settings.dedup_window());
+                let is_forgotten = earlier.is_none_or(|(at, seq)| {
+                    let mut distance = now.since(at);
+                    if self.are_resent {
+                        let published_at = group.stored[&seq].published_at;
+                        distance = Duration::from_nanos(published_at.get().abs_diff(message.published_at.get()));
+                    }
+                    before.is_released(seq) || distance >= settings.dedup_window()
+                });
                 assert!(is_forgotten, "key {key} is stored twice");
             }
         }
