@@ -140,7 +140,7 @@ class Restores(unittest.TestCase):
         shutil.copytree(stranger, self.cluster.data)
         self.cluster.restart()
         self.host.publish("invoices", ["later"])
-        self.id_to_adopt("unrelated cluster")
+        self.id_to_adopt("earlier cluster")
         self.assertEqual(self.cluster.bodies("invoices"), NEW)
 
     def test_a_key_that_was_reused_after_its_window_is_resent_and_a_retry_is_not(self):

@@ -121,9 +121,13 @@ impl Copies {
         self.incomplete_at
     }
 
-    /// One past the last copy that was ever reopened. Unfinished messages below it are being resent.
+    /// One past the last copy that was reopened. The messages that wait below it are being resent.
     pub const fn resend_end(&self) -> Seq {
         self.resend_end
+    }
+
+    pub(crate) fn end_resend(&mut self) {
+        self.resend_end = Seq::default();
     }
 
     pub(crate) fn add(&mut self, lot: Lot) {

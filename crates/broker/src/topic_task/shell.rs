@@ -48,6 +48,23 @@ async fn located(leader: &mut watch::Receiver<Option<LeaderLocation>>) -> Leader
     std::future::pending().await
 }
 
+/// Returns whether the inputs have brought one. Nothing more comes from the log that was there before.
+fn switch_to_new_replica(
+    inputs: &mut [TopicInput],
+    log: &mut Arc<dyn TopicLog>,
+    events: &mut mpsc::UnboundedReceiver<TopicEvent>,
+) -> bool {
+    let mut has_switched = false;
+    for input in inputs {
+        if let TopicInput::Replica(replica) = input {
+            std::mem::swap(log, &mut replica.log);
+            std::mem::swap(events, &mut replica.events);
+            has_switched = true;
+        }
+    }
+    has_switched
+}
+
 /// One topic's task.
 pub(crate) struct TopicTask {
     pub(crate) name: TopicName,
@@ -151,14 +168,7 @@ impl TopicTask {
             }
             self.look_around(&mut roles, &*log, (&metadata, &channels), now);
             self.answer_figures(&roles, &mut inputs);
-            for input in &mut inputs {
-                if let TopicInput::Replica(replica) = input {
-                    // Nothing more comes from the log that was there before.
-                    std::mem::swap(&mut log, &mut replica.log);
-                    std::mem::swap(&mut events, &mut replica.events);
-                    events_open = true;
-                }
-            }
+            events_open |= switch_to_new_replica(&mut inputs, &mut log, &mut events);
             for output in self.step(&mut roles, &mut inputs, &timer, now) {
                 match output {
                     RoleOutput::Leader(output) => self.lead(output, &log, &reads, &known, &mut bundles).await,

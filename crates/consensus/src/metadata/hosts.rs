@@ -45,11 +45,12 @@ pub struct Hosts {
     /// Oldest first.
     adopted: VecDeque<ClusterId>,
     followed: Option<ClusterIdentity>,
-    /// The lineages that the forwarding node has followed before its present one, oldest first.
+    /// The other lineages that the forwarding node has followed, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     earlier_lineages: Vec<ClusterId>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    stand_ins: Vec<ClusterId>,
+    /// Whether it had followed its present lineage before one of those.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_returned: bool,
 }
 
 impl HostRecord {
@@ -87,10 +88,10 @@ impl Hosts {
         self.earlier_lineages.contains(&lineage)
     }
 
-    /// At a forwarding node that has returned to an earlier lineage: the lineages that it followed in between. Its
-    /// cluster lacks all that they have taken.
+    /// At a forwarding node that has returned to an earlier lineage: all other lineages that it has followed. Its
+    /// cluster gets the copies that they have taken.
     pub fn stand_ins(&self) -> &[ClusterId] {
-        &self.stand_ins
+        if self.has_returned { &self.earlier_lineages } else { &[] }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -124,13 +125,10 @@ impl Hosts {
         let Some(previous) = previous.filter(|previous| previous.lineage != cluster.lineage) else {
             return;
         };
+        self.has_returned = self.has_left(cluster.lineage);
         let earlier = &mut self.earlier_lineages;
+        earlier.retain(|lineage| *lineage != cluster.lineage);
         earlier.push(previous.lineage);
-        self.stand_ins.clear();
-        if let Some(place) = earlier.iter().position(|lineage| *lineage == cluster.lineage) {
-            self.stand_ins = earlier[place + 1..].to_vec();
-            earlier.truncate(place);
-        }
         earlier.drain(..earlier.len().saturating_sub(EARLIER_LINEAGES_MAX));
     }
 
@@ -183,10 +181,9 @@ mod tests {
         assert_eq!(stand_ins_after(&[(1, 1), (2, 2)]), []);
         assert_eq!(stand_ins_after(&[(1, 1), (2, 2), (1, 1)]), [id(2)]);
         assert_eq!(stand_ins_after(&[(1, 1), (2, 2), (9, 1), (8, 1)]), [id(2)]);
-        assert_eq!(
-            stand_ins_after(&[(4, 4), (1, 1), (2, 2), (3, 3), (9, 1)]),
-            [id(2), id(3)]
-        );
+        assert_eq!(stand_ins_after(&[(1, 1), (2, 2), (3, 3), (9, 1)]), [id(2), id(3)]);
+        assert_eq!(stand_ins_after(&[(1, 1), (2, 2), (9, 1), (2, 2)]), [id(1)]);
+        assert_eq!(stand_ins_after(&[(1, 1), (2, 2), (9, 1), (3, 3)]), []);
     }
 
     #[test]

@@ -95,10 +95,8 @@ pub enum Event {
     },
     /// These messages of the batch were resent after a restore, and have the timestamps of their first publish.
     Resent {
-        /// The first of them.
-        first: Seq,
-        /// One past the last.
-        end: Seq,
+        /// Their numbers.
+        range: SeqRange,
     },
     /// A delivered message comes back.
     Requeue {
@@ -468,7 +466,7 @@ impl Event {
             | Self::Release { .. } => 8,
             Self::Drop { ranges, .. } => 9 + ranges.len() * RANGE_BYTES,
             Self::KeyFault { .. } => 9,
-            Self::Resent { .. } => 16,
+            Self::Resent { .. } => RANGE_BYTES,
             Self::Copies(event) => event.encoded_len(),
             Self::Forwarded { ranges, .. } => 32 + ranges.len() * RANGE_BYTES,
             Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic | Self::ForgetSessions => 0,
@@ -588,10 +586,7 @@ impl Event {
                 write_ranges(ranges, out);
             }
             Self::ForgetGivenUp { below } => out.put_u64_le(*below),
-            Self::Resent { first, end } => {
-                out.put_u64_le(first.get());
-                out.put_u64_le(end.get());
-            }
+            Self::Resent { range } => write_ranges(&[*range], out),
             Self::Request(mark) => mark.encode(out),
             Self::Copies(event) => event.write(out),
             Self::SetUp(set_up) => set_up.encode(out),
@@ -754,8 +749,7 @@ fn read_ending(kind: u8, content: &mut Reader<'_>) -> Result<Event, FormatError>
             below: content.u64("given-up messages")?,
         },
         kind::RESENT => Event::Resent {
-            first: Seq::new(content.u64("resent messages")?),
-            end: Seq::new(content.u64("resent messages")?),
+            range: read_range(content)?,
         },
         unknown => return Err(FormatError::EventKind(unknown)),
     })

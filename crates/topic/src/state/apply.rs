@@ -302,7 +302,7 @@ impl TopicState {
             Event::KeyFault { seq, fault } => self.key_faults.note(seq, fault, self.wall_time_at(self.time())),
             Event::BeginRun { run } => self.begin_run(run),
             Event::RenameRun { old, new } => self.runs.rename(old, new),
-            Event::Resent { end, .. } => self.resent_end = self.resent_end.max(end),
+            Event::Resent { range } => self.resent_end = self.resent_end.max(range.last().next()),
             Event::Copies(event) => self.change_copies(event, effects),
             Event::Forwarded {
                 run,

@@ -76,6 +76,17 @@ impl TopicState {
         }
     }
 
+    /// Dead letters are about to be redriven. They are no part of a resend that is over.
+    pub(super) fn end_complete_resend(&mut self, channel: ChannelIncarnation) {
+        let Some(found) = self.channel(channel) else { return };
+        let end = self.copies.resend_end();
+        let view = found.view().and_then(|view| self.channel(view));
+        let dead = view.map_or(0, |view| view.unfinished_below(end));
+        if found.unfinished_below(end) == dead {
+            self.copies.end_resend();
+        }
+    }
+
     fn unfinished_of(&self, channel: ChannelIncarnation, ranges: &[SeqRange]) -> SeqSet {
         let mut numbers = SeqSet::default();
         let Some(found) = self.channel(channel) else {

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
-use nsquorum_topic::{Attempts, CLIENTS_ATTEMPTS_MAX, Channel, ChannelIncarnation, Event, MessageView, RequeueCause};
+use nsquorum_topic::{
+    Attempts, CLIENTS_ATTEMPTS_MAX, Channel, ChannelIncarnation, Event, MessageView, RequeueCause, Seq,
+};
 
 use super::Dispatcher;
 use super::served_channel::{Consumer, ConsumerId, InFlight, Next, Recipient, Room, ServedChannel};
@@ -132,15 +134,7 @@ impl Dispatcher {
             burst += 1;
             let seq = message.seq;
             if rules.max_attempts.is_some_and(|limit| attempts >= limit) {
-                // The limit was lowered. Apply makes it a dead letter.
-                shared.pipeline.requeue(Event::Requeue {
-                    channel,
-                    seq,
-                    attempts,
-                    not_before: None,
-                    cause: RequeueCause::Requeue,
-                    consumer: Box::default(),
-                });
+                shared.pipeline.requeue(requeue_beyond_limit(channel, seq, attempts));
             } else if served.is_overtaken(seq, found) {
                 served.queue.keep_overtaken(seq, attempts);
             } else if alone.is_none() && found.goes_alone(seq, attempts) {
@@ -261,6 +255,18 @@ impl Dispatcher {
     fn channel_with(&mut self, queue: QueueId) -> Option<&mut ServedChannel> {
         let served = self.channels.get_mut(queue.channel)?;
         (served.renewals == queue.renewals).then_some(served)
+    }
+}
+
+/// For a message whose attempts exceed a limit that was lowered. Apply makes it a dead letter.
+fn requeue_beyond_limit(channel: ChannelIncarnation, seq: Seq, attempts: Attempts) -> Event {
+    Event::Requeue {
+        channel,
+        seq,
+        attempts,
+        not_before: None,
+        cause: RequeueCause::Requeue,
+        consumer: Box::default(),
     }
 }
 

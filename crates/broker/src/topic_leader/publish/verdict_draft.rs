@@ -10,8 +10,8 @@ use nsquorum_keys::Caution;
 use nsquorum_storage::KeyRow;
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
 use nsquorum_topic::{
-    DedupConflict, Event, Key, KeyError, KeyFault, Keys, LogTime, MessageIds, NewMessage, NewestAccepted, Seq, SeqSet,
-    TopicState,
+    DedupConflict, Event, Key, KeyError, KeyFault, Keys, LogTime, MessageIds, NewMessage, NewestAccepted, Seq,
+    SeqRange, SeqSet, TopicState,
 };
 
 use super::admitted_keys::{AdmittedKeys, Holder};
@@ -234,11 +234,10 @@ impl<'a> VerdictDraft<'a> {
                 ranges: accepted.ranges().collect(),
             });
         }
-        if self.next > self.begin && forwarded.sources.iter().any(|source| source.is_resent) {
-            self.events.push(Event::Resent {
-                first: self.begin,
-                end: self.next,
-            });
+        if forwarded.sources.iter().any(|source| source.is_resent)
+            && let Some(range) = SeqRange::until(self.begin, self.next)
+        {
+            self.events.push(Event::Resent { range });
         }
         let mark = Some(self.mark());
         Ok(Ok(Receipt::Forwarded { refused, mark }))

@@ -231,7 +231,7 @@ impl IndexAnswer {
 fn is_resent_in(batch: &BatchView, seq: Seq) -> bool {
     batch
         .events()
-        .any(|event| matches!(event, Event::Resent { first, end } if (first..end).contains(&seq)))
+        .any(|event| matches!(event, Event::Resent { range } if range.contains(seq)))
 }
 
 /// Finds the rows of all keys. `None` if the disk is needed.

@@ -111,3 +111,19 @@ fn copies_age_only_while_the_node_runs_and_a_released_one_that_is_lost_is_noted(
     assert!(topic.state.copies().incomplete_at().is_some());
     assert_eq!(topic.state.copies().latest_mark(LINEAGE), Some(mark(1, 2)));
 }
+
+#[test]
+fn a_dead_letter_that_is_redriven_after_a_resend_is_no_part_of_it() {
+    let mut topic = host(3);
+    topic.configure(Some("forward"), "max_attempts=1").unwrap();
+    topic.fail("forward", 1, 1);
+    topic.fail("forward", 2, 1);
+    keep(&mut topic, 3, mark(1, 2));
+    resend(&mut topic, mark(1, 1));
+    topic.redrive("forward", 1, 1).unwrap();
+    assert_eq!(topic.state.copies().resend_end(), Seq::new(4));
+    keep(&mut topic, 1, mark(10_000, 10_001));
+    keep(&mut topic, 3, mark(10_000, 10_002));
+    topic.redrive("forward", 2, 2).unwrap();
+    assert_eq!(topic.state.copies().resend_end(), Seq::new(0));
+}

@@ -104,6 +104,7 @@ impl Topic {
     pub(super) fn decide(&mut self, event: Event) -> Result<Decision, Refusal> {
         let mut without = Self {
             state: self.state.clone(),
+            batches: std::collections::BTreeMap::new(),
             ..*self
         };
         without.events(&[]);

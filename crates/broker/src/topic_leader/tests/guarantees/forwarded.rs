@@ -170,6 +170,8 @@ fn given_keys_count_under_a_rule_and_are_ignored_without_one() {
 /// Resends one message of this time, in a run of its own.
 fn start_resend(rig: &mut Rig, timestamp: u64, word: &str) -> oneshot::Receiver<PublishResult> {
     rig.promises.are_resent = true;
+    // A later use of a key may have the same bytes.
+    rig.group.bodies.clear();
     rig.timestamp = timestamp;
     let run = rig.group.state.next_seq().get() * 1_000_000 + timestamp;
     start_forward(rig, run, 1, word)
