@@ -74,6 +74,17 @@ ConfigMap. Only a namespace that Helm has yet to create needs the second lookup,
         (printf "restore.generation is %d, but the nodes run on the volumes of generation %d." $wanted $generation)
         "Keep that number. To restore, raise it and set restore.enabled.") }}
     {{- end }}
+
+    {{- if ($.Values.restore).enabled }}
+      {{- range $.Values.restore.survivors }}
+        {{- if not (hasPrefix (printf "%s-nsquorum-" $volume) .) }}
+          {{- include "nsquorum.refuse" (list
+            (printf "restore.survivors names %s, but the nodes run on the claims %s-nsquorum-*." . $volume)
+            "An older claim lacks all messages since. Name the present claims, or none to restore a backup."
+            "If you do want that claim, first delete the StatefulSet nsquorum.") }}
+        {{- end }}
+      {{- end }}
+    {{- end }}
   {{- end }}
 {{- end }}
 
@@ -118,7 +129,9 @@ ConfigMap. Only a namespace that Helm has yet to create needs the second lookup,
       {{- if gt $generation (int ($.Values.restore).generation) }}
         {{- include "nsquorum.refuse" (list
           (printf "The claim %s is of a later restore than these values." .metadata.name)
-          (printf "Set restore.generation to %d. To give that restore up, delete its claims." $generation)) }}
+          (printf "Set restore.generation to %d. If a rollback has started the nodes on older claims," $generation)
+          "first delete the StatefulSet nsquorum."
+          "To give that restore up, with all messages published to it, delete its claims.") }}
       {{- end }}
     {{- end }}
   {{- end }}
