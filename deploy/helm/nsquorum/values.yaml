@@ -80,7 +80,8 @@ restorePoints:
   enabled: false
   every: 30s
 
-# A restore takes two upgrades. First raise `generation` and set `enabled`. When the Job is complete, unset `enabled`.
+# A restore takes two upgrades. First raise `generation` and set `enabled`. When the Job is complete, unset `enabled`,
+# and empty `from`, `flags` and `survivors`, or the next restore uses them too.
 restore:
   # Names the nodes' claims, such as data-1-nsquorum-0, so each restore gets new volumes. Keep it afterwards. Above 0,
   # nodes on empty volumes only join the restored cluster, and never found a new one.
