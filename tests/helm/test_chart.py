@@ -71,6 +71,10 @@ class Refusals(unittest.TestCase):
         self.assert_refused(ALL_PODS | {"restore": {"enabled": True}}, "raise restore.generation")
         self.assert_refused({"restore": {"enabled": True, "generation": 1}}, "or restore.survivors")
 
+    def test_the_choices_of_a_restore_cannot_stay_for_the_next(self):
+        for left in [{"from": "/backups/old"}, {"flags": ["--no-resend"]}, {"survivors": ["data-nsquorum-1"]}]:
+            self.assert_refused({"restore": {"generation": 1} | left}, "the next restore would use them")
+
     def test_no_secret_is_generated_without_a_cluster(self):
         self.assert_refused({"secret": {"create": True}}, "Set secret.create=false")
 
@@ -216,10 +220,6 @@ class Restoring(unittest.TestCase):
         self.assertEqual(paths | {"/data": "data-1-nsquorum-0"}, mounted_claims(pod))
         flags = [f"--data-path={path}" for path in paths]
         self.assertEqual(["recover", *flags, "--into=/data", "--yes"], pod["containers"][0]["args"])
-
-    def test_values_that_stay_after_a_restore_change_nothing(self):
-        left = {"generation": 1, "from": "/backups/old", "flags": ["--no-resend"], "survivors": ["data-nsquorum-1"]}
-        self.assertEqual(template(ALL_PODS | {"restore": {"generation": 1}}), template(ALL_PODS | {"restore": left}))
 
 
 class Package(unittest.TestCase):

@@ -172,7 +172,7 @@ step_production_restore() {
     q delete job "$(restore_job)" --cascade=foreground > /dev/null
     upgrade_chart
     job_fails "$(restore_job)" 'is not empty'
-    upgrade_chart --set restore.enabled=false --wait
+    upgrade_chart --set restore.enabled=false,restore.from= --wait
     healthy 3
     has_ledger
     has_invoices
@@ -245,7 +245,7 @@ step_production_recover() {
     lose_volumes nsquorum-{0,1}
     upgrade_chart --set 'restore.generation=2,restore.enabled=true,restore.survivors={data-1-nsquorum-2}'
     job_succeeds "$(restore_job)"
-    upgrade_chart --set restore.enabled=false --wait
+    upgrade_chart --set restore.enabled=false --set-json 'restore.survivors=[]' --wait
     healthy 3
     has_ledger
     # The recovered node had the address of pod 2, and must be found at that of pod 0.

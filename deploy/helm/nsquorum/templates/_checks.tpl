@@ -25,6 +25,10 @@
     {{- if not (or .Values.backup.enabled .Values.restore.survivors) }}
       {{- fail "restore.enabled needs backup.enabled, or restore.survivors." }}
     {{- end }}
+  {{- else if or (.Values.restore).from (.Values.restore).flags (.Values.restore).survivors }}
+    {{- include "nsquorum.refuse" (list
+      "Empty restore.from, restore.flags and restore.survivors, or the next restore would use them too:"
+      `  --set-json 'restore.from="",restore.flags=[],restore.survivors=[]'`) }}
   {{- end }}
 {{- end }}
 
