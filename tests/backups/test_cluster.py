@@ -171,7 +171,10 @@ class Cluster(VaultTest):
         move = f"topic move orders --from {self.id_of(1)} --to {self.id_of(0)} --yes --server {self.address(1)}"
         # The target may still be deleting the replica that it had at first.
         self.until_equal(lambda: self.nsquorum(f"{move} --dry-run", code=None).returncode, 0)
-        self.kill_at_end(Server("`topic move`", [BINARY, *move.split()], self.folder / "move.log", **self.options))
+        moving = Server("`topic move`", [BINARY, *move.split()], self.folder / "move.log", **self.options)
+        # On a slow machine the move ends while the backup is being restored.
+        moving.may_exit = True
+        self.kill_at_end(moving)
         until(lambda: "still being copied" in self.ask("backup --to backups").stderr, "a backup falls into the copy")
         self.nsquorum("verify backups")
         self.restore("backups")
