@@ -126,7 +126,7 @@ prefer_static_libstdcxx() {
     work="$(mktemp -d -p "$ROCKSDB_LIB_DIR")"
     install -m 644 "$library" "$work/libstdc++.a"
     "${CXX:-g++}" -x c -O2 -fPIC -fvisibility=hidden -c build/arc4random.c -o "$work/arc4random.o"
-    ar rs "$work/libstdc++.a" "$work/arc4random.o"
+    "$("${CXX:-g++}" -print-prog-name=ar)" rs "$work/libstdc++.a" "$work/arc4random.o"
     mv "$work/libstdc++.a" "$ROCKSDB_LIB_DIR/"
     rm -r "$work"
 }

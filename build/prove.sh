@@ -59,6 +59,7 @@ place() {
     case "$1" in invoices | ledger) inputs+=(examples) ;; esac
     [ "$1" != fuzz ] || inputs+=(fuzz build/fuzz.sh)
     case "$1" in cargo-install | release | docker | kubernetes | helm | kubernetes-production) inputs+=(deploy) ;; esac
+    [ "$1" != aarch64 ] || inputs+=(README.md docs/tutorial.md docs/failures.md)
     [ "$1" != cargo-install ] || inputs+=(docs/operating/install.md)
     local key
     case "$commit" in
@@ -69,7 +70,7 @@ place() {
 }
 
 # Names of the lines, in the order in which they run: cheap ones first.
-lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness simulated-kinds storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade slips disasters false-verdicts membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install release docker kubernetes helm kubernetes-production fuzz invoices ledger bench cluster-bench fresh-debian)
+lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness simulated-kinds storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade slips disasters false-verdicts membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install aarch64 release docker kubernetes helm kubernetes-production fuzz invoices ledger bench cluster-bench fresh-debian)
 
 line_check() { ./dev check; }
 line_nsqjs_suite() { tests/interop/nsqjs_suite/run; }
@@ -84,6 +85,7 @@ line_cargo_package() {
     CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo package --locked --workspace --target-dir "$fresh"
 }
 line_cargo_install() { tests/package/cargo-install; }
+line_aarch64() { tests/aarch64/run; }
 line_release() { tests/package/release; }
 line_docker() { tests/docker/run --build; }
 line_kubernetes() { tests/kubernetes/run --rounds 10; }

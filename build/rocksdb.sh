@@ -20,7 +20,8 @@ if [ "${4:?$usage}" = quick ]; then
         utilities/transactions/{lock,optimistic,pessimistic,transaction_,write_})
 fi
 
-arch="$(uname -m)"
+compiler="${CXX:-g++}"
+arch="$("$compiler" -dumpmachine | cut -d- -f1)"
 case "$arch" in
     x86_64) cpu_flags=(-march=x86-64-v2 -msse4.2 -mpclmul) ;; # hardware CRC32C
     aarch64) cpu_flags=(-march=armv8-a+crc+crypto) ;;
@@ -29,7 +30,6 @@ esac
 flags=(-std=c++20 "${optimisation[@]}" -w -include cstdint -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION -DOS_LINUX
     -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX -DROCKSDB_SCHED_GETCPU_PRESENT -DROCKSDB_AUXV_GETAUXVAL_PRESENT
     -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT "${cpu_flags[@]}")
-compiler="${CXX:-g++}"
 key="$(printf '%s\n' "$crate_version" "$("$compiler" -dumpfullversion)" "$arch" "${flags[@]}" "${unused[@]}" | sha256sum | cut -c1-16)"
 out="$cache_dir/rocksdb-$key"
 [ "${5:?$usage}" = build ] || { echo "$out" && exit; }
@@ -78,6 +78,6 @@ jobs="$(nproc)"
 echo 0 1
 find "$work" -name 'group.???' -print0 |
     xargs -0 -P "$jobs" -I{} "$work/compile" {} "$compiler" "${flags[@]}" -I "$PWD" "${includes[@]}"
-ar crs "$work/librocksdb.a" "$work"/*.o
+"$("$compiler" -print-prog-name=ar)" crs "$work/librocksdb.a" "$work"/*.o
 mv "$work/librocksdb.a" "$out/librocksdb.a.tmp"
 mv "$out/librocksdb.a.tmp" "$out/librocksdb.a" # only a complete library ever has this name
