@@ -122,7 +122,7 @@ class Accounts(NodesTest):
         self.ask(f"client disconnect {address} --yes", "billing", code=1)
         self.ask(f"client disconnect {address} --yes")
         self.assert_closes(by_name)
-        self.until_equal(lambda: address in self.audit("--who ops --changes")[0], True)
+        self.assertIn(address, self.audit("--who ops --changes")[0])
 
         with contextlib.closing(http.client.HTTPConnection(self.address(0), timeout=PATIENCE_S)) as browser:
             browser.request("POST", "/api/v1/sign-in", '{"token":"mistyped"}', {"Content-Type": "application/json"})

@@ -99,7 +99,7 @@ impl Admin {
         let mut end = until
             .iter()
             .chain(&query.before)
-            .fold(self.next_id(&topic).await?, |end, id| end.min(id.0));
+            .fold(self.monitor.next_id(topic.as_str()).await?, |end, id| end.min(id.0));
         let ids = self.broker.message_ids(&topic);
         while end > first && records.len() < limit && !budget.is_spent() {
             // Counted in numbers, because ids take a long step where a topic was restored.

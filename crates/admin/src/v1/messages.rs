@@ -68,16 +68,6 @@ impl Admin {
             .ok_or_else(|| ErrorCode::MessageNotFound.because("there is no such message"))
     }
 
-    /// The id of a topic's next message.
-    pub(super) async fn next_id(&self, topic: &TopicName) -> Result<u64, Error> {
-        let (snapshot, ..) = self.monitor.fetch(Some(topic.as_str()), None).await?;
-        let is_current = snapshot.topic(topic.as_str())?.0.current;
-        let figures = snapshot.figures(topic.as_str()).filter(|_| is_current);
-        Ok(figures
-            .ok_or_else(|| ErrorCode::Unavailable.because(format!("no leader of {topic} answers")))?
-            .next_id)
-    }
-
     async fn scan(
         &self,
         topic: &TopicName,
@@ -168,7 +158,10 @@ impl Admin {
             .map_or(Ok(Position::Begin), |text| Position::typed(text, self.now()))
             .map_err(invalid)?
         {
-            Position::End => Position::Id(Id(self.next_id(&topic).await?.saturating_sub(limit as u64))),
+            Position::End => {
+                let end = self.monitor.next_id(topic.as_str()).await?;
+                Position::Id(Id(end.saturating_sub(limit as u64)))
+            }
             from => from,
         };
         let wanted = Wanted {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use nsquorum_api::v1::{Client, GetClients, List};
-use nsquorum_api::{Error, Id, Peek};
+use nsquorum_api::{Error, ErrorCode, Id, Peek};
 use nsquorum_broker::{Oldest, TopicFigures};
 use nsquorum_environment::run_long;
 use nsquorum_ids::{FEATURE_LEVEL, GroupId, NodeId};
@@ -25,6 +25,9 @@ const LANE: Lane = Lane::new(Service::Monitor, GroupId::METADATA);
 const REPLY_WITHIN: Duration = Duration::from_millis(500);
 /// So long a question waits for the log, and for the leaders of the clients' topics.
 const LOOK_WITHIN: Duration = Duration::from_millis(150);
+/// So long a leader is asked for the end of its topic.
+const END_WITHIN: Duration = Duration::from_secs(5);
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
 /// Questions of other nodes that are answered at a time. Further ones get no reply.
 const ANSWERING_MAX: usize = 64;
 /// Reading a longer frame may take milliseconds.
@@ -91,6 +94,12 @@ async fn receive(shared: Weak<Shared>, mut frames: mpsc::UnboundedReceiver<(Node
             Err(error) => tracing::debug!(%error, from = from.get(), "a frame of another monitor is not understood"),
         }
     }
+}
+
+/// The row of the latest leader among those that have replied.
+fn newest_row(replies: &[(NodeId, Reply)]) -> Option<&TopicRow> {
+    let rows = replies.iter().filter_map(|(_, reply)| reply.row.as_ref());
+    rows.max_by_key(|row| (row.group, row.figures.term))
 }
 
 impl Monitor {
@@ -237,6 +246,34 @@ impl Monitor {
         .await;
     }
 
+    /// The id of a topic's next message, as its leader says now. Reported figures may lack the newest messages.
+    pub async fn next_id(&self, topic: &str) -> Result<u64, Error> {
+        let answer = tokio::time::timeout(END_WITHIN, self.ask_for_next_id(topic)).await;
+        answer.map_err(|_| ErrorCode::Unavailable.because(format!("no leader of {topic} answers")))?
+    }
+
+    async fn ask_for_next_id(&self, topic: &str) -> Result<u64, Error> {
+        let question = Question {
+            topic: Some(topic.to_owned()),
+            ..Question::default()
+        };
+        loop {
+            let replies = self.ask_all(question.clone()).await;
+            let row = newest_row(&replies);
+            let snapshot = self.snapshot_of_topic(topic, row.map(|row| row.group)).await?;
+            let (_, status) = snapshot.topic(topic)?;
+            // A leader that was deposed may not know it yet.
+            let known_term = snapshot.figures(topic).map_or(0, |figures| figures.term);
+            if let Some(row) = row
+                && row.group == status.group.get()
+                && row.figures.term >= known_term
+            {
+                return Ok(row.figures.next_id);
+            }
+            tokio::time::sleep(ASK_AGAIN_AFTER).await;
+        }
+    }
+
     /// Asks all nodes for the figures of a topic, and for clients. Returns a snapshot that has those figures and, of
     /// all topics, only that one; the clients; and the nodes that have replied.
     pub async fn fetch(
@@ -252,10 +289,7 @@ impl Monitor {
                 close: None,
             })
             .await;
-        let row = replies
-            .iter()
-            .filter_map(|(_, reply)| reply.row.as_ref())
-            .max_by_key(|row| (row.group, row.figures.term));
+        let row = newest_row(&replies);
         let snapshot = match topic {
             Some(topic) => self.snapshot_of_topic(topic, row.map(|row| row.group)).await?,
             None => self.snapshot().await?,
