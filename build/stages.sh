@@ -9,7 +9,7 @@ quick_process_stages=(teams clusters-quick backups-quick releases-data nodes-qui
 # The rest of `./dev test all`.
 static_stages=(format lint nsq-table clippy)
 # These compile, so they end before any test of real processes begins.
-compiling_stages=(doc-tests fuzz-parsers fuzz-node dependencies)
+compiling_stages=(doc-tests dependencies)
 # These load the machine or have tight deadlines, so each runs alone.
 heavy_stages=(nodes-rest clusters-rest)
 # These mostly wait, and run in parallel. Each takes its ports from tests/harness, and stage_install_rest must install
@@ -17,6 +17,8 @@ heavy_stages=(nodes-rest clusters-rest)
 script_stages=(console interop-rest stock-nsqd interop-nodes stock-tools ledger snippets backups-rest interop-kills
     forwarding refusals access move migration outcomes nsqjs-suite stock-lookup s3 invoices monitoring openapi
     script-tests)
+# These need a build of their own, so `./dev test rest` leaves them out.
+fuzz_stages=(fuzz-parsers fuzz-node)
 
 deploy_process_stages=(package docker kubernetes)
 # shellcheck disable=SC2034 # for ./dev
@@ -29,7 +31,7 @@ stages_needing_release=("${quick_process_stages[@]}" simulation-quick "${heavy_s
     simulation-rest "${deploy_process_stages[@]}")
 # shellcheck disable=SC2034 # for ./dev
 all_stages=(release build install-quick install-rest fast-tests "${static_stages[@]}" "${compiling_stages[@]}"
-    helm "${stages_needing_release[@]}" "${split_stages[@]}")
+    "${fuzz_stages[@]}" helm "${stages_needing_release[@]}" "${split_stages[@]}")
 
 is_among() { [[ " ${*:2} " == *" $1 "* ]]; }
 
@@ -78,6 +80,10 @@ run_rest() {
     one_by_one "${static_stages[@]}" "${compiling_stages[@]}" install-rest "${heavy_stages[@]}"
     in_parallel_if_installed install-rest "${script_stages[@]}"
     finish "$simulation"
+}
+
+run_fuzzers() {
+    if has_failed build; then leave_out build "${fuzz_stages[@]}"; else one_by_one "${fuzz_stages[@]}"; fi
 }
 
 # run_named STAGE...: one by one. The programs are built before the first stage that needs them.
@@ -239,32 +245,33 @@ stage_nodes_rest() { nextest -p nsquorum-node-tests --test integration -E "$heav
 stage_clusters_quick() { nextest -p nsquorum-cluster-tests --test integration -E "not ($heavy_cluster_tests)"; }
 stage_clusters_rest() { nextest -p nsquorum-cluster-tests --test integration -E "$heavy_cluster_tests"; }
 
-# seeds TIER QUICK-COUNT TOTAL ARGUMENT...: the quick tier runs the first seeds, and the other tier runs ten more.
-# With NSQUORUM_ALL_SEEDS it runs all the others, for which CI has no time.
+# seeds TIER QUICK-END REST-END ALL-END ARGUMENT...: the quick tier runs the first QUICK-END seeds, and the other tier
+# goes on up to REST-END. With NSQUORUM_ALL_SEEDS it goes on up to ALL-END, for which CI has no time.
+# The quick tier keeps all cores busy, so a seed costs less in the other, whose tests mostly wait.
 seeds() {
-    local tier=$1 quick_count=$2 total=$3
-    [ -n "${NSQUORUM_ALL_SEEDS:-}" ] || total=$((quick_count + 10))
-    local range=(--seed "$NSQUORUM_SEED" --seeds "$quick_count")
-    [ "$tier" = quick ] || range=(--seed $((NSQUORUM_SEED + quick_count)) --seeds $((total - quick_count)))
-    step simulate --seconds 10 --jobs "$(nproc)" "${range[@]}" "${@:4}"
+    local tier=$1 quick_end=$2 end=$3
+    [ -z "${NSQUORUM_ALL_SEEDS:-}" ] || end=$4
+    local range=(--seed "$NSQUORUM_SEED" --seeds "$quick_end")
+    [ "$tier" = quick ] || range=(--seed $((NSQUORUM_SEED + quick_end)) --seeds $((end - quick_end)))
+    step simulate --seconds 10 --jobs "$(nproc)" "${range[@]}" "${@:5}"
 }
 
 simulate_tier() {
     # `./dev prove` runs thousands of seeds of the plain kind, with joining nodes and with sick ones.
-    seeds "$1" 85 150
+    seeds "$1" 20 95 150
     # Most seeds that have ever failed have joining nodes.
-    seeds "$1" 105 200 --joining 2
-    seeds "$1" 15 100 --cuts held --nodes 6 --joining 1
-    seeds "$1" 10 50 --cuts held
-    seeds "$1" 20 200 --moving
-    seeds "$1" 20 200 --resending
-    seeds "$1" 20 100 --racing --faults pause
-    seeds "$1" 5 50 --racing
-    seeds "$1" 12 24 --sick
-    seeds "$1" 15 100 --restoring
-    seeds "$1" 10 50 --restoring --faults kill,powercut
+    seeds "$1" 25 115 200 --joining 2
+    seeds "$1" 5 25 100 --cuts held --nodes 6 --joining 1
+    seeds "$1" 5 20 50 --cuts held
+    seeds "$1" 10 30 200 --moving
+    seeds "$1" 10 30 200 --resending
+    seeds "$1" 10 30 100 --racing --faults pause
+    seeds "$1" 5 15 50 --racing
+    seeds "$1" 6 22 24 --sick
+    seeds "$1" 10 25 100 --restoring
+    seeds "$1" 10 20 50 --restoring --faults kill,powercut
     # Among all other faults, a deposed leader is seldom asked at the right moment.
-    seeds "$1" 35 200 --faults pause --nodes 3 --settings false
+    seeds "$1" 15 45 200 --faults pause --nodes 3 --settings false
 }
 
 stage_simulation_quick() {
