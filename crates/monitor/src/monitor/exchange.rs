@@ -25,8 +25,8 @@ const LANE: Lane = Lane::new(Service::Monitor, GroupId::METADATA);
 const REPLY_WITHIN: Duration = Duration::from_millis(500);
 /// So long a question waits for the log, and for the leaders of the clients' topics.
 const LOOK_WITHIN: Duration = Duration::from_millis(150);
-/// So long a leader is asked for the end of its topic.
-const END_WITHIN: Duration = Duration::from_secs(5);
+/// The longest wait for a leader to name the id of its topic's next message.
+const NEXT_ID_WITHIN: Duration = Duration::from_secs(5);
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
 /// Questions of other nodes that are answered at a time. Further ones get no reply.
 const ANSWERING_MAX: usize = 64;
@@ -237,28 +237,28 @@ impl Monitor {
         .any(|(_, reply)| reply.has_closed)
     }
 
-    /// Takes the figures of a topic as they are now.
-    pub async fn refresh(&self, topic: &str) {
+    async fn ask_for_figures(&self, topic: &str) -> Vec<(NodeId, Reply)> {
         self.ask_all(Question {
             topic: Some(topic.to_owned()),
             ..Question::default()
         })
-        .await;
+        .await
+    }
+
+    /// Takes the figures of a topic as they are now.
+    pub async fn refresh(&self, topic: &str) {
+        self.ask_for_figures(topic).await;
     }
 
     /// The id of a topic's next message, as its leader says now. Reported figures may lack the newest messages.
     pub async fn next_id(&self, topic: &str) -> Result<u64, Error> {
-        let answer = tokio::time::timeout(END_WITHIN, self.ask_for_next_id(topic)).await;
+        let answer = tokio::time::timeout(NEXT_ID_WITHIN, self.ask_for_next_id(topic)).await;
         answer.map_err(|_| ErrorCode::Unavailable.because(format!("no leader of {topic} answers")))?
     }
 
     async fn ask_for_next_id(&self, topic: &str) -> Result<u64, Error> {
-        let question = Question {
-            topic: Some(topic.to_owned()),
-            ..Question::default()
-        };
         loop {
-            let replies = self.ask_all(question.clone()).await;
+            let replies = self.ask_for_figures(topic).await;
             let row = newest_row(&replies);
             let snapshot = self.snapshot_of_topic(topic, row.map(|row| row.group)).await?;
             let (_, status) = snapshot.topic(topic)?;
