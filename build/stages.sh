@@ -247,7 +247,7 @@ stage_clusters_rest() { nextest -p nsquorum-cluster-tests --test integration -E 
 
 # seeds TIER QUICK-END REST-END ALL-END ARGUMENT...: the quick tier runs the first QUICK-END seeds, and the other tier
 # goes on up to REST-END. With NSQUORUM_ALL_SEEDS it goes on up to ALL-END, for which CI has no time.
-# The quick tier keeps all cores busy, so a seed costs less in the other, whose tests mostly wait.
+# Most seeds run in `./dev test rest`, because its tests mostly wait and leave the cores idle.
 seeds() {
     local tier=$1 quick_end=$2 end=$3
     [ -z "${NSQUORUM_ALL_SEEDS:-}" ] || end=$4

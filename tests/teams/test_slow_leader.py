@@ -8,7 +8,7 @@ from fixture import NodesTest
 
 # Longer than a node waits for the figures of another, and shorter than it waits before an election.
 STALL_S = 0.6
-# The leader's next report may repair a stale answer by chance.
+# One round can miss the fault, because the leader's regular report may arrive first.
 ROUNDS = 8
 
 
