@@ -1,5 +1,6 @@
 """Takes the outbox and the inbox through four mishaps and compares both sides. Started by `run`."""
 
+import base64
 import contextlib
 import json
 import random
@@ -23,6 +24,7 @@ INVOICES = 300
 CUSTOMERS = 10
 UNLUCKY_CUSTOMER = 7
 PATIENCE_S = 120
+SET_UP_CONFIRMATIONS = "topic set confirmations dedup_key=json:/number order_key=json:/customer"
 
 
 def until(holds: Callable[[], Any], what: str) -> Any:
@@ -60,6 +62,18 @@ class Node:
         with urllib.request.urlopen(f"http://{self.http}/stats?format=json&topic=invoices") as answer:
             return json.load(answer)["topics"][0]
 
+    def messages(self, query: str) -> list[dict[str, Any]]:
+        """In the order of storing."""
+        found: list[dict[str, Any]] = []
+        start = ""
+        while True:
+            with urllib.request.urlopen(f"http://{self.http}/messages?{query}&count=1000{start}") as answer:
+                page = [json.loads(line) for line in answer]
+            if not page:
+                return found
+            found += page
+            start = f"&from={int(page[-1]['id'], 16) + 1:016x}"
+
     def unfinished(self, name: str) -> int:
         [channel] = [channel for channel in self.topic()["channels"] if channel["channel_name"] == name]
         return channel["depth"] + channel["in_flight_count"] + channel["deferred_count"]
@@ -82,6 +96,7 @@ def show(node: Node, database: str, db: psycopg.Connection) -> None:
 
     node.command("topic set invoices dedup_key=given order_key=given")
     node.command("channel set invoices ledger order=on max_attempts=3")
+    node.command(SET_UP_CONFIRMATIONS)
 
     print(f"\n1. Billing issues {INVOICES} invoices. One is in CHF, which the ledger does not know.")
     dice = random.Random(1)
@@ -111,7 +126,7 @@ def show(node: Node, database: str, db: psycopg.Connection) -> None:
     node.command("channel seek invoices ledger --to begin")
     with running(sys.executable, HERE / "ledger.py", database, node.tcp):
         until(lambda: node.unfinished("ledger") == 0, "the replay is finished")
-    print(f"{count('ledger.postings')} are posted.")
+    print(f"{count('ledger.postings')} are posted, and {len(node.messages('topic=confirmations'))} are confirmed.")
 
     print("\n5. The relay publishes everything again, but one row was edited. The topic refuses that row.")
     [(edited,)] = db.execute("SELECT min(id) FROM billing.outbox WHERE order_key = %s", [UNLUCKY_CUSTOMER])
@@ -122,6 +137,17 @@ def show(node: Node, database: str, db: psycopg.Connection) -> None:
     print(f"{count('billing.outbox WHERE NOT sent')} rows of one customer stay in the outbox.\n")
 
 
+def compare_confirmations(node: Node, numbers: list[str]) -> None:
+    """`numbers` has the invoices' numbers, sorted by customer and then by position."""
+    bodies = [json.loads(base64.b64decode(message["body"])) for message in node.messages("topic=confirmations")]
+    bodies.sort(key=lambda body: body["customer"])  # keeps each customer's order
+    confirmed = [body["number"] for body in bodies]
+    if confirmed != numbers:
+        missing = len(set(numbers) - set(confirmed))
+        repeated = len(confirmed) - len(set(confirmed))
+        sys.exit(f"error: the confirmations are wrong or out of order: {missing} missing, {repeated} twice")
+
+
 def compare(node: Node, db: psycopg.Connection) -> None:
     columns = "SELECT number, customer, currency, cents"
     issued = db.execute(f"{columns} FROM billing.invoices ORDER BY customer, position").fetchall()
@@ -129,9 +155,10 @@ def compare(node: Node, db: psycopg.Connection) -> None:
     stored = node.topic()["message_count"]
     if posted != issued or stored != len(issued):
         sys.exit(f"error: the two sides differ: {len(issued)} invoices, {stored} messages, {len(posted)} postings")
+    compare_confirmations(node, [number for number, *_ in issued])
     sums = db.execute("SELECT currency, sum(cents) FROM ledger.postings GROUP BY currency ORDER BY currency")
     total = ", ".join(f"{currency} {cents / 100:.2f}" for currency, cents in sums)
-    print(f"{len(issued)} invoices, each stored once and posted once, every customer in order: {total}")
+    print(f"{len(issued)} invoices, each stored, posted and confirmed once, every customer in order: {total}")
 
 
 def main(binary: str, postgres_programs: str) -> None:

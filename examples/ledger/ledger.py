@@ -10,6 +10,8 @@ import sys
 import nsq
 import psycopg
 
+import relay
+
 
 def post(db: psycopg.Connection, invoice: dict[str, object]) -> None:
     """Posts an invoice once, however often it is delivered."""
@@ -23,16 +25,25 @@ def post(db: psycopg.Connection, invoice: dict[str, object]) -> None:
             )
 
 
+def confirmation(invoice: dict[str, object]) -> bytes:
+    """Has no timestamp or random id, because the topic refuses a known key with other bytes."""
+    return json.dumps({"number": invoice["number"], "customer": invoice["customer"], "status": "posted"}).encode()
+
+
 def main(database: str, *nodes: str) -> None:
     db = psycopg.connect(database, autocommit=True)
+    writers = [nsq.Writer(node, reconnect_interval=1) for node in nodes]
 
-    def handle(message: nsq.Message) -> None:
+    async def handle(message: nsq.Message) -> None:
         try:
-            post(db, json.loads(message.body))
+            invoice = json.loads(message.body)
+            post(db, invoice)
+            # Also if the inbox had the invoice: a crash or a restore of the queue may have lost the first confirmation.
+            await relay.publish(writers, "confirmations", confirmation(invoice))
         except psycopg.OperationalError as error:
             # Without its database this process would fail every invoice, and make dead letters of good ones.
             sys.exit(f"the database is not available: {error}")
-        except (psycopg.Error, ValueError) as error:
+        except (psycopg.Error, ValueError, relay.RefusedError, TimeoutError) as error:
             print(f"message {message.id.decode()} failed: {error}", file=sys.stderr)
             # Without back-off, which would slow down the other customers too.
             message.requeue(delay=1, backoff=False)

@@ -24,7 +24,7 @@ import billing
 import postgres
 from bad_day import Cluster, expect, until
 from charging import CHANNEL
-from example import CUSTOMERS, HERE, UNLUCKY_CUSTOMER, Node, compare, running
+from example import CUSTOMERS, HERE, SET_UP_CONFIRMATIONS, UNLUCKY_CUSTOMER, Node, compare, running
 
 PLACE = "s3://vault/queue"
 LOSS_MAX = timedelta(seconds=30)
@@ -59,17 +59,9 @@ def serving(binary: str, data: Path) -> Iterator[Node]:
         node.stop()
 
 
-def messages(address: str, query: str) -> dict[str, Any]:
+def messages(node: Node, query: str) -> dict[str, Any]:
     """By their dedup keys."""
-    found: dict[str, Any] = {}
-    start = ""
-    while True:
-        with urllib.request.urlopen(f"http://{address}/messages?{query}&count=1000{start}") as answer:
-            page = [json.loads(line) for line in answer]
-        if not page:
-            return found
-        found |= {message["dedup_key"]: message for message in page}
-        start = f"&from={int(page[-1]['id'], 16) + 1:016x}"
+    return {message["dedup_key"]: message for message in node.messages(query)}
 
 
 class Drill:
@@ -131,6 +123,9 @@ class Drill:
 
             print("\n3. The site is lost, with all nodes, their disks, and the backup command.")
             backup.kill()
+            # So that the restore loses a confirmation even if a point was made a moment ago.
+            posted = self.numbers(POSTED)
+            self.issue_until(lambda: self.numbers(POSTED) - posted, "an invoice is posted after the last point")
             for node in cluster.up.nodes():
                 os.kill(node["pid"], signal.SIGKILL)
             self.loss = datetime.now(timezone.utc)
@@ -142,26 +137,33 @@ class Drill:
         return json.loads(subprocess.check_output([self.binary, *arguments], cwd=self.folder))["time"]
 
     def check_restored(self, node: Node, point: datetime) -> None:
-        stored = messages(node.http, "topic=invoices")
+        stored = messages(node, "topic=invoices")
         safe = max(self.loss - LOSS_MAX, *(earlier for earlier in self.points() if earlier < point))
         expect("lost invoices", self.numbers(f"{OUTBOX} WHERE sent_at < %s", safe) - stored.keys(), set())
         keys = set(self.db.execute("SELECT dedup_key, order_key::text FROM billing.outbox"))
         expect("wrong keys", {(number, message["order_key"]) for number, message in stored.items()} - keys, set())
-        unfinished = messages(node.http, CHANNEL).keys()
+        unfinished = messages(node, CHANNEL).keys()
         expect("finished invoices that come again", unfinished & self.finished.keys(), set())
         expect("invoices that the channel skips", stored.keys() - unfinished - self.numbers(POSTED), set())
-        expect("dead letters", messages(node.http, f"{CHANNEL}&state=dead").keys(), self.dead.keys())
+        expect("dead letters", messages(node, f"{CHANNEL}&state=dead").keys(), self.dead.keys())
         lost = self.numbers(f"{OUTBOX} WHERE sent") - stored.keys()
         print(f"{len(stored)} invoices are back, with their keys, the channel's cursor and the dead letter.")
         print(f"The last {(self.loss - point).total_seconds():.1f} s are lost: {len(lost)} acknowledged invoices.")
         print(f"The ledger has not posted {len(lost - self.numbers(POSTED))} of them.")
+
+        confirmed = messages(node, "topic=confirmations").keys()
+        expect("finished invoices without a confirmation", stored.keys() - unfinished - confirmed, set())
+        unconfirmed = self.numbers(POSTED) - confirmed
+        expect("the restore has lost confirmations", bool(unconfirmed), True)
+        print(f"{len(unconfirmed)} invoices are in the inbox, but their confirmations are lost.")
 
     def recover(self) -> None:
         point = self.restore("restored")
         with serving(self.binary, self.folder / "restored") as node:
             self.check_restored(node, datetime.fromisoformat(point))
             with urllib.request.urlopen(f"http://{node.http}/stats?format=json") as answer:
-                expect("topics", [topic["topic_name"] for topic in json.load(answer)["topics"]], ["invoices"])
+                topics = {topic["topic_name"] for topic in json.load(answer)["topics"]}
+            expect("topics", topics, {"invoices", "confirmations"})
 
             print(f"\n4. The outbox fills the gap, and the ledger learns CHF.\n$ resend.py DATABASE {point}")
             subprocess.run([sys.executable, HERE / "resend.py", self.database, point], check=True)
@@ -169,13 +171,13 @@ class Drill:
             node.command("dead redrive invoices ledger")
             with self.services(node.tcp):
                 until(lambda: not self.numbers(f"{OUTBOX} WHERE NOT sent"), "the outbox is sent")
-                until(lambda: not messages(node.http, CHANNEL), "the channel is empty")
+                until(lambda: not messages(node, CHANNEL), "the channel is empty")
             compare(node, self.db)
 
         print("\n5. The deleted topic comes back, in a cluster of its own.")
         self.restore("earlier", "--until", f"{self.mistake:%Y-%m-%dT%H:%M:%S.%fZ}")
         with serving(self.binary, self.folder / "earlier") as node:
-            expect("reminders", list(messages(node.http, "topic=reminders")), ["MA-1"])
+            expect("reminders", list(messages(node, "topic=reminders")), ["MA-1"])
             node.command("peek reminders")
 
 
@@ -192,6 +194,7 @@ def main(binary: str, postgres_programs: str, moto: str) -> None:
             cluster = Cluster(binary, up)
             cluster.command("topic set invoices dedup_key=given order_key=given")
             cluster.command("channel set invoices ledger order=on max_attempts=3")
+            cluster.command(SET_UP_CONFIRMATIONS)
             cluster.command("topic set reminders dedup_key=given")
             cluster.command("pub reminders overdue --key MA-1")
             drill.work_and_lose(cluster)

@@ -51,7 +51,7 @@ async def publish(writers: list[nsq.Writer], topic: str, body: bytes) -> None:
         if writers[0] is writer:  # Publishes that fail together move on by one node.
             writers.append(writers.pop(0))
         await asyncio.sleep(0.1)
-    raise TimeoutError(f"{topic} got no OK within {PATIENCE_S} s; its row stays in the outbox")
+    raise TimeoutError(f"{topic} got no OK within {PATIENCE_S} s")
 
 
 async def publish_in_order(writers: list[nsq.Writer], order_key: int, rows: list[tuple[int, str, str]]) -> list[int]:
