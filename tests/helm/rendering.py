@@ -29,7 +29,7 @@ otherSecret=b
 token=c
 tokenHash=d
 bucket=s3://vault/queue
-generation=2
+generations=2,1,0
 survivor=data-1-nsquorum-2
 """
 

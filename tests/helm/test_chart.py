@@ -221,6 +221,30 @@ class Restoring(unittest.TestCase):
         flags = [f"--data-path={path}" for path in paths]
         self.assertEqual(["recover", *flags, "--into=/data", "--yes"], pod["containers"][0]["args"])
 
+    def stopped_generations(self, restore):
+        """The generations, up to 3, whose nodes get a refusal from the objects that outlive these values."""
+        objects = template(ALL_PODS | {"restore": restore})
+        stopped = []
+        for generation in range(4):
+            [container] = node_pod({"restore": {"generation": generation}})["spec"]["containers"]
+            [variable] = [variable for variable in container["env"] if variable["name"] == "NSQUORUM_FORWARD_KEEP"]
+            reference = variable["valueFrom"]["configMapKeyRef"]
+            self.assertTrue(reference["optional"])
+            if config_map := objects.get(f"ConfigMap/{reference['name']}"):
+                annotations = config_map["metadata"]["annotations"]
+                self.assertEqual("keep", annotations["helm.sh/resource-policy"])
+                self.assertIn("Prune=false", annotations["argocd.argoproj.io/sync-options"])
+                self.assertRegex(config_map["data"][reference["key"]], f"delete the ConfigMap {reference['name']}$")
+                stopped.append(generation)
+        return stopped
+
+    def test_restored_nodes_stop_all_earlier_generations(self):
+        self.assertEqual([], self.stopped_generations({"generation": 0}))
+        self.assertEqual([0, 1], self.stopped_generations({"generation": 2}))
+
+    def test_a_restore_can_be_given_up_until_its_nodes_run(self):
+        self.assertEqual([], self.stopped_generations({"generation": 2, "enabled": True}))
+
 
 class Package(unittest.TestCase):
     def test_the_chart_and_its_image_have_the_programs_version(self):

@@ -35,6 +35,7 @@ COMPONENTS = {
 }
 BASES = {"one": {"replicas": 1}, "three": {}}
 RESTORED_CLAIM = "PersistentVolumeClaim/data-2-nsquorum-0"
+REPLACED = {"ConfigMap/nsquorum-replaced-data", "ConfigMap/nsquorum-replaced-data-1"}
 
 
 def without_helm_details(objects):
@@ -48,6 +49,8 @@ def without_helm_details(objects):
         del claim["metadata"]["annotations"]["helm.sh/resource-policy"]
         [name] = [name for name in objects if name.startswith("Job/nsquorum-restore-")]
         objects["Job/nsquorum-restore-2"] = merged(objects.pop(name), {"metadata": {"name": "nsquorum-restore-2"}})
+    for name in REPLACED & objects.keys():
+        del objects[name]["metadata"]["annotations"]["helm.sh/resource-policy"]
     if job := objects.get("Job/nsquorum-topics"):
         del job["metadata"]["annotations"]
     if deployment := objects.get("Deployment/nsquorum-backup"):
@@ -140,6 +143,8 @@ class SameObjects(unittest.TestCase):
         if claim := manifests.get(RESTORED_CLAIM):
             del claim["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/prune"]
             del manifests["ConfigMap/nsquorum-topics"]  # the user's own
+        for name in REPLACED & manifests.keys():
+            del manifests[name]["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/prune"]
         self.assertEqual(comparable(manifests), comparable(chart))
 
     def test_production(self):

@@ -84,7 +84,8 @@ restorePoints:
 # and empty `from`, `flags` and `survivors`, or the next restore uses them too.
 restore:
   # Names the nodes' claims, such as data-1-nsquorum-0, so each restore gets new volumes. Keep it afterwards. Above 0,
-  # nodes on empty volumes only join the restored cluster, and never found a new one.
+  # nodes on empty volumes only join the restored cluster, and never found a new one. Once the nodes of a generation
+  # have been applied, those of earlier generations refuse to start.
   generation: 0
   # Stops the nodes and the backups, and runs a Job that fills the new volume of pod 0. It overwrites no data.
   enabled: false

@@ -254,3 +254,80 @@ step_production_recover() {
     healthy 3
     kubectl delete namespace "$queue" shop --wait=false > /dev/null
 }
+
+# nodes_refuse CONFIGMAP: all three nodes exit at their start, and name the way out.
+nodes_refuse() {
+    local i
+    eventually shows '^2 2 2$' node_pods 'status.containerStatuses[0].lastState.terminated.exitCode'
+    for i in 0 1 2; do
+        eventually shows "A restore has replaced this volume.*ConfigMap $1\"" q logs "nsquorum-$i"
+    done
+    same 'false false false' "$(node_pods 'status.containerStatuses[0].ready')"
+    echo "refused: $(q logs nsquorum-0)"
+}
+
+roll_back() { quietly h rollback main "$1"; }
+
+# A new site, which has only the backups: the first revision begins a restore.
+step_production_new_site() {
+    local queue=rollback
+    restricted_namespace "$queue"
+    limit_by_quota
+    write_values "backup: {enabled: true, schedule: '@yearly'}"
+    install_chart main --values "$chart/values-production.yaml" --wait
+    healthy 3
+    publish_ledger
+    step_backup
+    h uninstall main > /dev/null
+    ready 0
+    q delete secret/nsquorum pvc/data-nsquorum-{0,1,2} > /dev/null
+
+    install_chart main --values "$chart/values-production.yaml" --set restore.generation=1,restore.enabled=true
+    job_succeeds "$(restore_job)"
+    upgrade_chart --set restore.enabled=false --wait
+    healthy 3
+    has_ledger
+}
+
+step_production_rollback() {
+    local queue=rollback old restoring
+    old=$(revision)
+    event "a restore fails, and is given up"
+    upgrade_chart --set restore.generation=2,restore.enabled=true,restore.from=/backups/missing
+    job_fails "$(restore_job)" missing
+    roll_back "$old"
+    q delete pvc data-2-nsquorum-0 > /dev/null
+    healthy 3
+
+    upgrade_chart --set restore.generation=2,restore.enabled=true
+    restoring=$(revision)
+    job_succeeds "$(restore_job)"
+    upgrade_chart --set restore.enabled=false --wait
+    healthy 3
+    has_ledger
+    publish_ledger
+
+    event "two rollbacks lead to the replaced volumes"
+    roll_back "$restoring"
+    job_fails "$(restore_job)" 'is not empty'
+    ready 0
+    roll_back "$old"
+    nodes_refuse nsquorum-replaced-data-1
+
+    event "the way forward has all messages"
+    q delete statefulset nsquorum > /dev/null
+    upgrade_chart --set restore.generation=2 --wait
+    healthy 3
+    has_ledger
+
+    event "the replaced volumes are used on purpose"
+    q delete statefulset nsquorum --cascade=foreground > /dev/null
+    roll_back "$old"
+    nodes_refuse nsquorum-replaced-data-1
+    q delete pvc data-2-nsquorum-{0,1,2} > /dev/null
+    refused 'delete the ConfigMap nsquorum-replaced-data-1' upgrade_chart
+    q delete configmap nsquorum-replaced-data-1 > /dev/null
+    healthy 3
+    upgrade_chart
+    kubectl delete namespace "$queue" --wait=false > /dev/null
+}

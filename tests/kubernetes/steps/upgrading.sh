@@ -96,29 +96,47 @@ step_move_manifests() {
     has_ledger
 }
 
-# both_steps COMPONENT GENERATION: `kubectl apply` prunes nothing, so the StatefulSet and the Job are deleted here.
+# both_steps COMPONENT GENERATIONS: `kubectl apply` prunes nothing, so the StatefulSet and the Job are deleted here.
 both_steps() {
-    setting generation "$2"
+    local job=nsquorum-restore-${2%%,*}
+    setting generations "$2"
     apply_production "$1"
     q delete statefulset nsquorum > /dev/null
-    job_succeeds "nsquorum-restore-$2"
-    q delete job "nsquorum-restore-$2" > /dev/null
+    job_succeeds "$job"
+    q delete job "$job" > /dev/null
     apply_production restored
     healthy 3
     has_ledger
+}
+
+# switch_to GENERATIONS [COMPONENT]: a new StatefulSet, as after a revert through the first step of a restore.
+switch_to() {
+    q delete statefulset nsquorum --cascade=foreground > /dev/null
+    setting generations "$1"
+    apply_production "${@:2}"
 }
 
 # Restores the backup that the last release has made.
 step_restore_manifests() {
     local queue=moved before
     limit_by_quota
-    printf 'generation=\nsurvivor=data-1-nsquorum-1\n' >> "$work/kubernetes/settings/settings.env"
-    both_steps restoring 1
+    printf 'generations=\nsurvivor=data-1-nsquorum-1\n' >> "$work/kubernetes/settings/settings.env"
+    both_steps restoring 1,0
 
     publish_ledger
     healthy 3
     lose_volumes nsquorum-{0,2}
-    both_steps recovering 2
+    both_steps recovering 2,1,0
+
+    publish_ledger
+    event "reverts lead to the replaced volumes, and forward again"
+    switch_to 1,0 restored
+    nodes_refuse nsquorum-replaced-data-1
+    switch_to ''
+    nodes_refuse nsquorum-replaced-data
+    switch_to 2,1,0 restored
+    healthy 3
+    has_ledger
 
     before=$(claims)
     kubectl delete -k "$work/moved" > /dev/null

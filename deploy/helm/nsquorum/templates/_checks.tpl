@@ -133,11 +133,22 @@ ConfigMap. Only a namespace that Helm has yet to create needs the second lookup,
       {{- if gt $generation (int ($.Values.restore).generation) }}
         {{- include "nsquorum.refuse" (list
           (printf "The claim %s is of a later restore than these values." .metadata.name)
-          (printf "Set restore.generation to %d. If a rollback has started the nodes on older claims," $generation)
+          (printf "Set restore.generation to %d. If a rollback has put the pods on older claims," $generation)
           "first delete the StatefulSet nsquorum."
           "To give that restore up, with all messages published to it, delete its claims.") }}
       {{- end }}
     {{- end }}
+  {{- end }}
+{{- end }}
+
+{{/* The ConfigMaps of a restore outlive its claims, and would stop the nodes of a new installation too. */}}
+{{- define "nsquorum.checkReplaced" }}
+  {{- $name := include "nsquorum.replacedName" (.Values.restore).generation }}
+  {{- if lookup "v1" "ConfigMap" .Release.Namespace $name }}
+    {{- include "nsquorum.refuse" (list
+      (printf "A restore has replaced the volumes of generation %d." (int (.Values.restore).generation))
+      "Set restore.generation to that of the newest restore."
+      (printf "To use these volumes anyway, delete the ConfigMap %s." $name)) }}
   {{- end }}
 {{- end }}
 

@@ -32,6 +32,11 @@ tolerations: {{ toJson . }}
 data{{ with (.Values.restore).generation }}-{{ int . }}{{ end }}
 {{- end }}
 
+{{/* The name of the ConfigMap which says that a restore has replaced the volumes of the given generation. */}}
+{{- define "nsquorum.replacedName" -}}
+nsquorum-replaced-data{{ with . }}-{{ int . }}{{ end }}
+{{- end }}
+
 {{/* Keeps a pod off the machines that have a node. */}}
 {{- define "nsquorum.awayFromNodes" -}}
 affinity:

@@ -2,6 +2,15 @@
 {{- define "nsquorum.settings" -}}
 NSQUORUM_AUDIT_TOPIC: {value: nsquorum-audit}
 
+# Unset until a restore has replaced these volumes. A node then prints the text, which is not a duration, and exits.
+# No member of a cluster needs this setting.
+NSQUORUM_FORWARD_KEEP:
+  valueFrom:
+    configMapKeyRef:
+      name: {{ include "nsquorum.replacedName" (.Values.restore).generation }}
+      key: refusal
+      optional: true
+
 {{- if and (eq (int .Values.replicas) 1) (not (.Values.restore).generation) }}
 CLUSTER_SEEDS: {value: "nsquorum-0.nsquorum-headless:4170"}
 # Once the cluster has grown, pod 0 on an empty volume must join the others, and not found a second cluster.

@@ -5,6 +5,7 @@
 {{- end }}
 {{- include "nsquorum.checkClaims" . }}
 {{- include "nsquorum.checkGeneration" . }}
+{{- include "nsquorum.checkReplaced" . }}
 {{- if and .Release.IsUpgrade (include "nsquorum.seesKubernetes" .) }}
   {{- include "nsquorum.checkSecrets" . }}
 {{- end }}

@@ -1,7 +1,9 @@
-# Runs the nodes on the volumes of a restore. List it last, and keep it. `generation` in ../../settings/settings.env
-# names the claims, such as data-1-nsquorum-0.
+# Runs the nodes on the volumes of a restore. List it last, and keep it. `generations` in ../../settings/settings.env
+# lists the newest first, such as 2,1,0. The first names the claims, such as data-2-nsquorum-0, and the nodes of the
+# second no longer start.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
+resources: [replaced.yaml]
 patches:
 - target: {kind: StatefulSet, name: nsquorum}
   patch: |
@@ -9,13 +11,27 @@ patches:
     # If the restore has failed, the nodes wait and do not found an empty cluster.
     - {op: test, path: /spec/template/spec/containers/0/args/3, value: --cluster-seeds=$(CLUSTER_SEEDS)}
     - {op: replace, path: /spec/template/spec/containers/0/args/3, value: --join=$(CLUSTER_SEEDS)}
+- target: {kind: StatefulSet, name: nsquorum}
+  patch: |
+    apiVersion: apps/v1
+    kind: StatefulSet
+    metadata:
+      name: nsquorum
+    spec:
+      template:
+        spec:
+          containers:
+          - name: nsquorum
+            env:
+            - name: NSQUORUM_FORWARD_KEEP
+              valueFrom: {configMapKeyRef: {name: nsquorum-replaced-data-GENERATION}}
 - target: {kind: CronJob, name: nsquorum-restore}
   patch: |
     - op: replace
       path: /spec/jobTemplate/spec/template/spec/volumes/1/persistentVolumeClaim/claimName
       value: data-GENERATION-nsquorum-0
 replacements:
-- source: {kind: ConfigMap, name: settings, fieldPath: data.generation}
+- source: {kind: ConfigMap, name: settings, fieldPath: data.generations, options: {delimiter: ",", index: 0}}
   targets:
   - select: {kind: StatefulSet, name: nsquorum}
     fieldPaths: [spec.volumeClaimTemplates.0.metadata.name]
@@ -23,6 +39,15 @@ replacements:
   - select: {kind: CronJob, name: nsquorum-restore}
     fieldPaths: ["spec.jobTemplate.spec.template.spec.volumes.[name=data].persistentVolumeClaim.claimName"]
     options: {delimiter: "-", index: 1}
+  - select: {kind: StatefulSet, name: nsquorum}
+    fieldPaths:
+    - spec.template.spec.containers.[name=nsquorum].env.[name=NSQUORUM_FORWARD_KEEP].valueFrom.configMapKeyRef.name
+    options: {delimiter: "-", index: 3}
+- source: {kind: ConfigMap, name: settings, fieldPath: data.generations, options: {delimiter: ",", index: 1}}
+  targets:
+  - select: {kind: ConfigMap, name: nsquorum-replaced-data-PREVIOUS}
+    fieldPaths: [data.refusal, metadata.name]
+    options: {delimiter: "-", index: 3}
 - source: {kind: StatefulSet, name: nsquorum, fieldPath: spec.volumeClaimTemplates.0.metadata.name}
   targets:
   - select: {kind: StatefulSet, name: nsquorum}

@@ -20,6 +20,14 @@ patches:
     metadata:
       name: nsquorum-topics
       annotations: {config.kubernetes.io/local-config: "true"}
+# Until the new nodes run, a failed restore can be given up.
+- target: {kind: ConfigMap, labelSelector: app.kubernetes.io/name=nsquorum-replaced}
+  patch: |
+    apiVersion: v1
+    kind: ConfigMap
+    metadata:
+      name: nsquorum-replaced
+      annotations: {config.kubernetes.io/local-config: "true"}
 - target: {kind: CronJob, name: nsquorum-backup}
   patch: |
     - {op: add, path: /spec/suspend, value: true}
@@ -43,7 +51,7 @@ replacements:
   targets:
   - select: {kind: PersistentVolumeClaim, name: data-GENERATION-nsquorum-0}
     fieldPaths: [spec]
-- source: {kind: ConfigMap, name: settings, fieldPath: data.generation}
+- source: {kind: ConfigMap, name: settings, fieldPath: data.generations, options: {delimiter: ",", index: 0}}
   targets:
   - select: {kind: PersistentVolumeClaim, name: data-GENERATION-nsquorum-0}
     fieldPaths: [metadata.name]

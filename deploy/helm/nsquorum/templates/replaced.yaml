@@ -1,0 +1,25 @@
+{{- /*
+Once the nodes of a restore run, each earlier generation has a ConfigMap that stops its nodes: see _settings.tpl.
+The revision that only begins a restore has none, so that a failed restore can be given up.
+*/}}
+{{- if not (.Values.restore).enabled }}
+{{- range $generation := until (int (.Values.restore).generation) }}
+{{- $name := include "nsquorum.replacedName" $generation }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  namespace: {{ quote $.Release.Namespace }}
+  labels: {app.kubernetes.io/name: nsquorum-replaced}
+  annotations: # it outlives a rollback
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
+data:
+  refusal: >-
+    A restore has replaced this volume, which lacks all messages published since.
+    To go forward, delete the StatefulSet nsquorum and apply the newest generation again.
+    To use this volume anyway, delete the ConfigMap {{ $name }}
+{{- end }}
+{{- end }}
