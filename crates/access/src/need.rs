@@ -80,7 +80,9 @@ pub enum Need<'a> {
     Insert(Target<'a>),
     /// Change what the lookup service says of a topic or channel. That concerns all clients, so no right is enough.
     ChangeLookup(Target<'a>),
-    /// Change nodes, replicas or a node's settings, or make a backup.
+    /// Make a backup.
+    Backup,
+    /// Change nodes, replicas or a node's settings.
     Cluster,
     /// Register a producer at the lookup service. Its protocol has no way to show a token.
     Register,
@@ -103,6 +105,7 @@ impl<'a> Need<'a> {
             | Self::OwnPage
             | Self::AllNames
             | Self::AllBodies
+            | Self::Backup
             | Self::Cluster
             | Self::Register
             | Self::Report => Target {
@@ -130,11 +133,11 @@ impl<'a> Need<'a> {
         )
     }
 
-    /// Whether it is an administrator's change.
+    /// Whether it is an administrator's change. A backup is recorded and guarded like one.
     pub const fn is_change(self) -> bool {
         matches!(
             self,
-            Self::Operate(_) | Self::Insert(_) | Self::ChangeLookup(_) | Self::Cluster
+            Self::Operate(_) | Self::Insert(_) | Self::ChangeLookup(_) | Self::Backup | Self::Cluster
         )
     }
 
@@ -144,6 +147,7 @@ impl<'a> Need<'a> {
             Self::Public | Self::OwnPage => Role::Team,
             Self::Names(_) | Self::NameList(_) | Self::AllNames => Role::Viewer,
             Self::Bodies(_) | Self::Search(_) | Self::AllBodies => Role::Reader,
+            Self::Backup => Role::Backup,
             Self::Publish(_)
             | Self::Report
             | Self::Consume(_)

@@ -75,7 +75,7 @@ impl TokensFile {
         };
         let role = role
             .parse()
-            .map_err(|_| "the role is team, viewer, reader or operator")?;
+            .map_err(|_| "the role is team, viewer, reader, backup or operator")?;
         let mut grants = rights
             .iter()
             .map(|right| right.parse())
@@ -134,7 +134,7 @@ mod tests {
         );
         let file = TokensFile::parse(text.as_bytes(), None);
         let expected = [
-            "line 3: the role is team, viewer, reader or operator",
+            "line 3: the role is team, viewer, reader, backup or operator",
             "line 4: the SHA-256 is on an earlier line",
         ];
         assert_eq!(file.mistakes, expected);

@@ -26,7 +26,7 @@ const CHANNEL: Target<'_> = Target::new("pay", Some("c"));
 const PUBLISH: Need<'_> = Need::Publish(Some("pay"));
 
 /// Each kind of need, by the word that the tests call it.
-const NEEDS: [(&str, Need<'_>); 17] = [
+const NEEDS: [(&str, Need<'_>); 18] = [
     ("public", Need::Public),
     ("sign-in", Need::OwnPage),
     ("list", Need::NameList(None)),
@@ -42,13 +42,14 @@ const NEEDS: [(&str, Need<'_>); 17] = [
     ("operate-channel", Need::Operate(CHANNEL)),
     ("insert", Need::Insert(CHANNEL)),
     ("lookup", Need::ChangeLookup(TOPIC)),
+    ("backup", Need::Backup),
     ("cluster", Need::Cluster),
     ("register", Need::Register),
 ];
 const NAMES: &str = "public sign-in list names all-names";
 const BODIES: &str = "bodies search all-bodies";
 const CLIENT: &str = "publish consume create";
-const CHANGES: &str = "operate-topic operate-channel insert lookup cluster register";
+const CHANGES: &str = "operate-topic operate-channel insert lookup backup cluster register";
 
 fn allowed(policy: &Policy, caller: &Caller<'_>) -> String {
     let allowed = NEEDS
@@ -127,6 +128,7 @@ fn each_role_includes_the_lower_ones_and_outranks_the_address() {
         (Role::Team, "public sign-in list".to_owned()),
         (Role::Viewer, NAMES.to_owned()),
         (Role::Reader, format!("{NAMES} {BODIES}")),
+        (Role::Backup, format!("{NAMES} {BODIES} backup")),
         (Role::Operator, format!("{NAMES} {BODIES} {CLIENT} {CHANGES}")),
     ] {
         let account = account(role, "");

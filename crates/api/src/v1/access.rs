@@ -15,6 +15,8 @@ pub enum Role {
     Viewer,
     /// See bodies, keys and the audit trail.
     Reader,
+    /// Make backups.
+    Backup,
     /// Change things.
     Operator,
 }

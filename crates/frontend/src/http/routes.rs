@@ -59,9 +59,8 @@ impl Endpoint {
             Self::PreviewKeys => Need::Operate(names.whole_topic()),
             Self::OperatorPub => Need::Insert(names.whole_topic()),
             Self::ChannelMpub => Need::Insert(names),
-            Self::Setting(SettingAction::Change) | Self::SetBlockRate | Self::FreeMemory | Self::Backup(_) => {
-                Need::Cluster
-            }
+            Self::Setting(SettingAction::Change) | Self::SetBlockRate | Self::FreeMemory => Need::Cluster,
+            Self::Backup(_) => Need::Backup,
         }
     }
 

@@ -25,7 +25,7 @@ enum TokenCommand {
         /// Who or what uses it. The audit trail shows this name.
         #[arg(value_parser = parse_name)]
         name: String,
-        /// viewer, reader or operator: for all topics. With rights alone it is team.
+        /// viewer, reader, backup or operator: for all topics. With rights alone it is team.
         #[arg(long, required_unless_present_any = ["publish", "consume", "read", "operate", "create"])]
         role: Option<Role>,
         /// It may publish to these topics. In all rights, `*` stands for anything.

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
 
-const ROLES: [Role; 3] = [Role::Viewer, Role::Reader, Role::Operator];
+const ROLES: [Role; 4] = [Role::Viewer, Role::Reader, Role::Backup, Role::Operator];
 const BODY: &str = "invoice-88213";
 
 struct Answer {
@@ -153,7 +153,7 @@ async fn each_route_refuses_the_roles_below_its_own() {
         let old_routes = [
             ("GET", "/messages?topic=orders", Role::Reader),
             ("POST", "/topic/create?topic=bills", Role::Operator),
-            ("POST", "/cluster/backup", Role::Operator),
+            ("POST", "/cluster/backup", Role::Backup),
         ];
         for (method, path, needed) in old_routes {
             assert_eq!(
