@@ -62,6 +62,15 @@ class Apply(NodesTest):
         self.assertEqual(self.export(), EXPORTED)
         self.assertTrue(self.rows(f"pub invoices '{body('kept')}'")[0]["duplicate"])
 
+    def test_a_protected_topic_gets_a_new_channel_with_settings_and_no_change_of_it(self):
+        self.start_alone("")
+        self.apply(TOPICS)
+        added = f'{TOPICS}\n[topics."orders.eu".channels.mailing]\nmax_attempts = 5\n'
+        self.apply(added)
+        self.apply(added, "--check")
+        self.assertIn("protected", self.apply(added.replace("= 5", "= 6"), code=2).stderr)
+        self.apply(added, "--check")
+
     def test_one_of_the_two_settings_of_order_gets_advice(self):
         self.start_alone("")
         keyed = '[topics.a]\norder_key = "json:/customer"\n'

@@ -30,8 +30,11 @@ pub(super) fn configure(change: &TopicChange, set_up: SetUp, leader: &Leader<'_>
     if !is_unprotecting && let Err(protected) = check_unprotected(state) {
         let present = state.settings().all();
         let is_topic_so = set_up.changes.iter().all(|change| present.contains(change));
-        let mut channels = set_up.channels.iter();
-        if !is_topic_so || !channels.all(|channel| is_only_created(channel) || is_as_asked(channel, state)) {
+        // A mistyped name in `channel set` must create no channel that cannot be deleted.
+        let is_added =
+            |channel: &ChannelSetUp| change.channel().is_none() && state.channel_by_name(&channel.name).is_none();
+        let is_allowed = |channel| is_added(channel) || is_only_created(channel) || is_as_asked(channel, state);
+        if !is_topic_so || !set_up.channels.iter().all(is_allowed) {
             return Err(protected);
         }
         return Ok(only_new_channels(set_up, state));
@@ -49,7 +52,7 @@ fn is_as_asked(channel: &ChannelSetUp, state: &TopicState) -> bool {
     })
 }
 
-/// What is left of a set-up that changes no setting.
+/// What is left of a set-up that changes nothing that exists.
 fn only_new_channels(set_up: SetUp, state: &TopicState) -> Option<Event> {
     let mut channels = set_up.channels;
     channels.retain(|channel| state.channel_by_name(&channel.name).is_none());

@@ -46,8 +46,13 @@ impl<'a> Previewer<'a> {
             return Ok(Vec::new());
         };
         let topic = &wanted.name;
-        if present.is_some_and(is_protected) {
-            let channels = set_up.channels.iter().filter(|channel| !channel.changes.is_empty());
+        if let Some(present) = present
+            && is_protected(present)
+        {
+            let channels = set_up
+                .channels
+                .iter()
+                .filter(|channel| present.channels.contains_key(channel.name.as_str()));
             let own = (!set_up.changes.is_empty()).then_some(None);
             let changed = own.into_iter().chain(channels.map(|channel| Some(&channel.name)));
             let lines: Vec<usize> = changed

@@ -127,3 +127,31 @@ fn a_protected_topic_takes_new_channels_and_no_new_setting() {
     let effect = apply(&mut rig, set_up("json:/d", &["archive", "billing"])).expect("set up");
     assert_eq!(effect.channels, ["archive"]);
 }
+
+#[test]
+fn a_protected_topic_takes_a_new_channel_with_settings_only_from_a_set_up() {
+    let with_attempts = |attempts: &str| {
+        TopicChange::SetUp(SetUp {
+            settings: Vec::new(),
+            channels: vec![ChannelSetUp {
+                name: channel("archive"),
+                settings: vec![("max_attempts".to_owned(), attempts.to_owned())],
+            }],
+            force: false,
+        })
+    };
+    let mut rig = Rig::new("protect=on");
+    assert_eq!(
+        rig.refusal("/channel/configure?channel=archive&max_attempts=8"),
+        ErrorCode::Protected
+    );
+    apply(&mut rig, with_attempts("8")).expect("set up");
+    assert_eq!(
+        apply(&mut rig, with_attempts("3")).expect_err("refused").code,
+        ErrorCode::Protected
+    );
+    assert_eq!(
+        rig.channel("archive").rules().max_attempts,
+        Some(nsquorum_topic::Attempts::new(8))
+    );
+}
