@@ -98,6 +98,18 @@ pub fn server_verifier(path: Option<&Path>) -> Result<Arc<dyn ServerCertVerifier
     )?))
 }
 
+/// Trusts the roots in a file and those of the system, as far as they can be read.
+///
+/// # Errors
+/// There are none, or one in the file cannot be used.
+pub fn server_verifier_with_system(path: &Path) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
+    let Ok(mut roots) = certificates(path) else {
+        return server_verifier(None);
+    };
+    roots.extend(system_roots().unwrap_or_default());
+    Ok(Arc::new(ServerVerifier::new(&roots)?))
+}
+
 #[derive(Debug)]
 struct ServerVerifier {
     algorithms: WebPkiSupportedAlgorithms,

@@ -10,6 +10,9 @@ use super::setting::Setting;
 use super::sources::{Mistakes, Origin, Sources};
 use super::{Capacity, Configuration, file};
 
+/// Names the configuration file.
+pub const FILE_VARIABLE: &str = "NSQUORUM_CONFIG";
+
 /// The flags as they were typed. They are checked together with the variables and the file.
 #[derive(Clone, Debug)]
 pub struct ServeFlags(ArgMatches);
@@ -18,7 +21,7 @@ impl Args for ServeFlags {
     fn augment_args(command: Command) -> Command {
         let config = Arg::new("config")
             .long("config")
-            .env("NSQUORUM_CONFIG")
+            .env(FILE_VARIABLE)
             .value_name("FILE")
             .value_parser(value_parser!(PathBuf))
             .help("A TOML file of settings. --msg-timeout beats NSQUORUM_MSG_TIMEOUT, which beats msg_timeout there");

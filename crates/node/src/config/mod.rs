@@ -18,7 +18,7 @@ use clap::{ArgMatches, FromArgMatches as _};
 pub use example::example;
 pub use file::{line_finder, read_text, scalar};
 pub use fitting::Capacity;
-pub use flags::ServeFlags;
+pub use flags::{FILE_VARIABLE, ServeFlags};
 pub use setting::Setting;
 pub use sources::{Mistakes, Origin, Sources};
 
@@ -123,4 +123,11 @@ pub fn check(path: &Path) -> Result<(usize, Vec<String>), Mistakes> {
     file::read(path, &mut sources);
     let count = sources.values.len();
     Configuration::of(sources, Capacity::at).map(|configuration| (count, configuration.warnings))
+}
+
+/// The settings of a file by itself, without flags and variables.
+pub fn settings_in(path: &Path) -> Result<ServeArgs, Mistakes> {
+    let mut sources = Sources::default();
+    file::read(path, &mut sources);
+    Ok(Configuration::of(sources, Capacity::at)?.args)
 }

@@ -9,6 +9,7 @@ use nsquorum_node::cli::parse_duration;
 use nsquorum_node::credentials::read_token;
 use nsquorum_node::node_address as address;
 
+use super::configured_node::{self, ConfiguredNode};
 use super::link::{Link, TlsFiles};
 use super::nodes::Nodes;
 use super::tcp::TcpNodes;
@@ -52,8 +53,13 @@ pub(crate) struct LinkArgs {
 impl LinkArgs {
     /// Reads the files.
     pub(crate) fn nodes(&self, addresses: Vec<String>) -> anyhow::Result<Nodes> {
+        self.nodes_trusting(addresses, None)
+    }
+
+    fn nodes_trusting(&self, addresses: Vec<String>, configured_authorities: Option<PathBuf>) -> anyhow::Result<Nodes> {
         let files = TlsFiles {
             authorities: self.tls_ca.clone(),
+            configured_authorities,
             own: self.tls_cert.clone().zip(self.tls_key.clone()),
         };
         let token = self.token_file.as_deref().map(read_token).transpose()?;
@@ -93,7 +99,7 @@ pub(crate) struct AskedArgs {
     #[command(flatten)]
     server: ServerArgs,
     /// The same as --server. Without any address and --dir: those of ./nsquorum-data/cluster.json if that is there,
-    /// else 127.0.0.1:4151, 4251 and 4351, where `nsquorum up` has them.
+    /// else 127.0.0.1:4151, 4251 and 4351, where `nsquorum up` has them, or the node of /etc/nsquorum/nsquorum.toml.
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', help_heading = HEADING)]
     #[arg(conflicts_with_all = ["dir", "server"])]
     http_address: Vec<String>,
@@ -115,12 +121,28 @@ impl AskedArgs {
 
     /// At least one node.
     pub(crate) fn nodes(&self) -> anyhow::Result<Nodes> {
-        match self.named()? {
-            named if named.is_empty() => self
-                .link
-                .nodes(up::addresses(self.dir.as_deref(), up::Interface::Http)?),
-            named => self.link.nodes(named),
+        let named = self.named()?;
+        if !named.is_empty() {
+            return self.link.nodes(named);
         }
+        let mut addresses = up::addresses(self.dir.as_deref(), up::Interface::Http)?;
+        if self.dir.is_some() || up::runs_here() {
+            return self.link.nodes(addresses);
+        }
+        if configured_node::is_named_by_variable() {
+            // The other ports would be those of another cluster.
+            addresses.truncate(1);
+        }
+        match ConfiguredNode::in_place_of(&addresses) {
+            Some(node) => self.link.nodes_trusting(node.addresses, node.authorities),
+            None => self.link.nodes(addresses),
+        }
+    }
+
+    /// Whether no configured node is among these nodes.
+    fn has_only_ports_of_up(&self, nodes: &Nodes) -> anyhow::Result<bool> {
+        let of_up = up::addresses(self.dir.as_deref(), up::Interface::Http)?;
+        Ok(nodes.addresses.iter().all(|address| of_up.contains(address)))
     }
 }
 
@@ -155,7 +177,7 @@ impl NodeArgs {
         let http = self.http()?;
         if !self.nsqd_tcp_address.is_empty() {
             TcpNodes::at(self.nsqd_tcp_address.clone(), &http.link)
-        } else if self.asked.named()?.is_empty() {
+        } else if self.asked.named()?.is_empty() && self.asked.has_only_ports_of_up(&http)? {
             TcpNodes::at(
                 up::addresses(self.asked.dir.as_deref(), up::Interface::Tcp)?,
                 &http.link,

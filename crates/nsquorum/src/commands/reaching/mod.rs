@@ -1,5 +1,6 @@
 //! How the client commands reach the nodes: addresses, TLS, tokens, and what a refusal means.
 
+mod configured_node;
 mod flags;
 mod link;
 mod nodes;

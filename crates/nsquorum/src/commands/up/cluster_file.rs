@@ -36,6 +36,11 @@ pub(crate) fn listed_nodes(dir: &Path) -> anyhow::Result<Vec<ListedNode>> {
     Ok(all.nodes)
 }
 
+/// Whether ./nsquorum-data has the file of a running cluster.
+pub(crate) fn runs_here() -> bool {
+    listed_nodes(Path::new(DIRECTORY)).is_ok()
+}
+
 /// What a client command connects to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Interface {

@@ -29,7 +29,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use cluster_file::{ClusterFile, DIRECTORY, left_behind};
-pub(crate) use cluster_file::{Interface, addresses, listed_nodes};
+pub(crate) use cluster_file::{Interface, addresses, listed_nodes, runs_here};
 use plan::{NodePlan, Plan};
 use process::{Happening, Supervision, supervise};
 
