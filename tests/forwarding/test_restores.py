@@ -136,9 +136,7 @@ class Restores(unittest.TestCase):
         self.host.publish("invoices", ["last"])
         self.cluster.ask("hosts", "adopt", self.id_to_adopt("earlier cluster"))
         self.assert_stored([*EARLY, *LATE, *NEW, "last"])
-        self.cluster.lose_disk()
-        shutil.copytree(stranger, self.cluster.data)
-        self.cluster.restart()
+        self.start_cluster_on(stranger)
         self.host.publish("invoices", ["later"])
         self.id_to_adopt("earlier cluster")
         self.assertEqual(self.cluster.bodies("invoices"), NEW)
@@ -156,6 +154,45 @@ class Restores(unittest.TestCase):
         self.cluster.restore(self.vault)
         wait_for("the host's word that the cluster has everything", self.host.may_retire)
         self.assertEqual(len(self.cluster.bodies("reminders")), 2)
+
+    def test_a_message_whose_key_was_released_after_the_backup_is_resent(self):
+        self.begin(KEEP)
+        self.cluster.create("reminders", "dedup_key=json:/number")
+        self.host.publish("reminders", [invoice(1)])
+        self.host.until_forwarded("reminders")
+        self.cluster.ask("backup", f"--to={self.vault}")
+        self.cluster.ask("channel", "empty", "reminders", "kept", "--yes")
+        self.cluster.ask("key", "release", "reminders", f"--id={1:016x}", "--force", "--yes")
+        self.host.publish("reminders", [invoice(1), invoice(1)])
+        self.host.until_forwarded("reminders")
+        self.assertEqual(self.cluster.stats("reminders")["message_count"], 2)
+        for _ in range(2):
+            self.cluster.restore(self.vault)
+            wait_for("the host's word that the cluster has everything", self.host.may_retire)
+            self.assertEqual(self.cluster.bodies("reminders"), [invoice(1), invoice(1)])
+
+    def test_a_host_follows_an_adoption_only_once(self):
+        self.begin(KEEP)
+        self.cluster.kill()
+        first = shutil.copytree(self.cluster.data, self.site.folder / "first")
+        self.cluster.restart()
+        self.adopt_at_stranger()
+        self.cluster.kill()
+        second = shutil.copytree(self.cluster.data, self.site.folder / "second")
+        self.start_cluster_on(first)
+        self.cluster.ask("hosts", "adopt", self.id_to_adopt("earlier cluster"))
+        self.assert_stored(EARLY + LATE + NEW)
+        self.start_cluster_on(second)
+        self.host.publish("invoices", ["last"])
+        waiting = self.id_to_adopt("earlier cluster")
+        self.assertEqual(self.cluster.bodies("invoices"), NEW)
+        self.cluster.ask("hosts", "adopt", waiting)
+        wait_for("the last message", lambda: "last" in self.cluster.bodies("invoices"))
+
+    def start_cluster_on(self, directory):
+        self.cluster.lose_disk()
+        shutil.copytree(directory, self.cluster.data)
+        self.cluster.restart()
 
     def test_another_host_follows_a_stranger_and_says_so(self):
         self.begin()

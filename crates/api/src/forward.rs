@@ -11,7 +11,7 @@
 //! then the messages, ascending by number:
 //!   u64  number
 //!   u64  fingerprint
-//!   u64  age in milliseconds; only in a resend
+//!   u64  only in a resend: the age in milliseconds, plus 2^63 for an original
 //!   u32  remaining delay in milliseconds
 //!   u32  CRC32C of the body
 //!   u8   bytes of the given dedup key, the key
@@ -43,6 +43,7 @@ const RESEND_MAGIC: &[u8] = b"NSQr";
 const HEADER_BYTES: usize = 36;
 const MESSAGE_HEADER_BYTES: usize = 30;
 const AGE_BYTES: usize = 8;
+const ORIGINAL_BIT: u64 = 1 << 63;
 
 /// Messages of one run of a forwarding node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -127,8 +128,8 @@ pub struct ForwardedMessage {
     pub number: u64,
     /// Made from its body and the nanosecond of its publish.
     pub fingerprint: u64,
-    /// Set if it is resent after a restore: the time since its publish. All messages of a request have one, or none.
-    pub age_ms: Option<u64>,
+    /// Set if it is resent after a restore. All messages of a request have one, or none.
+    pub resend: Option<Resend>,
     /// What is left of its delay.
     pub defer_ms: u32,
     /// Of the body, made where the producer's bytes arrived.
@@ -139,6 +140,29 @@ pub struct ForwardedMessage {
     pub order_key: Bytes,
     /// Never empty.
     pub body: Bytes,
+}
+
+/// What the cluster needs to judge a resent message as it did the first time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Resend {
+    /// The time since its publish.
+    pub age_ms: u64,
+    /// Whether the cluster had stored it, and not taken it for a duplicate.
+    pub is_original: bool,
+}
+
+impl Resend {
+    const fn encode(self) -> u64 {
+        let flag = if self.is_original { ORIGINAL_BIT } else { 0 };
+        (self.age_ms & !ORIGINAL_BIT) | flag
+    }
+
+    const fn decode(value: u64) -> Self {
+        Self {
+            age_ms: value & !ORIGINAL_BIT,
+            is_original: value & ORIGINAL_BIT != 0,
+        }
+    }
 }
 
 /// The cluster's answer. It has every message of the request that it does not refuse, unless it sets `newest` or
@@ -160,6 +184,9 @@ pub struct ForwardAnswer {
     /// How far the topic has come with the accepted messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mark: Option<Mark>,
+    /// Beside a mark: the numbers of the accepted messages that were stored before, or are duplicates.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped: Vec<u64>,
     /// What the topic lacks, if the expected mark lies there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap: Option<Gap>,
@@ -202,7 +229,7 @@ impl ForwardRequest {
     pub fn encode(&self) -> Bytes {
         let bytes: usize = self.messages.iter().map(ForwardedMessage::encoded_len).sum();
         let mut out = Vec::with_capacity(HEADER_BYTES + bytes);
-        let is_resend = self.messages.iter().any(|message| message.age_ms.is_some());
+        let is_resend = self.messages.iter().any(|message| message.resend.is_some());
         out.put_slice(if is_resend { RESEND_MAGIC } else { MAGIC });
         out.put_u64_le(self.run);
         out.put_u64_le(self.dead_letters);
@@ -212,7 +239,7 @@ impl ForwardRequest {
             out.put_u64_le(message.number);
             out.put_u64_le(message.fingerprint);
             if is_resend {
-                out.put_u64_le(message.age_ms.unwrap_or_default());
+                out.put_u64_le(message.resend.unwrap_or_default().encode());
             }
             out.put_u32_le(message.defer_ms);
             out.put_u32_le(message.crc32c);
@@ -296,14 +323,18 @@ impl RefusedMessage {
 impl ForwardedMessage {
     /// The bytes that it takes in a request.
     pub const fn encoded_len(&self) -> usize {
-        let age_bytes = if self.age_ms.is_some() { AGE_BYTES } else { 0 };
+        let age_bytes = if self.resend.is_some() { AGE_BYTES } else { 0 };
         MESSAGE_HEADER_BYTES + age_bytes + self.dedup_key.len() + self.order_key.len() + self.body.len()
     }
 
     fn read(reader: &mut Reader<'_>, whole: &Bytes, is_resent: bool) -> Option<Self> {
         let number = reader.u64()?;
         let fingerprint = reader.u64()?;
-        let age_ms = if is_resent { Some(reader.u64()?) } else { None };
+        let resend = if is_resent {
+            Some(Resend::decode(reader.u64()?))
+        } else {
+            None
+        };
         let defer_ms = reader.u32()?;
         let crc32c = reader.u32()?;
         let dedup_bytes = reader.u8()?.into();
@@ -315,7 +346,7 @@ impl ForwardedMessage {
         Some(Self {
             number,
             fingerprint,
-            age_ms,
+            resend,
             defer_ms,
             crc32c,
             dedup_key,
@@ -333,7 +364,7 @@ mod tests {
         ForwardedMessage {
             number,
             fingerprint: 11,
-            age_ms: None,
+            resend: None,
             defer_ms: 7,
             crc32c: crc32c::crc32c(body.as_bytes()),
             dedup_key: "RE-17".into(),
@@ -365,12 +396,12 @@ mod tests {
     }
 
     #[test]
-    fn a_resend_carries_the_age_of_each_message() {
-        let resent = |number, age_ms| ForwardedMessage {
-            age_ms: Some(age_ms),
+    fn a_resend_carries_the_age_and_the_first_verdict_of_each_message() {
+        let resent = |number, age_ms, is_original| ForwardedMessage {
+            resend: Some(Resend { age_ms, is_original }),
             ..message(number, "a")
         };
-        let messages = vec![resent(3, 60_000), resent(4, 0)];
+        let messages = vec![resent(3, 60_000, true), resent(4, 0, false)];
         let body = encoded(messages.clone());
         assert_eq!(body.len(), HEADER_BYTES + 2 * messages[0].encoded_len());
         assert_eq!(ForwardRequest::parse(&body).unwrap().messages, messages);

@@ -1,5 +1,6 @@
 //! The two ends of forwarding: what a forwarding node hands out, and what the cluster is handed.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use nsquorum_api::Timestamp;
@@ -48,6 +49,8 @@ pub(crate) struct ForwardedSource {
     pub(crate) fingerprint: u64,
     /// Whether it comes in a resend, whose messages have the timestamps of their first publish.
     pub(crate) is_resent: bool,
+    /// Whether it is resent, and the cluster had stored it.
+    pub(crate) is_original: bool,
     pub(crate) given: GivenKeys,
 }
 
@@ -95,7 +98,7 @@ pub(crate) enum OutboxRequest {
         request: ForwardRequest,
         refused: Vec<RefusedMessage>,
         /// If the accepted ones stay as copies.
-        keep: Option<Acknowledgement>,
+        keep: Option<Keeping>,
     },
     /// The copies whose marks lie in the gap are forwarded again, before anything else.
     Resend {
@@ -112,6 +115,14 @@ pub(crate) enum OutboxRequest {
     Fail {
         cause: String,
     },
+}
+
+/// What a forwarding node notes of an answer, with the copies.
+#[derive(Debug)]
+pub(crate) struct Keeping {
+    pub(crate) acknowledgement: Acknowledgement,
+    /// The numbers of the accepted messages that the cluster has not stored now.
+    pub(crate) skipped: BTreeSet<u64>,
 }
 
 /// Answered as soon as there are messages, and at `until` in any case.

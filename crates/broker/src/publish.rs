@@ -144,6 +144,8 @@ pub enum Receipt {
         refused: Vec<ForwardRefusal>,
         /// How far the topic has come. Leaders of earlier releases do not say.
         mark: Option<Mark>,
+        /// The numbers of those that it has not stored now, because it had them or a duplicate.
+        skipped: Vec<u64>,
     },
     /// The mark of a forwarded request lies in this gap, so nothing of it was stored.
     InGap(Gap),
@@ -157,13 +159,14 @@ impl Receipt {
         let mut answer = ForwardAnswer::default();
         match self {
             Self::Unchecked | Self::Checked { .. } => return None,
-            Self::Forwarded { refused, mark } => {
+            Self::Forwarded { refused, mark, skipped } => {
                 answer.accepted = count.saturating_sub(refused.len()) as u64;
                 answer.refused.extend(refused.iter().map(|refusal| RefusedMessage {
                     number: refusal.number,
                     reason: refusal.why.to_string(),
                 }));
                 answer.mark = mark;
+                answer.skipped = skipped;
             }
             Self::InGap(gap) => answer.gap = Some(gap),
             Self::OtherNewest(newest) => {

@@ -64,8 +64,8 @@ pub use identity::NodeIdentity;
 pub use locations::LeaderLocation;
 pub use membership::{Membership, MembershipChange, MembershipError, Voters};
 pub use metadata::{
-    FewCopies, FirstSetUp, HostRecord, Hosts, HostsChange, MetadataState, NodeDescription, OfflineMetadata, ReceiptKey,
-    TopicRecord,
+    Adoption, FewCopies, FirstSetUp, HostRecord, Hosts, HostsChange, MetadataState, NodeDescription, OfflineMetadata,
+    ReceiptKey, TopicRecord,
 };
 pub use node::{ClusterNode, ClusterPeers, ConsensusOptions, PeerPlace};
 pub use raft::{CopyRate, Impossible, Machine};

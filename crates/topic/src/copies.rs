@@ -2,6 +2,8 @@
 //!
 //! They are kept in *lots*, each with the mark of the cluster's last answer for it. Neighbouring lots are merged to
 //! bound their number. A merged lot is resent whole, and the cluster skips what it has of it.
+//!
+//! An *original* is a message that the cluster has stored when it first arrived, unlike a duplicate.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,6 +15,10 @@ use crate::format::{FormatError, Reader};
 use crate::{LogTime, RunId, Seq, SeqSet};
 
 const LOTS_MAX: usize = 256;
+
+/// Of a set of originals, at a forwarding node and at the cluster. A message that it forgets is judged by its dedup
+/// window alone.
+pub const ORIGINALS_BYTES_MAX: u64 = 64 << 10;
 
 /// Who has taken forwarded messages, and how far its topic had come then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +55,8 @@ pub struct Copies {
     lots: VecDeque<Lot>,
     /// Of all lots.
     numbers: SeqSet,
+    /// Among the copies and the messages that are being resent.
+    originals: SeqSet,
     /// Of the last lot that was released.
     released: Option<Acknowledgement>,
     incomplete_at: Option<LogTime>,
@@ -98,6 +106,16 @@ impl Copies {
     /// The messages that are kept.
     pub const fn numbers(&self) -> &SeqSet {
         &self.numbers
+    }
+
+    /// Whether the cluster is known to have stored this copy when it first arrived.
+    pub fn is_original(&self, seq: Seq) -> bool {
+        self.originals.contains(seq)
+    }
+
+    pub(crate) fn add_originals(&mut self, numbers: &SeqSet) {
+        self.originals.append(numbers);
+        self.originals.shrink_to(ORIGINALS_BYTES_MAX);
     }
 
     /// About how much of the log they take.
@@ -167,6 +185,7 @@ impl Copies {
     fn release_oldest(&mut self) {
         if let Some(oldest) = self.lots.pop_front() {
             self.numbers = self.numbers.split_off_missing(&oldest.numbers);
+            self.originals = self.originals.split_off_missing(&oldest.numbers);
             self.released = Some(oldest.acknowledgement);
         }
     }
@@ -182,6 +201,10 @@ impl Copies {
             }
         }
         self.numbers = self.numbers.split_off_missing(&lost);
+        if *gap == Gap::EVERYTHING {
+            // They go to an unrelated cluster, which may have stored a retry of them.
+            self.originals = self.originals.split_off_missing(&lost);
+        }
         if let Some(last) = lost.last() {
             self.resend_end = self.resend_end.max(last.next());
         }
@@ -206,11 +229,11 @@ impl Copies {
     pub(crate) fn encoded_bytes_max(&self) -> u64 {
         const FIXED: u64 = 64;
         const LOT: u64 = 128;
-        FIXED + LOT * self.lots.len() as u64 + self.numbers.encoded_bytes_max()
+        FIXED + LOT * self.lots.len() as u64 + self.numbers.encoded_bytes_max() + self.originals.size_estimate()
     }
 
     /// `u16 lots, each the number set, u64 bytes, u64 run, its mark, u64 log time; u8 1 if a released mark follows;
-    /// u64 wall time of the last incomplete resend, or 0; u64 end of the reopened numbers`.
+    /// u64 wall time of the last incomplete resend, or 0; u64 end of the reopened numbers; the set of originals`.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.put_u16_le(self.lots.len() as u16);
         for lot in &self.lots {
@@ -226,6 +249,7 @@ impl Copies {
         }
         out.put_u64_le(self.incomplete_at.map_or(0, LogTime::get));
         out.put_u64_le(self.resend_end.get());
+        self.originals.encode(out);
     }
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
@@ -246,6 +270,7 @@ impl Copies {
         let incomplete_at = reader.u64(what)?;
         copies.incomplete_at = (incomplete_at > 0).then_some(LogTime::new(incomplete_at));
         copies.resend_end = Seq::new(reader.u64(what)?);
+        copies.originals = SeqSet::decode(reader)?;
         Ok(copies)
     }
 }

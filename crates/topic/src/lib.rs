@@ -57,7 +57,7 @@ pub use batch::{
     RetainedMessage, SeekTarget,
 };
 pub use channel::{CLIENTS_ATTEMPTS_MAX, Channel, Exception, LateFinishes};
-pub use copies::{Acknowledgement, Copies, CopyLimits};
+pub use copies::{Acknowledgement, Copies, CopyLimits, ORIGINALS_BYTES_MAX};
 pub use dead_letters::{DeadLetters, Death};
 pub use digest::Digest;
 pub use drop_cause::DropCause;

@@ -250,6 +250,16 @@ impl SeqSet {
         self.encoded_bytes_max().saturating_add(blocks * BLOCK_BYTES)
     }
 
+    /// Removes the lowest numbers, a block at a time, until the set takes about so many bytes or fewer.
+    pub fn shrink_to(&mut self, bytes_max: u64) {
+        while self.size_estimate() > bytes_max
+            && let Some(first) = self.first()
+        {
+            let block_last = first.get() | ((1 << BLOCK_BITS) - 1);
+            self.count -= self.numbers.remove_range(..=block_last);
+        }
+    }
+
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         let count_at = out.len();
         out.put_u32_le(0);

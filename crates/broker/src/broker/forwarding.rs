@@ -7,11 +7,13 @@ use nsquorum_api::forward::{ForwardRequest, MessageMark, RefusedMessage};
 use nsquorum_api::{Error, ErrorCode, TopicChange};
 use nsquorum_ids::{ClusterId, ClusterIdentity, Gap};
 use nsquorum_protocol::{ChannelName, TopicName};
-use nsquorum_topic::{Acknowledgement, CopyLimits, RunId};
+use nsquorum_topic::{CopyLimits, RunId};
 use tokio::sync::oneshot;
 
 use super::Broker;
-use crate::forward_requests::{Backlog, Comparison, FORWARD_CHANNEL, OutboxRequest, OutboxWait, PostedFigures};
+use crate::forward_requests::{
+    Backlog, Comparison, FORWARD_CHANNEL, Keeping, OutboxRequest, OutboxWait, PostedFigures,
+};
 use crate::host::{Host, HostSettings};
 use crate::topic_input::{ClientRequest, TopicInput};
 
@@ -187,7 +189,7 @@ impl Outbox {
     }
 
     /// Finishes the messages of a request that was read. The refused ones among them become dead letters.
-    pub(crate) fn settle(&self, request: ForwardRequest, refused: Vec<RefusedMessage>, keep: Option<Acknowledgement>) {
+    pub(crate) fn settle(&self, request: ForwardRequest, refused: Vec<RefusedMessage>, keep: Option<Keeping>) {
         self.send(OutboxRequest::Settle { request, refused, keep });
     }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use nsquorum_api::forward::ForwardRequest;
 use nsquorum_api::host_report::{HostReport, ReportAnswer, Restores};
 use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode, TopicChange};
-use nsquorum_consensus::{HostsChange, MetadataState};
+use nsquorum_consensus::{Adoption, HostsChange, MetadataState};
 use nsquorum_ids::{ClusterId, ClusterIdentity, FeatureLevel, Gap, Mark};
 use nsquorum_protocol::{GivenKeys, TopicName};
 use nsquorum_topic::{LogTime, NewMessage, RunId, Seq};
@@ -55,9 +55,12 @@ impl Broker {
             cluster: id,
             of_topics: metadata.topic_restores(),
         };
+        let now_ns = self.environment().clock.wall().as_nanos();
         Ok(ReportAnswer {
             cluster: self.cluster_identity(id),
-            adopts: report.cluster.is_some_and(|own| metadata.hosts().has_adopted(own.id)),
+            adoption: report
+                .cluster
+                .and_then(|own| metadata.hosts().adoption_of(own.id, now_ns)),
             restores: is_up_to_date.then_some(restores),
             existing_channels: Vec::new(),
         })
@@ -105,7 +108,8 @@ impl Broker {
         self.refuse_if_forwarding()?;
         self.await_level(FeatureLevel::HEALTH).await?;
         if !options.dry_run {
-            self.change_hosts(HostsChange::Adopt(cluster)).await?;
+            let at = self.environment().clock.wall().as_nanos();
+            self.change_hosts(HostsChange::Adopt(Adoption { cluster, at })).await?;
         }
         Ok(Effect::default())
     }
@@ -146,17 +150,19 @@ impl Broker {
         let mut messages = Vec::with_capacity(request.messages.len());
         let mut sources = Vec::with_capacity(request.messages.len());
         for message in request.messages {
+            let resend = message.resend.unwrap_or_default();
             sources.push(ForwardedSource {
                 number: Seq::new(message.number),
                 fingerprint: message.fingerprint,
-                is_resent: message.age_ms.is_some() && knows_resends,
+                is_resent: message.resend.is_some() && knows_resends,
+                is_original: resend.is_original && knows_resends,
                 given: GivenKeys {
                     dedup: given_key(&message.dedup_key),
                     order: given_key(&message.order_key),
                     header: None,
                 },
             });
-            let age_ns = message.age_ms.unwrap_or_default().saturating_mul(1_000_000);
+            let age_ns = resend.age_ms.saturating_mul(1_000_000);
             messages.push(NewMessage {
                 body: message.body,
                 crc32c: message.crc32c,

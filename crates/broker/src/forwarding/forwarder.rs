@@ -12,6 +12,7 @@ use super::destination::{Destination, ForwardAttempt, ForwardFailure};
 use super::retry::Retry;
 use super::uplink::Uplink;
 use crate::broker::Outbox;
+use crate::forward_requests::Keeping;
 use crate::host::TopicProgress;
 
 /// How often the cluster hears of dead letters. An ephemeral topic ends when it has been idle for so long, and
@@ -122,7 +123,7 @@ impl<D: Destination> Forwarder<D> {
         if !self.keeps {
             // The host may forward to a cluster of an earlier release by now, which cannot read a resend.
             for message in &mut request.messages {
-                message.age_ms = None;
+                message.resend = None;
             }
         }
         request.dead_letters = dead_letters;
@@ -178,9 +179,12 @@ impl<D: Destination> Forwarder<D> {
             self.reported_at = Some(self.uplink.now());
         }
         let keep = match (answer.cluster, answer.mark) {
-            (Some(cluster), Some(mark)) if self.keeps => Some(Acknowledgement {
-                lineage: cluster.lineage,
-                mark,
+            (Some(cluster), Some(mark)) if self.keeps => Some(Keeping {
+                acknowledgement: Acknowledgement {
+                    lineage: cluster.lineage,
+                    mark,
+                },
+                skipped: answer.skipped.into_iter().collect(),
             }),
             _ => None,
         };
@@ -220,7 +224,7 @@ impl<D: Destination> Forwarder<D> {
         Ok(answer)
     }
 
-    fn settle(&mut self, request: ForwardRequest, refused: Vec<RefusedMessage>, keep: Option<Acknowledgement>) {
+    fn settle(&mut self, request: ForwardRequest, refused: Vec<RefusedMessage>, keep: Option<Keeping>) {
         if self.retry.failures() >= FAILURES_LOGGED_FROM {
             tracing::info!(topic = %self.topic, "the cluster takes messages again");
         }

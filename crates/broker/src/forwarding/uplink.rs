@@ -1,7 +1,8 @@
 //! The way to the cluster, which all forwarders share, and the choice of that cluster.
 //!
 //! A host stays with its cluster while any of its addresses answers as that one. Otherwise it follows a cluster of the
-//! same lineage, or one that has adopted it. Without `--forward-keep` it also follows a stranger.
+//! same lineage, or one that has adopted it, once for each adoption. Without `--forward-keep` it also follows a
+//! stranger.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,19 +44,37 @@ pub(super) struct Uplink<D> {
 #[derive(Debug, PartialEq, Eq)]
 enum Choice {
     Stay,
-    Follow(ClusterIdentity),
+    Follow {
+        cluster: ClusterIdentity,
+        adoption: Option<u64>,
+    },
     Stranger,
 }
 
 /// `found` has answered in place of `own`, and `answers` are those of all addresses.
-fn choose(own: ClusterIdentity, found: ClusterIdentity, answers: &[ReportAnswer]) -> Choice {
+fn choose(own: ClusterIdentity, found: ClusterIdentity, answers: &[ReportAnswer], used_adoptions: &[u64]) -> Choice {
     if answers.iter().any(|answer| answer.cluster.id == own.id) {
         return Choice::Stay;
     }
     let mut clusters = answers.iter().map(|answer| answer.cluster).chain([found]);
-    let restored = clusters.find(|cluster| cluster.lineage == own.lineage);
-    let adopting = answers.iter().find(|answer| answer.adopts).map(|answer| answer.cluster);
-    restored.or(adopting).map_or(Choice::Stranger, Choice::Follow)
+    if let Some(cluster) = clusters.find(|cluster| cluster.lineage == own.lineage) {
+        return Choice::Follow {
+            cluster,
+            adoption: None,
+        };
+    }
+    let adopts = |answer: &&ReportAnswer| {
+        answer
+            .adoption
+            .is_some_and(|adoption| !used_adoptions.contains(&adoption))
+    };
+    match answers.iter().find(adopts) {
+        Some(answer) => Choice::Follow {
+            cluster: answer.cluster,
+            adoption: answer.adoption,
+        },
+        None => Choice::Stranger,
+    }
 }
 
 impl<D: Destination> Uplink<D> {
@@ -98,7 +117,7 @@ impl<D: Destination> Uplink<D> {
         }
         let mut last_refusal = self.last_refusal.lock().await;
         let own = match self.broker.followed_cluster() {
-            None => return self.follow(found).await,
+            None => return self.follow(found, None).await,
             Some(own) if own == found => return Ok(()),
             Some(own) => own,
         };
@@ -117,9 +136,9 @@ impl<D: Destination> Uplink<D> {
         let addresses = 0..self.destination.address_count();
         let answers = join_all(addresses.map(|address| self.destination.report(address, &question))).await;
         let answers: Vec<ReportAnswer> = answers.into_iter().flatten().collect();
-        match choose(own, found, &answers) {
+        match choose(own, found, &answers, &self.used_adoptions()) {
             Choice::Stay => {}
-            Choice::Follow(cluster) => self.follow(cluster).await?,
+            Choice::Follow { cluster, adoption } => self.follow(cluster, adoption).await?,
             Choice::Stranger if self.host.keeps() && self.has_left(found) => {
                 return Err(format!(
                     "this node's earlier cluster ({}) answers in place of its present one. After `nsquorum hosts adopt \
@@ -136,7 +155,7 @@ impl<D: Destination> Uplink<D> {
             }
             Choice::Stranger => {
                 tracing::warn!(cluster = %found.id, earlier = %own.id, "an unrelated cluster answers, and gets the messages");
-                self.follow(found).await?;
+                self.follow(found, None).await?;
                 self.host.note_changed_cluster(found.id);
             }
         }
@@ -151,8 +170,16 @@ impl<D: Destination> Uplink<D> {
         metadata.is_some_and(|metadata| metadata.hosts().has_left(cluster.lineage))
     }
 
-    async fn follow(&self, cluster: ClusterIdentity) -> Result<(), String> {
-        let stored = self.broker.change_hosts(HostsChange::Follow(cluster)).await;
+    fn used_adoptions(&self) -> Vec<u64> {
+        let metadata = self.broker.metadata();
+        metadata.map_or_else(Vec::new, |metadata| metadata.hosts().used_adoptions().to_vec())
+    }
+
+    async fn follow(&self, cluster: ClusterIdentity, adoption: Option<u64>) -> Result<(), String> {
+        let stored = self
+            .broker
+            .change_hosts(HostsChange::Follow { cluster, adoption })
+            .await;
         stored.map_err(|error| format!("cannot store the cluster's id: {error}"))?;
         tracing::info!(cluster = %cluster.id, lineage = %cluster.lineage, "this node's cluster");
         // All topics check their marks now. The next report corrects the count.
@@ -178,26 +205,33 @@ mod tests {
     }
 
     #[test]
-    fn a_host_prefers_its_cluster_then_its_lineage_then_an_adoption() {
+    fn a_host_prefers_its_cluster_then_its_lineage_then_an_adoption_that_it_has_not_used() {
         let own = cluster(1, 1);
         let restored = cluster(2, 1);
         let adopting = cluster(3, 3);
         let stranger = cluster(4, 4);
         let answers = [stranger, adopting, restored, own].map(|cluster| ReportAnswer {
             cluster,
-            adopts: cluster == adopting,
+            adoption: (cluster == adopting).then_some(7),
             restores: None,
             existing_channels: Vec::new(),
         });
-        let choices = [1, 2, 3, 4].map(|count| choose(own, stranger, &answers[..count]));
+        let choices = [1, 2, 3, 4].map(|count| choose(own, stranger, &answers[..count], &[6]));
         assert_eq!(
             choices,
             [
                 Choice::Stranger,
-                Choice::Follow(adopting),
-                Choice::Follow(restored),
+                Choice::Follow {
+                    cluster: adopting,
+                    adoption: Some(7)
+                },
+                Choice::Follow {
+                    cluster: restored,
+                    adoption: None
+                },
                 Choice::Stay
             ]
         );
+        assert_eq!(choose(own, stranger, &answers[..2], &[7]), Choice::Stranger);
     }
 }

@@ -243,6 +243,7 @@ fn forwarded_publish() -> PublishFrame {
         number: Seq::new(4),
         fingerprint: 11,
         is_resent: true,
+        is_original: true,
         given: nsquorum_protocol::GivenKeys {
             dedup: Some(Box::from(*b"RE-17")),
             order: Some(Box::from(*b"acme")),
@@ -356,6 +357,7 @@ fn every_publish_result() -> Vec<Result<crate::Receipt, PublishError>> {
         Ok(crate::Receipt::Forwarded {
             refused: Vec::new(),
             mark: None,
+            skipped: Vec::new(),
         }),
         Ok(crate::Receipt::InGap(nsquorum_ids::Gap {
             after: MARK,
@@ -363,6 +365,7 @@ fn every_publish_result() -> Vec<Result<crate::Receipt, PublishError>> {
         })),
         Ok(crate::Receipt::Forwarded {
             mark: Some(MARK),
+            skipped: vec![2, 3],
             refused: vec![crate::ForwardRefusal {
                 number: 4,
                 why: PublishError::KeyReused(Id(7)),

@@ -122,6 +122,7 @@ fn forwarded_to_wire(forwarded: &Forwarded) -> messages::Forwarded {
         number: source.number.get(),
         fingerprint: source.fingerprint,
         is_resent: source.is_resent,
+        is_original: source.is_original,
         dedup_key: source.given.dedup.as_deref().map(Bytes::copy_from_slice),
         order_key: source.given.order.as_deref().map(Bytes::copy_from_slice),
     });
@@ -142,6 +143,7 @@ fn forwarded_from_wire(forwarded: messages::Forwarded, message_count: usize) -> 
         number: Seq::new(source.number),
         fingerprint: source.fingerprint,
         is_resent: source.is_resent,
+        is_original: source.is_original,
         given: GivenKeys {
             dedup: source.dedup_key.as_deref().map(Box::from),
             order: source.order_key.as_deref().map(Box::from),

@@ -24,7 +24,7 @@ mod zones;
 pub(crate) use command::{MetadataBatch, MetadataCommand, Remains, UploadedTopic};
 pub use copies::FewCopies;
 pub use first_set_up::FirstSetUp;
-pub use hosts::{HostRecord, Hosts, HostsChange};
+pub use hosts::{Adoption, HostRecord, Hosts, HostsChange};
 pub(crate) use machine::MetadataMachine;
 pub(crate) use moving::Moving;
 pub use nodes::NodeDescription;

@@ -13,6 +13,7 @@ use crate::{ChannelIncarnation, SeqRange};
 const KEEP: u8 = 1;
 const RELEASE: u8 = 2;
 const RESEND: u8 = 3;
+const ORIGINALS: u8 = 4;
 
 /// A change of a topic's [`Copies`](crate::Copies).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +29,8 @@ pub enum CopyEvent {
         /// Their numbers; at least one range. Those that are finished get no copy.
         ranges: Vec<SeqRange>,
     },
+    /// The cluster has stored these copies when they first arrived. At least one range.
+    Originals(Vec<SeqRange>),
     /// The oldest copies go, until the rest is within the limits.
     Release(CopyLimits),
     /// The copies whose marks lie in a gap become unfinished messages again.
@@ -45,6 +48,7 @@ impl CopyEvent {
     pub(super) const fn encoded_len(&self) -> usize {
         match self {
             Self::Keep { ranges, .. } => 17 + Acknowledgement::ENCODED_BYTES + ranges.len() * RANGE_BYTES,
+            Self::Originals(ranges) => 1 + ranges.len() * RANGE_BYTES,
             Self::Release(_) => 17,
             Self::Resend { .. } => 17 + Acknowledgement::ENCODED_BYTES,
         }
@@ -62,6 +66,10 @@ impl CopyEvent {
                 out.put_u64_le(channel.get());
                 acknowledgement.encode(out);
                 out.put_u64_le(*bytes);
+                write_ranges(ranges, out);
+            }
+            Self::Originals(ranges) => {
+                out.put_u8(ORIGINALS);
                 write_ranges(ranges, out);
             }
             Self::Release(limits) => {
@@ -91,6 +99,7 @@ impl CopyEvent {
                 bytes: content.u64(what)?,
                 ranges: read_ranges(content)?,
             }),
+            ORIGINALS => Ok(Self::Originals(read_ranges(content)?)),
             RELEASE => Ok(Self::Release(CopyLimits {
                 age_max: Duration::from_nanos(content.u64(what)?),
                 bytes_max: content.u64(what)?,

@@ -2,8 +2,11 @@
 
 use super::{Effect, TopicState};
 use crate::batch::CopyEvent;
-use crate::copies::{Copies, Lot};
+use crate::copies::{Copies, Lot, ORIGINALS_BYTES_MAX};
 use crate::{ChannelIncarnation, NewestAccepted, RunId, Seq, SeqRange, SeqSet};
+
+/// No request has so many messages. A longer range is damage, and would take much memory.
+const ORIGINALS_IN_RANGE_MAX: u64 = 1 << 16;
 
 impl TopicState {
     /// At a forwarding node: the run of an unfinished message or a copy. `None` until the next `BeginRun`.
@@ -24,6 +27,19 @@ impl TopicState {
     /// One past the last message that a forwarding node has resent to this topic.
     pub const fn resent_end(&self) -> Seq {
         self.resent_end
+    }
+
+    /// The messages that take the place of one that the cluster had stored before a restore.
+    pub const fn originals(&self) -> &SeqSet {
+        &self.originals
+    }
+
+    pub(super) fn add_originals(&mut self, ranges: &[SeqRange]) {
+        for range in ranges.iter().filter(|range| range.count() <= ORIGINALS_IN_RANGE_MAX) {
+            self.originals.insert(*range);
+        }
+        self.originals.remove_below(self.kept_from());
+        self.originals.shrink_to(ORIGINALS_BYTES_MAX);
     }
 
     pub(super) fn begin_run(&mut self, run: RunId) {
@@ -63,6 +79,13 @@ impl TopicState {
                     acknowledgement,
                     time,
                 });
+            }
+            CopyEvent::Originals(ranges) => {
+                let mut numbers = SeqSet::default();
+                for range in ranges {
+                    numbers.append(&self.copies.numbers().within(range));
+                }
+                self.copies.add_originals(&numbers);
             }
             CopyEvent::Release(limits) => self.copies.release(limits, self.time()),
             CopyEvent::Resend { channel, lineage, gap } => {

@@ -96,6 +96,7 @@ impl TopicState {
             | Event::BeginRun { .. }
             | Event::Copies(_)
             | Event::Resent { .. }
+            | Event::Originals { .. }
             | Event::ForgetGivenUp { .. }
             | Event::RenameRun { .. }
             | Event::Forwarded { .. }

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use nsquorum_api::forward::{ForwardRequest, ForwardedMessage};
+use nsquorum_api::forward::{ForwardRequest, ForwardedMessage, Resend};
 use nsquorum_fuzz_parsers::{bounded, write_seeds};
 use nsquorum_topic::{LogTime, NewMessage};
 
@@ -25,7 +25,10 @@ fn seed(message_count: u64, age_ms: Option<u64>) -> Bytes {
     let message = |number| ForwardedMessage {
         number,
         fingerprint: 11,
-        age_ms,
+        resend: age_ms.map(|age_ms| Resend {
+            age_ms,
+            is_original: true,
+        }),
         defer_ms: 500,
         crc32c: stored.crc32c,
         dedup_key: Bytes::from_static(b"RE-17"),

@@ -6,6 +6,7 @@ use nsquorum_ids::{ClusterId, Mark};
 use nsquorum_topic::{Acknowledgement, ChannelIncarnation, CopyEvent, Event, Seq, SeqSet, TopicState};
 use tokio::sync::oneshot;
 
+use crate::forward_requests::Keeping;
 use crate::topic_leader::pipeline::{CommandResult, FINISH_LINGER, Pipeline};
 
 /// About what the entries of one request take in the log, beside its messages.
@@ -25,16 +26,22 @@ impl CopyLog {
         &mut self,
         channel: ChannelIncarnation,
         accepted: &[&ForwardedMessage],
-        acknowledgement: Acknowledgement,
+        keeping: &Keeping,
         now: Monotonic,
     ) {
         if accepted.is_empty() {
             return;
         }
+        let acknowledgement = keeping.acknowledgement;
         let mut numbers = SeqSet::default();
+        let mut originals = SeqSet::default();
         let mut bytes = REQUEST_OVERHEAD_BYTES;
         for message in accepted {
             numbers.add(Seq::new(message.number));
+            // Only the first verdict counts: in a resend, a retry may have taken the place of its original.
+            if message.resend.is_none() && !keeping.skipped.contains(&message.number) {
+                originals.add(Seq::new(message.number));
+            }
             bytes += message.encoded_len() as u64;
         }
         let ranges = numbers.ranges().collect();
@@ -47,6 +54,9 @@ impl CopyLog {
             }),
             now,
         );
+        if !originals.is_empty() {
+            self.linger(Event::Copies(CopyEvent::Originals(originals.ranges().collect())), now);
+        }
         self.latest = Some(acknowledgement);
     }
 

@@ -4,19 +4,21 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use nsquorum_api::forward::{ForwardRequest, ForwardedMessage, MESSAGES_MAX, OVERHEAD_BYTES_MAX, RefusedMessage};
+use nsquorum_api::forward::{
+    ForwardRequest, ForwardedMessage, MESSAGES_MAX, OVERHEAD_BYTES_MAX, RefusedMessage, Resend,
+};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{ClusterId, Gap, Mark};
 use nsquorum_topic::{
-    Acknowledgement, Attempts, Channel, ChannelSetUp, CopyEvent, DropCause, Event, Failure, Key, MessageView,
-    RequeueCause, RunId, Seq, SeqRange, SetUp, Setting,
+    Attempts, Channel, ChannelSetUp, CopyEvent, DropCause, Event, Failure, Key, MessageView, RequeueCause, RunId, Seq,
+    SeqRange, SetUp, Setting,
 };
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::clone_detection::fingerprint;
 use super::{Outbox, Reading, channel_of};
-use crate::forward_requests::{Backlog, OutboxRequest, forward_channel};
+use crate::forward_requests::{Backlog, Keeping, OutboxRequest, forward_channel};
 use crate::topic_leader::delivery::Dispatcher;
 use crate::topic_leader::outputs::{LeaderOutput, LeadershipEnd};
 use crate::topic_leader::reads::{FetchResult, Fetcher};
@@ -280,12 +282,15 @@ impl Outbox {
             }
             let due = shared.topic.state.due_of(message.seq);
             let delay_ns = due.map_or(0, |due| due.get().saturating_sub(clock.get()));
-            let is_resent = message.seq < shared.topic.state.copies().resend_end();
-            let age_ns = wall_time.get().saturating_sub(message.published_at.get());
+            let copies = shared.topic.state.copies();
+            let resend = Resend {
+                age_ms: wall_time.get().saturating_sub(message.published_at.get()) / 1_000_000,
+                is_original: copies.is_original(message.seq),
+            };
             let message = ForwardedMessage {
                 number: message.seq.get(),
                 fingerprint: fingerprint(&message),
-                age_ms: is_resent.then_some(age_ns / 1_000_000),
+                resend: (message.seq < copies.resend_end()).then_some(resend),
                 defer_ms: u32::try_from(delay_ns.div_ceil(1_000_000)).unwrap_or(u32::MAX),
                 crc32c: message.crc32c,
                 dedup_key: key(message.keys.dedup),
@@ -311,7 +316,7 @@ impl Outbox {
         &mut self,
         request: &ForwardRequest,
         refused: &[RefusedMessage],
-        keep: Option<Acknowledgement>,
+        keep: Option<Keeping>,
         dispatcher: &mut Dispatcher,
         shared: &mut Shared<'_>,
         now: Monotonic,
@@ -335,9 +340,8 @@ impl Outbox {
         };
         let accepted: Vec<&ForwardedMessage> = request.messages.iter().filter(is_newly_accepted).collect();
         let note_of_newest = self.remember_newest(run, request.newest_after(&refused_numbers));
-        if let Some(acknowledgement) = keep {
-            self.copy_log
-                .keep(channel.incarnation(), &accepted, acknowledgement, now);
+        if let Some(keeping) = keep {
+            self.copy_log.keep(channel.incarnation(), &accepted, &keeping, now);
             if let Some(note) = note_of_newest {
                 self.copy_log.linger(note, now);
             }

@@ -1,4 +1,7 @@
 //! The verdict on one publish while it is made, message by message. Nothing of it counts before it is finished.
+//!
+//! A resent *original*, which the cluster had stored before a restore, is stored again unless a retry of it has come
+//! first. That retry then takes its place, and is no retry of any other original.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -66,6 +69,9 @@ impl PublishInputs<'_> {
 struct Earlier {
     seq: Seq,
     is_same: Result<bool, Arc<ReadError>>,
+    is_resent: bool,
+    /// Whether a resend is involved, and this message has an older timestamp than the new one.
+    is_older: bool,
 }
 
 /// What becomes of one message.
@@ -95,13 +101,15 @@ pub(super) struct VerdictDraft<'a> {
 pub(super) struct Changes {
     /// The dedup keys of the new messages.
     pub(super) holders: BTreeMap<Key, Holder>,
+    /// The messages, new or not, that take the place of an original.
+    pub(super) originals: SeqSet,
     /// What the new messages count towards `max_bytes`.
     pub(in crate::topic_leader) bytes: u64,
     pub(in crate::topic_leader) observations: Observations,
 }
 
 impl<'a> VerdictDraft<'a> {
-    pub(super) const fn new(
+    pub(super) fn new(
         known: &'a PublishInputs<'a>,
         admitted: &'a AdmittedKeys,
         begin: Seq,
@@ -118,6 +126,7 @@ impl<'a> VerdictDraft<'a> {
             is_forwarded: false,
             changes: Changes {
                 holders: BTreeMap::new(),
+                originals: SeqSet::default(),
                 bytes: 0,
                 observations,
             },
@@ -199,11 +208,14 @@ impl<'a> VerdictDraft<'a> {
         let accepted_before = self.known.state.accepted_of(forwarded.run);
         let mut accepted = SeqSet::default();
         let mut refused = Vec::new();
+        let mut skipped = Vec::new();
         for ((message, looked_up), source) in messages.iter().zip(looked_up).zip(&forwarded.sources) {
             if accepted_before.is_some_and(|numbers| numbers.contains(source.number)) {
                 self.keys.push(None);
+                skipped.push(source.number.get());
                 continue;
             }
+            let next_before = self.next;
             let fate = match looked_up {
                 Ok(looked_up) => self.judge_message(message, looked_up)?,
                 Err(unkeyed) => Fate::Refused(unkeyed.why.error.into()),
@@ -211,6 +223,9 @@ impl<'a> VerdictDraft<'a> {
             match fate {
                 Fate::Accepted(_) => {
                     accepted.add(source.number);
+                    if self.next == next_before {
+                        skipped.push(source.number.get());
+                    }
                     if source.number > newest.number {
                         newest = NewestAccepted {
                             number: source.number,
@@ -239,8 +254,12 @@ impl<'a> VerdictDraft<'a> {
         {
             self.events.push(Event::Resent { range });
         }
+        if !self.changes.originals.is_empty() {
+            let ranges = self.changes.originals.ranges().collect();
+            self.events.push(Event::Originals { ranges });
+        }
         let mark = Some(self.mark());
-        Ok(Ok(Receipt::Forwarded { refused, mark }))
+        Ok(Ok(Receipt::Forwarded { refused, mark, skipped }))
     }
 
     /// How far the topic has come with the messages that were judged so far.
@@ -270,7 +289,7 @@ impl<'a> VerdictDraft<'a> {
         if let Some(earlier) = &under_second
             && earlier.is_same.clone()?
         {
-            return Ok(self.duplicate(message, earlier.seq));
+            return Ok(self.duplicate(message, &looked_up, earlier.seq));
         }
         let Some(earlier) = self.earlier(looked_up.first.as_ref(), message, &looked_up) else {
             if self.is_key_used_again_since(message, &looked_up) {
@@ -281,12 +300,18 @@ impl<'a> VerdictDraft<'a> {
             return Ok(self.store(message, looked_up, fault));
         };
         Ok(match self.known.state.settings().dedup_conflict() {
+            // Either the earlier message is its retry with another body, or this is the key's next use.
+            DedupConflict::Ignore
+                if looked_up.is_original && earlier.is_older && matches!(earlier.is_same, Ok(false)) =>
+            {
+                Fate::Refused(PublishError::KeyReused(self.known.id(earlier.seq)))
+            }
             DedupConflict::Ignore => {
                 let counts = &mut self.changes.observations.counts;
                 counts.ignored_conflicts += u64::from(matches!(earlier.is_same, Ok(false)));
-                self.duplicate(message, earlier.seq)
+                self.duplicate(message, &looked_up, earlier.seq)
             }
-            _ if earlier.is_same? => self.duplicate(message, earlier.seq),
+            _ if earlier.is_same? => self.duplicate(message, &looked_up, earlier.seq),
             DedupConflict::Refuse => Fate::Refused(PublishError::KeyReused(self.known.id(earlier.seq))),
             DedupConflict::Store => {
                 looked_up.first = looked_up.second.take();
@@ -321,7 +346,8 @@ impl<'a> VerdictDraft<'a> {
     ) -> Option<Earlier> {
         let lookup = lookup?;
         let holder = self.holder_of(&lookup.key);
-        let distance = match self.deciding_timestamp(lookup, looked_up.is_resent) {
+        let timestamp = self.deciding_timestamp(lookup, looked_up.is_resent);
+        let distance = match timestamp {
             Some(timestamp) => Duration::from_nanos(timestamp.get().abs_diff(message.published_at.get())),
             None if holder.is_some() => Duration::ZERO,
             None => self.known.age.saturating_sub(lookup.row?.age),
@@ -329,24 +355,49 @@ impl<'a> VerdictDraft<'a> {
         if !self.known.is_within_window(distance) {
             return None;
         }
-        if let Some(holder) = holder {
-            let settings = self.known.state.settings();
-            return Some(Earlier {
+        let is_older = timestamp.is_some_and(|timestamp| timestamp < message.published_at);
+        let earlier = match holder {
+            Some(holder) => Earlier {
                 seq: holder.seq,
                 is_same: Ok(is_same(
-                    settings,
+                    self.known.state.settings(),
                     (&holder.body, &holder.keys),
                     (&message.body, &looked_up.keys),
                 )),
-            });
+                is_resent: holder.is_resent,
+                is_older,
+            },
+            None => Earlier {
+                seq: self.known.seq_if_kept(lookup.row?)?,
+                is_same: lookup.is_same.clone(),
+                is_resent: lookup.is_resent,
+                is_older,
+            },
+        };
+        if looked_up.is_original && !self.may_replace_original(&earlier) {
+            return None;
         }
-        Some(Earlier {
-            seq: self.known.seq_if_kept(lookup.row?)?,
-            is_same: lookup.is_same.clone(),
-        })
+        Some(earlier)
     }
 
-    /// Whether this is a resent message whose key belongs to a use after its window. That later use keeps the key.
+    /// Whether the earlier message may be a retry of the original that is being resent.
+    fn may_replace_original(&self, earlier: &Earlier) -> bool {
+        let is_taken = self.known.state.originals().contains(earlier.seq)
+            || self.admitted.is_original(earlier.seq)
+            || self.changes.originals.contains(earlier.seq);
+        if is_taken {
+            return false;
+        }
+        if !earlier.is_older {
+            return true;
+        }
+        // An older message is a duplicate of the original only if it has waited at its host and was overtaken. It has
+        // the same body then, unless the topic ignores conflicts.
+        let ignores_conflicts = self.known.state.settings().dedup_conflict() == DedupConflict::Ignore;
+        earlier.is_resent && (ignores_conflicts || !matches!(earlier.is_same, Ok(false)))
+    }
+
+    /// Whether this is a resent message whose key belongs to a later use. That later use keeps the key.
     fn is_key_used_again_since(&self, message: &NewMessage, looked_up: &KeysOfMessage) -> bool {
         if !looked_up.is_resent {
             return false;
@@ -357,7 +408,11 @@ impl<'a> VerdictDraft<'a> {
             .and_then(|lookup| self.deciding_timestamp(lookup, true));
         timestamp.is_some_and(|timestamp| {
             let later_by = Duration::from_nanos(timestamp.get().saturating_sub(message.published_at.get()));
-            !self.known.is_within_window(later_by)
+            if looked_up.is_original {
+                !later_by.is_zero()
+            } else {
+                !self.known.is_within_window(later_by)
+            }
         })
     }
 
@@ -395,12 +450,18 @@ impl<'a> VerdictDraft<'a> {
                 is_resent: looked_up.is_resent,
             };
             self.changes.holders.insert(lookup.key, holder);
+            if looked_up.is_original {
+                self.changes.originals.add(seq);
+            }
         }
         self.keys.push(Some(looked_up.keys));
         Fate::Accepted(seq)
     }
 
-    fn duplicate(&mut self, message: &NewMessage, seq: Seq) -> Fate {
+    fn duplicate(&mut self, message: &NewMessage, looked_up: &KeysOfMessage, seq: Seq) -> Fate {
+        if looked_up.is_original {
+            self.changes.originals.add(seq);
+        }
         if message.defer_ms > 0 && self.may_be_retry_of(seq) {
             self.changes.observations.dropped_retry = Some(self.incident(message, seq));
         }

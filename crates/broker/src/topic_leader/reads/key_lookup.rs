@@ -14,7 +14,7 @@ use nsquorum_topic::{
 };
 
 use super::log_part::{ReadError, Source, batch_at, message_of, missing};
-use crate::forward_requests::Forwarding;
+use crate::forward_requests::{ForwardedSource, Forwarding};
 
 /// Reading more bytes of bodies takes too long for an async worker.
 const INLINE_BYTES_MAX: usize = 64 << 10;
@@ -26,6 +26,8 @@ const LOOKUP_BYTES: usize = 512;
 pub(crate) struct KeysOfMessage {
     pub(in crate::topic_leader) keys: Keys,
     pub(in crate::topic_leader) is_resent: bool,
+    /// Whether it is resent, and the cluster had stored it.
+    pub(in crate::topic_leader) is_original: bool,
     pub(in crate::topic_leader) is_doubtful: bool,
     pub(in crate::topic_leader) cautions: Vec<Caution>,
     /// Under `missing_key=store`: why `refuse` would have refused it.
@@ -45,6 +47,8 @@ pub(in crate::topic_leader) struct IndexAnswer {
     pub(in crate::topic_leader) is_same: Result<bool, Arc<ReadError>>,
     /// The timestamp of the row's message, if that message or the new one is resent.
     pub(in crate::topic_leader) deciding_timestamp: Option<LogTime>,
+    /// Whether the row's message came in a resend.
+    pub(in crate::topic_leader) is_resent: bool,
 }
 
 /// The messages of one publish, each with its keys or why it has none. A publish that is refused as a whole has that
@@ -115,11 +119,11 @@ impl KeyLookup {
         let mut all = Vec::with_capacity(publish.messages.len());
         for (index, message) in publish.messages.iter().enumerate() {
             let looked_up = match &publish.forwarding {
-                None => self.keys_of(message, &publish.given, &publish.given, false),
+                None => self.keys_of(message, &publish.given, &publish.given, None),
                 Some(Forwarding::Outbound) => Ok(as_given(&publish.given)),
                 Some(Forwarding::Inbound(from)) => {
                     let source = &from.sources[index];
-                    self.keys_of(message, &self.expected(&source.given), &source.given, source.is_resent)
+                    self.keys_of(message, &self.expected(&source.given), &source.given, Some(source))
                 }
             };
             let looked_up = looked_up.map_err(|why| Unkeyed { index, why });
@@ -149,8 +153,9 @@ impl KeyLookup {
         message: &NewMessage,
         given: &GivenKeys,
         sent: &GivenKeys,
-        is_resent: bool,
+        source: Option<&ForwardedSource>,
     ) -> Result<KeysOfMessage, NoKey> {
+        let is_resent = source.is_some_and(|source| source.is_resent);
         let found = self.settings.keys_of(&message.body, given, self.level);
         let MessageKeys {
             keys,
@@ -172,6 +177,7 @@ impl KeyLookup {
             second: second.map(IndexAnswer::of),
             keys,
             is_resent,
+            is_original: source.is_some_and(|source| source.is_original),
             is_doubtful: doubt.is_some(),
             cautions,
             fault: fault.map(|fault| fault.error),
@@ -206,7 +212,8 @@ impl KeyLookup {
                     let stored = message_of(batch, seq)
                         .filter(MessageView::is_intact)
                         .ok_or_else(|| missing(seq, index.next()))?;
-                    if is_resent || seq < self.resent_end && is_resent_in(batch, seq) {
+                    lookup.is_resent = seq < self.resent_end && is_resent_in(batch, seq);
+                    if is_resent || lookup.is_resent {
                         lookup.deciding_timestamp = Some(stored.published_at);
                     }
                     Ok(is_same(&self.settings, own, (&stored.body, &stored.keys)))
@@ -224,6 +231,7 @@ impl IndexAnswer {
             row: None,
             is_same: Ok(false),
             deciding_timestamp: None,
+            is_resent: false,
         }
     }
 }
@@ -260,6 +268,7 @@ fn as_given(given: &GivenKeys) -> KeysOfMessage {
     KeysOfMessage {
         keys,
         is_resent: false,
+        is_original: false,
         is_doubtful: false,
         cautions: Vec::new(),
         fault: None,

@@ -127,3 +127,39 @@ fn a_dead_letter_that_is_redriven_after_a_resend_is_no_part_of_it() {
     topic.redrive("forward", 2, 2).unwrap();
     assert_eq!(topic.state.copies().resend_end(), Seq::new(0));
 }
+
+#[test]
+fn a_copy_stays_an_original_until_it_is_released_or_goes_to_an_unrelated_cluster() {
+    let mut topic = host(4);
+    (1..=3).for_each(|number| keep(&mut topic, number, mark(1, number + 1)));
+    topic.events(&[Event::Copies(CopyEvent::Originals(vec![range(1, 1), range(3, 4)]))]);
+    let originals = |topic: &Topic| {
+        let numbers = (1..=4).filter(|number| topic.state.copies().is_original(Seq::new(*number)));
+        numbers.collect::<Vec<u64>>()
+    };
+    assert_eq!(originals(&topic), [1, 3]);
+    resend(&mut topic, mark(1, 2));
+    assert_eq!(originals(&topic), [1, 3]);
+    release(&mut topic, 0);
+    assert_eq!(originals(&topic), [3]);
+    keep(&mut topic, 3, mark(10_000, 10_001));
+    assert_eq!(originals(&topic), [3]);
+    topic.events(&[Event::Copies(CopyEvent::Resend {
+        channel: topic.id("forward"),
+        lineage: LINEAGE,
+        gap: Gap::EVERYTHING,
+    })]);
+    assert!(originals(&topic).is_empty());
+}
+
+#[test]
+fn the_originals_of_a_cluster_take_bounded_room_and_the_newest_stay() {
+    let mut topic = host(1);
+    for block in 0..20 {
+        let numbers = (0..2_000).map(|place| (block << 16) + 2 * place + 2);
+        let ranges = numbers.map(|number| range(number, number)).collect();
+        topic.events(&[Event::Originals { ranges }]);
+    }
+    assert!(topic.state.originals().contains(Seq::new((19 << 16) + 2)));
+    assert!(topic.state.encode().len() < 70_000);
+}

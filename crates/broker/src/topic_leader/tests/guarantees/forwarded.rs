@@ -14,11 +14,13 @@ use crate::publish::{ForwardRefusal, PublishError, PublishResult, Receipt};
 const ALL_ACCEPTED: PublishResult = Ok(Receipt::Forwarded {
     refused: Vec::new(),
     mark: None,
+    skipped: Vec::new(),
 });
 
 fn without_mark(mut result: PublishResult) -> PublishResult {
-    if let Ok(Receipt::Forwarded { mark, .. }) = &mut result {
+    if let Ok(Receipt::Forwarded { mark, skipped, .. }) = &mut result {
         assert!(mark.take().is_some());
+        skipped.clear();
     }
     result
 }
@@ -31,7 +33,7 @@ fn newest(number: u64) -> NewestAccepted {
 }
 
 /// From a node that knows the newest accepted message.
-fn start_forward(rig: &mut Rig, run: u64, first: u64, words: &str) -> oneshot::Receiver<PublishResult> {
+pub(super) fn start_forward(rig: &mut Rig, run: u64, first: u64, words: &str) -> oneshot::Receiver<PublishResult> {
     let known = rig.group.state.newest_of(RunId::new(run)).unwrap_or_default();
     start_naming(rig, known, run, first, words)
 }
@@ -46,10 +48,12 @@ fn start_naming(
 ) -> oneshot::Receiver<PublishResult> {
     let given = std::mem::take(&mut rig.given);
     let is_resent = rig.promises.are_resent;
+    let is_original = std::mem::take(&mut rig.promises.is_original);
     let source = |number| ForwardedSource {
         number: Seq::new(number),
         fingerprint: newest(number).fingerprint,
         is_resent,
+        is_original,
         given: given.clone(),
     };
     let forwarded = Forwarded {
@@ -118,7 +122,8 @@ fn a_refusal_is_named_again_after_a_lost_answer_and_can_be_redriven() {
             forward(&mut rig, 7, 1, "a a//2 b"),
             Ok(Receipt::Forwarded {
                 refused: vec![refusal.clone()],
-                mark: None
+                mark: None,
+                skipped: Vec::new(),
             })
         );
         assert_eq!(rig.stored(), "a b");
@@ -233,4 +238,88 @@ fn an_old_resent_message_leaves_its_key_to_a_later_use() {
     assert_eq!(resend(&mut rig, 10_001, "a"), "a a");
     rig.timestamp = 20_001;
     assert_eq!(rig.try_publish("a//2", 0), checked(1, 1));
+}
+
+fn resend_original(rig: &mut Rig, timestamp: u64, word: &str) -> String {
+    rig.promises.is_original = true;
+    resend(rig, timestamp, word)
+}
+
+#[test]
+fn the_answer_names_the_accepted_messages_that_it_has_not_stored() {
+    let mut rig = Rig::new(DEDUP);
+    rig.publish("c");
+    assert_eq!(forward(&mut rig, 7, 1, "a"), ALL_ACCEPTED);
+    let mut answer = start_forward(&mut rig, 7, 1, "a b c b d");
+    rig.settle();
+    let Ok(Ok(Receipt::Forwarded { skipped, .. })) = answer.try_recv() else {
+        panic!("not accepted");
+    };
+    assert_eq!(skipped, [1, 3, 4]);
+}
+
+#[test]
+fn an_original_is_stored_again_although_the_backup_has_an_older_use_of_its_key() {
+    for (conflict, again) in [("refuse", "a"), ("refuse", "a//2"), ("ignore", "a//2"), ("store", "a")] {
+        let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h&dedup_conflict={conflict}"));
+        rig.timestamp = 10_000;
+        rig.publish("a");
+        assert_eq!(resend_original(&mut rig, 10_005, again), "a a");
+        assert_eq!(resend(&mut rig, 10_006, again), "a a", "its retry");
+    }
+}
+
+#[test]
+fn a_retry_that_comes_first_takes_the_place_of_one_original() {
+    let retry = 12_000;
+    for originals in [[10_000, 14_000], [14_000, 10_000]] {
+        for is_applied in [false, true] {
+            let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h"));
+            assert_eq!(resend(&mut rig, retry, "a"), "a");
+            rig.promises.is_original = true;
+            let _answer = start_resend(&mut rig, originals[0], "a");
+            if is_applied {
+                rig.settle();
+                assert_eq!(rig.stored(), "a");
+                rig.lead_again();
+            }
+            assert_eq!(resend_original(&mut rig, originals[1], "a"), "a a");
+        }
+    }
+}
+
+#[test]
+fn a_retry_after_the_restore_takes_the_place_of_its_original() {
+    for (conflict, retry) in [("refuse", "a"), ("ignore", "a//2")] {
+        let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h&dedup_conflict={conflict}"));
+        rig.timestamp = 10_100;
+        rig.publish(retry);
+        assert_eq!(resend_original(&mut rig, 10_000, "a"), "a");
+    }
+}
+
+#[test]
+fn two_originals_of_one_key_are_both_stored_and_the_later_one_keeps_the_key() {
+    let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h"));
+    assert_eq!(resend_original(&mut rig, 10_005, "a//2"), "a");
+    assert_eq!(resend_original(&mut rig, 10_000, "a"), "a a");
+    rig.timestamp = 10_010;
+    assert_eq!(rig.try_publish("a//2", 0), checked(1, 1));
+}
+
+#[test]
+fn an_original_with_another_body_than_an_older_retry_is_never_dropped() {
+    let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h"));
+    resend(&mut rig, 12_000, "a");
+    assert_eq!(resend_original(&mut rig, 14_000, "a//2"), "a a");
+
+    let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h&dedup_conflict=ignore"));
+    resend(&mut rig, 12_000, "a");
+    rig.promises.is_original = true;
+    let mut answer = start_resend(&mut rig, 14_000, "a//2");
+    rig.settle();
+    let Ok(Ok(Receipt::Forwarded { refused, .. })) = answer.try_recv() else {
+        panic!("not answered");
+    };
+    assert_eq!(refused[0].why, PublishError::KeyReused(Id(1)));
 }

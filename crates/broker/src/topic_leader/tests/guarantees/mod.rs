@@ -25,6 +25,7 @@ mod promises;
 mod races;
 mod refusals;
 mod replay;
+mod resend_histories;
 mod retries;
 mod rig;
 mod searching;

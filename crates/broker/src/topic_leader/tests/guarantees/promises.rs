@@ -32,6 +32,8 @@ pub(super) struct Promises {
     may_discard: bool,
     /// Whether forwarded messages are resent ones, whose keys go by their timestamps.
     pub(super) are_resent: bool,
+    /// Whether the next resent message is one that the cluster had stored. Such a message may repeat a key.
+    pub(super) is_original: bool,
     /// Deliveries on ordered channels that had to wait for an earlier message of their key.
     pub(super) successors: u64,
     pub(super) deaths: u64,
@@ -40,6 +42,11 @@ pub(super) struct Promises {
 impl Promises {
     pub(super) fn fin(&mut self, token: &DeliveryToken) {
         self.fins.insert((token.channel, token.seq));
+    }
+
+    /// For a test that judges by itself which keys may be stored again.
+    pub(super) fn forget_keys(&mut self) {
+        self.dedup_keys.clear();
     }
 
     pub(super) fn forwarded(&mut self, numbers: &[u64], refused: &[u64]) {
@@ -87,7 +94,10 @@ impl Promises {
                     }
                     before.is_released(seq) || distance >= settings.dedup_window()
                 });
-                assert!(is_forgotten, "key {key} is stored twice");
+                assert!(
+                    is_forgotten || state.originals().contains(*seq),
+                    "key {key} is stored twice"
+                );
             }
         }
         for old in before.channels().filter(|channel| channel.as_view().is_none()) {
