@@ -353,6 +353,7 @@ stage_package() {
     tests/package/symbols "$NSQUORUM_BIN"
     tests/package/tag
     tests/package/run
+    tests/package/production
 }
 
 stage_docker() { tests/docker/run; }

@@ -1,8 +1,17 @@
 # shellcheck shell=bash
-# Sourced by tests/package/run: containers of a fresh Debian 12 with systemd, named queueN.example, in one network.
+# Sourced by the tests of the packages: containers of a fresh Debian 12 with systemd, in one network.
 
 debian="${cache:?}/package-test/debian"
+declare -A host_names=([1]=queue1 [2]=queue2 [3]=queue3 [4]=monitor) # each in the domain `example`
 declare -A inits=() # machine -> process id of its systemd
+
+is() { [ "$1" = "$2" ] || fail "FAILED in line ${BASH_LINENO[0]}: expected '$2', got '$1'"; }
+refused() { if "$@" >/dev/null 2>&1; then fail "FAILED: this succeeded: $*"; fi; }
+
+install_container_tools() {
+    { command -v debootstrap && command -v systemd-nspawn && command -v ip && command -v pgrep; } >/dev/null ||
+        install_packages debootstrap systemd-container iproute2 procps
+}
 
 make_debian() {
     [ ! -d "$debian" ] || return 0
@@ -45,12 +54,23 @@ make_network() {
     ip link add switch up type bridge
 }
 
+# hosts_file [MACHINE]: like Debian's installer, it gives the machine's own name the address 127.0.1.1.
+hosts_file() {
+    local n address
+    echo '127.0.0.1 localhost'
+    for n in "${!host_names[@]}"; do
+        address="10.33.0.$n"
+        [ "$n" != "${1:-}" ] || address=127.0.1.1
+        echo "$address ${host_names[$n]}.example ${host_names[$n]}"
+    done
+}
+
 # boot MACHINE: the folder $work/given is its /mnt.
 boot() {
-    local root="${work:?}/machine-$1" n group container
+    local root="${work:?}/machine-$1" group container
     cp -a --reflink=auto "$debian" "$root"
-    echo "queue$1" >"$root/etc/hostname"
-    { echo '127.0.0.1 localhost' && for n in 1 2 3; do echo "10.33.0.$n queue$n.example"; done; } >"$root/etc/hosts"
+    echo "${host_names[$1]}" >"$root/etc/hostname"
+    hosts_file "$1" >"$root/etc/hosts"
     ip netns add "queue$1"
     ip link add "queue$1" up master switch type veth peer eth0 netns "queue$1"
     ip -n "queue$1" address add "10.33.0.$1/24" dev eth0
