@@ -1,5 +1,6 @@
 """What hosts do when their cluster is restored, recovered or replaced."""
 
+import json
 import re
 import shutil
 import time
@@ -171,7 +172,29 @@ class Restores(unittest.TestCase):
             wait_for("the host's word that the cluster has everything", self.host.may_retire)
             self.assertEqual(self.cluster.bodies("reminders"), [invoice(1), invoice(1)])
 
-    def test_a_host_follows_an_adoption_only_once(self):
+    def test_a_resent_conflict_is_ignored_again_or_waits_as_a_dead_letter_until_its_key_is_released(self):
+        self.begin(KEEP)
+        self.cluster.create("reminders", "dedup_key=json:/number", "dedup_conflict=ignore")
+        self.cluster.ask("backup", f"--to={self.vault}")
+        first, retry = '{"number":1,"try":1}', '{"number":1,"try":2}'
+        other, rival = '{"number":2,"sum":10}', '{"number":2,"sum":20}'
+        self.host.publish("reminders", [first, retry, other])
+        self.host.until_forwarded("reminders")
+        self.host.kill()
+        self.cluster.restore(self.vault)
+        rival_id = json.loads(self.cluster.ask("pub", "reminders", rival, "--json").stdout)["id"]
+        self.host.restart()
+        until_equal(lambda: self.cluster.bodies("reminders"), [rival, first])
+        until_equal(lambda: len(self.host.dead_letters("reminders")), 1)
+        self.host.ask("dead", "redrive", "reminders", "forward")
+        self.host.until_forwarded("reminders")
+        self.assertEqual(len(self.host.dead_letters("reminders")), 1)
+        self.cluster.ask("channel", "empty", "reminders", "kept", "--yes")
+        self.cluster.ask("key", "release", "reminders", f"--id={rival_id}", "--force", "--yes")
+        self.host.ask("dead", "redrive", "reminders", "forward")
+        until_equal(lambda: self.cluster.bodies("reminders")[-1:], [other])
+
+    def test_a_host_ignores_an_adoption_after_it_has_heard_from_its_cluster(self):
         self.begin(KEEP)
         self.cluster.kill()
         first = shutil.copytree(self.cluster.data, self.site.folder / "first")

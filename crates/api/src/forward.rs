@@ -11,7 +11,7 @@
 //! then the messages, ascending by number:
 //!   u64  number
 //!   u64  fingerprint
-//!   u64  only in a resend: the age in milliseconds, plus 2^63 for an original
+//!   u64  only in a resend: three times the age in milliseconds, plus the number of its [`FirstVerdict`]
 //!   u32  remaining delay in milliseconds
 //!   u32  CRC32C of the body
 //!   u8   bytes of the given dedup key, the key
@@ -43,7 +43,6 @@ const RESEND_MAGIC: &[u8] = b"NSQr";
 const HEADER_BYTES: usize = 36;
 const MESSAGE_HEADER_BYTES: usize = 30;
 const AGE_BYTES: usize = 8;
-const ORIGINAL_BIT: u64 = 1 << 63;
 
 /// Messages of one run of a forwarding node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -147,20 +146,45 @@ pub struct ForwardedMessage {
 pub struct Resend {
     /// The time since its publish.
     pub age_ms: u64,
-    /// Whether the cluster had stored it, and not taken it for a duplicate.
-    pub is_original: bool,
+    /// What became of it when it first arrived.
+    pub first_verdict: FirstVerdict,
+}
+
+/// What a cluster did with a forwarded message.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FirstVerdict {
+    /// It had the same message already, or nobody knows.
+    #[default]
+    Other = 0,
+    /// It has stored it.
+    Stored = 1,
+    /// It has dropped it under `dedup_conflict=ignore`, although its key had another body.
+    Ignored = 2,
+}
+
+impl FirstVerdict {
+    const COUNT: u64 = 3;
+
+    /// An unknown number means [`Self::Other`].
+    pub const fn of_number(number: u64) -> Self {
+        match number {
+            1 => Self::Stored,
+            2 => Self::Ignored,
+            _ => Self::Other,
+        }
+    }
 }
 
 impl Resend {
     const fn encode(self) -> u64 {
-        let flag = if self.is_original { ORIGINAL_BIT } else { 0 };
-        (self.age_ms & !ORIGINAL_BIT) | flag
+        let age = self.age_ms.saturating_mul(FirstVerdict::COUNT);
+        age.saturating_add(self.first_verdict as u64)
     }
 
     const fn decode(value: u64) -> Self {
         Self {
-            age_ms: value & !ORIGINAL_BIT,
-            is_original: value & ORIGINAL_BIT != 0,
+            age_ms: value / FirstVerdict::COUNT,
+            first_verdict: FirstVerdict::of_number(value % FirstVerdict::COUNT),
         }
     }
 }
@@ -187,6 +211,9 @@ pub struct ForwardAnswer {
     /// Beside a mark: the numbers of the accepted messages that were stored before, or are duplicates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped: Vec<u64>,
+    /// Those of them that `dedup_conflict=ignore` has dropped, although their keys had other bodies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ignored: Vec<u64>,
     /// What the topic lacks, if the expected mark lies there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap: Option<Gap>,
@@ -397,11 +424,14 @@ mod tests {
 
     #[test]
     fn a_resend_carries_the_age_and_the_first_verdict_of_each_message() {
-        let resent = |number, age_ms, is_original| ForwardedMessage {
-            resend: Some(Resend { age_ms, is_original }),
+        let resent = |number, age_ms, first_verdict| ForwardedMessage {
+            resend: Some(Resend { age_ms, first_verdict }),
             ..message(number, "a")
         };
-        let messages = vec![resent(3, 60_000, true), resent(4, 0, false)];
+        let messages = vec![
+            resent(3, 60_000, FirstVerdict::Stored),
+            resent(4, 0, FirstVerdict::Ignored),
+        ];
         let body = encoded(messages.clone());
         assert_eq!(body.len(), HEADER_BYTES + 2 * messages[0].encoded_len());
         assert_eq!(ForwardRequest::parse(&body).unwrap().messages, messages);

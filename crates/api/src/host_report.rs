@@ -78,8 +78,8 @@ pub struct ChannelOfTopic {
 pub struct ReportAnswer {
     /// Who answers.
     pub cluster: ClusterIdentity,
-    /// Identifies the adoption by which an operator has admitted the hosts of the report's cluster.
-    pub adoption: Option<u64>,
+    /// If an operator has admitted the hosts of the report's cluster: how long ago that was.
+    pub adopted_ms_ago: Option<u64>,
     /// `None` from a node that may not know of all restores.
     pub restores: Option<Restores>,
     /// Those of the refused channels that the cluster has.

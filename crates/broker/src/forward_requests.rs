@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use nsquorum_api::Timestamp;
-use nsquorum_api::forward::{ForwardRequest, MessageMark, RefusedMessage};
+use nsquorum_api::forward::{FirstVerdict, ForwardRequest, MessageMark, RefusedMessage};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{ClusterId, Gap, Mark};
 use nsquorum_protocol::{ChannelName, GivenKeys};
@@ -49,8 +49,8 @@ pub(crate) struct ForwardedSource {
     pub(crate) fingerprint: u64,
     /// Whether it comes in a resend, whose messages have the timestamps of their first publish.
     pub(crate) is_resent: bool,
-    /// Whether it is resent, and the cluster had stored it.
-    pub(crate) is_original: bool,
+    /// Counts only in a resend.
+    pub(crate) first_verdict: FirstVerdict,
     pub(crate) given: GivenKeys,
 }
 
@@ -123,6 +123,8 @@ pub(crate) struct Keeping {
     pub(crate) acknowledgement: Acknowledgement,
     /// The numbers of the accepted messages that the cluster has not stored now.
     pub(crate) skipped: BTreeSet<u64>,
+    /// Those of them that it has ignored as conflicts.
+    pub(crate) ignored: BTreeSet<u64>,
 }
 
 /// Answered as soon as there are messages, and at `until` in any case.

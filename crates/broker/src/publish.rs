@@ -146,6 +146,8 @@ pub enum Receipt {
         mark: Option<Mark>,
         /// The numbers of those that it has not stored now, because it had them or a duplicate.
         skipped: Vec<u64>,
+        /// Those of them that it has ignored as conflicts.
+        ignored: Vec<u64>,
     },
     /// The mark of a forwarded request lies in this gap, so nothing of it was stored.
     InGap(Gap),
@@ -159,7 +161,12 @@ impl Receipt {
         let mut answer = ForwardAnswer::default();
         match self {
             Self::Unchecked | Self::Checked { .. } => return None,
-            Self::Forwarded { refused, mark, skipped } => {
+            Self::Forwarded {
+                refused,
+                mark,
+                skipped,
+                ignored,
+            } => {
                 answer.accepted = count.saturating_sub(refused.len()) as u64;
                 answer.refused.extend(refused.iter().map(|refusal| RefusedMessage {
                     number: refusal.number,
@@ -167,6 +174,7 @@ impl Receipt {
                 }));
                 answer.mark = mark;
                 answer.skipped = skipped;
+                answer.ignored = ignored;
             }
             Self::InGap(gap) => answer.gap = Some(gap),
             Self::OtherNewest(newest) => {

@@ -2,8 +2,6 @@
 //!
 //! They are kept in *lots*, each with the mark of the cluster's last answer for it. Neighbouring lots are merged to
 //! bound their number. A merged lot is resent whole, and the cluster skips what it has of it.
-//!
-//! An *original* is a message that the cluster has stored when it first arrived, unlike a duplicate.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,13 +10,9 @@ use bytes::BufMut;
 use nsquorum_ids::{ClusterId, Gap, Mark};
 
 use crate::format::{FormatError, Reader};
-use crate::{LogTime, RunId, Seq, SeqSet};
+use crate::{FirstVerdicts, LogTime, RunId, Seq, SeqSet};
 
 const LOTS_MAX: usize = 256;
-
-/// Of a set of originals, at a forwarding node and at the cluster. A message that it forgets is judged by its dedup
-/// window alone.
-pub const ORIGINALS_BYTES_MAX: u64 = 64 << 10;
 
 /// Who has taken forwarded messages, and how far its topic had come then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,12 +49,14 @@ pub struct Copies {
     lots: VecDeque<Lot>,
     /// Of all lots.
     numbers: SeqSet,
-    /// Among the copies and the messages that are being resent.
-    originals: SeqSet,
     /// Of the last lot that was released.
     released: Option<Acknowledgement>,
     incomplete_at: Option<LogTime>,
+    /// One past the last copy that was ever reopened.
     resend_end: Seq,
+    /// Reopened, and not taken again since.
+    reopened: SeqSet,
+    pub(crate) verdicts: FirstVerdicts,
 }
 
 impl Acknowledgement {
@@ -108,16 +104,6 @@ impl Copies {
         &self.numbers
     }
 
-    /// Whether the cluster is known to have stored this copy when it first arrived.
-    pub fn is_original(&self, seq: Seq) -> bool {
-        self.originals.contains(seq)
-    }
-
-    pub(crate) fn add_originals(&mut self, numbers: &SeqSet) {
-        self.originals.append(numbers);
-        self.originals.shrink_to(ORIGINALS_BYTES_MAX);
-    }
-
     /// About how much of the log they take.
     pub fn bytes(&self) -> u64 {
         self.lots.iter().fold(0, |sum, lot| sum.saturating_add(lot.bytes))
@@ -139,13 +125,22 @@ impl Copies {
         self.incomplete_at
     }
 
-    /// One past the last copy that was reopened. The messages that wait below it are being resent.
-    pub const fn resend_end(&self) -> Seq {
-        self.resend_end
+    /// The messages that travel as a resend, also when they are redriven from the dead letters.
+    pub const fn reopened(&self) -> &SeqSet {
+        &self.reopened
     }
 
-    pub(crate) fn end_resend(&mut self) {
-        self.resend_end = Seq::default();
+    /// Of the copies and the reopened messages.
+    pub const fn first_verdicts(&self) -> &FirstVerdicts {
+        &self.verdicts
+    }
+
+    /// The messages below `floor` are finished.
+    pub(crate) fn end_resend_of(&mut self, taken: &SeqSet, floor: Seq) {
+        if !self.reopened.is_empty() {
+            self.reopened = self.reopened.split_off_missing(taken);
+            self.reopened.remove_below(floor);
+        }
     }
 
     pub(crate) fn add(&mut self, lot: Lot) {
@@ -185,7 +180,7 @@ impl Copies {
     fn release_oldest(&mut self) {
         if let Some(oldest) = self.lots.pop_front() {
             self.numbers = self.numbers.split_off_missing(&oldest.numbers);
-            self.originals = self.originals.split_off_missing(&oldest.numbers);
+            self.verdicts.forget(&oldest.numbers);
             self.released = Some(oldest.acknowledgement);
         }
     }
@@ -194,17 +189,21 @@ impl Copies {
     pub(crate) fn take_lost(&mut self, lineage: ClusterId, gap: &Gap, wall_time: LogTime) -> SeqSet {
         let mut lost = SeqSet::default();
         for lot in std::mem::take(&mut self.lots) {
-            if lot.acknowledgement.is_in(lineage, gap) {
-                lost.append(&lot.numbers);
-            } else {
+            if !lot.acknowledgement.is_in(lineage, gap) {
                 self.lots.push_back(lot);
+                continue;
+            }
+            lost.append(&lot.numbers);
+            if lot.acknowledgement.mark.epoch != gap.after.epoch {
+                // They were first stored by a topic that may have lacked a part of the restored log, and so may be
+                // retries of what that log has.
+                let mut never_resent = lot.numbers;
+                never_resent.remove_below(self.resend_end);
+                self.verdicts.forget_stored(&never_resent);
             }
         }
+        self.reopened.append(&lost);
         self.numbers = self.numbers.split_off_missing(&lost);
-        if *gap == Gap::EVERYTHING {
-            // They go to an unrelated cluster, which may have stored a retry of them.
-            self.originals = self.originals.split_off_missing(&lost);
-        }
         if let Some(last) = lost.last() {
             self.resend_end = self.resend_end.max(last.next());
         }
@@ -227,13 +226,15 @@ impl Copies {
     }
 
     pub(crate) fn encoded_bytes_max(&self) -> u64 {
-        const FIXED: u64 = 64;
+        const FIXED: u64 = 72;
         const LOT: u64 = 128;
-        FIXED + LOT * self.lots.len() as u64 + self.numbers.encoded_bytes_max() + self.originals.size_estimate()
+        let of_resends = self.reopened.size_estimate() + self.verdicts.size_estimate();
+        FIXED + LOT * self.lots.len() as u64 + self.numbers.encoded_bytes_max() + of_resends
     }
 
     /// `u16 lots, each the number set, u64 bytes, u64 run, its mark, u64 log time; u8 1 if a released mark follows;
-    /// u64 wall time of the last incomplete resend, or 0; u64 end of the reopened numbers; the set of originals`.
+    /// u64 wall time of the last incomplete resend, or 0; u64 end of all resends; the reopened numbers; the first
+    /// verdicts`.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.put_u16_le(self.lots.len() as u16);
         for lot in &self.lots {
@@ -249,7 +250,8 @@ impl Copies {
         }
         out.put_u64_le(self.incomplete_at.map_or(0, LogTime::get));
         out.put_u64_le(self.resend_end.get());
-        self.originals.encode(out);
+        self.reopened.encode(out);
+        self.verdicts.encode(out);
     }
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
@@ -270,7 +272,8 @@ impl Copies {
         let incomplete_at = reader.u64(what)?;
         copies.incomplete_at = (incomplete_at > 0).then_some(LogTime::new(incomplete_at));
         copies.resend_end = Seq::new(reader.u64(what)?);
-        copies.originals = SeqSet::decode(reader)?;
+        copies.reopened = SeqSet::decode(reader)?;
+        copies.verdicts = FirstVerdicts::decode(reader)?;
         Ok(copies)
     }
 }

@@ -23,6 +23,7 @@ mod digest;
 mod drop_cause;
 mod entry_position;
 mod failure;
+mod first_verdicts;
 mod format;
 mod forwarded;
 mod given_up;
@@ -57,12 +58,13 @@ pub use batch::{
     RetainedMessage, SeekTarget,
 };
 pub use channel::{CLIENTS_ATTEMPTS_MAX, Channel, Exception, LateFinishes};
-pub use copies::{Acknowledgement, Copies, CopyLimits, ORIGINALS_BYTES_MAX};
+pub use copies::{Acknowledgement, Copies, CopyLimits};
 pub use dead_letters::{DeadLetters, Death};
 pub use digest::Digest;
 pub use drop_cause::DropCause;
 pub use entry_position::EntryPosition;
 pub use failure::Failure;
+pub use first_verdicts::FirstVerdicts;
 pub use format::FormatError;
 pub use forwarded::NewestAccepted;
 pub use given_up::{GIVEN_UP_AGE_MAX, GIVEN_UP_MAX, GivenUp, GivenUpMessage};

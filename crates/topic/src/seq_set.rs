@@ -251,7 +251,7 @@ impl SeqSet {
     }
 
     /// Removes the lowest numbers, a block at a time, until the set takes about so many bytes or fewer.
-    pub fn shrink_to(&mut self, bytes_max: u64) {
+    pub(crate) fn shrink_to(&mut self, bytes_max: u64) {
         while self.size_estimate() > bytes_max
             && let Some(first) = self.first()
         {

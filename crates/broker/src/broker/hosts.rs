@@ -56,11 +56,10 @@ impl Broker {
             of_topics: metadata.topic_restores(),
         };
         let now_ns = self.environment().clock.wall().as_nanos();
+        let adoption = report.cluster.and_then(|own| metadata.hosts().adoption_of(own.id));
         Ok(ReportAnswer {
             cluster: self.cluster_identity(id),
-            adoption: report
-                .cluster
-                .and_then(|own| metadata.hosts().adoption_of(own.id, now_ns)),
+            adopted_ms_ago: adoption.map(|adoption| now_ns.saturating_sub(adoption.at) / 1_000_000),
             restores: is_up_to_date.then_some(restores),
             existing_channels: Vec::new(),
         })
@@ -155,7 +154,7 @@ impl Broker {
                 number: Seq::new(message.number),
                 fingerprint: message.fingerprint,
                 is_resent: message.resend.is_some() && knows_resends,
-                is_original: resend.is_original && knows_resends,
+                first_verdict: resend.first_verdict,
                 given: GivenKeys {
                     dedup: given_key(&message.dedup_key),
                     order: given_key(&message.order_key),

@@ -185,6 +185,7 @@ impl<D: Destination> Forwarder<D> {
                     mark,
                 },
                 skipped: answer.skipped.into_iter().collect(),
+                ignored: answer.ignored.into_iter().collect(),
             }),
             _ => None,
         };

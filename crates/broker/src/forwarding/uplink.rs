@@ -1,8 +1,10 @@
 //! The way to the cluster, which all forwarders share, and the choice of that cluster.
 //!
 //! A host stays with its cluster while any of its addresses answers as that one. Otherwise it follows a cluster of the
-//! same lineage, or one that has adopted it, once for each adoption. Without `--forward-keep` it also follows a
-//! stranger.
+//! same lineage, or one that has adopted it. Without `--forward-keep` it also follows a stranger.
+//!
+//! An adoption counts only if the host has not heard from its own cluster since. Otherwise every restart of that cluster
+//! would send the host away.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,48 +41,41 @@ pub(super) struct Uplink<D> {
     pub(super) turns: Semaphore,
     /// Held while the cluster is chosen.
     last_refusal: Mutex<Option<Refusal>>,
+    started_at: Monotonic,
+    /// When the host's own cluster has last answered.
+    heard_at: parking_lot::Mutex<Option<Monotonic>>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 enum Choice {
     Stay,
-    Follow {
-        cluster: ClusterIdentity,
-        adoption: Option<u64>,
-    },
+    Follow(ClusterIdentity),
     Stranger,
 }
 
-/// `found` has answered in place of `own`, and `answers` are those of all addresses.
-fn choose(own: ClusterIdentity, found: ClusterIdentity, answers: &[ReportAnswer], used_adoptions: &[u64]) -> Choice {
+/// `found` has answered in place of `own`, and `answers` are those of all addresses. `own` has been silent for
+/// `silence`.
+fn choose(own: ClusterIdentity, found: ClusterIdentity, answers: &[ReportAnswer], silence: Duration) -> Choice {
     if answers.iter().any(|answer| answer.cluster.id == own.id) {
         return Choice::Stay;
     }
     let mut clusters = answers.iter().map(|answer| answer.cluster).chain([found]);
-    if let Some(cluster) = clusters.find(|cluster| cluster.lineage == own.lineage) {
-        return Choice::Follow {
-            cluster,
-            adoption: None,
-        };
-    }
+    let restored = clusters.find(|cluster| cluster.lineage == own.lineage);
     let adopts = |answer: &&ReportAnswer| {
         answer
-            .adoption
-            .is_some_and(|adoption| !used_adoptions.contains(&adoption))
+            .adopted_ms_ago
+            .is_some_and(|ms| Duration::from_millis(ms) < silence)
     };
-    match answers.iter().find(adopts) {
-        Some(answer) => Choice::Follow {
-            cluster: answer.cluster,
-            adoption: answer.adoption,
-        },
-        None => Choice::Stranger,
-    }
+    let adopting = answers.iter().find(adopts).map(|answer| answer.cluster);
+    restored.or(adopting).map_or(Choice::Stranger, Choice::Follow)
 }
 
 impl<D: Destination> Uplink<D> {
     pub(super) fn new(broker: Broker, host: Arc<Host>, destination: D) -> Self {
         Self {
             first_address: broker.environment().random.below(destination.address_count() as u64) as usize,
+            started_at: broker.environment().clock.now(),
+            heard_at: parking_lot::Mutex::default(),
             broker,
             host,
             destination,
@@ -113,11 +108,12 @@ impl<D: Destination> Uplink<D> {
     /// Why it is not.
     pub(super) async fn recognise(&self, found: ClusterIdentity) -> Result<(), String> {
         if self.broker.followed_cluster() == Some(found) {
+            self.note_own_answer();
             return Ok(());
         }
         let mut last_refusal = self.last_refusal.lock().await;
         let own = match self.broker.followed_cluster() {
-            None => return self.follow(found, None).await,
+            None => return self.follow(found).await,
             Some(own) if own == found => return Ok(()),
             Some(own) => own,
         };
@@ -136,9 +132,10 @@ impl<D: Destination> Uplink<D> {
         let addresses = 0..self.destination.address_count();
         let answers = join_all(addresses.map(|address| self.destination.report(address, &question))).await;
         let answers: Vec<ReportAnswer> = answers.into_iter().flatten().collect();
-        match choose(own, found, &answers, &self.used_adoptions()) {
-            Choice::Stay => {}
-            Choice::Follow { cluster, adoption } => self.follow(cluster, adoption).await?,
+        let do_all_answer = answers.len() == self.destination.address_count();
+        match choose(own, found, &answers, self.silence(do_all_answer)) {
+            Choice::Stay => self.note_own_answer(),
+            Choice::Follow(cluster) => self.follow(cluster).await?,
             Choice::Stranger if self.host.keeps() && self.has_left(found) => {
                 return Err(format!(
                     "this node's earlier cluster ({}) answers in place of its present one. After `nsquorum hosts adopt \
@@ -155,7 +152,7 @@ impl<D: Destination> Uplink<D> {
             }
             Choice::Stranger => {
                 tracing::warn!(cluster = %found.id, earlier = %own.id, "an unrelated cluster answers, and gets the messages");
-                self.follow(found, None).await?;
+                self.follow(found).await?;
                 self.host.note_changed_cluster(found.id);
             }
         }
@@ -165,22 +162,30 @@ impl<D: Destination> Uplink<D> {
         Ok(())
     }
 
+    fn note_own_answer(&self) {
+        *self.heard_at.lock() = Some(self.now());
+    }
+
+    /// For how long the own cluster has not answered. If it never has since the host's start, it may only be down,
+    /// unless other clusters have all addresses.
+    fn silence(&self, do_all_answer: bool) -> Duration {
+        let heard_at = *self.heard_at.lock();
+        match heard_at {
+            Some(heard_at) => self.now().since(heard_at),
+            None if do_all_answer => Duration::MAX,
+            None => self.now().since(self.started_at),
+        }
+    }
+
     fn has_left(&self, cluster: ClusterIdentity) -> bool {
         let metadata = self.broker.metadata();
         metadata.is_some_and(|metadata| metadata.hosts().has_left(cluster.lineage))
     }
 
-    fn used_adoptions(&self) -> Vec<u64> {
-        let metadata = self.broker.metadata();
-        metadata.map_or_else(Vec::new, |metadata| metadata.hosts().used_adoptions().to_vec())
-    }
-
-    async fn follow(&self, cluster: ClusterIdentity, adoption: Option<u64>) -> Result<(), String> {
-        let stored = self
-            .broker
-            .change_hosts(HostsChange::Follow { cluster, adoption })
-            .await;
+    async fn follow(&self, cluster: ClusterIdentity) -> Result<(), String> {
+        let stored = self.broker.change_hosts(HostsChange::Follow(cluster)).await;
         stored.map_err(|error| format!("cannot store the cluster's id: {error}"))?;
+        self.note_own_answer();
         tracing::info!(cluster = %cluster.id, lineage = %cluster.lineage, "this node's cluster");
         // All topics check their marks now. The next report corrects the count.
         self.host.note_restores(Restores {
@@ -205,33 +210,30 @@ mod tests {
     }
 
     #[test]
-    fn a_host_prefers_its_cluster_then_its_lineage_then_an_adoption_that_it_has_not_used() {
+    fn a_host_prefers_its_cluster_then_its_lineage_then_an_adoption_since_its_cluster_fell_silent() {
         let own = cluster(1, 1);
         let restored = cluster(2, 1);
         let adopting = cluster(3, 3);
         let stranger = cluster(4, 4);
         let answers = [stranger, adopting, restored, own].map(|cluster| ReportAnswer {
             cluster,
-            adoption: (cluster == adopting).then_some(7),
+            adopted_ms_ago: (cluster == adopting).then_some(5_000),
             restores: None,
             existing_channels: Vec::new(),
         });
-        let choices = [1, 2, 3, 4].map(|count| choose(own, stranger, &answers[..count], &[6]));
+        let choices = [1, 2, 3, 4].map(|count| choose(own, stranger, &answers[..count], Duration::from_secs(6)));
         assert_eq!(
             choices,
             [
                 Choice::Stranger,
-                Choice::Follow {
-                    cluster: adopting,
-                    adoption: Some(7)
-                },
-                Choice::Follow {
-                    cluster: restored,
-                    adoption: None
-                },
+                Choice::Follow(adopting),
+                Choice::Follow(restored),
                 Choice::Stay
             ]
         );
-        assert_eq!(choose(own, stranger, &answers[..2], &[7]), Choice::Stranger);
+        assert_eq!(
+            choose(own, stranger, &answers[..2], Duration::from_secs(4)),
+            Choice::Stranger
+        );
     }
 }

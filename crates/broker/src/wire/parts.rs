@@ -260,8 +260,14 @@ pub(super) fn publish_answer_to_wire(number: u64, result: &PublishResult) -> mes
             });
             messages::PublishResult::Forwarded
         }
-        Ok(Receipt::Forwarded { refused, mark, skipped }) => {
+        Ok(Receipt::Forwarded {
+            refused,
+            mark,
+            skipped,
+            ignored,
+        }) => {
             answer.skipped.clone_from(skipped);
+            answer.ignored.clone_from(ignored);
             answer.mark = mark.map(mark_to_wire);
             let to_wire = |refusal: &ForwardRefusal| publish_answer_to_wire(refusal.number, &Err(refusal.why.clone()));
             answer.refused = refused.iter().map(to_wire).collect();
@@ -307,7 +313,13 @@ pub(super) fn publish_result_from_wire(answer: messages::PublishAnswer) -> Resul
             }
             let mark = answer.mark.map(mark_from_wire);
             let skipped = answer.skipped;
-            Ok(Receipt::Forwarded { refused, mark, skipped })
+            let ignored = answer.ignored;
+            Ok(Receipt::Forwarded {
+                refused,
+                mark,
+                skipped,
+                ignored,
+            })
         }
         _ if answer.place == 0 => Err(publish_error_from_wire(&answer)?),
         _ => Err(PublishError::InBatch(Box::new(BadMessage {

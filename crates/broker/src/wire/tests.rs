@@ -243,7 +243,7 @@ fn forwarded_publish() -> PublishFrame {
         number: Seq::new(4),
         fingerprint: 11,
         is_resent: true,
-        is_original: true,
+        first_verdict: nsquorum_api::forward::FirstVerdict::Ignored,
         given: nsquorum_protocol::GivenKeys {
             dedup: Some(Box::from(*b"RE-17")),
             order: Some(Box::from(*b"acme")),
@@ -358,6 +358,7 @@ fn every_publish_result() -> Vec<Result<crate::Receipt, PublishError>> {
             refused: Vec::new(),
             mark: None,
             skipped: Vec::new(),
+            ignored: Vec::new(),
         }),
         Ok(crate::Receipt::InGap(nsquorum_ids::Gap {
             after: MARK,
@@ -366,6 +367,7 @@ fn every_publish_result() -> Vec<Result<crate::Receipt, PublishError>> {
         Ok(crate::Receipt::Forwarded {
             mark: Some(MARK),
             skipped: vec![2, 3],
+            ignored: vec![3],
             refused: vec![crate::ForwardRefusal {
                 number: 4,
                 why: PublishError::KeyReused(Id(7)),

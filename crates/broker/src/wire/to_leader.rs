@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nsquorum_api::export::PageStart;
+use nsquorum_api::forward::FirstVerdict;
 use nsquorum_api::{Id, Read};
 use nsquorum_links::Frame;
 use nsquorum_protocol::GivenKeys;
@@ -122,7 +123,7 @@ fn forwarded_to_wire(forwarded: &Forwarded) -> messages::Forwarded {
         number: source.number.get(),
         fingerprint: source.fingerprint,
         is_resent: source.is_resent,
-        is_original: source.is_original,
+        first_verdict: source.first_verdict as u32,
         dedup_key: source.given.dedup.as_deref().map(Bytes::copy_from_slice),
         order_key: source.given.order.as_deref().map(Bytes::copy_from_slice),
     });
@@ -143,7 +144,7 @@ fn forwarded_from_wire(forwarded: messages::Forwarded, message_count: usize) -> 
         number: Seq::new(source.number),
         fingerprint: source.fingerprint,
         is_resent: source.is_resent,
-        is_original: source.is_original,
+        first_verdict: FirstVerdict::of_number(source.first_verdict.into()),
         given: GivenKeys {
             dedup: source.dedup_key.as_deref().map(Box::from),
             order: source.order_key.as_deref().map(Box::from),

@@ -1,15 +1,12 @@
 //! The forwarding nodes that a cluster knows, and at a forwarding node the cluster that it knows.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::Duration;
 
 use nsquorum_ids::{ClusterId, ClusterIdentity};
 use serde::{Deserialize, Serialize};
 
 const HOSTS_MAX: usize = 4096;
 const ADOPTIONS_MAX: usize = 16;
-/// An adoption that never ended would draw hosts away whenever their cluster restarts.
-const ADOPTION_HOLDS_FOR: Duration = Duration::from_hours(24);
 const EARLIER_LINEAGES_MAX: usize = 16;
 
 /// What the metadata keep of a forwarding node. It changes rarely.
@@ -32,7 +29,7 @@ pub struct HostRecord {
 pub struct Adoption {
     /// The other cluster's id.
     pub cluster: ClusterId,
-    /// When it was given, in nanoseconds since 1970. Hosts recognise it by this.
+    /// When it was given, in nanoseconds since 1970.
     pub at: u64,
 }
 
@@ -46,13 +43,8 @@ pub enum HostsChange {
     Forget(Vec<String>),
     /// The hosts of another cluster may forward here.
     Adopt(Adoption),
-    /// At a forwarding node: it has another cluster from now on.
-    Follow {
-        /// That cluster.
-        cluster: ClusterIdentity,
-        /// The adoption that it uses for this.
-        adoption: Option<u64>,
-    },
+    /// At a forwarding node: this is its cluster from now on.
+    Follow(ClusterIdentity),
 }
 
 /// What the metadata know of forwarding.
@@ -62,9 +54,6 @@ pub struct Hosts {
     /// Oldest first.
     adoptions: VecDeque<Adoption>,
     followed: Option<ClusterIdentity>,
-    /// The adoptions that the forwarding node has followed, oldest first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    used_adoptions: Vec<u64>,
     /// The other lineages that the forwarding node has followed, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     earlier_lineages: Vec<ClusterId>,
@@ -92,17 +81,9 @@ impl Hosts {
         &self.records
     }
 
-    /// The adoption that admits the hosts of the cluster with this id now. That leaves out the hosts of its restores,
-    /// which would otherwise come here whenever their cluster restarts.
-    pub fn adoption_of(&self, cluster: ClusterId, now_ns: u64) -> Option<u64> {
-        let adoption = self.adoptions.iter().find(|adoption| adoption.cluster == cluster)?;
-        let age = Duration::from_nanos(now_ns.abs_diff(adoption.at));
-        (age < ADOPTION_HOLDS_FOR).then_some(adoption.at)
-    }
-
-    /// At a forwarding node: the adoptions that it has followed. It follows none of them again.
-    pub fn used_adoptions(&self) -> &[u64] {
-        &self.used_adoptions
+    /// The latest adoption of the hosts of the cluster with this id. It leaves out the hosts of that cluster's restores.
+    pub fn adoption_of(&self, cluster: ClusterId) -> Option<&Adoption> {
+        self.adoptions.iter().find(|adoption| adoption.cluster == cluster)
     }
 
     /// At a forwarding node: its cluster, once that has named itself.
@@ -144,12 +125,7 @@ impl Hosts {
                 self.adoptions
                     .drain(..self.adoptions.len().saturating_sub(ADOPTIONS_MAX));
             }
-            HostsChange::Follow { cluster, adoption } => {
-                let used = &mut self.used_adoptions;
-                used.extend(*adoption);
-                used.drain(..used.len().saturating_sub(ADOPTIONS_MAX));
-                self.follow(*cluster);
-            }
+            HostsChange::Follow(cluster) => self.follow(*cluster),
         }
     }
 
@@ -204,14 +180,10 @@ mod tests {
         let stand_ins_after = |clusters: &[(u8, u8)]| {
             let mut hosts = Hosts::default();
             for (own, lineage) in clusters {
-                let cluster = ClusterIdentity {
+                hosts.apply(&HostsChange::Follow(ClusterIdentity {
                     id: id(*own),
                     lineage: id(*lineage),
-                };
-                hosts.apply(&HostsChange::Follow {
-                    cluster,
-                    adoption: None,
-                });
+                }));
             }
             hosts.stand_ins().to_vec()
         };
@@ -221,19 +193,6 @@ mod tests {
         assert_eq!(stand_ins_after(&[(1, 1), (2, 2), (3, 3), (9, 1)]), [id(2), id(3)]);
         assert_eq!(stand_ins_after(&[(1, 1), (2, 2), (9, 1), (2, 2)]), [id(1)]);
         assert_eq!(stand_ins_after(&[(1, 1), (2, 2), (9, 1), (3, 3)]), []);
-    }
-
-    #[test]
-    fn an_adoption_holds_for_a_day_and_can_be_given_again() {
-        const HOUR: u64 = 3_600_000_000_000;
-        let cluster = ClusterId::new([1; 16]);
-        let mut hosts = Hosts::default();
-        hosts.apply(&HostsChange::Adopt(Adoption { cluster, at: HOUR }));
-        assert_eq!(hosts.adoption_of(cluster, 24 * HOUR), Some(HOUR));
-        assert_eq!(hosts.adoption_of(ClusterId::new([2; 16]), HOUR), None);
-        assert_eq!(hosts.adoption_of(cluster, 25 * HOUR), None);
-        hosts.apply(&HostsChange::Adopt(Adoption { cluster, at: 25 * HOUR }));
-        assert_eq!(hosts.adoption_of(cluster, 25 * HOUR), Some(25 * HOUR));
     }
 
     #[test]

@@ -93,7 +93,7 @@ pub(crate) fn of_this_host(warnings: &HostWarnings, keeps: bool) -> Vec<Problem>
         let text = format!("this node's reports do not reach its cluster: {}", visible(cause));
         let mut advice = "So the cluster does not know this node's backlog.".to_owned();
         if keeps {
-            advice += " --forward-keep keeps copies only for a cluster of feature level 14 or higher.";
+            advice += " If the cluster is below feature level 14, --forward-keep makes no new copies.";
         }
         all.push(problem(Code::NotReporting, Warning, text, advice));
     }

@@ -13,7 +13,8 @@ use crate::{ChannelIncarnation, SeqRange};
 const KEEP: u8 = 1;
 const RELEASE: u8 = 2;
 const RESEND: u8 = 3;
-const ORIGINALS: u8 = 4;
+const STORED: u8 = 4;
+const IGNORED: u8 = 5;
 
 /// A change of a topic's [`Copies`](crate::Copies).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +31,9 @@ pub enum CopyEvent {
         ranges: Vec<SeqRange>,
     },
     /// The cluster has stored these copies when they first arrived. At least one range.
-    Originals(Vec<SeqRange>),
+    Stored(Vec<SeqRange>),
+    /// The cluster has ignored these copies as conflicts when they first arrived. At least one range.
+    Ignored(Vec<SeqRange>),
     /// The oldest copies go, until the rest is within the limits.
     Release(CopyLimits),
     /// The copies whose marks lie in a gap become unfinished messages again.
@@ -48,7 +51,7 @@ impl CopyEvent {
     pub(super) const fn encoded_len(&self) -> usize {
         match self {
             Self::Keep { ranges, .. } => 17 + Acknowledgement::ENCODED_BYTES + ranges.len() * RANGE_BYTES,
-            Self::Originals(ranges) => 1 + ranges.len() * RANGE_BYTES,
+            Self::Stored(ranges) | Self::Ignored(ranges) => 1 + ranges.len() * RANGE_BYTES,
             Self::Release(_) => 17,
             Self::Resend { .. } => 17 + Acknowledgement::ENCODED_BYTES,
         }
@@ -68,8 +71,12 @@ impl CopyEvent {
                 out.put_u64_le(*bytes);
                 write_ranges(ranges, out);
             }
-            Self::Originals(ranges) => {
-                out.put_u8(ORIGINALS);
+            Self::Stored(ranges) => {
+                out.put_u8(STORED);
+                write_ranges(ranges, out);
+            }
+            Self::Ignored(ranges) => {
+                out.put_u8(IGNORED);
                 write_ranges(ranges, out);
             }
             Self::Release(limits) => {
@@ -99,7 +106,8 @@ impl CopyEvent {
                 bytes: content.u64(what)?,
                 ranges: read_ranges(content)?,
             }),
-            ORIGINALS => Ok(Self::Originals(read_ranges(content)?)),
+            STORED => Ok(Self::Stored(read_ranges(content)?)),
+            IGNORED => Ok(Self::Ignored(read_ranges(content)?)),
             RELEASE => Ok(Self::Release(CopyLimits {
                 age_max: Duration::from_nanos(content.u64(what)?),
                 bytes_max: content.u64(what)?,

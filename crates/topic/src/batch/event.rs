@@ -98,12 +98,6 @@ pub enum Event {
         /// Their numbers.
         range: SeqRange,
     },
-    /// Each of these messages, of this batch or an earlier one, takes the place of one that the cluster had stored
-    /// before a restore.
-    Originals {
-        /// Their numbers; at least one range.
-        ranges: Vec<SeqRange>,
-    },
     /// A delivered message comes back.
     Requeue {
         /// The channel.
@@ -348,7 +342,6 @@ mod kind {
     pub(super) const DISCARD_GIVEN_UP: u8 = 37;
     pub(super) const FORGET_GIVEN_UP: u8 = 38;
     pub(super) const RESENT: u8 = 39;
-    pub(super) const ORIGINALS: u8 = 40;
 }
 
 impl Event {
@@ -406,7 +399,6 @@ impl Event {
             | Self::Revive { .. }
             | Self::DiscardGivenUp { .. }
             | Self::Resent { .. }
-            | Self::Originals { .. }
             | Self::ForgetGivenUp { .. } => FeatureLevel::HEALTH,
             Self::Retain { .. } => FeatureLevel::RETAIN,
             Self::Request(_) => FeatureLevel::REQUESTS,
@@ -457,7 +449,6 @@ impl Event {
             Self::DiscardGivenUp { .. } => kind::DISCARD_GIVEN_UP,
             Self::ForgetGivenUp { .. } => kind::FORGET_GIVEN_UP,
             Self::Resent { .. } => kind::RESENT,
-            Self::Originals { .. } => kind::ORIGINALS,
         }
     }
 
@@ -476,7 +467,6 @@ impl Event {
             Self::Drop { ranges, .. } => 9 + ranges.len() * RANGE_BYTES,
             Self::KeyFault { .. } => 9,
             Self::Resent { .. } => RANGE_BYTES,
-            Self::Originals { ranges } => ranges.len() * RANGE_BYTES,
             Self::Copies(event) => event.encoded_len(),
             Self::Forwarded { ranges, .. } => 32 + ranges.len() * RANGE_BYTES,
             Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic | Self::ForgetSessions => 0,
@@ -597,7 +587,6 @@ impl Event {
             }
             Self::ForgetGivenUp { below } => out.put_u64_le(*below),
             Self::Resent { range } => write_ranges(&[*range], out),
-            Self::Originals { ranges } => write_ranges(ranges, out),
             Self::Request(mark) => mark.encode(out),
             Self::Copies(event) => event.write(out),
             Self::SetUp(set_up) => set_up.encode(out),
@@ -761,9 +750,6 @@ fn read_ending(kind: u8, content: &mut Reader<'_>) -> Result<Event, FormatError>
         },
         kind::RESENT => Event::Resent {
             range: read_range(content)?,
-        },
-        kind::ORIGINALS => Event::Originals {
-            ranges: read_ranges(content)?,
         },
         unknown => return Err(FormatError::EventKind(unknown)),
     })

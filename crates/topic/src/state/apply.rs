@@ -303,7 +303,6 @@ impl TopicState {
             Event::BeginRun { run } => self.begin_run(run),
             Event::RenameRun { old, new } => self.runs.rename(old, new),
             Event::Resent { range } => self.resent_end = self.resent_end.max(range.last().next()),
-            Event::Originals { ranges } => self.add_originals(&ranges),
             Event::Copies(event) => self.change_copies(event, effects),
             Event::Forwarded {
                 run,

@@ -54,7 +54,6 @@ impl TopicState {
         effects: &mut Vec<Effect>,
     ) -> Result<Decision, Refusal> {
         self.channel(channel).ok_or(Refusal::ChannelNotFound)?;
-        self.end_complete_resend(channel);
         let numbers = self.take_dead(channel, ranges);
         let count = numbers.len();
         if count > 0 {

@@ -32,7 +32,7 @@
 //!      version 8: all of version 7, u8 1 if it was set up, u64 first number under the present order rule,
 //!      key faults (`key_faults`), its own runs (`runs`), and the runs that were forwarded to it (`forwarded`)
 //!      version 9: all of version 8, milestones behind each channel, given-up messages (`given_up`), earlier
-//!      comparisons of the clocks (`past_clocks`), u64 end of the resent messages, and the number set of originals
+//!      comparisons of the clocks (`past_clocks`), and u64 end of the resent messages
 //! ```
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
@@ -149,8 +149,7 @@ impl TopicState {
             return 0;
         }
         let of_parts = self.channels.totals().milestone_bytes + 8 * self.retained.len() as u64;
-        let of_resends = (size_of::<u64>() + size_of::<u32>()) as u64 + self.originals.size_estimate();
-        of_parts + self.given_up.encoded_bytes() + self.past_clocks.encoded_bytes() + of_resends
+        of_parts + self.given_up.encoded_bytes() + self.past_clocks.encoded_bytes() + size_of::<u64>() as u64
     }
 
     /// The canonical encoding.
@@ -247,7 +246,6 @@ impl TopicState {
             self.given_up.encode(&mut out);
             self.past_clocks.encode(&mut out);
             out.put_u64_le(self.resent_end.get());
-            self.originals.encode(&mut out);
         }
         out
     }
@@ -394,7 +392,6 @@ impl TopicState {
             state.given_up = GivenUp::decode(reader)?;
             state.past_clocks = PastClocks::decode(reader)?;
             state.resent_end = Seq::new(reader.u64("resent messages")?);
-            state.originals = SeqSet::decode(reader)?;
         }
         Ok((Layout { version, last_term }, state))
     }

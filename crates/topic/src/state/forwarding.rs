@@ -2,11 +2,8 @@
 
 use super::{Effect, TopicState};
 use crate::batch::CopyEvent;
-use crate::copies::{Copies, Lot, ORIGINALS_BYTES_MAX};
-use crate::{ChannelIncarnation, NewestAccepted, RunId, Seq, SeqRange, SeqSet};
-
-/// No request has so many messages. A longer range is damage, and would take much memory.
-const ORIGINALS_IN_RANGE_MAX: u64 = 1 << 16;
+use crate::copies::{Copies, Lot};
+use crate::{Channel, ChannelIncarnation, NewestAccepted, RunId, Seq, SeqRange, SeqSet};
 
 impl TopicState {
     /// At a forwarding node: the run of an unfinished message or a copy. `None` until the next `BeginRun`.
@@ -27,19 +24,6 @@ impl TopicState {
     /// One past the last message that a forwarding node has resent to this topic.
     pub const fn resent_end(&self) -> Seq {
         self.resent_end
-    }
-
-    /// The messages that take the place of one that the cluster had stored before a restore.
-    pub const fn originals(&self) -> &SeqSet {
-        &self.originals
-    }
-
-    pub(super) fn add_originals(&mut self, ranges: &[SeqRange]) {
-        for range in ranges.iter().filter(|range| range.count() <= ORIGINALS_IN_RANGE_MAX) {
-            self.originals.insert(*range);
-        }
-        self.originals.remove_below(self.kept_from());
-        self.originals.shrink_to(ORIGINALS_BYTES_MAX);
     }
 
     pub(super) fn begin_run(&mut self, run: RunId) {
@@ -71,6 +55,8 @@ impl TopicState {
                     return;
                 };
                 self.finish(channel, numbers.ranges().collect(), effects);
+                let floor = self.channel(channel).map(Channel::floor).unwrap_or_default();
+                self.copies.end_resend_of(&numbers, floor);
                 let time = self.time();
                 self.copies.add(Lot {
                     numbers,
@@ -80,12 +66,13 @@ impl TopicState {
                     time,
                 });
             }
-            CopyEvent::Originals(ranges) => {
-                let mut numbers = SeqSet::default();
-                for range in ranges {
-                    numbers.append(&self.copies.numbers().within(range));
-                }
-                self.copies.add_originals(&numbers);
+            CopyEvent::Stored(ranges) => {
+                let numbers = self.copies_within(&ranges);
+                self.copies.verdicts.add_stored(&numbers);
+            }
+            CopyEvent::Ignored(ranges) => {
+                let numbers = self.copies_within(&ranges);
+                self.copies.verdicts.add_ignored(&numbers);
             }
             CopyEvent::Release(limits) => self.copies.release(limits, self.time()),
             CopyEvent::Resend { channel, lineage, gap } => {
@@ -99,15 +86,12 @@ impl TopicState {
         }
     }
 
-    /// Dead letters are about to be redriven. They are no part of a resend that is over.
-    pub(super) fn end_complete_resend(&mut self, channel: ChannelIncarnation) {
-        let Some(found) = self.channel(channel) else { return };
-        let end = self.copies.resend_end();
-        let view = found.view().and_then(|view| self.channel(view));
-        let dead = view.map_or(0, |view| view.unfinished_below(end));
-        if found.unfinished_below(end) == dead {
-            self.copies.end_resend();
+    fn copies_within(&self, ranges: &[SeqRange]) -> SeqSet {
+        let mut numbers = SeqSet::default();
+        for range in ranges {
+            numbers.append(&self.copies.numbers().within(*range));
         }
+        numbers
     }
 
     fn unfinished_of(&self, channel: ChannelIncarnation, ranges: &[SeqRange]) -> SeqSet {

@@ -96,7 +96,6 @@ impl TopicState {
             | Event::BeginRun { .. }
             | Event::Copies(_)
             | Event::Resent { .. }
-            | Event::Originals { .. }
             | Event::ForgetGivenUp { .. }
             | Event::RenameRun { .. }
             | Event::Forwarded { .. }

@@ -100,7 +100,6 @@ pub struct TopicState {
     given_up: GivenUp,
     past_clocks: PastClocks,
     resent_end: Seq,
-    originals: SeqSet,
     /// Which event of its batch is being applied, from 1. It is 0 between batches.
     event_number: u32,
 }
@@ -151,7 +150,6 @@ impl TopicState {
             given_up: GivenUp::default(),
             past_clocks: PastClocks::default(),
             resent_end: Seq::default(),
-            originals: SeqSet::default(),
             event_number: 0,
         }
     }

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
-use nsquorum_api::forward::{ForwardRequest, ForwardedMessage, Resend};
+use nsquorum_api::forward::{FirstVerdict, ForwardRequest, ForwardedMessage, Resend};
 use nsquorum_fuzz_parsers::{bounded, write_seeds};
 use nsquorum_topic::{LogTime, NewMessage};
 
@@ -27,7 +27,7 @@ fn seed(message_count: u64, age_ms: Option<u64>) -> Bytes {
         fingerprint: 11,
         resend: age_ms.map(|age_ms| Resend {
             age_ms,
-            is_original: true,
+            first_verdict: FirstVerdict::Stored,
         }),
         defer_ms: 500,
         crc32c: stored.crc32c,

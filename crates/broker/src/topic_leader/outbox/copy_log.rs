@@ -1,9 +1,9 @@
 //! Puts what becomes of copies into the log.
 
-use nsquorum_api::forward::ForwardedMessage;
+use nsquorum_api::forward::{FirstVerdict, ForwardedMessage};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{ClusterId, Mark};
-use nsquorum_topic::{Acknowledgement, ChannelIncarnation, CopyEvent, Event, Seq, SeqSet, TopicState};
+use nsquorum_topic::{Acknowledgement, ChannelIncarnation, CopyEvent, Event, FirstVerdicts, Seq, SeqSet, TopicState};
 use tokio::sync::oneshot;
 
 use crate::forward_requests::Keeping;
@@ -34,13 +34,18 @@ impl CopyLog {
         }
         let acknowledgement = keeping.acknowledgement;
         let mut numbers = SeqSet::default();
-        let mut originals = SeqSet::default();
+        let mut stored = SeqSet::default();
+        let mut ignored = SeqSet::default();
         let mut bytes = REQUEST_OVERHEAD_BYTES;
         for message in accepted {
             numbers.add(Seq::new(message.number));
-            // Only the first verdict counts: in a resend, a retry may have taken the place of its original.
-            if message.resend.is_none() && !keeping.skipped.contains(&message.number) {
-                originals.add(Seq::new(message.number));
+            // Only the first verdict counts: in a resend, a retry may have come before its original.
+            let is_first_arrival = message.resend.is_none();
+            if is_first_arrival && !keeping.skipped.contains(&message.number) {
+                stored.add(Seq::new(message.number));
+            }
+            if is_first_arrival && keeping.ignored.contains(&message.number) {
+                ignored.add(Seq::new(message.number));
             }
             bytes += message.encoded_len() as u64;
         }
@@ -54,8 +59,11 @@ impl CopyLog {
             }),
             now,
         );
-        if !originals.is_empty() {
-            self.linger(Event::Copies(CopyEvent::Originals(originals.ranges().collect())), now);
+        if !stored.is_empty() {
+            self.linger(Event::Copies(CopyEvent::Stored(stored.ranges().collect())), now);
+        }
+        if !ignored.is_empty() {
+            self.linger(Event::Copies(CopyEvent::Ignored(ignored.ranges().collect())), now);
         }
         self.latest = Some(acknowledgement);
     }
@@ -90,5 +98,15 @@ impl CopyLog {
         let (answer, applied) = oneshot::channel();
         pipeline.command(Event::Copies(event), Some(answer));
         applied
+    }
+}
+
+pub(super) fn first_verdict_of(seq: Seq, verdicts: &FirstVerdicts) -> FirstVerdict {
+    if verdicts.was_stored(seq) {
+        FirstVerdict::Stored
+    } else if verdicts.was_ignored(seq) {
+        FirstVerdict::Ignored
+    } else {
+        FirstVerdict::Other
     }
 }

@@ -117,12 +117,13 @@ impl Outbox {
         let view = channel.and_then(|channel| state.channel(channel.view()?));
         let dead_below = |end| view.map_or(0, |view| view.unfinished_below(end));
         let waiting_below = |end| channel.map_or(0, |channel| channel.unfinished_below(end)) - dead_below(end);
+        let last_reopened = state.copies().reopened().last();
         *posted.lock() = Some(OutboxFigures {
             published: state.message_count(),
             waiting: state.held_count() + waiting_below(state.readable_end()),
             dead_letters: dead_below(state.readable_end()),
             copy_bytes: state.copies().bytes(),
-            is_resending: waiting_below(state.copies().resend_end()) > 0,
+            is_resending: last_reopened.is_some_and(|last| waiting_below(last.next()) > 0),
             incomplete_at: state.copies().incomplete_at().map(|time| Timestamp(time.get())),
         });
     }

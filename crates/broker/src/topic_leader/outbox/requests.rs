@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::clone_detection::fingerprint;
+use super::copy_log::first_verdict_of;
 use super::{Outbox, Reading, channel_of};
 use crate::forward_requests::{Backlog, Keeping, OutboxRequest, forward_channel};
 use crate::topic_leader::delivery::Dispatcher;
@@ -175,14 +176,13 @@ impl Outbox {
         }
         self.cursor = seq.min(state.readable_end());
         let run = state.run_of(seq);
-        let resend_end = state.copies().resend_end();
-        let end = if seq < resend_end {
-            resend_end
-        } else {
-            state.readable_end()
-        };
-        while seq < end && seqs.len() < count_max && run.is_some() && state.run_of(seq) == run {
+        let reopened = state.copies().reopened();
+        let is_resend = reopened.contains(seq);
+        while seq < state.readable_end() && seqs.len() < count_max && run.is_some() && state.run_of(seq) == run {
             if !is_dead(seq) {
+                if reopened.contains(seq) != is_resend {
+                    break;
+                }
                 seqs.push(seq);
             }
             seq = channel.next_unfinished(seq.next());
@@ -285,12 +285,12 @@ impl Outbox {
             let copies = shared.topic.state.copies();
             let resend = Resend {
                 age_ms: wall_time.get().saturating_sub(message.published_at.get()) / 1_000_000,
-                is_original: copies.is_original(message.seq),
+                first_verdict: first_verdict_of(message.seq, copies.first_verdicts()),
             };
             let message = ForwardedMessage {
                 number: message.seq.get(),
                 fingerprint: fingerprint(&message),
-                resend: (message.seq < copies.resend_end()).then_some(resend),
+                resend: copies.reopened().contains(message.seq).then_some(resend),
                 defer_ms: u32::try_from(delay_ns.div_ceil(1_000_000)).unwrap_or(u32::MAX),
                 crc32c: message.crc32c,
                 dedup_key: key(message.keys.dedup),

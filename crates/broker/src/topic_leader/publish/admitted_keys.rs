@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use nsquorum_topic::{Key, Keys, LogTime, ORIGINALS_BYTES_MAX, Seq, SeqSet};
+use nsquorum_topic::{Key, Keys, LogTime, Seq};
 
 /// An admitted message that has a dedup key. The pipeline holds its body anyway.
 #[derive(Debug)]
@@ -21,8 +21,6 @@ pub(super) struct AdmittedKeys {
     holders: BTreeMap<(Key, Seq), Holder>,
     /// Ascending by number.
     in_order: VecDeque<(Key, Seq)>,
-    /// Those that the topic's state does not show yet.
-    originals: SeqSet,
 }
 
 impl AdmittedKeys {
@@ -41,23 +39,6 @@ impl AdmittedKeys {
         }
     }
 
-    pub(super) fn is_original(&self, seq: Seq) -> bool {
-        self.originals.contains(seq)
-    }
-
-    pub(super) fn add_originals(&mut self, new: &SeqSet) {
-        if !new.is_empty() {
-            self.originals.append(new);
-            self.originals.shrink_to(ORIGINALS_BYTES_MAX);
-        }
-    }
-
-    pub(super) fn forget_originals(&mut self, applied: &SeqSet) {
-        if !self.originals.is_empty() {
-            self.originals = self.originals.split_off_missing(applied);
-        }
-    }
-
     pub(super) fn forget_below(&mut self, end: Seq) {
         while let Some(oldest) = self.in_order.pop_front_if(|(_, seq)| *seq < end) {
             self.holders.remove(&oldest);
@@ -65,7 +46,6 @@ impl AdmittedKeys {
     }
 
     pub(super) fn forget_from(&mut self, first: Seq) {
-        self.originals = SeqSet::default();
         while let Some(newest) = self.in_order.pop_back_if(|(_, seq)| *seq >= first) {
             self.holders.remove(&newest);
         }

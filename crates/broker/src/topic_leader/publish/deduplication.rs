@@ -58,7 +58,6 @@ impl Deduplication {
             return None;
         }
         self.admitted.forget_below(state.next_seq());
-        self.admitted.forget_originals(state.originals());
         let mut publishes = Vec::new();
         let mut bytes = 0;
         let mut count = 0;
@@ -146,7 +145,6 @@ impl Deduplication {
         self.observations = changes.observations;
         known.room_bytes = known.room_bytes.saturating_sub(changes.bytes);
         self.admitted.add(changes.holders);
-        self.admitted.add_originals(&changes.originals);
         Ok(verdict)
     }
 }

@@ -1,12 +1,12 @@
 //! The verdict on one publish while it is made, message by message. Nothing of it counts before it is finished.
 //!
-//! A resent *original*, which the cluster had stored before a restore, is stored again unless a retry of it has come
-//! first. That retry then takes its place, and is no retry of any other original.
+//! A resend drops a message only if the topic has the same one, or if the cluster had ignored it the first time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nsquorum_api::forward::FirstVerdict;
 use nsquorum_api::{Id, Timestamp};
 use nsquorum_ids::{Gap, Mark};
 use nsquorum_keys::Caution;
@@ -70,8 +70,6 @@ struct Earlier {
     seq: Seq,
     is_same: Result<bool, Arc<ReadError>>,
     is_resent: bool,
-    /// Whether a resend is involved, and this message has an older timestamp than the new one.
-    is_older: bool,
 }
 
 /// What becomes of one message.
@@ -101,15 +99,13 @@ pub(super) struct VerdictDraft<'a> {
 pub(super) struct Changes {
     /// The dedup keys of the new messages.
     pub(super) holders: BTreeMap<Key, Holder>,
-    /// The messages, new or not, that take the place of an original.
-    pub(super) originals: SeqSet,
     /// What the new messages count towards `max_bytes`.
     pub(in crate::topic_leader) bytes: u64,
     pub(in crate::topic_leader) observations: Observations,
 }
 
 impl<'a> VerdictDraft<'a> {
-    pub(super) fn new(
+    pub(super) const fn new(
         known: &'a PublishInputs<'a>,
         admitted: &'a AdmittedKeys,
         begin: Seq,
@@ -126,7 +122,6 @@ impl<'a> VerdictDraft<'a> {
             is_forwarded: false,
             changes: Changes {
                 holders: BTreeMap::new(),
-                originals: SeqSet::default(),
                 bytes: 0,
                 observations,
             },
@@ -209,6 +204,7 @@ impl<'a> VerdictDraft<'a> {
         let mut accepted = SeqSet::default();
         let mut refused = Vec::new();
         let mut skipped = Vec::new();
+        let mut ignored = Vec::new();
         for ((message, looked_up), source) in messages.iter().zip(looked_up).zip(&forwarded.sources) {
             if accepted_before.is_some_and(|numbers| numbers.contains(source.number)) {
                 self.keys.push(None);
@@ -216,6 +212,7 @@ impl<'a> VerdictDraft<'a> {
                 continue;
             }
             let next_before = self.next;
+            let conflicts_before = self.changes.observations.counts.ignored_conflicts;
             let fate = match looked_up {
                 Ok(looked_up) => self.judge_message(message, looked_up)?,
                 Err(unkeyed) => Fate::Refused(unkeyed.why.error.into()),
@@ -225,6 +222,9 @@ impl<'a> VerdictDraft<'a> {
                     accepted.add(source.number);
                     if self.next == next_before {
                         skipped.push(source.number.get());
+                    }
+                    if self.changes.observations.counts.ignored_conflicts > conflicts_before {
+                        ignored.push(source.number.get());
                     }
                     if source.number > newest.number {
                         newest = NewestAccepted {
@@ -254,12 +254,13 @@ impl<'a> VerdictDraft<'a> {
         {
             self.events.push(Event::Resent { range });
         }
-        if !self.changes.originals.is_empty() {
-            let ranges = self.changes.originals.ranges().collect();
-            self.events.push(Event::Originals { ranges });
-        }
         let mark = Some(self.mark());
-        Ok(Ok(Receipt::Forwarded { refused, mark, skipped }))
+        Ok(Ok(Receipt::Forwarded {
+            refused,
+            mark,
+            skipped,
+            ignored,
+        }))
     }
 
     /// How far the topic has come with the messages that were judged so far.
@@ -289,7 +290,7 @@ impl<'a> VerdictDraft<'a> {
         if let Some(earlier) = &under_second
             && earlier.is_same.clone()?
         {
-            return Ok(self.duplicate(message, &looked_up, earlier.seq));
+            return Ok(self.duplicate(message, earlier.seq));
         }
         let Some(earlier) = self.earlier(looked_up.first.as_ref(), message, &looked_up) else {
             if self.is_key_used_again_since(message, &looked_up) {
@@ -299,19 +300,21 @@ impl<'a> VerdictDraft<'a> {
             let fault = looked_up.fault.map(KeyFault::NoKey);
             return Ok(self.store(message, looked_up, fault));
         };
-        Ok(match self.known.state.settings().dedup_conflict() {
-            // Either the earlier message is its retry with another body, or this is the key's next use.
-            DedupConflict::Ignore
-                if looked_up.is_original && earlier.is_older && matches!(earlier.is_same, Ok(false)) =>
-            {
-                Fate::Refused(PublishError::KeyReused(self.known.id(earlier.seq)))
-            }
+        let mut on_conflict = self.known.state.settings().dedup_conflict();
+        if on_conflict == DedupConflict::Ignore
+            && looked_up.is_resent
+            && looked_up.first_verdict != FirstVerdict::Ignored
+        {
+            // Consumers may have seen this body, so it waits at its host as a dead letter.
+            on_conflict = DedupConflict::Refuse;
+        }
+        Ok(match on_conflict {
             DedupConflict::Ignore => {
                 let counts = &mut self.changes.observations.counts;
                 counts.ignored_conflicts += u64::from(matches!(earlier.is_same, Ok(false)));
-                self.duplicate(message, &looked_up, earlier.seq)
+                self.duplicate(message, earlier.seq)
             }
-            _ if earlier.is_same? => self.duplicate(message, &looked_up, earlier.seq),
+            _ if earlier.is_same? => self.duplicate(message, earlier.seq),
             DedupConflict::Refuse => Fate::Refused(PublishError::KeyReused(self.known.id(earlier.seq))),
             DedupConflict::Store => {
                 looked_up.first = looked_up.second.take();
@@ -355,7 +358,6 @@ impl<'a> VerdictDraft<'a> {
         if !self.known.is_within_window(distance) {
             return None;
         }
-        let is_older = timestamp.is_some_and(|timestamp| timestamp < message.published_at);
         let earlier = match holder {
             Some(holder) => Earlier {
                 seq: holder.seq,
@@ -365,39 +367,33 @@ impl<'a> VerdictDraft<'a> {
                     (&message.body, &looked_up.keys),
                 )),
                 is_resent: holder.is_resent,
-                is_older,
             },
             None => Earlier {
                 seq: self.known.seq_if_kept(lookup.row?)?,
                 is_same: lookup.is_same.clone(),
                 is_resent: lookup.is_resent,
-                is_older,
             },
         };
-        if looked_up.is_original && !self.may_replace_original(&earlier) {
+        let is_older = timestamp.is_some_and(|timestamp| timestamp <= message.published_at);
+        if looked_up.first_verdict == FirstVerdict::Stored && is_older && self.had_given_up_its_key(&earlier) {
             return None;
         }
         Some(earlier)
     }
 
-    /// Whether the earlier message may be a retry of the original that is being resent.
-    fn may_replace_original(&self, earlier: &Earlier) -> bool {
-        let is_taken = self.known.state.originals().contains(earlier.seq)
-            || self.admitted.is_original(earlier.seq)
-            || self.changes.originals.contains(earlier.seq);
-        if is_taken {
-            return false;
+    /// The cluster had stored a resent message although this older one has its key. Whether that proves that the key was
+    /// released, or had expired.
+    fn had_given_up_its_key(&self, older: &Earlier) -> bool {
+        let Ok(is_same) = older.is_same else { return false };
+        match self.known.state.settings().dedup_conflict() {
+            DedupConflict::Refuse if !is_same => true,
+            DedupConflict::Store if !is_same => false,
+            // An older resent message may have waited at its host, and have been the duplicate.
+            _ => !older.is_resent,
         }
-        if !earlier.is_older {
-            return true;
-        }
-        // An older message is a duplicate of the original only if it has waited at its host and was overtaken. It has
-        // the same body then, unless the topic ignores conflicts.
-        let ignores_conflicts = self.known.state.settings().dedup_conflict() == DedupConflict::Ignore;
-        earlier.is_resent && (ignores_conflicts || !matches!(earlier.is_same, Ok(false)))
     }
 
-    /// Whether this is a resent message whose key belongs to a later use. That later use keeps the key.
+    /// Whether this is a resent message whose key belongs to a use after its window. That later use keeps the key.
     fn is_key_used_again_since(&self, message: &NewMessage, looked_up: &KeysOfMessage) -> bool {
         if !looked_up.is_resent {
             return false;
@@ -408,11 +404,7 @@ impl<'a> VerdictDraft<'a> {
             .and_then(|lookup| self.deciding_timestamp(lookup, true));
         timestamp.is_some_and(|timestamp| {
             let later_by = Duration::from_nanos(timestamp.get().saturating_sub(message.published_at.get()));
-            if looked_up.is_original {
-                !later_by.is_zero()
-            } else {
-                !self.known.is_within_window(later_by)
-            }
+            !self.known.is_within_window(later_by)
         })
     }
 
@@ -450,18 +442,12 @@ impl<'a> VerdictDraft<'a> {
                 is_resent: looked_up.is_resent,
             };
             self.changes.holders.insert(lookup.key, holder);
-            if looked_up.is_original {
-                self.changes.originals.add(seq);
-            }
         }
         self.keys.push(Some(looked_up.keys));
         Fate::Accepted(seq)
     }
 
-    fn duplicate(&mut self, message: &NewMessage, looked_up: &KeysOfMessage, seq: Seq) -> Fate {
-        if looked_up.is_original {
-            self.changes.originals.add(seq);
-        }
+    fn duplicate(&mut self, message: &NewMessage, seq: Seq) -> Fate {
         if message.defer_ms > 0 && self.may_be_retry_of(seq) {
             self.changes.observations.dropped_retry = Some(self.incident(message, seq));
         }

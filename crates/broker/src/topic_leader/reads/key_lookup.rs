@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use nsquorum_api::forward::FirstVerdict;
 use nsquorum_consensus::TopicLog;
 use nsquorum_ids::FeatureLevel;
 use nsquorum_keys::Caution;
@@ -26,8 +27,8 @@ const LOOKUP_BYTES: usize = 512;
 pub(crate) struct KeysOfMessage {
     pub(in crate::topic_leader) keys: Keys,
     pub(in crate::topic_leader) is_resent: bool,
-    /// Whether it is resent, and the cluster had stored it.
-    pub(in crate::topic_leader) is_original: bool,
+    /// `Other` unless it is resent.
+    pub(in crate::topic_leader) first_verdict: FirstVerdict,
     pub(in crate::topic_leader) is_doubtful: bool,
     pub(in crate::topic_leader) cautions: Vec<Caution>,
     /// Under `missing_key=store`: why `refuse` would have refused it.
@@ -155,7 +156,8 @@ impl KeyLookup {
         sent: &GivenKeys,
         source: Option<&ForwardedSource>,
     ) -> Result<KeysOfMessage, NoKey> {
-        let is_resent = source.is_some_and(|source| source.is_resent);
+        let resent = source.filter(|source| source.is_resent);
+        let is_resent = resent.is_some();
         let found = self.settings.keys_of(&message.body, given, self.level);
         let MessageKeys {
             keys,
@@ -177,7 +179,7 @@ impl KeyLookup {
             second: second.map(IndexAnswer::of),
             keys,
             is_resent,
-            is_original: source.is_some_and(|source| source.is_original),
+            first_verdict: resent.map(|source| source.first_verdict).unwrap_or_default(),
             is_doubtful: doubt.is_some(),
             cautions,
             fault: fault.map(|fault| fault.error),
@@ -268,7 +270,7 @@ fn as_given(given: &GivenKeys) -> KeysOfMessage {
     KeysOfMessage {
         keys,
         is_resent: false,
-        is_original: false,
+        first_verdict: FirstVerdict::Other,
         is_doubtful: false,
         cautions: Vec::new(),
         fault: None,

@@ -46,6 +46,10 @@ fn resend(topic: &mut Topic, after: Mark) -> Vec<u64> {
     topic.unfinished("forward")
 }
 
+fn reopened(topic: &Topic) -> Vec<u64> {
+    topic.state.copies().reopened().iter().map(Seq::get).collect()
+}
+
 fn release(topic: &mut Topic, bytes_max: u64) -> u64 {
     let limits = CopyLimits {
         age_max: Duration::from_nanos(HOUR),
@@ -67,7 +71,7 @@ fn only_what_the_cluster_took_in_the_gap_is_reopened_and_keeps_its_run_and_its_l
     topic.events(&[Event::BeginRun { run: RunId::new(8) }]);
     assert!(topic.unfinished("forward").is_empty());
     assert_eq!(resend(&mut topic, mark(1, 11)), [1, 4]);
-    assert_eq!(topic.state.copies().resend_end(), Seq::new(5));
+    assert_eq!(reopened(&topic), [1, 4]);
     assert_eq!(topic.state.run_of(Seq::new(1)), Some(RunId::new(7)));
     assert!(topic.state.index_point(Seq::new(1)).is_some());
     assert_eq!(topic.state.copies().latest_mark(LINEAGE), Some(mark(1, 11)));
@@ -113,53 +117,39 @@ fn copies_age_only_while_the_node_runs_and_a_released_one_that_is_lost_is_noted(
 }
 
 #[test]
-fn a_dead_letter_that_is_redriven_after_a_resend_is_no_part_of_it() {
-    let mut topic = host(3);
+fn a_redriven_dead_letter_is_resent_only_if_it_was_reopened() {
+    let mut topic = host(2);
     topic.configure(Some("forward"), "max_attempts=1").unwrap();
     topic.fail("forward", 1, 1);
-    topic.fail("forward", 2, 1);
-    keep(&mut topic, 3, mark(1, 2));
+    keep(&mut topic, 2, mark(1, 2));
     resend(&mut topic, mark(1, 1));
-    topic.redrive("forward", 1, 1).unwrap();
-    assert_eq!(topic.state.copies().resend_end(), Seq::new(4));
-    keep(&mut topic, 1, mark(10_000, 10_001));
-    keep(&mut topic, 3, mark(10_000, 10_002));
-    topic.redrive("forward", 2, 2).unwrap();
-    assert_eq!(topic.state.copies().resend_end(), Seq::new(0));
+    topic.fail("forward", 2, 1);
+    topic.redrive("forward", 1, 2).unwrap();
+    assert_eq!(reopened(&topic), [2]);
+    keep(&mut topic, 2, mark(10_000, 10_001));
+    assert!(reopened(&topic).is_empty());
 }
 
 #[test]
-fn a_copy_stays_an_original_until_it_is_released_or_goes_to_an_unrelated_cluster() {
-    let mut topic = host(4);
-    (1..=3).for_each(|number| keep(&mut topic, number, mark(1, number + 1)));
-    topic.events(&[Event::Copies(CopyEvent::Originals(vec![range(1, 1), range(3, 4)]))]);
-    let originals = |topic: &Topic| {
-        let numbers = (1..=4).filter(|number| topic.state.copies().is_original(Seq::new(*number)));
-        numbers.collect::<Vec<u64>>()
+fn a_copy_counts_as_stored_only_for_the_topic_that_first_judged_it() {
+    let stored = |topic: &Topic| {
+        let verdicts = topic.state.copies().first_verdicts();
+        (1..=4)
+            .filter(|number| verdicts.was_stored(Seq::new(*number)))
+            .collect::<Vec<u64>>()
     };
-    assert_eq!(originals(&topic), [1, 3]);
+    let mut topic = host(4);
+    keep(&mut topic, 1, mark(1, 2));
+    keep(&mut topic, 2, mark(1, 3));
+    topic.events(&[Event::Copies(CopyEvent::Stored(vec![range(1, 4)]))]);
+    assert_eq!(stored(&topic), [1, 2]);
     resend(&mut topic, mark(1, 2));
-    assert_eq!(originals(&topic), [1, 3]);
+    keep(&mut topic, 2, mark(500, 501));
+    keep(&mut topic, 3, mark(500, 502));
+    topic.events(&[Event::Copies(CopyEvent::Stored(vec![range(3, 3)]))]);
+    assert_eq!(stored(&topic), [1, 2, 3]);
+    assert_eq!(resend(&mut topic, mark(1, 2)), [2, 3, 4]);
+    assert_eq!(stored(&topic), [1, 2]);
     release(&mut topic, 0);
-    assert_eq!(originals(&topic), [3]);
-    keep(&mut topic, 3, mark(10_000, 10_001));
-    assert_eq!(originals(&topic), [3]);
-    topic.events(&[Event::Copies(CopyEvent::Resend {
-        channel: topic.id("forward"),
-        lineage: LINEAGE,
-        gap: Gap::EVERYTHING,
-    })]);
-    assert!(originals(&topic).is_empty());
-}
-
-#[test]
-fn the_originals_of_a_cluster_take_bounded_room_and_the_newest_stay() {
-    let mut topic = host(1);
-    for block in 0..20 {
-        let numbers = (0..2_000).map(|place| (block << 16) + 2 * place + 2);
-        let ranges = numbers.map(|number| range(number, number)).collect();
-        topic.events(&[Event::Originals { ranges }]);
-    }
-    assert!(topic.state.originals().contains(Seq::new((19 << 16) + 2)));
-    assert!(topic.state.encode().len() < 70_000);
+    assert_eq!(stored(&topic), [2]);
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use nsquorum_api::Id;
+use nsquorum_api::forward::FirstVerdict;
 use nsquorum_protocol::GivenKeys;
 use nsquorum_topic::{NewestAccepted, RunId, Seq};
 use tokio::sync::oneshot;
@@ -15,6 +16,7 @@ const ALL_ACCEPTED: PublishResult = Ok(Receipt::Forwarded {
     refused: Vec::new(),
     mark: None,
     skipped: Vec::new(),
+    ignored: Vec::new(),
 });
 
 fn without_mark(mut result: PublishResult) -> PublishResult {
@@ -48,12 +50,12 @@ fn start_naming(
 ) -> oneshot::Receiver<PublishResult> {
     let given = std::mem::take(&mut rig.given);
     let is_resent = rig.promises.are_resent;
-    let is_original = std::mem::take(&mut rig.promises.is_original);
+    let first_verdict = std::mem::take(&mut rig.promises.first_verdict);
     let source = |number| ForwardedSource {
         number: Seq::new(number),
         fingerprint: newest(number).fingerprint,
         is_resent,
-        is_original,
+        first_verdict,
         given: given.clone(),
     };
     let forwarded = Forwarded {
@@ -124,6 +126,7 @@ fn a_refusal_is_named_again_after_a_lost_answer_and_can_be_redriven() {
                 refused: vec![refusal.clone()],
                 mark: None,
                 skipped: Vec::new(),
+                ignored: Vec::new(),
             })
         );
         assert_eq!(rig.stored(), "a b");
@@ -240,86 +243,79 @@ fn an_old_resent_message_leaves_its_key_to_a_later_use() {
     assert_eq!(rig.try_publish("a//2", 0), checked(1, 1));
 }
 
-fn resend_original(rig: &mut Rig, timestamp: u64, word: &str) -> String {
-    rig.promises.is_original = true;
-    resend(rig, timestamp, word)
+/// Resends a message, and returns whether it is accepted.
+fn resend_after(rig: &mut Rig, first_verdict: FirstVerdict, timestamp: u64, word: &str) -> bool {
+    rig.promises.first_verdict = first_verdict;
+    rig.promises.forget_keys();
+    let mut answer = start_resend(rig, timestamp, word);
+    rig.settle();
+    let Ok(Ok(Receipt::Forwarded { refused, .. })) = answer.try_recv() else {
+        panic!("no verdict");
+    };
+    refused.is_empty()
+}
+
+fn with_conflicts(conflict: &str) -> Rig {
+    let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h&dedup_conflict={conflict}"));
+    rig.timestamp = 10_000;
+    rig
 }
 
 #[test]
 fn the_answer_names_the_accepted_messages_that_it_has_not_stored() {
-    let mut rig = Rig::new(DEDUP);
+    let mut rig = with_conflicts("ignore");
     rig.publish("c");
     assert_eq!(forward(&mut rig, 7, 1, "a"), ALL_ACCEPTED);
-    let mut answer = start_forward(&mut rig, 7, 1, "a b c b d");
+    let mut answer = start_forward(&mut rig, 7, 1, "a b c b//2 d");
     rig.settle();
-    let Ok(Ok(Receipt::Forwarded { skipped, .. })) = answer.try_recv() else {
-        panic!("not accepted");
+    let Ok(Ok(Receipt::Forwarded { skipped, ignored, .. })) = answer.try_recv() else {
+        panic!("no verdict");
     };
     assert_eq!(skipped, [1, 3, 4]);
+    assert_eq!(ignored, [4]);
 }
 
 #[test]
-fn an_original_is_stored_again_although_the_backup_has_an_older_use_of_its_key() {
-    for (conflict, again) in [("refuse", "a"), ("refuse", "a//2"), ("ignore", "a//2"), ("store", "a")] {
-        let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h&dedup_conflict={conflict}"));
-        rig.timestamp = 10_000;
-        rig.publish("a");
-        assert_eq!(resend_original(&mut rig, 10_005, again), "a a");
-        assert_eq!(resend(&mut rig, 10_006, again), "a a", "its retry");
-    }
-}
-
-#[test]
-fn a_retry_that_comes_first_takes_the_place_of_one_original() {
-    let retry = 12_000;
-    for originals in [[10_000, 14_000], [14_000, 10_000]] {
-        for is_applied in [false, true] {
-            let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h"));
-            assert_eq!(resend(&mut rig, retry, "a"), "a");
-            rig.promises.is_original = true;
-            let _answer = start_resend(&mut rig, originals[0], "a");
-            if is_applied {
-                rig.settle();
-                assert_eq!(rig.stored(), "a");
-                rig.lead_again();
-            }
-            assert_eq!(resend_original(&mut rig, originals[1], "a"), "a a");
+fn a_stored_message_is_stored_again_although_the_backup_has_an_older_use_of_its_key() {
+    for conflict in ["refuse", "ignore", "store"] {
+        for again in ["a", "a//2"] {
+            let mut rig = with_conflicts(conflict);
+            rig.publish("a");
+            assert!(resend_after(&mut rig, FirstVerdict::Stored, 10_005, again));
+            assert!(resend_after(&mut rig, FirstVerdict::Other, 10_006, again));
+            assert_eq!(rig.stored(), "a a");
         }
     }
 }
 
 #[test]
-fn a_retry_after_the_restore_takes_the_place_of_its_original() {
-    for (conflict, retry) in [("refuse", "a"), ("ignore", "a//2")] {
-        let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h&dedup_conflict={conflict}"));
-        rig.timestamp = 10_100;
-        rig.publish(retry);
-        assert_eq!(resend_original(&mut rig, 10_000, "a"), "a");
+fn a_resent_conflicting_copy_leaves_the_key_to_the_first_message() {
+    let mut rig = with_conflicts("store");
+    rig.publish("a");
+    assert!(resend_after(&mut rig, FirstVerdict::Stored, 10_005, "a//2"));
+    assert_eq!(rig.try_publish("a", 0), checked(1, 1));
+}
+
+#[test]
+fn a_stored_message_is_dropped_if_an_equal_one_was_resent_or_published_since() {
+    for timestamp in [9_000, 11_000] {
+        let mut rig = with_conflicts("refuse");
+        assert!(resend_after(&mut rig, FirstVerdict::Other, timestamp, "a"));
+        assert!(resend_after(&mut rig, FirstVerdict::Stored, 10_000, "a"));
+        assert_eq!(rig.stored(), "a");
     }
+    let mut rig = with_conflicts("refuse");
+    rig.publish("a");
+    assert!(resend_after(&mut rig, FirstVerdict::Stored, 9_000, "a"));
+    assert_eq!(rig.stored(), "a");
 }
 
 #[test]
-fn two_originals_of_one_key_are_both_stored_and_the_later_one_keeps_the_key() {
-    let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h"));
-    assert_eq!(resend_original(&mut rig, 10_005, "a//2"), "a");
-    assert_eq!(resend_original(&mut rig, 10_000, "a"), "a a");
-    rig.timestamp = 10_010;
-    assert_eq!(rig.try_publish("a//2", 0), checked(1, 1));
-}
-
-#[test]
-fn an_original_with_another_body_than_an_older_retry_is_never_dropped() {
-    let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h"));
-    resend(&mut rig, 12_000, "a");
-    assert_eq!(resend_original(&mut rig, 14_000, "a//2"), "a a");
-
-    let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h&dedup_conflict=ignore"));
-    resend(&mut rig, 12_000, "a");
-    rig.promises.is_original = true;
-    let mut answer = start_resend(&mut rig, 14_000, "a//2");
-    rig.settle();
-    let Ok(Ok(Receipt::Forwarded { refused, .. })) = answer.try_recv() else {
-        panic!("not answered");
-    };
-    assert_eq!(refused[0].why, PublishError::KeyReused(Id(1)));
+fn a_resend_ignores_only_a_conflict_that_was_ignored_before() {
+    let mut rig = with_conflicts("ignore");
+    rig.publish("a");
+    assert!(!resend_after(&mut rig, FirstVerdict::Stored, 9_000, "a//2"));
+    assert!(!resend_after(&mut rig, FirstVerdict::Other, 11_000, "a//2"));
+    assert!(resend_after(&mut rig, FirstVerdict::Ignored, 11_001, "a//2"));
+    assert_eq!(rig.stored(), "a");
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use nsquorum_api::TopicChange;
+use nsquorum_api::forward::FirstVerdict;
 use nsquorum_environment::Monotonic;
 use nsquorum_topic::{Channel, ChannelIncarnation, DedupConflict, Seq, TopicState};
 
@@ -32,8 +33,8 @@ pub(super) struct Promises {
     may_discard: bool,
     /// Whether forwarded messages are resent ones, whose keys go by their timestamps.
     pub(super) are_resent: bool,
-    /// Whether the next resent message is one that the cluster had stored. Such a message may repeat a key.
-    pub(super) is_original: bool,
+    /// Of the next resent message.
+    pub(super) first_verdict: FirstVerdict,
     /// Deliveries on ordered channels that had to wait for an earlier message of their key.
     pub(super) successors: u64,
     pub(super) deaths: u64,
@@ -94,10 +95,7 @@ impl Promises {
                     }
                     before.is_released(seq) || distance >= settings.dedup_window()
                 });
-                assert!(
-                    is_forgotten || state.originals().contains(*seq),
-                    "key {key} is stored twice"
-                );
+                assert!(is_forgotten, "key {key} is stored twice");
             }
         }
         for old in before.channels().filter(|channel| channel.as_view().is_none()) {

@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use nsquorum_api::forward::FirstVerdict;
+
 use super::forwarded::start_forward;
 use super::rig::{DEDUP, Rig, body};
 use crate::dice::Dice;
@@ -25,6 +27,7 @@ struct Publish {
 enum Verdict {
     Stored,
     Duplicate,
+    Ignored,
     Refused,
 }
 
@@ -65,11 +68,19 @@ impl Cluster {
         self.requests += 1;
         let mut answer = start_forward(&mut self.rig, self.requests, 1, word);
         self.rig.settle();
-        let Ok(Ok(Receipt::Forwarded { refused, skipped, .. })) = answer.try_recv() else {
+        let Ok(Ok(Receipt::Forwarded {
+            refused,
+            skipped,
+            ignored,
+            ..
+        })) = answer.try_recv()
+        else {
             panic!("no verdict");
         };
         if !refused.is_empty() {
             Verdict::Refused
+        } else if !ignored.is_empty() {
+            Verdict::Ignored
         } else if skipped.is_empty() {
             Verdict::Stored
         } else {
@@ -85,14 +96,22 @@ impl Cluster {
 
     fn resend(&mut self, publish: &Publish, first_verdict: Verdict) -> Verdict {
         self.rig.promises.are_resent = true;
-        self.rig.promises.is_original = first_verdict == Verdict::Stored;
+        self.rig.promises.first_verdict = match first_verdict {
+            Verdict::Stored => FirstVerdict::Stored,
+            Verdict::Ignored => FirstVerdict::Ignored,
+            Verdict::Duplicate | Verdict::Refused => FirstVerdict::Other,
+        };
         self.rig.timestamp = publish.published_at;
         self.send(publish.word)
     }
 
-    fn count(&self, word: &str) -> usize {
+    /// The timestamps of the stored messages with this body, in seconds.
+    fn timestamps_of(&self, word: &str) -> Vec<u64> {
         let stored = self.rig.group.stored.values();
-        stored.filter(|message| message.body == body(word)).count()
+        let equal = stored.filter(|message| message.body == body(word));
+        equal
+            .map(|message| message.published_at.get() / 1_000_000_000)
+            .collect()
     }
 }
 
@@ -112,34 +131,36 @@ fn check(seed: u64) {
     for place in (in_backup..publishes.len()).filter(|place| verdicts[*place] != Verdict::Refused) {
         copies[publishes[place].host].push_back(place);
     }
-    let mut dead_letters = Vec::new();
+    let story = format!("seed {seed}, {conflict}, {in_backup} in the backup: {publishes:?} {verdicts:?}");
     while copies.iter().any(|waiting| !waiting.is_empty()) {
         let Some(place) = copies[dice.below(HOSTS as u64) as usize].pop_front() else {
             continue;
         };
-        let verdict = restored.resend(&publishes[place], verdicts[place]);
-        if verdict == Verdict::Refused && verdicts[place] == Verdict::Stored {
-            dead_letters.push(publishes[place].word);
-        }
-    }
-
-    let story = format!("seed {seed}, {conflict}, {in_backup} in the backup: {publishes:?} {verdicts:?}");
-    let stored_before = lost.rig.group.stored.len();
-    let stored_now = restored.rig.group.stored.len();
-    assert!(stored_now + dead_letters.len() >= stored_before, "lost: {story}");
-    if conflict != "ignore" {
-        for word in WORDS {
-            let dead = dead_letters.iter().filter(|dead| **dead == word).count();
-            assert!(restored.count(word) + dead >= lost.count(word), "lost {word}: {story}");
+        let publish = &publishes[place];
+        let is_first_answer_lost = dice.one_in(5);
+        let known = if is_first_answer_lost {
+            Verdict::Duplicate
+        } else {
+            verdicts[place]
+        };
+        let verdict = restored.resend(publish, known);
+        if verdicts[place] != Verdict::Ignored && verdict != Verdict::Refused {
+            let equal = restored.timestamps_of(publish.word);
+            let is_in_window = |timestamp: &u64| timestamp.abs_diff(publish.published_at) < WINDOW_S;
+            assert!(equal.iter().any(is_in_window), "lost {place}: {story}");
         }
     }
     let first = publishes.iter().map(|publish| publish.published_at).min().unwrap();
     if publishes.iter().all(|publish| publish.arrives_at - first < WINDOW_S) {
-        assert_eq!(stored_now, stored_before, "doubled: {story}");
+        assert_eq!(
+            restored.rig.group.stored.len(),
+            lost.rig.group.stored.len(),
+            "doubled: {story}"
+        );
     }
 }
 
 #[test]
-fn a_resend_loses_no_original_and_doubles_nothing_within_one_window() {
+fn a_resend_drops_no_body_that_the_topic_lacks_and_doubles_nothing_within_one_window() {
     (0..1_000).for_each(check);
 }
