@@ -29,7 +29,7 @@ otherSecret=b
 token=c
 tokenHash=d
 bucket=s3://vault/queue
-generations=2,1,0
+generations=2,1
 survivor=data-1-nsquorum-2
 """
 

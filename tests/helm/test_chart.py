@@ -234,7 +234,9 @@ class Restoring(unittest.TestCase):
                 annotations = config_map["metadata"]["annotations"]
                 self.assertEqual("keep", annotations["helm.sh/resource-policy"])
                 self.assertIn("Prune=false", annotations["argocd.argoproj.io/sync-options"])
-                self.assertRegex(config_map["data"][reference["key"]], f"delete the ConfigMap {reference['name']}$")
+                self.assertNotIn("helm.sh/hook", annotations)  # Argo CD would delete it in each sync
+                way_out = f"If no restore has run, .* delete the ConfigMap {reference['name']}$"
+                self.assertRegex(config_map["data"][reference["key"]], way_out)
                 stopped.append(generation)
         return stopped
 

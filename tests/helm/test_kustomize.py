@@ -159,6 +159,13 @@ class SameObjects(unittest.TestCase):
         self.assert_same_in_production([*names, "restoring"], {"restore": {"generation": 2, "enabled": True}})
         self.assert_same_in_production([*names, "restored"], {"restore": {"generation": 2}})
 
+    def test_a_restore_moves_no_variable_that_a_patch_may_name_by_its_index(self):
+        def variables(components):
+            [pod] = pod_specs(kustomize("production", components)["StatefulSet/nsquorum"])
+            return [variable["name"] for variable in pod["containers"][0]["env"]]
+
+        self.assertEqual(variables(["backup"]), variables(["backup", "restored"]))
+
     def test_recovering_reads_the_survivor_and_fills_the_new_claim(self):
         objects = kustomize("production", ["backup", "encryption", "recovering"])
         [pod] = pod_specs(objects["Job/nsquorum-restore-2"])

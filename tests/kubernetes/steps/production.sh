@@ -197,6 +197,7 @@ step_production_restored() {
     local queue=production
     publish_ledger
     refused 'raise restore.generation to 2' upgrade_chart --set restore.enabled=true
+    refused 'set restore.enabled=false' upgrade_chart --set restore.enabled=true
     refused 'Keep that number' upgrade_chart --set restore.generation=0
     lose_volumes nsquorum-0
     healthy 3
@@ -287,6 +288,9 @@ step_production_new_site() {
     upgrade_chart --set restore.enabled=false --wait
     healthy 3
     has_ledger
+    # If the release owned it, Helm 3 could not give up the next restore by a rollback.
+    q get configmap nsquorum-replaced-data -o yaml > "$work/replaced.yaml"
+    same '' "$(sed -n /meta.helm.sh.release-name/p "$work/replaced.yaml")"
 }
 
 step_production_rollback() {
@@ -295,6 +299,7 @@ step_production_rollback() {
     event "a restore fails, and is given up"
     upgrade_chart --set restore.generation=2,restore.enabled=true,restore.from=/backups/missing
     job_fails "$(restore_job)" missing
+    refused 'which a restore has replaced' upgrade_chart --set 'restore.from=,restore.survivors={data-nsquorum-2}'
     roll_back "$old"
     q delete pvc data-2-nsquorum-0 > /dev/null
     healthy 3

@@ -126,7 +126,7 @@ step_restore_manifests() {
     publish_ledger
     healthy 3
     lose_volumes nsquorum-{0,2}
-    both_steps recovering 2,1,0
+    both_steps recovering 2,1
 
     publish_ledger
     event "reverts lead to the replaced volumes, and forward again"
@@ -134,7 +134,7 @@ step_restore_manifests() {
     nodes_refuse nsquorum-replaced-data-1
     switch_to ''
     nodes_refuse nsquorum-replaced-data
-    switch_to 2,1,0 restored
+    switch_to 2,1 restored
     healthy 3
     has_ledger
 

@@ -72,7 +72,10 @@ ConfigMap. Only a namespace that Helm has yet to create needs the second lookup,
     {{- $generation := trimPrefix "data" $volume | trimPrefix "-" | atoi }}
     {{- $wanted := int ($.Values.restore).generation }}
     {{- if and ($.Values.restore).enabled (le $wanted $generation) }}
-      {{- fail (printf "restore.enabled needs new volumes: raise restore.generation to %d." (add1 $generation)) }}
+      {{- include "nsquorum.refuse" (list
+        (printf "The nodes already run on the volumes of generation %d." $generation)
+        "To keep them, set restore.enabled=false."
+        (printf "To restore to new volumes, raise restore.generation to %d." (add1 $generation))) }}
     {{- else if and (not ($.Values.restore).enabled) (ne $wanted $generation) }}
       {{- include "nsquorum.refuse" (list
         (printf "restore.generation is %d, but the nodes run on the volumes of generation %d." $wanted $generation)
@@ -149,6 +152,19 @@ ConfigMap. Only a namespace that Helm has yet to create needs the second lookup,
       (printf "A restore has replaced the volumes of generation %d." (int (.Values.restore).generation))
       "Set restore.generation to that of the newest restore."
       (printf "To use these volumes anyway, delete the ConfigMap %s." $name)) }}
+  {{- end }}
+{{- end }}
+
+{{/* checkStatefulSet cannot tell old claims after a first attempt at a restore, which has removed the StatefulSet. */}}
+{{- define "nsquorum.checkSurvivors" }}
+  {{- range (.Values.restore).survivors }}
+    {{- $name := regexReplaceAll "-nsquorum-[0-9]+$" . "" | printf "nsquorum-replaced-%s" }}
+    {{- if lookup "v1" "ConfigMap" $.Release.Namespace $name }}
+      {{- include "nsquorum.refuse" (list
+        (printf "restore.survivors names %s, which a restore has replaced. It lacks all messages published since." .)
+        "Name the claims on which the nodes last ran, or none to restore a backup."
+        (printf "To use that claim anyway, delete the ConfigMap %s." $name)) }}
+    {{- end }}
   {{- end }}
 {{- end }}
 

@@ -6,6 +6,7 @@
 {{- include "nsquorum.checkClaims" . }}
 {{- include "nsquorum.checkGeneration" . }}
 {{- include "nsquorum.checkReplaced" . }}
+{{- include "nsquorum.checkSurvivors" . }}
 {{- if and .Release.IsUpgrade (include "nsquorum.seesKubernetes" .) }}
   {{- include "nsquorum.checkSecrets" . }}
 {{- end }}

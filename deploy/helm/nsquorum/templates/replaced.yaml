@@ -13,6 +13,13 @@ metadata:
   namespace: {{ quote $.Release.Namespace }}
   labels: {app.kubernetes.io/name: nsquorum-replaced}
   annotations: # it outlives a rollback
+    {{- /*
+    A release must not own it: Helm 3 cannot roll back to a revision with a kept object that the present one lacks, and
+    no release of another name could be installed. Argo CD would delete a hook for a moment in each sync.
+    */}}
+    {{- if include "nsquorum.seesKubernetes" $ }}
+    helm.sh/hook: pre-install,pre-upgrade,post-rollback
+    {{- end }}
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     argocd.argoproj.io/compare-options: IgnoreExtraneous
@@ -20,6 +27,6 @@ data:
   refusal: >-
     A restore has replaced this volume, which lacks all messages published since.
     To go forward, delete the StatefulSet nsquorum and apply the newest generation again.
-    To use this volume anyway, delete the ConfigMap {{ $name }}
+    If no restore has run, or to use this volume anyway, delete the ConfigMap {{ $name }}
 {{- end }}
 {{- end }}

@@ -1,6 +1,6 @@
 # Runs the nodes on the volumes of a restore. List it last, and keep it. `generations` in ../../settings/settings.env
-# lists the newest first, such as 2,1,0. The first names the claims, such as data-2-nsquorum-0, and the nodes of the
-# second no longer start.
+# has two numbers, such as 2,1. The first names the claims, such as data-2-nsquorum-0. The second is the generation that
+# ran before, whose nodes no longer start.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources: [replaced.yaml]
@@ -11,20 +11,6 @@ patches:
     # If the restore has failed, the nodes wait and do not found an empty cluster.
     - {op: test, path: /spec/template/spec/containers/0/args/3, value: --cluster-seeds=$(CLUSTER_SEEDS)}
     - {op: replace, path: /spec/template/spec/containers/0/args/3, value: --join=$(CLUSTER_SEEDS)}
-- target: {kind: StatefulSet, name: nsquorum}
-  patch: |
-    apiVersion: apps/v1
-    kind: StatefulSet
-    metadata:
-      name: nsquorum
-    spec:
-      template:
-        spec:
-          containers:
-          - name: nsquorum
-            env:
-            - name: NSQUORUM_FORWARD_KEEP
-              valueFrom: {configMapKeyRef: {name: nsquorum-replaced-data-GENERATION}}
 - target: {kind: CronJob, name: nsquorum-restore}
   patch: |
     - op: replace
@@ -42,7 +28,7 @@ replacements:
   - select: {kind: StatefulSet, name: nsquorum}
     fieldPaths:
     - spec.template.spec.containers.[name=nsquorum].env.[name=NSQUORUM_FORWARD_KEEP].valueFrom.configMapKeyRef.name
-    options: {delimiter: "-", index: 3}
+    options: {delimiter: "-", index: 3} # past the end of nsquorum-replaced-data, so the number is appended
 - source: {kind: ConfigMap, name: settings, fieldPath: data.generations, options: {delimiter: ",", index: 1}}
   targets:
   - select: {kind: ConfigMap, name: nsquorum-replaced-data-PREVIOUS}

@@ -14,7 +14,7 @@ data:
   refusal: >-
     A restore has replaced this volume, which lacks all messages published since.
     To go forward, delete the StatefulSet nsquorum and apply the newest generation again.
-    To use this volume anyway, delete the ConfigMap nsquorum-replaced-data-PREVIOUS
+    If no restore has run, or to use this volume anyway, delete the ConfigMap nsquorum-replaced-data-PREVIOUS
 ---
 # Every restore has this one, because at a new site generation 0 would found an empty cluster.
 apiVersion: v1
@@ -31,4 +31,4 @@ data:
   refusal: >-
     A restore has replaced this volume, which lacks all messages published since.
     To go forward, delete the StatefulSet nsquorum and apply the newest generation again.
-    To use this volume anyway, delete the ConfigMap nsquorum-replaced-data
+    If no restore has run, or to use this volume anyway, delete the ConfigMap nsquorum-replaced-data
