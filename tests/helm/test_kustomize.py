@@ -99,6 +99,10 @@ class SameObjects(unittest.TestCase):
         with self.subTest(base=base, components=components):
             chart = without_helm_details(template(values))
             self.assert_variables_follow_those_they_use(chart)
+            # Of the manifests only production restores by generations. Another variable would shift users' patches.
+            variables = chart["StatefulSet/nsquorum"]["spec"]["template"]["spec"]["containers"][0]["env"]
+            [guard] = [variable for variable in variables if variable["name"] == "NSQUORUM_FORWARD_KEEP"]
+            variables.remove(guard)
             manifests = without_kustomize_details(kustomize(base, components))
             self.assertEqual(comparable(manifests), comparable(chart))
 

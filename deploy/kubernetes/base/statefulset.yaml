@@ -47,10 +47,6 @@ spec:
         - {name: NSQUORUM_ADMIN_NETWORKS, value: localhost}
         - {name: NSQUORUM_ADMIN_TOKENS_FILE, value: /etc/nsquorum/tokens}
         - {name: NSQUORUM_AUDIT_TOPIC, value: nsquorum-audit}
-        # Unset until a restore has replaced these volumes. A node then prints the text, which is not a duration, and
-        # exits. No member of a cluster needs this setting.
-        - name: NSQUORUM_FORWARD_KEEP
-          valueFrom: {configMapKeyRef: {name: nsquorum-replaced-data, key: refusal, optional: true}}
         ports:
         - {name: tcp, containerPort: 4150}
         - {name: http, containerPort: 4151}
