@@ -1,6 +1,6 @@
 # Each ConfigMap stops the nodes of an earlier generation, by a variable that the production overlay gives them.
-# kustomization.yaml fills in the number. Nothing reads nsquorum-replaced-data-0, because the volumes of generation 0 are
-# named `data`.
+# kustomization.yaml fills in the number. Nothing reads nsquorum-replaced-data-0, because the volumes of generation 0
+# are named `data`.
 apiVersion: v1
 kind: ConfigMap
 metadata:
