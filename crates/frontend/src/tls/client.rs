@@ -98,22 +98,41 @@ pub fn server_verifier(path: Option<&Path>) -> Result<Arc<dyn ServerCertVerifier
     )?))
 }
 
-/// Trusts the roots in a file and those of the system, as far as they can be read.
+/// What a command knows of the node on its own machine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LocalServer {
+    /// Where the command reaches it, such as 127.0.0.1.
+    pub host: ServerName<'static>,
+    /// What its certificate may name in place of that.
+    pub certified_name: ServerName<'static>,
+    /// Its own file of roots. They may be meant only for its clients.
+    pub roots: Option<PathBuf>,
+}
+
+/// As [`server_verifier`], and knows the local node. Without `path` it trusts that node's roots beside the system's.
 ///
 /// # Errors
-/// There are none, or one in the file cannot be used.
-pub fn server_verifier_with_system(path: &Path) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
-    let Ok(mut roots) = certificates(path) else {
-        return server_verifier(None);
+/// There are no roots, or one in a file cannot be used.
+pub fn local_server_verifier(
+    path: Option<&Path>,
+    local: &LocalServer,
+) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
+    let of_node = local.roots.as_deref().and_then(|path| certificates(path).ok());
+    let roots = match (path, of_node) {
+        (Some(path), _) => certificates(path)?,
+        (None, Some(of_node)) => [of_node, system_roots().unwrap_or_default()].concat(),
+        (None, None) => system_roots()?,
     };
-    roots.extend(system_roots().unwrap_or_default());
-    Ok(Arc::new(ServerVerifier::new(&roots)?))
+    let mut verifier = ServerVerifier::new(&roots)?;
+    verifier.local = Some(local.clone());
+    Ok(Arc::new(verifier))
 }
 
 #[derive(Debug)]
 struct ServerVerifier {
     algorithms: WebPkiSupportedAlgorithms,
     roots: Roots,
+    local: Option<LocalServer>,
 }
 
 impl ServerVerifier {
@@ -121,6 +140,7 @@ impl ServerVerifier {
         Ok(Self {
             algorithms: ring::default_provider().signature_verification_algorithms,
             roots: roots_of(roots)?,
+            local: None,
         })
     }
 }
@@ -136,7 +156,15 @@ impl ServerCertVerifier for ServerVerifier {
     ) -> Result<ServerCertVerified, Error> {
         self.roots
             .verify(end_entity, intermediates, ID_KP_SERVER_AUTH, self.algorithms.all, now)?;
-        verify_server_name(&ParsedCertificate::try_from(end_entity)?, name)?;
+        let certificate = ParsedCertificate::try_from(end_entity)?;
+        let mut named = verify_server_name(&certificate, name);
+        if named.is_err()
+            && let Some(local) = &self.local
+            && local.host == *name
+        {
+            named = verify_server_name(&certificate, &local.certified_name);
+        }
+        named?;
         Ok(ServerCertVerified::assertion())
     }
 

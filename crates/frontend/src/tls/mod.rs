@@ -10,7 +10,7 @@ mod settings;
 mod tests;
 mod trust;
 
-pub use client::{ClientTls, server_verifier, server_verifier_with_system};
+pub use client::{ClientTls, LocalServer, local_server_verifier, server_verifier};
 pub use files::certified_key;
 pub use server::ServerTls;
 pub use session::TlsSession;

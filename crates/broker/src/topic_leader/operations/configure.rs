@@ -30,10 +30,12 @@ pub(super) fn configure(change: &TopicChange, set_up: SetUp, leader: &Leader<'_>
     if !is_unprotecting && let Err(protected) = check_unprotected(state) {
         let present = state.settings().all();
         let is_topic_so = set_up.changes.iter().all(|change| present.contains(change));
-        // A mistyped name in `channel set` must create no channel that cannot be deleted.
-        let is_added =
-            |channel: &ChannelSetUp| change.channel().is_none() && state.channel_by_name(&channel.name).is_none();
-        let is_allowed = |channel| is_added(channel) || is_only_created(channel) || is_as_asked(channel, state);
+        // Unlike `apply`, `channel set` may add no channel: one with a mistyped name could not be deleted.
+        let may_add_channels = change.channel().is_none();
+        let is_allowed = |channel: &ChannelSetUp| match state.channel_by_name(&channel.name) {
+            Some(_) => is_as_asked(channel, state),
+            None => may_add_channels,
+        };
         if !is_topic_so || !set_up.channels.iter().all(is_allowed) {
             return Err(protected);
         }

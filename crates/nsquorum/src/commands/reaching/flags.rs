@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use clap::Args;
+use nsquorum_frontend::tls::LocalServer;
 use nsquorum_node::cli::parse_duration;
 use nsquorum_node::credentials::read_token;
 use nsquorum_node::node_address as address;
@@ -56,10 +57,10 @@ impl LinkArgs {
         self.nodes_trusting(addresses, None)
     }
 
-    fn nodes_trusting(&self, addresses: Vec<String>, configured_authorities: Option<PathBuf>) -> anyhow::Result<Nodes> {
+    fn nodes_trusting(&self, addresses: Vec<String>, local: Option<LocalServer>) -> anyhow::Result<Nodes> {
         let files = TlsFiles {
             authorities: self.tls_ca.clone(),
-            configured_authorities,
+            local,
             own: self.tls_cert.clone().zip(self.tls_key.clone()),
         };
         let token = self.token_file.as_deref().map(read_token).transpose()?;
@@ -125,24 +126,33 @@ impl AskedArgs {
         if !named.is_empty() {
             return self.link.nodes(named);
         }
-        let mut addresses = up::addresses(self.dir.as_deref(), up::Interface::Http)?;
-        if self.dir.is_some() || up::runs_here() {
-            return self.link.nodes(addresses);
-        }
-        if configured_node::is_named_by_variable() {
-            // The other ports would be those of another cluster.
-            addresses.truncate(1);
-        }
-        match ConfiguredNode::in_place_of(&addresses) {
-            Some(node) => self.link.nodes_trusting(node.addresses, node.authorities),
-            None => self.link.nodes(addresses),
+        match self.configured_node()? {
+            Some(node) => self.link.nodes_trusting(vec![node.address], node.tls),
+            None => self.link.nodes(self.defaults(up::Interface::Http)?),
         }
     }
 
-    /// Whether no configured node is among these nodes.
-    fn has_only_ports_of_up(&self, nodes: &Nodes) -> anyhow::Result<bool> {
-        let of_up = up::addresses(self.dir.as_deref(), up::Interface::Http)?;
-        Ok(nodes.addresses.iter().all(|address| of_up.contains(address)))
+    /// Whether neither a flag nor the working directory names a cluster of `nsquorum up`.
+    fn has_no_directory(&self) -> bool {
+        self.dir.is_none() && !up::runs_here()
+    }
+
+    /// The addresses if none is named.
+    fn defaults(&self, interface: up::Interface) -> anyhow::Result<Vec<String>> {
+        let mut addresses = up::addresses(self.dir.as_deref(), interface)?;
+        if self.has_no_directory() && configured_node::is_named_by_variable() {
+            // The other ports would be those of another cluster.
+            addresses.truncate(1);
+        }
+        Ok(addresses)
+    }
+
+    /// The node that takes the place of the default addresses.
+    fn configured_node(&self) -> anyhow::Result<Option<ConfiguredNode>> {
+        if !self.has_no_directory() {
+            return Ok(None);
+        }
+        Ok(ConfiguredNode::in_place_of(&self.defaults(up::Interface::Http)?))
     }
 }
 
@@ -176,14 +186,18 @@ impl NodeArgs {
     pub(crate) async fn tcp(&self) -> anyhow::Result<TcpNodes> {
         let http = self.http()?;
         if !self.nsqd_tcp_address.is_empty() {
-            TcpNodes::at(self.nsqd_tcp_address.clone(), &http.link)
-        } else if self.asked.named()?.is_empty() && self.asked.has_only_ports_of_up(&http)? {
-            TcpNodes::at(
-                up::addresses(self.asked.dir.as_deref(), up::Interface::Tcp)?,
-                &http.link,
-            )
-        } else {
-            TcpNodes::of(&http).await
+            return TcpNodes::at(self.nsqd_tcp_address.clone(), &http.link);
         }
+        if !self.asked.named()?.is_empty() {
+            return TcpNodes::of(&http).await;
+        }
+        let defaults = self.asked.defaults(up::Interface::Tcp)?;
+        let is_default_open = || defaults.iter().any(|address| configured_node::accepts(address));
+        if let Some(node) = self.asked.configured_node()?
+            && (node.requires_tls || !is_default_open())
+        {
+            return TcpNodes::of(&http).await;
+        }
+        TcpNodes::at(defaults, &self.asked.link.nodes(Vec::new())?.link)
     }
 }

@@ -11,7 +11,7 @@ use http_body_util::Full;
 use hyper::Request;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use nsquorum_api::v1;
-use nsquorum_frontend::tls::{server_verifier, server_verifier_with_system};
+use nsquorum_frontend::tls::{LocalServer, local_server_verifier, server_verifier};
 use nsquorum_http::{ExchangeError, Method, ServerAnswer, StatusCode, exchange};
 use nsquorum_node::credentials::client_config;
 use nsquorum_node::node_address as address;
@@ -31,18 +31,17 @@ const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(super) struct TlsFiles {
     pub(super) authorities: Option<PathBuf>,
-    /// From the configuration of this machine's node. They may only be meant for its clients, so those of the system
-    /// count too.
-    pub(super) configured_authorities: Option<PathBuf>,
+    /// From the configuration file of this machine's node.
+    pub(super) local: Option<LocalServer>,
     /// A certificate and its key.
     pub(super) own: Option<(PathBuf, PathBuf)>,
 }
 
 impl TlsFiles {
     fn load(&self) -> anyhow::Result<Arc<ClientConfig>> {
-        let verifier = match &self.configured_authorities {
-            Some(path) if self.authorities.is_none() => server_verifier_with_system(path),
-            _ => server_verifier(self.authorities.as_deref()),
+        let verifier = match &self.local {
+            Some(local) => local_server_verifier(self.authorities.as_deref(), local),
+            None => server_verifier(self.authorities.as_deref()),
         };
         let verifier = verifier.context("--tls-ca must name the nodes' authorities")?;
         Ok(Arc::new(client_config(verifier, self.own.as_ref())?))
