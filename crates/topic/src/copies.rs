@@ -54,6 +54,8 @@ pub struct Copies {
     incomplete_at: Option<LogTime>,
     /// One past the last copy that was ever reopened.
     resend_end: Seq,
+    /// Of the restored log for which that was last done.
+    resend_epoch: u64,
     /// Reopened, and not taken again since.
     reopened: SeqSet,
     pub(crate) verdicts: FirstVerdicts,
@@ -194,14 +196,10 @@ impl Copies {
                 continue;
             }
             lost.append(&lot.numbers);
-            if lot.acknowledgement.mark.epoch != gap.after.epoch {
-                // They were first stored by a topic that may have lacked a part of the restored log, and so may be
-                // retries of what that log has.
-                let mut never_resent = lot.numbers;
-                never_resent.remove_below(self.resend_end);
-                self.verdicts.forget_stored(&never_resent);
-            }
+            let doubtful = self.judged_without(gap.after.epoch, lot);
+            self.verdicts.forget_stored(&doubtful);
         }
+        self.resend_epoch = gap.after.epoch;
         self.reopened.append(&lost);
         self.numbers = self.numbers.split_off_missing(&lost);
         if let Some(last) = lost.last() {
@@ -218,6 +216,20 @@ impl Copies {
         lost
     }
 
+    /// The copies of a lost lot that were first judged by a topic which may have lacked a part of the restored log.
+    /// That topic may have stored a retry of what this log has.
+    fn judged_without(&self, restored_epoch: u64, lot: Lot) -> SeqSet {
+        if lot.acknowledgement.mark.epoch == restored_epoch {
+            return SeqSet::default();
+        }
+        let mut numbers = lot.numbers;
+        if self.resend_epoch == restored_epoch {
+            // The log of this epoch is restored again. What was resent the first time had been judged by it.
+            numbers.remove_below(self.resend_end);
+        }
+        numbers
+    }
+
     /// A leader start has moved the log clock. That ages no copy, so a wrong clock releases none.
     pub(crate) fn skip(&mut self, before: LogTime, after: LogTime) {
         for lot in &mut self.lots {
@@ -226,15 +238,15 @@ impl Copies {
     }
 
     pub(crate) fn encoded_bytes_max(&self) -> u64 {
-        const FIXED: u64 = 72;
+        const FIXED: u64 = 80;
         const LOT: u64 = 128;
         let of_resends = self.reopened.size_estimate() + self.verdicts.size_estimate();
         FIXED + LOT * self.lots.len() as u64 + self.numbers.encoded_bytes_max() + of_resends
     }
 
     /// `u16 lots, each the number set, u64 bytes, u64 run, its mark, u64 log time; u8 1 if a released mark follows;
-    /// u64 wall time of the last incomplete resend, or 0; u64 end of all resends; the reopened numbers; the first
-    /// verdicts`.
+    /// u64 wall time of the last incomplete resend, or 0; u64 end of all resends; u64 epoch of the last one; the
+    /// reopened numbers; the first verdicts`.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.put_u16_le(self.lots.len() as u16);
         for lot in &self.lots {
@@ -250,6 +262,7 @@ impl Copies {
         }
         out.put_u64_le(self.incomplete_at.map_or(0, LogTime::get));
         out.put_u64_le(self.resend_end.get());
+        out.put_u64_le(self.resend_epoch);
         self.reopened.encode(out);
         self.verdicts.encode(out);
     }
@@ -272,6 +285,7 @@ impl Copies {
         let incomplete_at = reader.u64(what)?;
         copies.incomplete_at = (incomplete_at > 0).then_some(LogTime::new(incomplete_at));
         copies.resend_end = Seq::new(reader.u64(what)?);
+        copies.resend_epoch = reader.u64(what)?;
         copies.reopened = SeqSet::decode(reader)?;
         copies.verdicts = FirstVerdicts::decode(reader)?;
         Ok(copies)

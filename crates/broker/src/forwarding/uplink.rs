@@ -3,8 +3,8 @@
 //! A host stays with its cluster while any of its addresses answers as that one. Otherwise it follows a cluster of the
 //! same lineage, or one that has adopted it. Without `--forward-keep` it also follows a stranger.
 //!
-//! An adoption counts only if the host has not heard from its own cluster since. Otherwise every restart of that cluster
-//! would send the host away.
+//! An adoption counts only if the host has not heard from its own cluster since. Otherwise every restart of that
+//! cluster would send the host away.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -132,8 +132,8 @@ impl<D: Destination> Uplink<D> {
         let addresses = 0..self.destination.address_count();
         let answers = join_all(addresses.map(|address| self.destination.report(address, &question))).await;
         let answers: Vec<ReportAnswer> = answers.into_iter().flatten().collect();
-        let do_all_answer = answers.len() == self.destination.address_count();
-        match choose(own, found, &answers, self.silence(do_all_answer)) {
+        let is_first_move = answers.len() == self.destination.address_count() && !self.has_left(found);
+        match choose(own, found, &answers, self.silence(is_first_move)) {
             Choice::Stay => self.note_own_answer(),
             Choice::Follow(cluster) => self.follow(cluster).await?,
             Choice::Stranger if self.host.keeps() && self.has_left(found) => {
@@ -166,13 +166,13 @@ impl<D: Destination> Uplink<D> {
         *self.heard_at.lock() = Some(self.now());
     }
 
-    /// For how long the own cluster has not answered. If it never has since the host's start, it may only be down,
-    /// unless other clusters have all addresses.
-    fn silence(&self, do_all_answer: bool) -> Duration {
+    /// For how long the own cluster has not answered. A host cannot know that for the time before its start. It counts
+    /// that time only in a first move: all addresses answer, and lead to a cluster that the host has never left.
+    fn silence(&self, is_first_move: bool) -> Duration {
         let heard_at = *self.heard_at.lock();
         match heard_at {
             Some(heard_at) => self.now().since(heard_at),
-            None if do_all_answer => Duration::MAX,
+            None if is_first_move => Duration::MAX,
             None => self.now().since(self.started_at),
         }
     }

@@ -81,7 +81,7 @@ impl Hosts {
         &self.records
     }
 
-    /// The latest adoption of the hosts of the cluster with this id. It leaves out the hosts of that cluster's restores.
+    /// The latest adoption of the hosts of the cluster with this id. It leaves out the hosts of its restores.
     pub fn adoption_of(&self, cluster: ClusterId) -> Option<&Adoption> {
         self.adoptions.iter().find(|adoption| adoption.cluster == cluster)
     }

@@ -60,6 +60,10 @@ impl PublishInputs<'_> {
         (seq >= self.state.kept_from() && !self.state.is_released(seq)).then_some(seq)
     }
 
+    fn is_from_backup(&self, seq: Seq) -> bool {
+        self.gaps.iter().any(|gap| self.ids.of(seq) <= gap.last_id)
+    }
+
     fn is_within_window(&self, distance: Duration) -> bool {
         distance < self.state.settings().dedup_window()
     }
@@ -375,21 +379,23 @@ impl<'a> VerdictDraft<'a> {
             },
         };
         let is_older = timestamp.is_some_and(|timestamp| timestamp <= message.published_at);
-        if looked_up.first_verdict == FirstVerdict::Stored && is_older && self.had_given_up_its_key(&earlier) {
+        if looked_up.first_verdict == FirstVerdict::Stored && is_older && self.had_both(&earlier) {
             return None;
         }
         Some(earlier)
     }
 
-    /// The cluster had stored a resent message although this older one has its key. Whether that proves that the key was
-    /// released, or had expired.
-    fn had_given_up_its_key(&self, older: &Earlier) -> bool {
-        let Ok(is_same) = older.is_same else { return false };
-        match self.known.state.settings().dedup_conflict() {
-            DedupConflict::Refuse if !is_same => true,
-            DedupConflict::Store if !is_same => false,
-            // An older resent message may have waited at its host, and have been the duplicate.
-            _ => !older.is_resent,
+    /// For a resent message that the cluster had stored, and an older message with its key: whether the cluster had
+    /// both. The key was then released between them, or had expired.
+    fn had_both(&self, older: &Earlier) -> bool {
+        let conflict = self.known.state.settings().dedup_conflict();
+        match older.is_same {
+            Err(_) => false,
+            Ok(false) if conflict == DedupConflict::Refuse => true,
+            // The message goes under its second key again.
+            Ok(false) if conflict == DedupConflict::Store => false,
+            // Any other message may be a retry that only seems older.
+            Ok(_) => self.known.is_from_backup(older.seq) && !older.is_resent,
         }
     }
 

@@ -152,4 +152,12 @@ fn a_copy_counts_as_stored_only_for_the_topic_that_first_judged_it() {
     assert_eq!(stored(&topic), [1, 2]);
     release(&mut topic, 0);
     assert_eq!(stored(&topic), [2]);
+    // The log of the epoch 900 is restored, and then that of the first one again.
+    keep(&mut topic, 4, mark(900, 902));
+    topic.events(&[Event::Copies(CopyEvent::Stored(vec![range(4, 4)]))]);
+    resend(&mut topic, mark(900, 901));
+    assert_eq!(stored(&topic), [2, 4]);
+    keep(&mut topic, 4, mark(2_000, 2_001));
+    resend(&mut topic, mark(1, 2));
+    assert_eq!(stored(&topic), [2]);
 }

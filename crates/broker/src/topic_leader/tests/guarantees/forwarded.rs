@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use nsquorum_api::Id;
 use nsquorum_api::forward::FirstVerdict;
+use nsquorum_ids::{Gap, Mark};
 use nsquorum_protocol::GivenKeys;
 use nsquorum_topic::{NewestAccepted, RunId, Seq};
 use tokio::sync::oneshot;
@@ -255,6 +256,14 @@ fn resend_after(rig: &mut Rig, first_verdict: FirstVerdict, timestamp: u64, word
     refused.is_empty()
 }
 
+/// The topic's present messages become those of a restored backup.
+pub(super) fn restore_here(rig: &mut Rig) {
+    rig.roles.set_gaps(vec![Gap {
+        after: Mark::without_log(0),
+        last_id: rig.group.state.next_seq().get() - 1,
+    }]);
+}
+
 fn with_conflicts(conflict: &str) -> Rig {
     let mut rig = Rig::new(&format!("{DEDUP}&dedup_window=1h&dedup_conflict={conflict}"));
     rig.timestamp = 10_000;
@@ -281,6 +290,7 @@ fn a_stored_message_is_stored_again_although_the_backup_has_an_older_use_of_its_
         for again in ["a", "a//2"] {
             let mut rig = with_conflicts(conflict);
             rig.publish("a");
+            restore_here(&mut rig);
             assert!(resend_after(&mut rig, FirstVerdict::Stored, 10_005, again));
             assert!(resend_after(&mut rig, FirstVerdict::Other, 10_006, again));
             assert_eq!(rig.stored(), "a a");
@@ -304,10 +314,14 @@ fn a_stored_message_is_dropped_if_an_equal_one_was_resent_or_published_since() {
         assert!(resend_after(&mut rig, FirstVerdict::Stored, 10_000, "a"));
         assert_eq!(rig.stored(), "a");
     }
-    let mut rig = with_conflicts("refuse");
-    rig.publish("a");
-    assert!(resend_after(&mut rig, FirstVerdict::Stored, 9_000, "a"));
-    assert_eq!(rig.stored(), "a");
+    // A wrong clock makes the retry seem older.
+    for timestamp in [9_000, 11_000] {
+        let mut rig = with_conflicts("refuse");
+        restore_here(&mut rig);
+        rig.publish("a");
+        assert!(resend_after(&mut rig, FirstVerdict::Stored, timestamp, "a"));
+        assert_eq!(rig.stored(), "a");
+    }
 }
 
 #[test]

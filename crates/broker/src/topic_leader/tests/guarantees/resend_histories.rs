@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use nsquorum_api::forward::FirstVerdict;
 
-use super::forwarded::start_forward;
+use super::forwarded::{restore_here, start_forward};
 use super::rig::{DEDUP, Rig, body};
 use crate::dice::Dice;
 use crate::publish::Receipt;
@@ -127,6 +127,7 @@ fn check(seed: u64) {
     for publish in &publishes[..in_backup] {
         restored.forward(publish);
     }
+    restore_here(&mut restored.rig);
     let mut copies: [VecDeque<usize>; HOSTS] = Default::default();
     for place in (in_backup..publishes.len()).filter(|place| verdicts[*place] != Verdict::Refused) {
         copies[publishes[place].host].push_back(place);
