@@ -112,6 +112,16 @@ class Restores(unittest.TestCase):
         self.begin(KEEP)
         self.adopt_at_stranger()
 
+    def test_a_waiting_host_names_the_way_out_beside_the_address_that_is_down(self):
+        self.begin(KEEP)
+        stranger = self.site.cluster(name="stranger")
+        self.host.kill()
+        self.cluster.kill()
+        self.host.serve(f"--forward-to=http://{self.cluster.http},http://{stranger.http}", KEEP)
+        said = wait_for("the advice", lambda: self.host.advice().get("not_reporting"))
+        self.assertIn("hosts adopt", said)
+        self.assertIn(self.cluster.http, said)
+
     def adopt_at_stranger(self):
         self.replace_cluster()
         waiting = self.id_to_adopt("unrelated cluster")

@@ -1,6 +1,6 @@
 //! The task that tells the cluster how this host is, and so hears of restores while the host is idle.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use nsquorum_api::host_report::{Holdings, HostReport, Restores};
@@ -112,18 +112,18 @@ impl<'a, D: Destination> Reporter<'a, D> {
         self.counted_at = self.uplink.now();
     }
 
-    /// Tries each address once.
+    /// Tries each address once. A failure has all their causes, since only one may name the way out.
     async fn report(&mut self, is_last: bool) -> Result<Restores, String> {
         let address_count = self.uplink.destination.address_count();
-        let mut cause = String::new();
+        let mut causes = BTreeSet::new();
         for _ in 0..address_count {
             match self.report_to_address(is_last).await {
                 Ok(restores) => return Ok(restores),
-                Err(why) => cause = why,
+                Err(why) => _ = causes.insert(why),
             }
             self.address = (self.address + 1) % address_count;
         }
-        Err(cause)
+        Err(Vec::from_iter(causes).join("; "))
     }
 
     async fn report_to_address(&self, is_last: bool) -> Result<Restores, String> {
