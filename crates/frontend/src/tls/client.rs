@@ -101,7 +101,7 @@ pub fn server_verifier(path: Option<&Path>) -> Result<Arc<dyn ServerCertVerifier
 /// What a command knows of the node on its own machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalServer {
-    /// Where the command reaches it, such as 127.0.0.1.
+    /// Where the command reaches it, beside 127.0.0.1.
     pub host: ServerName<'static>,
     /// What its certificate may name in place of that.
     pub certified_name: ServerName<'static>,
@@ -160,7 +160,7 @@ impl ServerCertVerifier for ServerVerifier {
         let mut named = verify_server_name(&certificate, name);
         if named.is_err()
             && let Some(local) = &self.local
-            && local.host == *name
+            && (local.host == *name || name.to_str() == "127.0.0.1")
         {
             named = verify_server_name(&certificate, &local.certified_name);
         }

@@ -20,7 +20,7 @@ const CONNECT_TIME_MAX: Duration = Duration::from_secs(1);
 pub(super) struct ConfiguredNode {
     /// Where it listens. Its broadcast address may lead to another machine.
     pub(super) address: String,
-    /// Set if the address is that of HTTPS.
+    /// For HTTPS, and for TLS on its TCP port.
     pub(super) tls: Option<LocalServer>,
     pub(super) requires_tls: bool,
 }
@@ -55,17 +55,13 @@ impl ConfiguredNode {
             // Another node runs there, such as one of `nsquorum up`.
             return None;
         }
-        if !requires_tls && let Some(address) = http {
-            return Some(Self {
-                address,
-                tls: None,
-                requires_tls,
-            });
-        }
-        let https = https?;
+        let address = match http {
+            Some(http) if !requires_tls => http,
+            _ => format!("https://{}", https?),
+        };
         Some(Self {
-            address: format!("https://{https}"),
-            tls: Some(local_server(settings, node_address::host(&https))?),
+            tls: local_server(settings, node_address::host(&address)),
+            address,
             requires_tls,
         })
     }
@@ -130,7 +126,9 @@ mod tests {
                 "https://127.0.0.1:443",
             ),
         ] {
-            assert_eq!(found(&format!("{WITH_TLS}{ports}"), &[]).unwrap().address, address);
+            let node = found(&format!("{WITH_TLS}{ports}"), &[]).unwrap();
+            assert_eq!(node.address, address);
+            assert_eq!(node.tls.unwrap().certified_name.to_str(), "queue1.example");
         }
     }
 

@@ -192,12 +192,16 @@ impl NodeArgs {
             return TcpNodes::of(&http).await;
         }
         let defaults = self.asked.defaults(up::Interface::Tcp)?;
-        let is_default_open = || defaults.iter().any(|address| configured_node::accepts(address));
-        if let Some(node) = self.asked.configured_node()?
-            && (node.requires_tls || !is_default_open())
-        {
+        let Some(node) = self.asked.configured_node()? else {
+            return TcpNodes::at(defaults, &http.link);
+        };
+        if !defaults.iter().any(|address| configured_node::accepts(address)) {
             return TcpNodes::of(&http).await;
         }
-        TcpNodes::at(defaults, &self.asked.link.nodes(Vec::new())?.link)
+        if node.requires_tls {
+            return TcpNodes::at(defaults, &http.link);
+        }
+        // Its TCP port works without TLS, even if HTTPS is its only other port.
+        TcpNodes::at(defaults, &self.asked.link.nodes_trusting(Vec::new(), node.tls)?.link)
     }
 }
