@@ -114,7 +114,8 @@ class Restores(unittest.TestCase):
 
     def test_a_waiting_host_names_the_way_out_beside_the_address_that_is_down(self):
         self.begin(KEEP)
-        stranger = self.site.cluster(name="stranger")
+        stranger = self.site.node("stranger")
+        stranger.serve()
         self.host.kill()
         self.cluster.kill()
         self.host.serve(f"--forward-to=http://{self.cluster.http},http://{stranger.http}", KEEP)
