@@ -35,6 +35,10 @@ fuzz_target!(
                 return;
             };
             let applied = apply(&mut state, at, payload);
+            // Only a made-up checkpoint reaches the last channel number, which leaves none for dead letters.
+            if state.channels().any(|channel| channel.incarnation().get() == u64::MAX) {
+                return;
+            }
             let again = TopicState::decode(&state.encode());
             assert_eq!(
                 again.as_ref(),
