@@ -45,13 +45,17 @@ impl ConfiguredNode {
         let settings = config::settings_in(file).ok()?;
         let requires_tls = settings.tls.requirement() == TlsRequirement::Everybody;
         let http = from_here(&settings.http_address);
-        let https = from_here(&settings.https_address).filter(|_| settings.tls.tls_cert.is_some());
-        let has_default_port = http.as_ref() == defaults.first();
-        if has_default_port && !requires_tls {
+        let https = if settings.tls.tls_cert.is_some() {
+            from_here(&settings.https_address)
+        } else {
+            None
+        };
+        let wants_default_port = http.as_ref() == defaults.first();
+        if wants_default_port && !requires_tls {
             return None;
         }
-        let holds_default_port = has_default_port && https.as_deref().is_some_and(&accepts);
-        if !holds_default_port && defaults.iter().any(|address| accepts(address)) {
+        let runs_at_default_port = wants_default_port && https.as_deref().is_some_and(&accepts);
+        if !runs_at_default_port && defaults.iter().any(|address| accepts(address)) {
             // Another node runs there, such as one of `nsquorum up`.
             return None;
         }
