@@ -17,6 +17,13 @@ pub enum RecoveryError {
     /// The node of this directory never found a cluster.
     #[error("{} belongs to no cluster: nothing was ever stored in it", .0.display())]
     NoCluster(PathBuf),
+    /// The node had copied only a part of the metadata, which may be from before an earlier recovery. The new cluster
+    /// would use ids again, and be a stranger to the hosts.
+    #[error(
+        "the node of {} was still joining, and has no messages. Use another node's directory, or restore a backup",
+        .0.display()
+    )]
+    StillJoining(PathBuf),
     /// The directories are not of one cluster.
     #[error(
         "{} and {} belong to different clusters; one that was recovered already has its own, and needs no more",

@@ -110,6 +110,14 @@ impl Survivor {
         })
     }
 
+    fn has_joined(&self) -> bool {
+        let node = self.identity.node;
+        self.report.metadata.as_ref().is_none_or(|metadata| {
+            let is_member = metadata.members().any(|member| member == node);
+            is_member || metadata.node(node).is_some() || metadata.is_removed(node)
+        })
+    }
+
     pub(crate) const fn logs(&self) -> NodeLogs<'_> {
         NodeLogs {
             report: &self.report,
@@ -286,6 +294,19 @@ impl Survey {
             damaged: damaged.map(|survivor| survivor.path.clone()),
             missing_count: count_to_give_up(report),
         }
+    }
+
+    /// Returns the survey, if a lost majority can be recovered from it.
+    ///
+    /// # Errors
+    /// If there is nothing but metadata that end before their node has joined.
+    pub fn refuse_unfinished_join(self) -> Result<Self, RecoveryError> {
+        let survivor = &self.survivors[self.logs[&GroupId::METADATA].survivor];
+        let has_topic_logs = self.logs.len() > 1;
+        if has_topic_logs || survivor.has_joined() {
+            return Ok(self);
+        }
+        Err(RecoveryError::StillJoining(survivor.path.clone()))
     }
 
     /// The new cluster gets this empty directory, and all others are only read.

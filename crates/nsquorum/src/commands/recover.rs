@@ -96,7 +96,8 @@ pub(crate) fn run(args: &RecoverArgs) -> Exit {
     };
     let output = &args.output;
     output.say("Reading and checking all data. Nothing is changed before you say yes.\n");
-    let mut survey = match Survey::of(&args.data_path, &args.without, keys) {
+    let surveyed = Survey::of(&args.data_path, &args.without, keys).and_then(Survey::refuse_unfinished_join);
+    let mut survey = match surveyed {
         Ok(survey) => survey,
         Err(error) => {
             complain(&error.to_string());
@@ -203,6 +204,7 @@ fn exit_of(error: &RecoveryError) -> Exit {
         | RecoveryError::TopicIncomplete(_)
         | RecoveryError::Impossible(_) => Exit::ImpossibleData,
         RecoveryError::NoCluster(_)
+        | RecoveryError::StillJoining(_)
         | RecoveryError::DifferentClusters(..)
         | RecoveryError::DifferentPasts { .. }
         | RecoveryError::NamedTwice(_)

@@ -49,6 +49,21 @@ pub(crate) struct Node {
 impl Node {
     /// A new one; its number follows from the seed.
     pub(crate) fn new(path: &Path, seed: u64) -> Self {
+        let node = Self::without_metadata(path, seed);
+        node.make_metadata();
+        node
+    }
+
+    /// One that has copied only the metadata from before it joined.
+    pub(crate) fn joining(path: &Path, seed: u64) -> Self {
+        let mut node = Self::without_metadata(path, seed);
+        let own = std::mem::replace(&mut node.id, NodeId::new(4));
+        node.make_metadata();
+        node.id = own;
+        node
+    }
+
+    fn without_metadata(path: &Path, seed: u64) -> Self {
         let options = options(path, seed);
         let mut directory = NodeDirectory::open(&options).unwrap();
         let id = directory.identity().node;
@@ -59,9 +74,7 @@ impl Node {
         directory.found(CLUSTER, members.to_vec()).unwrap();
         drop(directory);
         let store = RocksStore::open(options).unwrap();
-        let node = Self { store, id };
-        node.make_metadata();
-        node
+        Self { store, id }
     }
 
     fn membership(&self) -> Vec<u8> {

@@ -410,3 +410,15 @@ fn data_of_a_later_release_are_refused_and_not_called_damaged() {
         "{refused:?}"
     );
 }
+
+#[test]
+fn a_node_whose_metadata_end_before_its_join_is_refused() {
+    let surveyed = |make: fn(&Path, u64) -> Node| {
+        let dir = tempfile::tempdir().unwrap();
+        make(dir.path(), 1).stop();
+        let survey = Survey::of(&[dir.path().to_owned()], &[], Default::default()).unwrap();
+        survey.refuse_unfinished_join().map(drop)
+    };
+    assert!(matches!(surveyed(Node::joining), Err(RecoveryError::StillJoining(_))));
+    surveyed(Node::new).unwrap();
+}
