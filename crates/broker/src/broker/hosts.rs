@@ -57,9 +57,11 @@ impl Broker {
         };
         let now_ns = self.environment().clock.wall().as_nanos();
         let adoption = report.cluster.and_then(|own| metadata.hosts().adoption_of(own.id));
+        // After the clock has gone back, an adoption in the future has no known age.
+        let adopted_ns_ago = adoption.and_then(|adoption| now_ns.checked_sub(adoption.at));
         Ok(ReportAnswer {
             cluster: self.cluster_identity(id),
-            adopted_ms_ago: adoption.map(|adoption| now_ns.saturating_sub(adoption.at) / 1_000_000),
+            adopted_ms_ago: adopted_ns_ago.map(|nanoseconds| nanoseconds / 1_000_000),
             restores: is_up_to_date.then_some(restores),
             existing_channels: Vec::new(),
         })
