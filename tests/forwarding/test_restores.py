@@ -197,6 +197,8 @@ class Restores(unittest.TestCase):
         self.host.restart()
         until_equal(lambda: self.cluster.bodies("reminders"), [rival, first])
         until_equal(lambda: len(self.host.dead_letters("reminders")), 1)
+        self.host.kill()
+        self.host.serve(f"--forward-to=http://{self.cluster.http}")
         self.host.ask("dead", "redrive", "reminders", "forward")
         self.host.until_forwarded("reminders")
         self.assertEqual(len(self.host.dead_letters("reminders")), 1)
@@ -204,6 +206,22 @@ class Restores(unittest.TestCase):
         self.cluster.ask("key", "release", "reminders", f"--id={rival_id}", "--force", "--yes")
         self.host.ask("dead", "redrive", "reminders", "forward")
         until_equal(lambda: self.cluster.bodies("reminders")[-1:], [other])
+
+    def test_a_waiting_correction_is_not_ignored_when_a_restore_undoes_the_release_of_its_key(self):
+        self.begin(KEEP)
+        self.cluster.create("reminders", "dedup_key=json:/number", "dedup_conflict=ignore")
+        self.cluster.publish("reminders", ['{"number":1,"sum":10}'])
+        self.cluster.ask("backup", f"--to={self.vault}")
+        release = ["key", "release", "reminders", f"--id={1:016x}", "--force", "--yes"]
+        self.cluster.ask(*release)
+        self.cluster.kill()
+        correction = '{"number":1,"sum":20}'
+        self.host.publish("reminders", [correction])
+        self.cluster.restore(self.vault)
+        until_equal(lambda: len(self.host.dead_letters("reminders")), 1)
+        self.cluster.ask(*release)
+        self.host.ask("dead", "redrive", "reminders", "forward")
+        until_equal(lambda: self.cluster.bodies("reminders")[-1:], [correction])
 
     def test_a_host_ignores_an_adoption_after_it_has_heard_from_its_cluster(self):
         self.begin(KEEP)

@@ -36,7 +36,7 @@ pub(crate) struct Forwarded {
     pub(crate) account: u64,
     /// The run's newest accepted message, as far as the forwarding node knows.
     pub(crate) newest: NewestAccepted,
-    /// The last one that the forwarding node was given, if it keeps copies.
+    /// If the forwarding node keeps copies: the last one that it was given, or the default.
     pub(crate) mark: Option<Mark>,
     /// One for each message, ascending by number.
     pub(crate) sources: Vec<ForwardedSource>,

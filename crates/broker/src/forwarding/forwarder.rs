@@ -120,12 +120,6 @@ impl<D: Destination> Forwarder<D> {
         let Some(mut request) = self.outbox.read(self.retry.count_max(), lineage, stand_ins).await else {
             return Outcome::TryAgainAfter(FIRST_LEADER_PAUSE);
         };
-        if !self.keeps {
-            // The host may forward to a cluster of an earlier release by now, which cannot read a resend.
-            for message in &mut request.messages {
-                message.resend = None;
-            }
-        }
         request.dead_letters = dead_letters;
         request.expected.cluster = cluster.map(|cluster| cluster.id);
         if request.messages.is_empty() {
@@ -135,9 +129,16 @@ impl<D: Destination> Forwarder<D> {
             if dead_letters == 0 && request.expected.mark.is_none() {
                 return Outcome::Done;
             }
+        } else if self.keeps {
+            // A mark tells the cluster that this host keeps copies. The default lies in no gap.
+            request.expected.mark.get_or_insert_default();
         }
         let mut pause = Duration::ZERO;
-        match self.send(&request).await {
+        let answered = async {
+            self.suit_to_cluster(&mut request).await?;
+            self.send(&request).await
+        };
+        match answered.await {
             Ok(answer) => return self.take_answer(request, answer).await,
             Err(ForwardFailure::TooLarge(_)) if request.messages.len() > 1 => {
                 self.retry.was_too_large(request.messages.len())
@@ -193,13 +194,29 @@ impl<D: Destination> Forwarder<D> {
         Outcome::Done
     }
 
+    /// A host without copies may forward to a cluster of an earlier release by now, which cannot read a resend.
+    async fn suit_to_cluster(&self, request: &mut ForwardRequest) -> Result<(), ForwardFailure> {
+        let is_resend = request.messages.iter().any(|message| message.resend.is_some());
+        if is_resend && !self.keeps && self.ask_before(request).await?.cluster.is_none() {
+            for message in &mut request.messages {
+                message.resend = None;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends an empty request to the same cluster.
+    async fn ask_before(&self, request: &ForwardRequest) -> Result<ForwardAnswer, ForwardFailure> {
+        let mut question = ForwardRequest::default();
+        question.expected.cluster = request.expected.cluster;
+        self.ask_own_cluster(&question).await
+    }
+
     async fn send(&self, request: &ForwardRequest) -> Result<ForwardAnswer, ForwardFailure> {
         if let [message] = &request.messages[..]
             && message.body.len() > ASK_LIMIT_ABOVE_BYTES
         {
-            let mut question = ForwardRequest::default();
-            question.expected.cluster = request.expected.cluster;
-            let limits = self.ask_own_cluster(&question).await?;
+            let limits = self.ask_before(request).await?;
             if message.body.len() as u64 > limits.max_msg_size {
                 let reason = RefusedMessage::too_big(message.body.len(), limits.max_msg_size);
                 return Err(ForwardFailure::TooLarge(reason));

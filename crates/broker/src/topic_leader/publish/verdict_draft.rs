@@ -61,7 +61,7 @@ impl PublishInputs<'_> {
     }
 
     fn is_from_backup(&self, seq: Seq) -> bool {
-        self.gaps.iter().any(|gap| self.ids.of(seq) <= gap.last_id)
+        self.ids.of(seq) < self.ids.epoch(self.state.seq_base())
     }
 
     fn is_within_window(&self, distance: Duration) -> bool {
@@ -78,8 +78,12 @@ struct Earlier {
 
 /// What becomes of one message.
 enum Fate {
-    /// It is stored with this number, now or before.
-    Accepted(Seq),
+    /// It is stored with this number.
+    Stored(Seq),
+    /// The message with this number stands for it.
+    Duplicate(Seq),
+    /// The message with this number has its key and another body, and `dedup_conflict=ignore` drops it.
+    Ignored(Seq),
     Refused(PublishError),
 }
 
@@ -96,6 +100,7 @@ pub(super) struct VerdictDraft<'a> {
     events: Vec<Event>,
     duplicates: u32,
     is_forwarded: bool,
+    is_from_keeping_host: bool,
     changes: Changes,
 }
 
@@ -124,6 +129,7 @@ impl<'a> VerdictDraft<'a> {
             events: Vec::new(),
             duplicates: 0,
             is_forwarded: false,
+            is_from_keeping_host: false,
             changes: Changes {
                 holders: BTreeMap::new(),
                 bytes: 0,
@@ -162,7 +168,7 @@ impl<'a> VerdictDraft<'a> {
             };
             is_checked &= looked_up.first.is_some();
             match self.judge_message(message, looked_up)? {
-                Fate::Accepted(seq) => _ = first.get_or_insert(seq),
+                Fate::Stored(seq) | Fate::Duplicate(seq) | Fate::Ignored(seq) => _ = first.get_or_insert(seq),
                 // The key's holder is in this same publish, so its id will never exist.
                 Fate::Refused(PublishError::KeyReused(id)) if id >= self.known.id(self.begin) => {
                     return Ok(Err(refusal(index, PublishError::KeyReusedWithin, String::new())));
@@ -187,6 +193,7 @@ impl<'a> VerdictDraft<'a> {
         forwarded: &Forwarded,
     ) -> Result<PublishResult, Arc<ReadError>> {
         self.is_forwarded = true;
+        self.is_from_keeping_host = forwarded.mark.is_some();
         // The sender must resend first, or these messages would overtake the lost ones.
         if let Some(gap) = forwarded
             .mark
@@ -215,34 +222,31 @@ impl<'a> VerdictDraft<'a> {
                 skipped.push(source.number.get());
                 continue;
             }
-            let next_before = self.next;
-            let conflicts_before = self.changes.observations.counts.ignored_conflicts;
             let fate = match looked_up {
                 Ok(looked_up) => self.judge_message(message, looked_up)?,
                 Err(unkeyed) => Fate::Refused(unkeyed.why.error.into()),
             };
+            let number = source.number.get();
             match fate {
-                Fate::Accepted(_) => {
-                    accepted.add(source.number);
-                    if self.next == next_before {
-                        skipped.push(source.number.get());
-                    }
-                    if self.changes.observations.counts.ignored_conflicts > conflicts_before {
-                        ignored.push(source.number.get());
-                    }
-                    if source.number > newest.number {
-                        newest = NewestAccepted {
-                            number: source.number,
-                            fingerprint: source.fingerprint,
-                        };
-                    }
+                Fate::Stored(_) => {}
+                Fate::Duplicate(_) => skipped.push(number),
+                Fate::Ignored(_) => {
+                    skipped.push(number);
+                    ignored.push(number);
                 }
                 Fate::Refused(why) if why.is_of_message() => {
-                    let number = source.number.get();
                     refused.push(ForwardRefusal { number, why });
                     self.keys.push(None);
+                    continue;
                 }
                 Fate::Refused(why) => return Ok(Err(why)),
+            }
+            accepted.add(source.number);
+            if source.number > newest.number {
+                newest = NewestAccepted {
+                    number: source.number,
+                    fingerprint: source.fingerprint,
+                };
             }
         }
         if !accepted.is_empty() {
@@ -305,19 +309,17 @@ impl<'a> VerdictDraft<'a> {
             return Ok(self.store(message, looked_up, fault));
         };
         let mut on_conflict = self.known.state.settings().dedup_conflict();
-        if on_conflict == DedupConflict::Ignore
-            && looked_up.is_resent
-            && looked_up.first_verdict != FirstVerdict::Ignored
-        {
-            // Consumers may have seen this body, so it waits at its host as a dead letter.
+        if on_conflict == DedupConflict::Ignore && !self.may_ignore(&looked_up, &earlier) {
+            // It waits at its host as a dead letter.
             on_conflict = DedupConflict::Refuse;
         }
         Ok(match on_conflict {
-            DedupConflict::Ignore => {
-                let counts = &mut self.changes.observations.counts;
-                counts.ignored_conflicts += u64::from(matches!(earlier.is_same, Ok(false)));
-                self.duplicate(message, earlier.seq)
+            DedupConflict::Ignore if matches!(earlier.is_same, Ok(false)) => {
+                self.changes.observations.counts.ignored_conflicts += 1;
+                self.drop_duplicate(message, earlier.seq);
+                Fate::Ignored(earlier.seq)
             }
+            DedupConflict::Ignore => self.duplicate(message, earlier.seq),
             _ if earlier.is_same? => self.duplicate(message, earlier.seq),
             DedupConflict::Refuse => Fate::Refused(PublishError::KeyReused(self.known.id(earlier.seq))),
             DedupConflict::Store => {
@@ -330,6 +332,16 @@ impl<'a> VerdictDraft<'a> {
                 self.store(message, looked_up, Some(KeyFault::Reused))
             }
         })
+    }
+
+    /// Whether the cluster would have ignored this conflict also if it had not been restored.
+    fn may_ignore(&self, looked_up: &KeysOfMessage, earlier: &Earlier) -> bool {
+        if looked_up.is_resent {
+            return looked_up.first_verdict == FirstVerdict::Ignored;
+        }
+        // The restore may have undone the release of such a key.
+        let is_key_from_before_restore = earlier.is_resent || self.known.is_from_backup(earlier.seq);
+        !(self.is_from_keeping_host && is_key_from_before_restore)
     }
 
     fn holder_of(&self, key: &Key) -> Option<&Holder> {
@@ -379,7 +391,8 @@ impl<'a> VerdictDraft<'a> {
             },
         };
         let is_older = timestamp.is_some_and(|timestamp| timestamp <= message.published_at);
-        if looked_up.first_verdict == FirstVerdict::Stored && is_older && self.had_both(&earlier) {
+        let is_other_use = is_older && !lookup.is_first_arrival;
+        if looked_up.first_verdict == FirstVerdict::Stored && is_other_use && self.had_both(&earlier) {
             return None;
         }
         Some(earlier)
@@ -450,17 +463,21 @@ impl<'a> VerdictDraft<'a> {
             self.changes.holders.insert(lookup.key, holder);
         }
         self.keys.push(Some(looked_up.keys));
-        Fate::Accepted(seq)
+        Fate::Stored(seq)
     }
 
     fn duplicate(&mut self, message: &NewMessage, seq: Seq) -> Fate {
+        self.drop_duplicate(message, seq);
+        Fate::Duplicate(seq)
+    }
+
+    fn drop_duplicate(&mut self, message: &NewMessage, seq: Seq) {
         if message.defer_ms > 0 && self.may_be_retry_of(seq) {
             self.changes.observations.dropped_retry = Some(self.incident(message, seq));
         }
         self.changes.observations.counts.duplicates += 1;
         self.duplicates = self.duplicates.saturating_add(1);
         self.keys.push(None);
-        Fate::Accepted(seq)
     }
 
     /// Whether a consumer may have published this message again. A forwarded publish can arrive after its `FIN`,

@@ -11,7 +11,8 @@ use nsquorum_keys::Caution;
 use nsquorum_protocol::GivenKeys;
 use nsquorum_storage::{KeyRow, StorageError};
 use nsquorum_topic::{
-    BatchView, Event, Key, KeyError, KeyRule, Keys, LogTime, MessageKeys, MessageView, NewMessage, NoKey, Seq, Settings,
+    BatchView, Event, Key, KeyError, KeyRule, Keys, LogTime, MessageKeys, MessageView, NewMessage, NoKey, RunId, Seq,
+    Settings,
 };
 
 use super::log_part::{ReadError, Source, batch_at, message_of, missing};
@@ -50,6 +51,8 @@ pub(in crate::topic_leader) struct IndexAnswer {
     pub(in crate::topic_leader) deciding_timestamp: Option<LogTime>,
     /// Whether the row's message came in a resend.
     pub(in crate::topic_leader) is_resent: bool,
+    /// Whether the row's entry has accepted this very message before. The topic may have forgotten its run since.
+    pub(in crate::topic_leader) is_first_arrival: bool,
 }
 
 /// The messages of one publish, each with its keys or why it has none. A publish that is refused as a whole has that
@@ -191,33 +194,39 @@ impl KeyLookup {
     fn compare(&self, looked_up: &mut [PublishKeys], log: &dyn TopicLog, source: Source) -> Option<()> {
         let mut by_entry = BTreeMap::<_, Vec<_>>::new();
         for (looked_up, publish) in looked_up.iter_mut().zip(&self.publishes) {
-            for (looked_up, message) in looked_up.iter_mut().zip(&publish.messages) {
+            for (index, (looked_up, message)) in looked_up.iter_mut().zip(&publish.messages).enumerate() {
                 let Ok(looked_up) = looked_up else { continue };
                 let is_alike = |row: &KeyRow| (row.length as usize, row.crc32c) == (message.body.len(), message.crc32c);
                 let is_resent = looked_up.is_resent;
                 for lookup in looked_up.first.iter_mut().chain(&mut looked_up.second) {
                     let is_needed = |row: &KeyRow| is_alike(row) || is_resent || row.seq < self.resent_end.get();
                     if let Some(row) = lookup.row.filter(is_needed) {
-                        let own = (&message.body, &looked_up.keys);
-                        by_entry
-                            .entry(row.index)
-                            .or_default()
-                            .push((Seq::new(row.seq), own, is_resent, lookup));
+                        by_entry.entry(row.index).or_default().push(Pair {
+                            stored: Seq::new(row.seq),
+                            body: &message.body,
+                            keys: &looked_up.keys,
+                            resent: publish.resent_at(index),
+                            lookup,
+                        });
                     }
                 }
             }
         }
         for (index, alike) in by_entry {
             let batch = batch_at(log, source, index)?.map_err(Arc::new);
-            for (seq, own, is_resent, lookup) in alike {
+            for pair in alike {
+                let seq = pair.stored;
+                let lookup = pair.lookup;
                 lookup.is_same = batch.as_ref().map_err(Arc::clone).and_then(|batch| {
                     let stored = message_of(batch, seq)
                         .filter(MessageView::is_intact)
                         .ok_or_else(|| missing(seq, index.next()))?;
                     lookup.is_resent = seq < self.resent_end && is_resent_in(batch, seq);
-                    if is_resent || lookup.is_resent {
+                    lookup.is_first_arrival = pair.resent.is_some_and(|resent| has_accepted(batch, resent));
+                    if pair.resent.is_some() || lookup.is_resent {
                         lookup.deciding_timestamp = Some(stored.published_at);
                     }
+                    let own = (pair.body, pair.keys);
                     Ok(is_same(&self.settings, own, (&stored.body, &stored.keys)))
                 });
             }
@@ -234,8 +243,46 @@ impl IndexAnswer {
             is_same: Ok(false),
             deciding_timestamp: None,
             is_resent: false,
+            is_first_arrival: false,
         }
     }
+}
+
+/// A message of a lookup, and the number of the stored message that has its key.
+struct Pair<'a> {
+    stored: Seq,
+    body: &'a Bytes,
+    keys: &'a Keys,
+    resent: Option<ResentMessage>,
+    lookup: &'a mut IndexAnswer,
+}
+
+#[derive(Clone, Copy)]
+struct ResentMessage {
+    run: RunId,
+    number: Seq,
+}
+
+impl PublishToLookUp {
+    fn resent_at(&self, index: usize) -> Option<ResentMessage> {
+        let Some(Forwarding::Inbound(from)) = &self.forwarding else {
+            return None;
+        };
+        let source = &from.sources[index];
+        source.is_resent.then_some(ResentMessage {
+            run: from.run,
+            number: source.number,
+        })
+    }
+}
+
+fn has_accepted(batch: &BatchView, message: ResentMessage) -> bool {
+    batch.events().any(|event| match event {
+        Event::Forwarded { run, ranges, .. } => {
+            run == message.run && ranges.iter().any(|range| range.contains(message.number))
+        }
+        _ => false,
+    })
 }
 
 fn is_resent_in(batch: &BatchView, seq: Seq) -> bool {

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use nsquorum_api::Id;
 use nsquorum_api::forward::FirstVerdict;
-use nsquorum_ids::{Gap, Mark};
+use nsquorum_ids::Mark;
 use nsquorum_protocol::GivenKeys;
-use nsquorum_topic::{NewestAccepted, RunId, Seq};
+use nsquorum_topic::{MessageIds, NewestAccepted, RunId, Seq};
 use tokio::sync::oneshot;
 
 use super::rig::{DEDUP, Rig, checked};
@@ -63,7 +63,7 @@ fn start_naming(
         run: RunId::new(run),
         account: 0,
         newest: named,
-        mark: None,
+        mark: rig.promises.mark,
         sources: (first..).take(words.split(' ').count()).map(source).collect(),
     };
     rig.forwarding = Some(Forwarding::Inbound(Arc::new(forwarded)));
@@ -258,10 +258,8 @@ fn resend_after(rig: &mut Rig, first_verdict: FirstVerdict, timestamp: u64, word
 
 /// The topic's present messages become those of a restored backup.
 pub(super) fn restore_here(rig: &mut Rig) {
-    rig.roles.set_gaps(vec![Gap {
-        after: Mark::without_log(0),
-        last_id: rig.group.state.next_seq().get() - 1,
-    }]);
+    let next = rig.group.state.next_seq();
+    rig.roles.set_message_ids(MessageIds::with_steps([(next, next.get())]));
 }
 
 fn with_conflicts(conflict: &str) -> Rig {
@@ -331,5 +329,44 @@ fn a_resend_ignores_only_a_conflict_that_was_ignored_before() {
     assert!(!resend_after(&mut rig, FirstVerdict::Stored, 9_000, "a//2"));
     assert!(!resend_after(&mut rig, FirstVerdict::Other, 11_000, "a//2"));
     assert!(resend_after(&mut rig, FirstVerdict::Ignored, 11_001, "a//2"));
+    assert_eq!(rig.stored(), "a");
+}
+
+#[test]
+fn a_keeping_host_gets_back_what_conflicts_with_a_key_from_before_the_restore() {
+    let mut rig = with_conflicts("ignore");
+    rig.publish("a");
+    restore_here(&mut rig);
+    rig.publish("b");
+    assert!(resend_after(&mut rig, FirstVerdict::Stored, 10_000, "c"));
+    rig.promises.are_resent = false;
+    let mut refused_of = |run, mark| {
+        rig.promises.mark = mark;
+        let Ok(Receipt::Forwarded { refused, .. }) = forward(&mut rig, run, 1, "a a//2 b//2 c//2") else {
+            panic!("no verdict");
+        };
+        refused.iter().map(|refusal| refusal.number).collect::<Vec<_>>()
+    };
+    assert_eq!(refused_of(7, Some(Mark::default())), [2, 4]);
+    assert!(refused_of(8, None).is_empty());
+}
+
+#[test]
+fn a_resent_message_is_no_second_use_of_its_own_key_when_the_topic_has_forgotten_its_run() {
+    let mut rig = with_conflicts("refuse");
+    assert_eq!(forward(&mut rig, 7, 1, "a"), ALL_ACCEPTED);
+    // Each of these runs has a duplicate, and stores nothing.
+    for run in 100..4_300 {
+        drop(start_forward(&mut rig, run, 1, "a"));
+    }
+    rig.settle();
+    assert!(rig.group.state.accepted_of(RunId::new(7)).is_none());
+    restore_here(&mut rig);
+    rig.promises.are_resent = true;
+    rig.promises.first_verdict = FirstVerdict::Stored;
+    rig.promises.forget_keys();
+    // The time on the way makes it seem later than its first arrival.
+    rig.timestamp += 1;
+    assert_eq!(forward(&mut rig, 7, 1, "a"), ALL_ACCEPTED);
     assert_eq!(rig.stored(), "a");
 }
