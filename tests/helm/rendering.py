@@ -118,3 +118,8 @@ def mounted_claims(pod):
     claims = {volume["name"]: volume.get("persistentVolumeClaim") for volume in pod["volumes"]}
     mounts = pod["containers"][0]["volumeMounts"]
     return {mount["mountPath"]: claims[mount["name"]]["claimName"] for mount in mounts if claims[mount["name"]]}
+
+
+def variable_sources(pod):
+    """The reference to a ConfigMap's key of each variable of the pod's first container."""
+    return {variable["name"]: variable["valueFrom"]["configMapKeyRef"] for variable in pod["containers"][0]["env"]}

@@ -21,6 +21,7 @@ from rendering import (
     mounted_claims,
     pod_specs,
     template,
+    variable_sources,
 )
 
 ALL_PODS = {"backup": {"enabled": True}, "restorePoints": {"enabled": True}, "topics": TOPICS}
@@ -221,13 +222,21 @@ class Restoring(unittest.TestCase):
         flags = [f"--data-path={path}" for path in paths]
         self.assertEqual(["recover", *flags, "--into=/data", "--yes"], pod["containers"][0]["args"])
 
+    def test_replaced_survivors_stop_the_job_without_a_look_at_kubernetes(self):
+        for survivor, later_generation in ("data-nsquorum-1", 1), ("data-1-nsquorum-2", 2):
+            pod = self.job_pod(template({"restore": {"enabled": True, "generation": 3, "survivors": [survivor]}}))
+            reference = variable_sources(pod)["NSQUORUM_REFUSAL"]
+            name = f"ConfigMap/{reference['name']}"
+            self.assertIn(reference["key"], template({"restore": {"generation": later_generation}})[name]["data"])
+            self.assertNotIn(name, template({"restore": {"generation": later_generation - 1}}))
+
     def stopped_generations(self, restore):
         """The generations, up to 3, whose nodes get a refusal from the objects that outlive these values."""
         objects = template(ALL_PODS | {"restore": restore})
         stopped = []
         for generation in range(4):
             [container] = node_pod({"restore": {"generation": generation}})["spec"]["containers"]
-            [variable] = [variable for variable in container["env"] if variable["name"] == "NSQUORUM_FORWARD_KEEP"]
+            [variable] = [variable for variable in container["env"] if variable["name"] == "NSQUORUM_REFUSAL"]
             reference = variable["valueFrom"]["configMapKeyRef"]
             self.assertTrue(reference["optional"])
             if config_map := objects.get(f"ConfigMap/{reference['name']}"):

@@ -16,6 +16,7 @@ from rendering import (
     mounted_claims,
     pod_specs,
     template,
+    variable_sources,
 )
 
 # The values for each component, in the order in which a kustomization lists the components.
@@ -80,6 +81,18 @@ def without_kustomize_details(objects):
     return objects
 
 
+def without_check_of_generations(objects):
+    """The chart stops all earlier generations, so it needs no second number."""
+    objects.pop("ConfigMap/nsquorum-nodes-ran-in-generation-2", None)
+    if replaced := objects.get("ConfigMap/nsquorum-replaced-data-1"):
+        del replaced["data"]["asPrevious"]
+    if objects.pop("ConfigMap/nsquorum-nodes-ran-in-generation-0", None):
+        for name in "Job/nsquorum-restore-2", "CronJob/nsquorum-restore":
+            [pod] = pod_specs(objects[name])
+            del pod["containers"][0]["env"]
+    return objects
+
+
 def comparable(objects):
     """The objects as text, with the lists sorted whose order means nothing."""
     for pod in pod_specs(objects):
@@ -101,7 +114,7 @@ class SameObjects(unittest.TestCase):
             self.assert_variables_follow_those_they_use(chart)
             # Of the manifests only production restores by generations. Another variable would shift users' patches.
             variables = chart["StatefulSet/nsquorum"]["spec"]["template"]["spec"]["containers"][0]["env"]
-            [guard] = [variable for variable in variables if variable["name"] == "NSQUORUM_FORWARD_KEEP"]
+            [guard] = [variable for variable in variables if variable["name"] == "NSQUORUM_REFUSAL"]
             variables.remove(guard)
             manifests = without_kustomize_details(kustomize(base, components))
             self.assertEqual(comparable(manifests), comparable(chart))
@@ -142,7 +155,7 @@ class SameObjects(unittest.TestCase):
         values = merged({"scaleGuard": {"enabled": False}}, PRODUCTION, *chosen, values)
         chart = without_helm_details(template(values))
         chart.pop("PersistentVolumeClaim/nsquorum-backup", None)
-        manifests = kustomize("production", components)
+        manifests = without_check_of_generations(kustomize("production", components))
         del manifests["Secret/nsquorum"]
         if claim := manifests.get(RESTORED_CLAIM):
             del claim["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/prune"]
@@ -177,3 +190,15 @@ class SameObjects(unittest.TestCase):
         key = "--encryption-key-file=/etc/nsquorum-encryption/keys"
         self.assertEqual(["recover", "--data-path=/survivor", "--into=/data", "--yes", key], container["args"])
         self.assertEqual({"/survivor": "data-1-nsquorum-2", "/data": "data-2-nsquorum-0"}, mounted_claims(pod))
+        guard = {"name": "nsquorum-replaced-data-1", "key": "refusal", "optional": True}
+        self.assertEqual(guard, variable_sources(pod)["NSQUORUM_REFUSAL_CLAIM"])
+
+    def test_the_job_needs_an_unused_generation_and_a_previous_one_that_has_run_and_is_not_replaced(self):
+        afterwards = kustomize("production", ["backup", "restored"])
+        for component in "restoring", "recovering":
+            [pod] = pod_specs(kustomize("production", ["backup", component])["Job/nsquorum-restore-2"])
+            sources = variable_sources(pod)
+            needed = {"name": "nsquorum-nodes-ran-in-generation-1", "key": "asNew"}
+            self.assertEqual(needed, sources["PREVIOUS_HAS_RUN"])
+            for reference in sources["NSQUORUM_REFUSAL_NEW"], sources["NSQUORUM_REFUSAL_OLD"]:
+                self.assertIn(reference["key"], afterwards[f"ConfigMap/{reference['name']}"]["data"])

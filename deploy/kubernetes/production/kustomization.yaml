@@ -21,10 +21,9 @@ patches:
     - op: add
       path: /spec/template/spec/containers/0/env/-
       value: {name: NSQUORUM_CLOSE_CONSUMERS_AFTER, value: 10s}
-    # Unset until a restore has replaced these volumes. A node then prints the text, which is not a duration, and exits.
-    # No member of a cluster needs this setting.
+    # Unset until a restore has replaced these volumes. A node then prints the text, and exits.
     - op: add
       path: /spec/template/spec/containers/0/env/-
       value:
-        name: NSQUORUM_FORWARD_KEEP
+        name: NSQUORUM_REFUSAL
         valueFrom: {configMapKeyRef: {name: nsquorum-replaced-data, key: refusal, optional: true}}

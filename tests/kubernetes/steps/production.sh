@@ -261,7 +261,7 @@ nodes_refuse() {
     local i
     eventually shows '^2 2 2$' node_pods 'status.containerStatuses[0].lastState.terminated.exitCode'
     for i in 0 1 2; do
-        eventually shows "A restore has replaced this volume.*ConfigMap $1\"" q logs "nsquorum-$i"
+        eventually shows "A restore has replaced this volume.*ConfigMap $1$" q logs "nsquorum-$i"
     done
     same 'false false false' "$(node_pods 'status.containerStatuses[0].ready')"
     echo "refused: $(q logs nsquorum-0)"

@@ -116,6 +116,20 @@ switch_to() {
     apply_production "${@:2}"
 }
 
+# job_refuses COMPONENT GENERATIONS CAUSE: the Job fails, or cannot start. It and its claim are deleted.
+job_refuses() {
+    local generation=${2%%,*}
+    setting generations "$2"
+    apply_production "$1"
+    eventually shows "$3" refusal_of "nsquorum-restore-$generation"
+    q delete "job/nsquorum-restore-$generation" "pvc/data-$generation-nsquorum-0" > /dev/null
+}
+
+refusal_of() {
+    q get pods -l "job-name=$1" -o 'jsonpath={.items[*].status.containerStatuses[0].state.waiting.message}'
+    q logs "job/$1"
+}
+
 # Restores the backup that the last release has made.
 step_restore_manifests() {
     local queue=moved before
@@ -134,7 +148,18 @@ step_restore_manifests() {
     nodes_refuse nsquorum-replaced-data-1
     switch_to ''
     nodes_refuse nsquorum-replaced-data
-    switch_to 2,1 restored
+
+    event "a restore names the wrong generation or survivor"
+    q delete statefulset nsquorum --cascade=foreground > /dev/null
+    setting generations 2,2
+    apply_production recovering # its two claims share a machine, unlike those of a restore
+    job_fails nsquorum-restore-2 'has been used'
+    q delete job nsquorum-restore-2 > /dev/null
+    job_refuses restoring 3,1 'an earlier restore has replaced'
+    job_refuses restoring 4,3 'nsquorum-nodes-ran-in-generation-3" not found'
+    job_refuses recovering 5,2 'A restore has replaced this volume.*nsquorum-replaced-data-1$'
+    setting generations 2,1
+    apply_production restored
     healthy 3
     has_ledger
 

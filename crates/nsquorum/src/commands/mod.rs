@@ -62,6 +62,9 @@ use nsquorum_node::serve;
 
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("BUILT_FROM"), ")");
 
+/// The Kubernetes manifests set such variables for pods that must not use their volumes, one for each cause.
+const REFUSAL_PREFIX: &[u8] = b"NSQUORUM_REFUSAL";
+
 #[derive(Debug, Parser)]
 #[command(name = "nsquorum", version = VERSION, about, after_help = exit::HELP)]
 struct Cli {
@@ -155,6 +158,16 @@ enum Command {
 
 /// Parses the arguments and carries the command out.
 pub(crate) fn run() -> Exit {
+    let mut is_refused = false;
+    for (name, refusal) in std::env::vars_os() {
+        if name.as_encoded_bytes().starts_with(REFUSAL_PREFIX) && !refusal.is_empty() {
+            complain(&refusal.to_string_lossy());
+            is_refused = true;
+        }
+    }
+    if is_refused {
+        return Exit::Usage;
+    }
     let mut arguments = std::env::args_os();
     // The first argument counts as a name too: a container's command, such as `/nsqd`, follows the image's entry point.
     for _ in 0..2 {

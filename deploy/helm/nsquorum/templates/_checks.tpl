@@ -158,7 +158,7 @@ ConfigMap. Only a namespace that Helm has yet to create needs the second lookup,
 {{/* checkStatefulSet cannot tell old claims after a first attempt at a restore, which has removed the StatefulSet. */}}
 {{- define "nsquorum.checkSurvivors" }}
   {{- range (.Values.restore).survivors }}
-    {{- $name := regexReplaceAll "-nsquorum-[0-9]+$" . "" | printf "nsquorum-replaced-%s" }}
+    {{- $name := include "nsquorum.replacedNameOfClaim" . }}
     {{- if lookup "v1" "ConfigMap" $.Release.Namespace $name }}
       {{- include "nsquorum.refuse" (list
         (printf "restore.survivors names %s, which a restore has replaced. It lacks all messages published since." .)

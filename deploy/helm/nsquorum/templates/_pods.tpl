@@ -37,6 +37,11 @@ data{{ with (.Values.restore).generation }}-{{ int . }}{{ end }}
 nsquorum-replaced-data{{ with . }}-{{ int . }}{{ end }}
 {{- end }}
 
+{{/* The same for the generation of the given claim. */}}
+{{- define "nsquorum.replacedNameOfClaim" -}}
+nsquorum-replaced-{{ regexReplaceAll "-nsquorum-[0-9]+$" . "" }}
+{{- end }}
+
 {{/* Keeps a pod off the machines that have a node. */}}
 {{- define "nsquorum.awayFromNodes" -}}
 affinity:

@@ -2,9 +2,8 @@
 {{- define "nsquorum.settings" -}}
 NSQUORUM_AUDIT_TOPIC: {value: nsquorum-audit}
 
-# Unset until a restore has replaced these volumes. A node then prints the text, which is not a duration, and exits.
-# No member of a cluster needs this setting.
-NSQUORUM_FORWARD_KEEP:
+# Unset until a restore has replaced these volumes. A node then prints the text, and exits.
+NSQUORUM_REFUSAL:
   valueFrom:
     configMapKeyRef:
       name: {{ include "nsquorum.replacedName" (.Values.restore).generation }}

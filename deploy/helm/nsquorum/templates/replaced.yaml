@@ -27,6 +27,7 @@ data:
   refusal: >-
     A restore has replaced this volume, which lacks all messages published since.
     To go forward, delete the StatefulSet nsquorum and apply the newest generation again.
+    To recover, name claims on which the nodes last ran, and raise the generation.
     If no restore has run, or to use this volume anyway, delete the ConfigMap {{ $name }}
 {{- end }}
 {{- end }}

@@ -52,6 +52,13 @@ spec:
     - {{ quote . }}
     {{- end }}
     {{- include "nsquorum.container" . | nindent 4 }}
+    # Stops the Job if a restore has replaced the survivors. `recover` itself refuses a mix of generations.
+    {{- with first .Values.restore.survivors }}
+    env:
+    - name: NSQUORUM_REFUSAL
+      valueFrom:
+        configMapKeyRef: {name: {{ include "nsquorum.replacedNameOfClaim" . }}, key: refusal, optional: true}
+    {{- end }}
     resources: {requests: {cpu: 100m, memory: 512Mi}}
     volumeMounts:
     - {name: data, mountPath: /data}

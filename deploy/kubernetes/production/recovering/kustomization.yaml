@@ -20,8 +20,20 @@ patches:
     - op: replace
       path: /spec/template/spec/volumes/0
       value: {name: survivor, persistentVolumeClaim: {claimName: ""}}
+    # Stops the Job if a restore has replaced the survivor.
+    - op: add
+      path: /spec/template/spec/containers/0/env/-
+      value:
+        name: NSQUORUM_REFUSAL_CLAIM
+        valueFrom: {configMapKeyRef: {name: nsquorum-replaced-VOLUME, key: refusal, optional: true}}
 replacements:
 - source: {kind: ConfigMap, name: settings, fieldPath: data.survivor}
   targets:
   - select: {kind: Job, labelSelector: app.kubernetes.io/name=nsquorum-restore}
     fieldPaths: ["spec.template.spec.volumes.[name=survivor].persistentVolumeClaim.claimName"]
+- source: {kind: ConfigMap, name: settings, fieldPath: data.survivor, options: {delimiter: -nsquorum-, index: 0}}
+  targets:
+  - select: {kind: Job, labelSelector: app.kubernetes.io/name=nsquorum-restore}
+    fieldPaths:
+    - spec.template.spec.containers.0.env.[name=NSQUORUM_REFUSAL_CLAIM].valueFrom.configMapKeyRef.name
+    options: {delimiter: "-", index: 2}

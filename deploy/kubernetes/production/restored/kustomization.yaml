@@ -3,7 +3,7 @@
 # ran before, whose nodes no longer start.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-resources: [replaced.yaml]
+resources: [replaced.yaml, ran.yaml]
 patches:
 - target: {kind: StatefulSet, name: nsquorum}
   patch: |
@@ -27,12 +27,15 @@ replacements:
     options: {delimiter: "-", index: 1}
   - select: {kind: StatefulSet, name: nsquorum}
     fieldPaths:
-    - spec.template.spec.containers.[name=nsquorum].env.[name=NSQUORUM_FORWARD_KEEP].valueFrom.configMapKeyRef.name
+    - spec.template.spec.containers.[name=nsquorum].env.[name=NSQUORUM_REFUSAL].valueFrom.configMapKeyRef.name
     options: {delimiter: "-", index: 3} # past the end of nsquorum-replaced-data, so the number is appended
+  - select: {kind: ConfigMap, name: nsquorum-nodes-ran-in-generation-GENERATION}
+    fieldPaths: [metadata.name]
+    options: {delimiter: "-", index: 5}
 - source: {kind: ConfigMap, name: settings, fieldPath: data.generations, options: {delimiter: ",", index: 1}}
   targets:
   - select: {kind: ConfigMap, name: nsquorum-replaced-data-PREVIOUS}
-    fieldPaths: [data.refusal, metadata.name]
+    fieldPaths: [data.refusal, data.asPrevious, metadata.name]
     options: {delimiter: "-", index: 3}
 - source: {kind: StatefulSet, name: nsquorum, fieldPath: spec.volumeClaimTemplates.0.metadata.name}
   targets:

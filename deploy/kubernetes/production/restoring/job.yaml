@@ -11,6 +11,15 @@ metadata:
     kustomize.toolkit.fluxcd.io/prune: disabled
 spec: {}
 ---
+# Generation 0 can always be the previous one, also at a new site.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: nsquorum-nodes-ran-in-generation-0
+  namespace: nsquorum
+data:
+  asNew: The first number of `generations` must be above 0.
+---
 # It has no time to live, because self-healing would create it again. A second run would refuse the filled volume.
 apiVersion: batch/v1
 kind: Job

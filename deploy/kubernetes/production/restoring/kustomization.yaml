@@ -42,7 +42,48 @@ patches:
           - topologyKey: kubernetes.io/hostname
             labelSelector:
               matchLabels: {app.kubernetes.io/name: nsquorum}
+# ../restored stops the nodes of the previous generation only, so the Job checks both numbers. It fails if the new
+# generation has run, or the previous one is already replaced. It does not start unless the previous one has run.
+- target: {kind: CronJob, name: nsquorum-restore}
+  patch: |
+    apiVersion: batch/v1
+    kind: CronJob
+    metadata:
+      name: nsquorum-restore
+    spec:
+      jobTemplate:
+        spec:
+          template:
+            spec:
+              containers:
+              - name: restore
+                env:
+                - name: NSQUORUM_REFUSAL_NEW
+                  valueFrom:
+                    configMapKeyRef: {name: nsquorum-nodes-ran-in-generation-GENERATION, key: asNew, optional: true}
+                - name: NSQUORUM_REFUSAL_OLD
+                  valueFrom:
+                    configMapKeyRef: {name: nsquorum-replaced-data-PREVIOUS, key: asPrevious, optional: true}
+                - name: PREVIOUS_HAS_RUN
+                  valueFrom:
+                    configMapKeyRef: {name: nsquorum-nodes-ran-in-generation-PREVIOUS, key: asNew}
 replacements:
+- source: {kind: ConfigMap, name: settings, fieldPath: data.generations, options: {delimiter: ",", index: 0}}
+  targets:
+  - select: {kind: CronJob, name: nsquorum-restore}
+    fieldPaths:
+    - spec.jobTemplate.spec.template.spec.containers.0.env.[name=NSQUORUM_REFUSAL_NEW].valueFrom.configMapKeyRef.name
+    options: {delimiter: "-", index: 5}
+- source: {kind: ConfigMap, name: settings, fieldPath: data.generations, options: {delimiter: ",", index: 1}}
+  targets:
+  - select: {kind: CronJob, name: nsquorum-restore}
+    fieldPaths:
+    - spec.jobTemplate.spec.template.spec.containers.0.env.[name=NSQUORUM_REFUSAL_OLD].valueFrom.configMapKeyRef.name
+    options: {delimiter: "-", index: 3}
+  - select: {kind: CronJob, name: nsquorum-restore}
+    fieldPaths:
+    - spec.jobTemplate.spec.template.spec.containers.0.env.[name=PREVIOUS_HAS_RUN].valueFrom.configMapKeyRef.name
+    options: {delimiter: "-", index: 5}
 - source: {kind: CronJob, name: nsquorum-restore, fieldPath: spec.jobTemplate.spec}
   targets:
   - select: {kind: Job, labelSelector: app.kubernetes.io/name=nsquorum-restore}

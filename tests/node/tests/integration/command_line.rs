@@ -366,3 +366,18 @@ async fn pub_names_a_duplicate_and_tail_lets_a_message_fail() {
     assert_eq!(shell.must("tail orders --channel ledger -n 2 --requeue"), "one\none\n");
     shell.until_shown("dead list orders ledger", id.as_str().unwrap()).await;
 }
+
+#[test]
+fn a_command_prints_every_refusal_of_its_environment_and_does_nothing() {
+    let version = |refusals: &[(&str, &str)]| {
+        let mut command = Command::new(nsquorum_program().unwrap());
+        command.arg("--version").envs(refusals.iter().copied());
+        command.output().unwrap()
+    };
+    assert!(version(&[("NSQUORUM_REFUSAL", "")]).status.success());
+    let refused = version(&[("NSQUORUM_REFUSAL", "replaced"), ("NSQUORUM_REFUSAL_NEW", "used")]);
+    assert_eq!(refused.status.code(), Some(2));
+    assert!(refused.stdout.is_empty());
+    let said = String::from_utf8(refused.stderr).unwrap();
+    assert!(said.contains("replaced") && said.contains("used"), "{said}");
+}
