@@ -155,6 +155,10 @@ fn family_options(name: &str, memtable_bytes: u64, cache: &Cache, purge_marks: &
         });
         // Files of ascending keys overlap no others, and would never be compacted.
         family.set_periodic_compaction_seconds(24 * 3600);
+        // Scattered keys overlap all files, so each merge of a few small memtables rewrites the whole first level.
+        family.set_max_bytes_for_level_base(16 << 20);
+        family.set_max_bytes_for_level_multiplier(4.0);
+        family.set_target_file_size_base(4 << 20);
     }
     family.set_block_based_table_factory(&table);
     if [LOG, STATE].contains(&name) {
