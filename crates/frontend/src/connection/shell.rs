@@ -48,6 +48,8 @@ const TURN_MAX: Duration = Duration::from_millis(1);
 /// How long the connection of a fast consumer rests between reads, at least; it writes nothing meanwhile. Clients write
 /// each `FIN` by itself, and waking for every few of them would be most of what a message costs.
 const REST: Duration = Duration::from_millis(1);
+/// A consumer is fast if its commands come within this time. On shared cores it pauses for longer than a rest.
+const FAST_WITHIN: Duration = Duration::from_millis(5);
 /// After so long without traffic the buffers are given back.
 const IDLE_AFTER: Duration = Duration::from_secs(1);
 /// How long, and for how many bytes, a connection that the server ends is read on, so that the client sees the last
@@ -169,7 +171,7 @@ struct Shell {
     input_ended: bool,
     /// The time of the last read, or the end of the last rest.
     read_at: Monotonic,
-    /// The last read came less than [`REST`] after that.
+    /// The last read came less than [`FAST_WITHIN`] after that.
     is_client_fast: bool,
     /// The results of the machine's publishes, in their order.
     tickets: VecDeque<PublishTicket>,
@@ -737,7 +739,7 @@ impl Shell {
             Poll::Ready(count) => {
                 let count = count?;
                 self.input_ended = count == 0;
-                self.is_client_fast = now.monotonic.since(self.read_at) < REST;
+                self.is_client_fast = now.monotonic.since(self.read_at) < FAST_WITHIN;
                 self.read_at = now.monotonic;
                 self.metrics.read_bytes.increment(count as u64);
                 if let Some(room) = &self.room {

@@ -44,6 +44,8 @@ pub(super) struct SteadyCluster {
     pub(super) meter: TrafficMeter,
     /// Of all nodes. Only those that write entries or checkpoints count: a real disk is not synced for a commit mark.
     pub(super) syncs: u64,
+    pub(super) sync_every: Duration,
+    next_sync: Duration,
 }
 
 impl SteadyCluster {
@@ -86,6 +88,8 @@ impl SteadyCluster {
             nodes,
             meter,
             syncs: 0,
+            sync_every: Duration::ZERO,
+            next_sync: Duration::ZERO,
         };
         cluster.until("all nodes have announced themselves", |cluster| {
             let metadata = cluster.metadata();
@@ -108,11 +112,17 @@ impl SteadyCluster {
         self.now += time;
         self.mesh.advance(time);
         while self.mesh.step() {}
+        let is_sync_due = self.now >= self.next_sync;
+        if is_sync_due {
+            self.next_sync = self.now + self.sync_every;
+        }
         for node in &self.nodes {
             trace::place(self.now, Some(node.id));
-            self.syncs += u64::from(node.store.pending_bytes() > 0);
-            for _ in 0..node.store.waiting() {
-                node.running.enter(|| node.store.step());
+            if is_sync_due {
+                self.syncs += u64::from(node.store.pending_bytes() > 0);
+                for _ in 0..node.store.waiting() {
+                    node.running.enter(|| node.store.step());
+                }
             }
             if millis > 0 {
                 node.running.run_for(Duration::from_millis(millis as u64));

@@ -89,7 +89,7 @@ impl Load {
         while cluster.now() < end {
             if self.dice.below(interval.div_duration_f64(STEP) as u64) == 0 {
                 let topic = self.dice.pick(&self.topics);
-                self.publish(&cluster.nodes[*self.dice.pick(&topic.client_nodes)], &topic.name);
+                self.publish(&cluster.nodes[*self.dice.pick(&topic.client_nodes)], &topic.name, 1);
                 count += 1;
             }
             cluster.step();
@@ -100,24 +100,36 @@ impl Load {
     /// How long one message takes until it is acknowledged and delivered.
     pub(super) fn time_one(&self, cluster: &mut SteadyCluster) -> Result<Duration> {
         let began = cluster.now();
-        self.publish(&cluster.nodes[0], &self.topics[0].name);
+        self.publish(&cluster.nodes[0], &self.topics[0].name, 1);
         cluster.until("a message arrives", |_| self.has_arrived())?;
         Ok(cluster.now() - began)
     }
 
-    fn publish(&self, node: &Node, topic: &TopicName) {
-        let (broker, receipts) = (node.broker(), Arc::clone(&self.receipts));
-        let number = receipts.lock().deliveries.len() as u64;
-        receipts.lock().deliveries.push(0);
+    /// Publishes so many messages at once, and waits until the consumers have them.
+    pub(super) fn drain(&self, cluster: &mut SteadyCluster, count: u32) -> Result<()> {
+        self.publish(&cluster.nodes[0], &self.topics[0].name, usize::try_from(count)?);
+        cluster.until("the backlog arrives", |_| self.has_arrived())
+    }
+
+    fn next_body(&self) -> Bytes {
+        let mut receipts = self.receipts.lock();
+        let number = receipts.deliveries.len() as u64;
+        receipts.deliveries.push(0);
         let mut body = vec![0; if self.is_billing { BILLING_BYTES } else { MESSAGE_BYTES }];
         body[..size_of::<u64>()].copy_from_slice(&number.to_be_bytes());
+        body.into()
+    }
+
+    fn publish(&self, node: &Node, topic: &TopicName, count: usize) {
+        let (broker, receipts) = (node.broker(), Arc::clone(&self.receipts));
         let ticket = node.running.enter(|| {
             let now = LogTime::new(broker.environment().clock.wall().as_nanos());
-            broker.publish(topic, vec![NewMessage::new(Bytes::from(body), now)], None)
+            let messages = (0..count).map(|_| NewMessage::new(self.next_body(), now));
+            broker.publish(topic, messages.collect(), None)
         });
         drop(spawn(node, async move {
             ticket.await?;
-            receipts.lock().acknowledged += 1;
+            receipts.lock().acknowledged += count;
             Ok(())
         }));
     }

@@ -26,6 +26,7 @@ const SETTLING: Duration = Duration::from_secs(5);
 const WARM_UP: Duration = Duration::from_secs(2);
 /// A multiple of the intervals of heartbeats and of the monitors' reports.
 const COUNTED: Duration = Duration::from_secs(6);
+const BACKLOG: u32 = 10_000;
 const BURSTS_WATCHED_MS: u32 = 1000;
 const CONSOLE_POLL: Duration = Duration::from_secs(2);
 
@@ -46,6 +47,9 @@ pub(crate) struct Arguments {
     /// A round trip between nodes takes 10 ms.
     #[arg(long)]
     distant: bool,
+    /// Each node syncs only every so many milliseconds, so commits are as slow as on an overloaded node.
+    #[arg(long, value_name = "MS", default_value_t = 0)]
+    sync_every: u64,
     /// Chooses the times and topics of the messages, and the nodes of the clients.
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -83,14 +87,20 @@ fn count(arguments: &Arguments) -> Result<()> {
     Footprint::of(cluster)?.print_growth(&empty, "per topic", f64::from(arguments.topics));
 
     load.subscribe(cluster);
+    cluster.sync_every = Duration::from_millis(arguments.sync_every);
     load.publish_for(cluster, WARM_UP);
     print_work(cluster, "per 1000 messages", |cluster| {
         Ok(f64::from(load.publish_for(cluster, COUNTED)) / 1000.0)
     })?;
+    cluster.sync_every = Duration::ZERO;
     for (heading, pause) in [("after a quiet second", 1000), ("after a short pause", 100)] {
         cluster.pass(Duration::from_millis(pause));
         println!("{heading}: ms to a delivery: {}", load.time_one(cluster)?.as_millis());
     }
+    print_work(cluster, "per 1000 drained messages", |cluster| {
+        load.drain(cluster, BACKLOG)?;
+        Ok(f64::from(BACKLOG) / 1000.0)
+    })?;
     cluster.pass(SETTLING);
     ensure!(
         load.has_arrived(),

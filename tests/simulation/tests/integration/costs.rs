@@ -37,6 +37,8 @@ fn out_of_bounds(printed: &str, expected: [u32; 4]) -> Vec<&'static str> {
 fn messages_of_one_topic_stay_within_their_bounds_and_the_counts_repeat() {
     let printed = costs(&["--topics=1"]);
     assert_eq!(out_of_bounds(&printed, OF_ONE_TOPIC), [""; 0], "{printed}");
+    let drained = count(&printed, "per 1000 drained messages: entries");
+    assert!(drained <= 0.5, "{printed}");
     assert_eq!(costs(&["--topics=1"]), printed);
 }
 
@@ -51,6 +53,12 @@ fn a_light_billing_load_takes_about_one_compressed_entry_a_message() {
     let printed = costs(&["--topics=20", "--billing"]);
     assert!(count(&printed, "per 1000 messages: entries") <= 1200.0, "{printed}");
     assert!(count(&printed, "per 1000 messages: raft bytes") <= 1e6, "{printed}");
+}
+
+#[test]
+fn messages_share_entries_when_commits_are_slow() {
+    let printed = costs(&["--topics=30", "--sync-every=50"]);
+    assert!(count(&printed, "per 1000 messages: entries") <= 650.0, "{printed}");
 }
 
 #[test]

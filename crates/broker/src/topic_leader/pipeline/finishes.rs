@@ -13,6 +13,9 @@ use nsquorum_topic::{ChannelIncarnation, DropCause, Seq};
 pub(in crate::topic_leader) const FINISH_LINGER: Duration = Duration::from_millis(5);
 /// On a busy node so many FINs wait for [`BUSY_LINGER`]. More are worth an entry, and too many to lose in a crash.
 pub(in crate::topic_leader) const BUSY_FINISHES_MAX: usize = 16;
+/// So many FINs within [`FINISH_LINGER`] mean that a backlog drains. Each entry wakes several threads on every replica.
+pub(in crate::topic_leader) const DRAIN_FINISHES_MIN: usize = 128;
+pub(in crate::topic_leader) const DRAIN_LINGER: Duration = Duration::from_millis(25);
 /// Finished numbers that do not wait any longer.
 const FINISHES_WAITING_MAX: usize = 4096;
 
@@ -107,8 +110,13 @@ impl WaitingFinishes {
         if self.is_held {
             return None;
         }
-        let may_wait_long = self.is_node_busy && self.count <= BUSY_FINISHES_MAX;
-        let linger = if may_wait_long { BUSY_LINGER } else { FINISH_LINGER };
+        let linger = if self.is_node_busy && self.count <= BUSY_FINISHES_MAX {
+            BUSY_LINGER
+        } else if self.count >= DRAIN_FINISHES_MIN {
+            DRAIN_LINGER
+        } else {
+            FINISH_LINGER
+        };
         Some(self.since? + linger)
     }
 

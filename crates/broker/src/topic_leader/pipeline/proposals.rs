@@ -23,6 +23,7 @@ use tokio::sync::oneshot;
 
 use super::batch_content::{BatchContent, CommandResult, Mark, Request, Stored, Verdict, deferred_in, number_of};
 use super::finishes::{FinishKind, WaitingFinishes, of_channel};
+use super::overload::{Commit, GATHERED_MAX, Overload};
 use crate::leases::LeaseEvent;
 use crate::publish::{PublishError, Receipt};
 use crate::refusals::{no_topic, unavailable};
@@ -78,8 +79,12 @@ pub(in crate::topic_leader) struct Pipeline {
     round_trip: Option<Duration>,
     /// When the batch was proposed that was accepted in this step.
     accepted_since: Option<Monotonic>,
+    /// Of the last accepted batch, up to [`GATHERED_MAX`].
+    accepted_messages: usize,
     /// From proposal to acceptance, of the last batch.
     took: Duration,
+    is_node_busy: bool,
+    overload: Option<Overload>,
     requeues: VecDeque<Event>,
     under_way: VecDeque<Proposed>,
     /// A proposal was refused or void: wait until nothing is under way, then propose again.
@@ -117,6 +122,13 @@ const fn changes_verdicts(event: &Event) -> bool {
 
 const fn creates_channel(event: &Event) -> bool {
     matches!(event, Event::CreateChannel { .. } | Event::OpenChannel { .. })
+}
+
+/// Counts up to [`GATHERED_MAX`]. A request that stores nothing counts as one message.
+fn few_messages<'a>(requests: impl IntoIterator<Item = &'a Request>) -> usize {
+    let first = requests.into_iter().take(GATHERED_MAX);
+    let count: u64 = first.map(|request| request.message_count().max(1)).sum();
+    usize::try_from(count).unwrap_or(usize::MAX).min(GATHERED_MAX)
 }
 
 impl Pipeline {
@@ -197,6 +209,7 @@ impl Pipeline {
 
     /// Whether this node proposes to many topics.
     pub(in crate::topic_leader) const fn set_node_busy(&mut self, is_busy: bool) {
+        self.is_node_busy = is_busy;
         self.finishes.set_node_busy(is_busy);
     }
 
@@ -529,6 +542,14 @@ impl Pipeline {
         if self.is_stalled || self.is_dropping() {
             return None;
         }
+        if let Some(overload) = self.overload
+            && let waiting @ 1..GATHERED_MAX = few_messages(&self.requests)
+        {
+            if !self.under_way.is_empty() {
+                return None;
+            }
+            return Some(overload.wait_ends_at(waiting).max(self.not_before));
+        }
         if self.under_way.len() >= under_way_max || self.is_gathering() {
             return self.fills_link_at().map(|at| at.max(self.not_before));
         }
@@ -584,7 +605,9 @@ impl Pipeline {
         bytes_max: usize,
         header_room: usize,
     ) -> Option<Ready> {
-        self.took = self.accepted_since.take().map_or(self.took, |since| now.since(since));
+        if let Some(since) = self.accepted_since.take() {
+            self.note_commit(now.since(since), now);
+        }
         self.ready_at(under_way_max).filter(|at| *at <= now)?;
         let content = self.take(bytes_max);
         let builder = content.build(header_room, self.level);
@@ -604,6 +627,15 @@ impl Pipeline {
             builder,
             first_seq,
         })
+    }
+
+    fn note_commit(&mut self, took: Duration, now: Monotonic) {
+        self.took = took;
+        self.overload = None;
+        if self.is_node_busy && self.round_trip.is_none() {
+            let messages = self.accepted_messages;
+            self.overload = Overload::after(Commit { took, messages }, few_messages(&self.requests), now);
+        }
     }
 
     fn take(&mut self, bytes_max: usize) -> BatchContent {
@@ -701,6 +733,7 @@ impl Pipeline {
         let index = self.index_under_way(first_seq);
         let proposed = self.under_way.remove(index).expect("the index was just looked up");
         self.accepted_since = Some(proposed.at);
+        self.accepted_messages = few_messages(&proposed.content.requests);
         let mut stored = Vec::new();
         if index == 0 {
             stored.extend(proposed.content.marks.into_iter().map(Stored::from));

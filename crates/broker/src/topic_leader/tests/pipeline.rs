@@ -1,5 +1,7 @@
 //! What waits and what is under way.
 
+use std::time::Duration;
+
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation, Term};
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
@@ -12,7 +14,8 @@ use super::{at_ms, channel, message};
 use crate::publish::PublishError;
 use crate::topic_input::{BodyRoom, Publish};
 use crate::topic_leader::pipeline::{
-    BUSY_FINISHES_MAX, CommandResult, EventsMark, FINISH_LINGER, Mark, Pipeline, REFUSAL_PAUSE, Ready, Stored,
+    BUSY_FINISHES_MAX, CommandResult, DRAIN_FINISHES_MIN, DRAIN_LINGER, EventsMark, FINISH_LINGER, GATHERED_MAX, Mark,
+    Pipeline, REFUSAL_PAUSE, Ready, SLOW_COMMIT, Stored,
 };
 
 const NOW: Monotonic = Monotonic::from_nanos(1_000_000_000);
@@ -543,6 +546,50 @@ fn on_a_busy_node_a_few_finished_numbers_wait_longer_unless_somebody_waits_for_t
     hurried.hurry();
     assert!(next_at(&mut hurried, NOW).is_some());
     assert_eq!(hurried.ready_at(8), None);
+}
+
+#[test]
+fn the_finished_numbers_of_a_drain_wait_longer() {
+    let mut pipeline = started();
+    (1..DRAIN_FINISHES_MIN as u64).for_each(|seq| pipeline.finish(FIRST, Seq::new(seq), NOW));
+    assert_eq!(pipeline.ready_at(8), Some(NOW + FINISH_LINGER));
+    pipeline.finish(FIRST, Seq::new(999), NOW);
+    assert_eq!(pipeline.ready_at(8), Some(NOW + DRAIN_LINGER));
+}
+
+/// A batch with one message was proposed at `NOW`, and is accepted. So many other messages have come meanwhile.
+fn after_commit(is_node_busy: bool, waiting: usize) -> Pipeline {
+    let mut pipeline = started();
+    pipeline.set_node_busy(is_node_busy);
+    drop(publish(&mut pipeline, &["a"]));
+    let first = next(&mut pipeline).first_seq;
+    (0..waiting).for_each(|_| drop(publish(&mut pipeline, &["b"])));
+    pipeline.accepted(first);
+    pipeline
+}
+
+const SLOW: Duration = SLOW_COMMIT.saturating_add(Duration::from_millis(1));
+
+#[test]
+fn an_overloaded_node_waits_for_the_publisher_that_it_has_just_answered() {
+    let mut pipeline = after_commit(true, 1);
+    assert!(next_at(&mut pipeline, NOW + SLOW).is_none());
+    assert_eq!(pipeline.ready_at(8), Some(NOW + 2 * SLOW));
+    let _again = publish(&mut pipeline, &["c"]);
+    assert_eq!(bodies(next_at(&mut pipeline, NOW + SLOW).unwrap()), ["b", "c"]);
+    let _behind = ["d", "e"].map(|body| publish(&mut pipeline, &[body]));
+    assert_eq!(pipeline.ready_at(8), None);
+}
+
+#[test]
+fn nothing_waits_on_a_node_with_few_topics_or_quick_commits_nor_for_a_single_publisher_or_a_large_batch() {
+    assert!(next_at(&mut after_commit(false, 1), NOW + SLOW).is_some());
+    assert!(next_at(&mut after_commit(true, 1), NOW + SLOW_COMMIT).is_some());
+    assert!(next_at(&mut after_commit(true, GATHERED_MAX), NOW + SLOW).is_some());
+    let mut single = after_commit(true, 0);
+    assert!(next_at(&mut single, NOW + SLOW).is_none());
+    let _answer = publish(&mut single, &["b"]);
+    assert!(next_at(&mut single, NOW + SLOW).is_some());
 }
 
 #[test]
