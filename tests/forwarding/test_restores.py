@@ -211,6 +211,7 @@ class Restores(unittest.TestCase):
         self.begin(KEEP)
         self.cluster.create("reminders", "dedup_key=json:/number", "dedup_conflict=ignore")
         self.cluster.publish("reminders", ['{"number":1,"sum":10}'])
+        self.cluster.ask("channel", "empty", "reminders", "kept", "--yes")
         self.cluster.ask("backup", f"--to={self.vault}")
         release = ["key", "release", "reminders", f"--id={1:016x}", "--force", "--yes"]
         self.cluster.ask(*release)
