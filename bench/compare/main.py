@@ -21,9 +21,12 @@ import chart
 import forwarding
 import hosts
 import invoices
+import keys
 import memory
 import outcomes
 import protection
+import rates
+import rates_chart
 import restoring
 import table
 from cluster import Cluster, Failure
@@ -73,6 +76,11 @@ def parse() -> argparse.Namespace:
     again = commands.add_parser("report", help="make the table and the chart again from a run's folder")
     again.add_argument("folder", type=Path)
     again.add_argument("--without", action="append", default=[], metavar="COLUMN", help="leave out a column")
+    climbing = commands.add_parser("rates", help="the p99 of billing at rising fixed rates; takes --earlier before it")
+    add_to_rates = climbing.add_argument
+    add_to_rates("--of", type=some_of(rates.SYSTEMS), default=rates.SYSTEMS, help=f"some of {','.join(rates.SYSTEMS)}")
+    add_to_rates("--rates", type=at_least(1), nargs="+", default=rates.RATES, help="messages/s (100 to 16,000)")
+    add_to_rates("--each", type=at_least(0.1), default=20, metavar="SECONDS", help="at each rate (%(default)s)")
     soaking = commands.add_parser("soak", help="a steady rate on 50 billing topics with changing consumers")
     soaking.add_argument("--minutes", type=at_least(0.1), default=20, help="length of the load (%(default)s)")
     protecting = commands.add_parser("protection", help="what encryption, accounts and restore points cost")
@@ -82,7 +90,8 @@ def parse() -> argparse.Namespace:
     tracer = commands.add_parser("outcomes", help="what histories and given-up messages cost")
     weighing = commands.add_parser("memory", help="what a node and each of its topics take in memory")
     restorer = commands.add_parser("restore", help="what restoring one topic costs")
-    for each in (parser, soaking, protecting, forwarder, keeper, tracer, weighing, restorer):
+    ageing = commands.add_parser("keys", help="what up to ten million dedup keys cost")
+    for each in (parser, climbing, ageing, soaking, protecting, forwarder, keeper, tracer, weighing, restorer):
         text = "an empty or new folder on the disk to measure (a new one in the cache)"
         each.add_argument("--out", type=Path, default=argparse.SUPPRESS, help=text)
     for each in (parser, again):
@@ -140,6 +149,19 @@ def compare(options: argparse.Namespace) -> bool:
     return report(folder, "detail" in options, [])
 
 
+def climb(options: argparse.Namespace) -> bool:
+    programs = {name: main_program() for name in options.of if name not in PEERS}
+    if options.earlier is not None:
+        programs["earlier"] = program(options.earlier, "--earlier")
+    folder = new_folder(options)
+    ladder = rates.Ladder(folder, programs, sorted(options.rates), options.each, options.jvm_warm_up)
+    is_whole = ladder.run([name for name in options.of if name in PEERS])
+    if points := rates.read_points(folder):
+        (folder / "rates.svg").write_text(rates_chart.svg(points), "utf-8")
+        print(rates.markdown(points), end="")
+    return is_whole
+
+
 def soak(options: argparse.Namespace) -> bool:
     server, folder = main_program(), new_folder(options)
     with Cluster(folder / "nodes") as cluster, (folder / "soak.txt").open("w") as file:
@@ -164,6 +186,7 @@ def soak(options: argparse.Namespace) -> bool:
 SINGLE_RUNS = {
     "forwarding": forwarding.run,
     "hosts": hosts.run,
+    "keys": keys.run,
     "memory": memory.run,
     "outcomes": outcomes.run,
     "restore": restoring.run,
@@ -177,6 +200,8 @@ def main() -> bool:
         signal.signal(number, lambda received, _: sys.exit(128 + received))
     if options.command == "report":
         return report(options.folder, "detail" in options, options.without)
+    if options.command == "rates":
+        return climb(options)
     if options.command == "protection":
         protection.PARTS[options.part](main_program(), new_folder(options))
         return True

@@ -55,7 +55,10 @@ def teams(program: str, folder: Path) -> None:
     accounts = [f"--admin-tokens-file={folder}/tokens", "--require-accounts"]
     for what, flags, work, kind in [
         ("encrypted", encrypted, "", ""),
-        ("encrypted with keys", encrypted, "-billing", "json"),
+        ("encrypted, billing JSON", encrypted, "-billing", "json"),
+        ("the same with compression=on", encrypted, "-billing -compress", "json"),
+        ("encrypted, billing XML", encrypted, "-billing", "xml"),
+        ("the same with compression=on", encrypted, "-billing -compress", "xml"),
         ("1,000 accounts", accounts, "", ""),
     ]:
         with nodes(program, folder / "plain") as plain, nodes(program, folder / "costly", *flags) as costly:

@@ -121,6 +121,7 @@ def measure(topic: BackedUpTopic, gib: float) -> None:
     seconds = [used.seconds for used in alone]
     ratios = [one.seconds / other.seconds for one, other in zip(alone, whole, strict=True)]
     print(f"{gib} GiB: the topic takes {with_range(seconds)} s, {with_range(ratios)} times the cluster")
+    print(f"  the cluster takes {with_range([used.seconds for used in whole])} s")
     print(f"  the command's memory: {with_range([used.peak_mib for used in alone])} MiB", flush=True)
 
 

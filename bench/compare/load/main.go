@@ -41,7 +41,8 @@ type options struct {
 	system, topic, invoices, token                         string
 	addrs, httpAddrs, pids, dirs                           []string
 	topics, publishers, batch, size, rate, backlog, volume int
-	follower, defaults, billing, soak                      bool
+	count                                                  int64
+	follower, defaults, billing, soak, tls, compress       bool
 	duration, warmUp, pause                                time.Duration
 }
 
@@ -63,7 +64,10 @@ func parse() (o options) {
 	flag.IntVar(&o.backlog, "backlog", 0, "publish at most this many messages for each second, then measure the drain")
 	flag.StringVar(&o.invoices, "invoices", "", "json or xml: publish and consume the invoices on standard input")
 	flag.StringVar(&o.token, "token", "", "nsquorum: an account's token")
-	flag.BoolVar(&o.billing, "billing", false, "invoices: use the system's keys, order, kept log and compression")
+	flag.BoolVar(&o.tls, "tls", false, "nsquorum: use TLS, with any certificate")
+	flag.BoolVar(&o.compress, "compress", false, "nsquorum: with -billing, compress also on encrypted nodes")
+	flag.BoolVar(&o.billing, "billing", false, "use the system's keys, order, kept log and compression")
+	flag.Int64Var(&o.count, "count", 0, "random bodies: end the measurement after this many messages")
 	flag.IntVar(&o.volume, "volume", 0, "invoices: go on until this many MiB are published")
 	flag.DurationVar(&o.pause, "pause", 0, "wait this long before each publish")
 	flag.BoolVar(&o.follower, "follower", false, "nsquorum: connect to a follower")

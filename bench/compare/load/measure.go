@@ -226,14 +226,18 @@ func (l *load) measureDrain() figures {
 
 // closedLoop lets each publisher send again when it has its answer, and returns when all publishes are answered.
 func (l *load) closedLoop(duration time.Duration) {
-	end, backlog := now()+duration, int64(float64(l.backlog)*l.duration.Seconds())
+	end := now() + duration
+	countMax := l.count
+	if l.backlog > 0 {
+		countMax = int64(float64(l.backlog) * l.duration.Seconds())
+	}
 	each(l.publishers, l.publishers, func(i int) {
 		bodies := make([][]byte, l.batch)
 		for j := range bodies {
 			bodies[j] = randomBody(l.size)
 		}
-		for now() < end && (l.backlog == 0 || l.published.Load() < backlog) {
-			if l.backlog > 0 {
+		for now() < end && (countMax == 0 || l.published.Load() < countMax) {
+			if l.backlog > 0 || l.billing {
 				for _, body := range bodies {
 					l.ledger.stamp(body, 0)
 				}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -48,7 +49,9 @@ func (d *nsqDriver) get(node int, path string, answer any) error {
 	return json.Unmarshal(body, answer)
 }
 
+// keyRules are by the kind of invoices. Random bodies have none.
 var keyRules = map[string]string{
+	"":     "dedup_key=body",
 	"json": "dedup_key=json:/seller,json:/number&order_key=json:/customer",
 	"xml": "dedup_key=xml:/*/AccountingSupplierParty/Party/EndpointID,xml:/*/ID" +
 		"&order_key=xml:/*/AccountingCustomerParty/Party/EndpointID",
@@ -58,7 +61,13 @@ var keyRules = map[string]string{
 func (d *nsqDriver) create(topic string, node int) error {
 	path := "/topic/create?"
 	if d.billing {
-		path = fmt.Sprintf("/topic/configure?%s&order=on&keep=%s&dedup_window=%[2]s&", keyRules[d.invoices], keptFor)
+		path = fmt.Sprintf("/topic/configure?%s&keep=%s&dedup_window=%[2]s&", keyRules[d.invoices], keptFor)
+		if d.invoices != "" {
+			path += "order=on&"
+		}
+		if d.compress {
+			path += "compression=on&"
+		}
 	}
 	if err := d.post(node, path+"topic="+topic); err != nil {
 		return err
@@ -144,6 +153,14 @@ func (d *nsqDriver) addr(leader int) string {
 	return d.addrs[leader%len(d.addrs)]
 }
 
+func (d *nsqDriver) config() *nsq.Config {
+	config := nsq.NewConfig()
+	config.AuthSecret = d.token
+	config.TlsV1 = d.tls
+	config.TlsConfig = &tls.Config{InsecureSkipVerify: true}
+	return config
+}
+
 type nsqPublisher struct {
 	*nsq.Producer
 	topic   string
@@ -151,9 +168,7 @@ type nsqPublisher struct {
 }
 
 func (d *nsqDriver) publisher(topic string, node int) (publisher, error) {
-	config := nsq.NewConfig()
-	config.AuthSecret = d.token
-	producer, err := nsq.NewProducer(d.addr(node), config)
+	producer, err := nsq.NewProducer(d.addr(node), d.config())
 	if err != nil {
 		return nil, err
 	}
@@ -170,8 +185,7 @@ func (p *nsqPublisher) start(body []byte) func() error {
 }
 
 func (d *nsqDriver) consume(topic string, node int, handle func([]byte)) (func(), error) {
-	config := nsq.NewConfig()
-	config.AuthSecret = d.token
+	config := d.config()
 	if !d.defaults {
 		config.MaxInFlight = unackedMax
 	}
