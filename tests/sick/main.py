@@ -10,11 +10,12 @@ import time
 from harness.checks import print_repeat
 
 import false_verdicts
+import marathon
 import sick_nodes
 from scene import Scene
 
 LINES = {"sick-nodes": sick_nodes.SCENES, "false-verdicts": false_verdicts.SCENES}
-SCENES = sick_nodes.SCENES | false_verdicts.SCENES
+SCENES = sick_nodes.SCENES | false_verdicts.SCENES | marathon.SCENES
 
 
 def parse_options():
@@ -24,6 +25,7 @@ def parse_options():
     parser.add_argument("--overload-seconds", type=int, default=600, help="how long overload lasts (%(default)s)")
     parser.add_argument("--megabytes", type=int, default=3000, help="the size of large-copy's topic (%(default)s)")
     parser.add_argument("--topics", type=int, default=5000, help="the topics of many-topics (%(default)s)")
+    parser.add_argument("--messages", type=int, default=10_000_000, help="the messages of marathon (%(default)s)")
     return parser.parse_args()
 
 

@@ -1,4 +1,5 @@
 // One stock go-nsq client at one node: clients [FLAG]... produce|consume|flood|drain
+// The role marathon takes all nodes and topics, separated by commas.
 package main
 
 import (
@@ -38,13 +39,17 @@ func newProducer() *nsq.Producer {
 	return producer
 }
 
-func subscribe(maxInFlight int, handle nsq.HandlerFunc) {
+func patientConfig(maxInFlight int) *nsq.Config {
 	config := nsq.NewConfig()
 	config.MaxInFlight = maxInFlight
 	// By default go-nsq drops a message after five attempts, and waits a minute before it reconnects.
 	config.MaxAttempts = 0
 	config.LookupdPollInterval = time.Second
-	consumer, err := nsq.NewConsumer(*topic, *channel, config)
+	return config
+}
+
+func subscribe(maxInFlight int, handle nsq.HandlerFunc) {
+	consumer, err := nsq.NewConsumer(*topic, *channel, patientConfig(maxInFlight))
 	must(err)
 	consumer.AddHandler(handle)
 	retry(func() error { return consumer.ConnectToNSQD(*address) })
@@ -62,6 +67,8 @@ func main() {
 		flood()
 	case "drain":
 		drain()
+	case "marathon":
+		runMarathon()
 	default:
 		log.Fatalf("unknown role %q", flag.Arg(0))
 	}
