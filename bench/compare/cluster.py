@@ -84,6 +84,10 @@ class Cluster:
     def spawn_node(self, node: int, command: list[str], env: dict[str, str] | None = None) -> None:
         self.flags.append(f"-pid={self.spawn(f'n{node}', command, env)}")
 
+    def only_process(self) -> subprocess.Popen[bytes]:
+        [process] = self.processes.values()
+        return process
+
     def restart(self, name: str) -> None:
         process = self.processes[self.folder / f"{name}.log"]
         process.terminate()

@@ -15,12 +15,9 @@ FILL_SECONDS_MAX = 3600
 KEYED = "-billing -size=32 -warm-up=0s"
 
 
-def process_of(node: Cluster) -> int:
-    return next(iter(node.processes.values())).pid
-
-
 def written_bytes(node: Cluster) -> int:
-    counters = dict(line.split(": ") for line in Path(f"/proc/{process_of(node)}/io").read_text().splitlines())
+    text = Path(f"/proc/{node.only_process().pid}/io").read_text()
+    counters = dict(line.split(": ") for line in text.splitlines())
     return int(counters["write_bytes"])
 
 
@@ -54,8 +51,7 @@ def run(program: str, folder: Path) -> None:
                 pair.append(load(node, 3, f"{KEYED} -publishers=64"))
                 settle(node)
         compare("single publishes, beside a node with a million keys", pairs)
-        process = next(iter(old.processes.values()))
-        process.kill()
+        old.only_process().kill()
         began = time.monotonic()
         old.restart("n0")
         await_nsquorum(old, "ready")

@@ -47,6 +47,5 @@ def publish_command(topic: str) -> bytes:
 
 
 def resident_mib(host: Cluster) -> float:
-    (process,) = host.processes.values()
-    pages = int(Path(f"/proc/{process.pid}/statm").read_text().split()[1])
+    pages = int(Path(f"/proc/{host.only_process().pid}/statm").read_text().split()[1])
     return pages * os.sysconf("SC_PAGESIZE") / (1 << 20)

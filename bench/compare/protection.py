@@ -56,9 +56,9 @@ def teams(program: str, folder: Path) -> None:
     for what, flags, work, kind in [
         ("encrypted", encrypted, "", ""),
         ("encrypted, billing JSON", encrypted, "-billing", "json"),
-        ("the same with compression=on", encrypted, "-billing -compress", "json"),
+        ("encrypted, billing JSON, compression=on", encrypted, "-billing -compress", "json"),
         ("encrypted, billing XML", encrypted, "-billing", "xml"),
-        ("the same with compression=on", encrypted, "-billing -compress", "xml"),
+        ("encrypted, billing XML, compression=on", encrypted, "-billing -compress", "xml"),
         ("1,000 accounts", accounts, "", ""),
     ]:
         with nodes(program, folder / "plain") as plain, nodes(program, folder / "costly", *flags) as costly:
