@@ -1,4 +1,4 @@
-# By this, the Job of the next restore checks `generations`: see ../restoring.
+# Says that this generation has been used. The Job of the next restore checks `generations` against it.
 apiVersion: v1
 kind: ConfigMap
 metadata:
