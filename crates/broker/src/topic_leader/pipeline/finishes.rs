@@ -13,8 +13,9 @@ use nsquorum_topic::{ChannelIncarnation, DropCause, Seq};
 pub(in crate::topic_leader) const FINISH_LINGER: Duration = Duration::from_millis(5);
 /// On a busy node so many FINs wait for [`BUSY_LINGER`]. More are worth an entry, and too many to lose in a crash.
 pub(in crate::topic_leader) const BUSY_FINISHES_MAX: usize = 16;
-/// So many FINs within [`FINISH_LINGER`] mean that a backlog drains. Each entry wakes several threads on every replica.
+/// If this many FINs wait, consumers are working off a backlog.
 pub(in crate::topic_leader) const DRAIN_FINISHES_MIN: usize = 128;
+/// The FINs of a backlog wait longer, because each entry wakes several threads on every replica.
 pub(in crate::topic_leader) const DRAIN_LINGER: Duration = Duration::from_millis(25);
 /// Finished numbers that do not wait any longer.
 const FINISHES_WAITING_MAX: usize = 4096;
@@ -51,7 +52,6 @@ pub(super) struct WaitingFinishes {
     is_hurried: bool,
     /// A backup's cut is being made, so they stay out of the batches.
     is_held: bool,
-    is_node_busy: bool,
 }
 
 impl WaitingFinishes {
@@ -71,10 +71,6 @@ impl WaitingFinishes {
 
     pub(super) fn into_all(self) -> FinishesByChannel {
         self.by_channel
-    }
-
-    pub(super) const fn set_node_busy(&mut self, is_busy: bool) {
-        self.is_node_busy = is_busy;
     }
 
     /// What has waited for a hold does not linger afterwards.
@@ -106,11 +102,11 @@ impl WaitingFinishes {
     }
 
     /// When they have lingered long enough for a batch of their own.
-    pub(super) fn due_at(&self) -> Option<Monotonic> {
+    pub(super) fn due_at(&self, is_node_busy: bool) -> Option<Monotonic> {
         if self.is_held {
             return None;
         }
-        let linger = if self.is_node_busy && self.count <= BUSY_FINISHES_MAX {
+        let linger = if is_node_busy && self.count <= BUSY_FINISHES_MAX {
             BUSY_LINGER
         } else if self.count >= DRAIN_FINISHES_MIN {
             DRAIN_LINGER

@@ -7,40 +7,59 @@ use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 
-/// On a busy node with a near majority, a commit that takes longer has waited for the processor.
+use super::batch_content::Request;
+
+/// On a busy node whose peers are close by, a commit that takes longer has waited for a processor or a disk.
 pub(in crate::topic_leader) const SLOW_COMMIT: Duration = Duration::from_millis(10);
 const WAIT_MAX: Duration = Duration::from_millis(20);
-/// So many messages are worth an entry at once.
+/// This many messages are worth an entry, so they wait for no more.
 pub(in crate::topic_leader) const GATHERED_MAX: usize = 8;
 
-/// The last batch that was accepted.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Commit {
-    pub(super) took: Duration,
-    pub(super) messages: usize,
+/// Counts messages up to [`GATHERED_MAX`]. A request that stores nothing counts as one.
+pub(super) fn count_gathered<'a>(requests: impl IntoIterator<Item = &'a Request>) -> usize {
+    let first = requests.into_iter().take(GATHERED_MAX);
+    let count: u64 = first.map(|request| request.message_count().max(1)).sum();
+    usize::try_from(count).unwrap_or(usize::MAX).min(GATHERED_MAX)
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct BatchSize {
+    publishes: usize,
+    /// Up to [`GATHERED_MAX`].
+    messages: usize,
+}
+
+impl BatchSize {
+    pub(super) fn of(requests: &[Request]) -> Self {
+        let is_publish = |request: &&Request| matches!(request, Request::Publish { .. });
+        Self {
+            publishes: requests.iter().filter(is_publish).count(),
+            messages: count_gathered(requests),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Overload {
-    expected: usize,
+    expected_requests: usize,
     until: Monotonic,
 }
 
 impl Overload {
-    /// `waiting` messages have come while the batch was under way.
-    pub(super) fn after(commit: Commit, waiting: usize, now: Monotonic) -> Option<Self> {
-        if commit.took <= SLOW_COMMIT || commit.messages >= GATHERED_MAX {
+    /// `waiting` requests have come while the accepted batch was under way.
+    pub(super) fn after(accepted: BatchSize, took: Duration, waiting: usize, now: Monotonic) -> Option<Self> {
+        if took <= SLOW_COMMIT || accepted.messages >= GATHERED_MAX {
             return None;
         }
         Some(Self {
-            expected: commit.messages + waiting,
-            until: now + commit.took.min(WAIT_MAX),
+            expected_requests: accepted.publishes + waiting,
+            until: now + took.min(WAIT_MAX),
         })
     }
 
-    /// When so many messages may go, if no proposal is under way.
+    /// When `waiting` requests may go, if no proposal is under way. A time in the past means at once.
     pub(super) fn wait_ends_at(self, waiting: usize) -> Monotonic {
-        if waiting < self.expected {
+        if waiting < self.expected_requests {
             self.until
         } else {
             Monotonic::default()

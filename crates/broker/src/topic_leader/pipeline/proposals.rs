@@ -23,7 +23,7 @@ use tokio::sync::oneshot;
 
 use super::batch_content::{BatchContent, CommandResult, Mark, Request, Stored, Verdict, deferred_in, number_of};
 use super::finishes::{FinishKind, WaitingFinishes, of_channel};
-use super::overload::{Commit, GATHERED_MAX, Overload};
+use super::overload::{BatchSize, GATHERED_MAX, Overload, count_gathered};
 use crate::leases::LeaseEvent;
 use crate::publish::{PublishError, Receipt};
 use crate::refusals::{no_topic, unavailable};
@@ -79,8 +79,8 @@ pub(in crate::topic_leader) struct Pipeline {
     round_trip: Option<Duration>,
     /// When the batch was proposed that was accepted in this step.
     accepted_since: Option<Monotonic>,
-    /// Of the last accepted batch, up to [`GATHERED_MAX`].
-    accepted_messages: usize,
+    /// Of the last accepted batch.
+    accepted_size: BatchSize,
     /// From proposal to acceptance, of the last batch.
     took: Duration,
     is_node_busy: bool,
@@ -122,13 +122,6 @@ const fn changes_verdicts(event: &Event) -> bool {
 
 const fn creates_channel(event: &Event) -> bool {
     matches!(event, Event::CreateChannel { .. } | Event::OpenChannel { .. })
-}
-
-/// Counts up to [`GATHERED_MAX`]. A request that stores nothing counts as one message.
-fn few_messages<'a>(requests: impl IntoIterator<Item = &'a Request>) -> usize {
-    let first = requests.into_iter().take(GATHERED_MAX);
-    let count: u64 = first.map(|request| request.message_count().max(1)).sum();
-    usize::try_from(count).unwrap_or(usize::MAX).min(GATHERED_MAX)
 }
 
 impl Pipeline {
@@ -210,7 +203,6 @@ impl Pipeline {
     /// Whether this node proposes to many topics.
     pub(in crate::topic_leader) const fn set_node_busy(&mut self, is_busy: bool) {
         self.is_node_busy = is_busy;
-        self.finishes.set_node_busy(is_busy);
     }
 
     /// To the nearest majority, if that is distant.
@@ -543,12 +535,12 @@ impl Pipeline {
             return None;
         }
         if let Some(overload) = self.overload
-            && let waiting @ 1..GATHERED_MAX = few_messages(&self.requests)
+            && (1..GATHERED_MAX).contains(&count_gathered(&self.requests))
         {
             if !self.under_way.is_empty() {
                 return None;
             }
-            return Some(overload.wait_ends_at(waiting).max(self.not_before));
+            return Some(overload.wait_ends_at(self.requests.len()).max(self.not_before));
         }
         if self.under_way.len() >= under_way_max || self.is_gathering() {
             return self.fills_link_at().map(|at| at.max(self.not_before));
@@ -556,7 +548,7 @@ impl Pipeline {
         if self.has_urgent() {
             return Some(self.not_before);
         }
-        Some(self.finishes.due_at()?.max(self.not_before))
+        Some(self.finishes.due_at(self.is_node_busy)?.max(self.not_before))
     }
 
     /// When a further batch may go to a distant majority. If the last one took two round trips, processors or disks are
@@ -633,8 +625,7 @@ impl Pipeline {
         self.took = took;
         self.overload = None;
         if self.is_node_busy && self.round_trip.is_none() {
-            let messages = self.accepted_messages;
-            self.overload = Overload::after(Commit { took, messages }, few_messages(&self.requests), now);
+            self.overload = Overload::after(self.accepted_size, took, self.requests.len(), now);
         }
     }
 
@@ -733,7 +724,7 @@ impl Pipeline {
         let index = self.index_under_way(first_seq);
         let proposed = self.under_way.remove(index).expect("the index was just looked up");
         self.accepted_since = Some(proposed.at);
-        self.accepted_messages = few_messages(&proposed.content.requests);
+        self.accepted_size = BatchSize::of(&proposed.content.requests);
         let mut stored = Vec::new();
         if index == 0 {
             stored.extend(proposed.content.marks.into_iter().map(Stored::from));

@@ -593,6 +593,18 @@ fn nothing_waits_on_a_node_with_few_topics_or_quick_commits_nor_for_a_single_pub
 }
 
 #[test]
+fn a_single_publisher_does_not_wait_after_a_publish_of_several_messages() {
+    let mut pipeline = started();
+    pipeline.set_node_busy(true);
+    let _three = publish(&mut pipeline, &["a", "b", "c"]);
+    let first = next(&mut pipeline).first_seq;
+    pipeline.accepted(first);
+    assert!(next_at(&mut pipeline, NOW + SLOW).is_none());
+    let _one = publish(&mut pipeline, &["d"]);
+    assert!(next_at(&mut pipeline, NOW + SLOW).is_some());
+}
+
+#[test]
 fn fewer_publishes_than_the_last_batch_has_wait_until_they_are_as_many_or_it_is_applied() {
     let mut pipeline = started();
     let _answers = ["a", "b"].map(|body| publish(&mut pipeline, &[body]));
