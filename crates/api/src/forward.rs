@@ -64,7 +64,7 @@ pub struct ForwardRequest {
 pub struct Expected {
     /// The cluster's id, once the node knows it.
     pub cluster: Option<ClusterId>,
-    /// The topic's last mark, if the node keeps copies.
+    /// The topic's last mark, if the node keeps copies. Before the first answer it is the default, which is in no gap.
     pub mark: Option<Mark>,
 }
 

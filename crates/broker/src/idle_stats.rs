@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::stats::TopicStats;
 
-/// Of all topics that a node leads, and that have not stepped since they left them. Clones are the same.
+/// The last statistics of each topic that this node leads, until that topic's next step. Clones share one map.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct IdleStats(Arc<Mutex<BTreeMap<GroupId, TopicStats>>>);
 

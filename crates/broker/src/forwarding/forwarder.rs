@@ -197,7 +197,7 @@ impl<D: Destination> Forwarder<D> {
     /// A host without copies may forward to a cluster of an earlier release by now, which cannot read a resend.
     async fn suit_to_cluster(&self, request: &mut ForwardRequest) -> Result<(), ForwardFailure> {
         let is_resend = request.messages.iter().any(|message| message.resend.is_some());
-        if is_resend && !self.keeps && self.ask_before(request).await?.cluster.is_none() {
+        if is_resend && !self.keeps && self.probe(request).await?.cluster.is_none() {
             for message in &mut request.messages {
                 message.resend = None;
             }
@@ -205,8 +205,8 @@ impl<D: Destination> Forwarder<D> {
         Ok(())
     }
 
-    /// Sends an empty request to the same cluster.
-    async fn ask_before(&self, request: &ForwardRequest) -> Result<ForwardAnswer, ForwardFailure> {
+    /// Sends a request without messages to the cluster that `request` is meant for.
+    async fn probe(&self, request: &ForwardRequest) -> Result<ForwardAnswer, ForwardFailure> {
         let mut question = ForwardRequest::default();
         question.expected.cluster = request.expected.cluster;
         self.ask_own_cluster(&question).await
@@ -216,7 +216,7 @@ impl<D: Destination> Forwarder<D> {
         if let [message] = &request.messages[..]
             && message.body.len() > ASK_LIMIT_ABOVE_BYTES
         {
-            let limits = self.ask_before(request).await?;
+            let limits = self.probe(request).await?;
             if message.body.len() as u64 > limits.max_msg_size {
                 let reason = RefusedMessage::too_big(message.body.len(), limits.max_msg_size);
                 return Err(ForwardFailure::TooLarge(reason));

@@ -201,7 +201,7 @@ impl KeyLookup {
                 for lookup in looked_up.first.iter_mut().chain(&mut looked_up.second) {
                     let is_needed = |row: &KeyRow| is_alike(row) || is_resent || row.seq < self.resent_end.get();
                     if let Some(row) = lookup.row.filter(is_needed) {
-                        by_entry.entry(row.index).or_default().push(Pair {
+                        by_entry.entry(row.index).or_default().push(Comparison {
                             stored: Seq::new(row.seq),
                             body: &message.body,
                             keys: &looked_up.keys,
@@ -214,19 +214,19 @@ impl KeyLookup {
         }
         for (index, alike) in by_entry {
             let batch = batch_at(log, source, index)?.map_err(Arc::new);
-            for pair in alike {
-                let seq = pair.stored;
-                let lookup = pair.lookup;
+            for comparison in alike {
+                let seq = comparison.stored;
+                let lookup = comparison.lookup;
                 lookup.is_same = batch.as_ref().map_err(Arc::clone).and_then(|batch| {
                     let stored = message_of(batch, seq)
                         .filter(MessageView::is_intact)
                         .ok_or_else(|| missing(seq, index.next()))?;
                     lookup.is_resent = seq < self.resent_end && is_resent_in(batch, seq);
-                    lookup.is_first_arrival = pair.resent.is_some_and(|resent| has_accepted(batch, resent));
-                    if pair.resent.is_some() || lookup.is_resent {
+                    lookup.is_first_arrival = comparison.resent.is_some_and(|resent| has_accepted(batch, resent));
+                    if comparison.resent.is_some() || lookup.is_resent {
                         lookup.deciding_timestamp = Some(stored.published_at);
                     }
-                    let own = (pair.body, pair.keys);
+                    let own = (comparison.body, comparison.keys);
                     Ok(is_same(&self.settings, own, (&stored.body, &stored.keys)))
                 });
             }
@@ -249,7 +249,7 @@ impl IndexAnswer {
 }
 
 /// A message of a lookup, and the number of the stored message that has its key.
-struct Pair<'a> {
+struct Comparison<'a> {
     stored: Seq,
     body: &'a Bytes,
     keys: &'a Keys,
