@@ -88,7 +88,7 @@ def parse() -> argparse.Namespace:
     forwarder = commands.add_parser("forwarding", help="what a forwarding node costs")
     keeper = commands.add_parser("hosts", help="what copies, a resend and reports of forwarding nodes cost")
     tracer = commands.add_parser("outcomes", help="what histories and given-up messages cost")
-    weighing = commands.add_parser("memory", help="what a node and each of its topics take in memory")
+    weighing = commands.add_parser("memory", help="what a node takes in memory: at rest, for each topic, under load")
     restorer = commands.add_parser("restore", help="what restoring one topic costs")
     ageing = commands.add_parser("keys", help="what up to ten million dedup keys cost")
     for each in (parser, climbing, ageing, soaking, protecting, forwarder, keeper, tracer, weighing, restorer):

@@ -1,4 +1,4 @@
-"""What a single node and each of its topics take in memory."""
+"""What a single node takes in memory: at rest, for each of its topics, and under a lasting load."""
 
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -6,6 +6,8 @@ from pathlib import Path
 
 from cluster import Cluster
 from plain_client import Connection, publish_command, resident_mib
+from protection import load
+from rows import BILLING
 from systems import start_nsquorum
 
 TOPICS = 200
@@ -13,6 +15,8 @@ ENTRIES = 2000
 PUBLISHERS = 20
 # The allocator returns free pages to the system within this time.
 REST_SECONDS = 12
+STEP_MIB = 250
+STEPS = 8
 
 
 def at_rest(node: Cluster) -> float:
@@ -36,7 +40,7 @@ def publish_to_all(node: Cluster, count: int) -> None:
         list(pool.map(lambda topics: publish(node, topics, count), shares))
 
 
-def run(program: str, folder: Path) -> None:
+def weigh_topics(program: str, folder: Path) -> None:
     with Cluster(folder / "node", nodes=1) as node:
         # A small budget, so that its caches do not count as the topics' memory.
         start_nsquorum(node, program, flags=["--memory-budget=16MiB"])
@@ -48,3 +52,16 @@ def run(program: str, folder: Path) -> None:
             published += count
             each_kib = (at_rest(node) - empty) * 1024 / TOPICS
             print(f"each of {TOPICS} topics, with {published:,} published: {each_kib:.0f} KiB", flush=True)
+
+
+def weigh_under_load(program: str, folder: Path) -> None:
+    with Cluster(folder / "loaded", nodes=1) as node:
+        start_nsquorum(node, program)
+        for step in range(1, STEPS + 1):
+            load(node, 0, f"{BILLING} -topics=50 -volume={STEP_MIB}", "json")
+            print(f"after {step * STEP_MIB:,} MiB of billing JSON: {resident_mib(node):.0f} MiB", flush=True)
+
+
+def run(program: str, folder: Path) -> None:
+    weigh_topics(program, folder)
+    weigh_under_load(program, folder)

@@ -45,14 +45,25 @@ def compare(what: str, pairs: list[list[Figures]]) -> None:
         print(f"{what}: {figure} {median(ratios):.2f} [{ratios[0]:.2f}..{ratios[-1]:.2f}]", flush=True)
 
 
-def teams(program: str, folder: Path) -> None:
-    (folder / "key").touch(0o600)
-    (folder / "key").write_text(secrets.token_hex(32))
+def encryption_flags(folder: Path) -> list[str]:
+    key = folder / "key"
+    key.touch(0o600)
+    key.write_text(secrets.token_hex(32))
+    return [f"--encryption-key-file={key}"]
+
+
+def account_flags(folder: Path, count: int) -> list[str]:
+    """The tokens are `token0`, `token1` and so on. They may use the topics whose names begin with `t`."""
     rights = "publish=t* consume=t*/* create=t* operate=t*"
-    lines = (f"team{n} viewer {sha256(b'token%d' % n).hexdigest()} {rights}\n" for n in range(1000))
-    (folder / "tokens").write_text("".join(lines))
-    encrypted = [f"--encryption-key-file={folder}/key"]
-    accounts = [f"--admin-tokens-file={folder}/tokens", "--require-accounts"]
+    lines = (f"team{n} viewer {sha256(b'token%d' % n).hexdigest()} {rights}\n" for n in range(count))
+    tokens = folder / "tokens"
+    tokens.write_text("".join(lines))
+    return [f"--admin-tokens-file={tokens}", "--require-accounts"]
+
+
+def teams(program: str, folder: Path) -> None:
+    encrypted = encryption_flags(folder)
+    accounts = account_flags(folder, 1000)
     for what, flags, work, kind in [
         ("encrypted", encrypted, "", ""),
         ("encrypted, billing JSON", encrypted, "-billing", "json"),

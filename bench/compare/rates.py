@@ -2,16 +2,15 @@
 
 import contextlib
 import json
-import secrets
 import subprocess
 import sys
 from dataclasses import asdict, dataclass
-from hashlib import sha256
 from pathlib import Path
 
 import invoices
 from cluster import Cluster
 from comparison import SETUP_SECONDS_MAX, load_command, renice_compilers, settle
+from protection import account_flags, encryption_flags
 from rows import BILLING, PEERS, SYNCING_CLUSTERS
 from systems import STARTERS, start_nsquorum
 
@@ -19,7 +18,7 @@ FILE_NAME = "rates.jsonl"
 PROTECTED = "protected"
 TITLES = {"nsquorum": "nsquorum", PROTECTED: "nsquorum with TLS, accounts, encryption", "earlier": "earlier", **PEERS}
 SYSTEMS = ["nsquorum", PROTECTED, *SYNCING_CLUSTERS]
-RATES = [100, 200, 400, 600, 800, 1200, 1600, 2000, 2400, 2800, 3200, 4000, 4800, 6400, 8000, 12000, 16000]
+RATES = [100, *range(200, 2000, 200), *range(2000, 4000, 400), 4000, 4800, 6400, 8000, 12000, 16000]
 BOUND_MS = 100
 # A system leaves after one p99 above this, or after two in a row above the bound.
 HOPELESS_MS = 400
@@ -48,21 +47,15 @@ def is_behind(points: list[Point]) -> bool:
 
 
 def start_protected(cluster: Cluster, program: str) -> None:
-    key = cluster.folder / "key"
-    key.touch(0o600)
-    key.write_text(secrets.token_hex(32))
-    token = secrets.token_hex(32)
-    tokens = cluster.folder / "tokens"
-    tokens.write_text(f"billing viewer {sha256(token.encode()).hexdigest()} publish=* consume=*/* create=* operate=*\n")
-    flags = [f"--encryption-key-file={key}", f"--admin-tokens-file={tokens}", "--require-accounts"]
+    flags = encryption_flags(cluster.folder) + account_flags(cluster.folder, 1)
     flags += [f"--tls-cert={CERTIFICATE}/cert.pem", f"--tls-key={CERTIFICATE}/key.pem", "--tls-required=tcp-https"]
     start_nsquorum(cluster, program, flags=flags)
-    cluster.flags += [f"-token={token}", "-tls"]
+    cluster.flags += ["-token=token0", "-tls"]
 
 
 def measure(cluster: Cluster, system: str, rate: int, seconds: float) -> Point | None:
     """None if a publish fails or a message is missing."""
-    command = [*load_command(cluster, seconds), *BILLING.split(), "-topic=paced", "-topics=50", "-invoices=json"]
+    command = [*load_command(cluster, seconds), *BILLING.split(), "-topic=t", "-topics=50", "-invoices=json"]
     command += [f"-system={system if system in PEERS else 'nsquorum'}", "-warm-up=1s", f"-rate={rate}"]
     bodies = invoices.pool("json")
     try:
