@@ -20,8 +20,8 @@ TITLES = {"nsquorum": "nsquorum", PROTECTED: "nsquorum with TLS, accounts, encry
 SYSTEMS = ["nsquorum", PROTECTED, *SYNCING_CLUSTERS]
 RATES = [100, *range(200, 2000, 200), *range(2000, 4000, 400), 4000, 4800, 6400, 8000, 12000, 16000]
 BOUND_MS = 100
-# A system leaves after one p99 above this, or after two in a row above the bound.
-HOPELESS_MS = 400
+# One stall of the machine can lift a p99 to any height, so a system leaves only after this many misses in a row.
+MISSES_MAX = 3
 CERTIFICATE = Path(__file__).resolve().parents[2] / "tests/interop/certificate"
 JVM_WARM_UP_RATE = 400
 
@@ -42,8 +42,8 @@ def highest_rate(points: list[Point], system: str) -> int:
 
 def is_behind(points: list[Point]) -> bool:
     """`points` are those of one system, by rising rate."""
-    last_two = [point.p99_ms for point in points[-2:]]
-    return last_two[-1] > HOPELESS_MS or (len(last_two) == 2 and min(last_two) >= BOUND_MS)
+    misses = [point for point in points[-MISSES_MAX:] if point.p99_ms >= BOUND_MS]
+    return len(misses) == MISSES_MAX or points[-1].p50_ms >= BOUND_MS
 
 
 def start_protected(cluster: Cluster, program: str) -> None:

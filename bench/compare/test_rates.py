@@ -15,8 +15,11 @@ class Rates(unittest.TestCase):
         self.assertEqual(highest_rate(ladder(150), "nats"), 0)
         self.assertEqual(highest_rate(ladder(5), "kafka"), 0)
 
-    def test_one_slow_step_is_forgiven_unless_it_is_hopeless(self):
-        self.assertFalse(is_behind(ladder(150)))
-        self.assertFalse(is_behind(ladder(150, 50, 150)))
-        self.assertTrue(is_behind(ladder(5, 150, 150)))
-        self.assertTrue(is_behind(ladder(5, 500)))
+    def test_a_system_leaves_after_three_misses_in_a_row(self):
+        self.assertFalse(is_behind(ladder(5, 700)))
+        self.assertFalse(is_behind(ladder(150, 150)))
+        self.assertFalse(is_behind(ladder(150, 150, 50, 150)))
+        self.assertTrue(is_behind(ladder(5, 150, 150, 150)))
+
+    def test_a_system_leaves_at_once_if_its_median_misses_the_bound(self):
+        self.assertTrue(is_behind([Point("nats", 100, p50_ms=120, p99_ms=300, cpu_us=1)]))
