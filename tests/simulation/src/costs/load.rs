@@ -23,6 +23,8 @@ const BILLING_BYTES: usize = 1000;
 /// A topic has a producer and a consumer at so many nodes. They are chosen without regard to replicas and leaders.
 const CLIENT_NODES: usize = 3;
 const READY: u32 = 100;
+/// A consumer pauses for a millisecond after so many messages. Without that, a drain would take no simulated time.
+const MESSAGES_PER_PAUSE: u64 = 32;
 /// As the server's default.
 const MSG_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -174,7 +176,7 @@ async fn create_topic(broker: Broker, topic: TopicName, is_billing: bool) -> Res
     Ok(broker.administer(&topic, TopicChange::CreateChannel(channel())).await?)
 }
 
-/// Finishes each message at once.
+/// Finishes each message as soon as it has read it.
 async fn consume(broker: Broker, topic: TopicName, receipts: Arc<Mutex<Receipts>>) -> Result<()> {
     let options = SubscriptionOptions {
         client: Arc::default(),
@@ -184,12 +186,17 @@ async fn consume(broker: Broker, topic: TopicName, receipts: Arc<Mutex<Receipts>
     let mut subscription = broker.subscribe(&topic, &channel(), options).await?;
     subscription.handle.ready(READY);
     let mut leases = LeaseTable::new(MSG_TIMEOUT, MSG_TIMEOUT);
+    let mut finished: u64 = 0;
     while let Some(SubscriptionEvent::Deliver(delivery)) = subscription.deliveries.next().await {
         receipts.lock().deliveries[usize::try_from(delivery.body.as_ref().get_u64())?] += 1;
         leases.delivered(&delivery, broker.environment().clock.now());
         subscription
             .handle
             .events(leases.finish(delivery.token.seq).into_iter().collect());
+        finished += 1;
+        if finished.is_multiple_of(MESSAGES_PER_PAUSE) {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
     }
     bail!("a subscription to {topic} has ended")
 }

@@ -38,7 +38,7 @@ fn messages_of_one_topic_stay_within_their_bounds_and_the_counts_repeat() {
     let printed = costs(&["--topics=1"]);
     assert_eq!(out_of_bounds(&printed, OF_ONE_TOPIC), [""; 0], "{printed}");
     let drained = count(&printed, "per 1000 drained messages: entries");
-    assert!(drained <= 0.5, "{printed}");
+    assert!(drained <= 1.0, "{printed}");
     assert_eq!(costs(&["--topics=1"]), printed);
 }
 
