@@ -9,9 +9,9 @@ from rates import BOUND_MS, PROTECTED, TITLES, Point, systems_of
 
 WIDTH = 860
 HEIGHT = 440
-LEFT = 70
+LEFT = 84
 TOP = 60
-PLOT_WIDTH = 480
+PLOT_WIDTH = 430
 PLOT_HEIGHT = 320
 # A slower point is drawn at the top.
 TICKS_MS = [1, 10, 100, 1000]
