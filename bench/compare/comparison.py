@@ -23,10 +23,16 @@ from systems import STARTERS, start_nsquorum
 
 SETUP_SECONDS_MAX = 300
 QUIET_CORES = 0.25
+Figures = dict[str, Any]
 
 
 def load_command(cluster: Cluster, seconds: float) -> list[str]:
     return [os.environ["NSQUORUM_COMPARE_LOAD"], *cluster.flags, f"-duration={seconds:f}s"]
+
+
+def load(cluster: Cluster, seconds: float, flags: str, kind: str = "") -> Figures:
+    command = [*load_command(cluster, seconds), "-system=nsquorum", f"-topic=t{kind}", f"-invoices={kind}"]
+    return json.loads(subprocess.check_output(command + flags.split(), input=kind and invoices.pool(kind), text=True))
 
 
 def measure(cluster: Cluster, column: str, name: str, label: str, seconds: float) -> dict[str, Any]:

@@ -4,9 +4,9 @@ import time
 from pathlib import Path
 
 from cluster import Cluster
-from comparison import settle
+from comparison import Figures, load, settle
 from plain_client import resident_mib
-from protection import ROUNDS, Figures, compare, load
+from protection import ROUNDS, compare
 from systems import await_nsquorum, start_nsquorum
 
 STEP = 500_000

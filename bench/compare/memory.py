@@ -5,8 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from cluster import Cluster
+from comparison import load
 from plain_client import Connection, publish_command, resident_mib
-from protection import load
 from rows import BILLING
 from systems import start_nsquorum
 

@@ -13,17 +13,15 @@ from hashlib import sha256
 from pathlib import Path
 from statistics import mean, median
 from threading import Thread
-from typing import Any
 
 import invoices
 from cluster import Cluster
-from comparison import load_command, settle
+from comparison import Figures, load, settle
 from rows import BILLING
 from systems import start_nsquorum
 
 ROUNDS, MIB = 5, 1 << 20
 EVERY_SECONDS, BYTES_A_SECOND = 10, 5 * MIB
-Figures = dict[str, Any]
 
 
 @contextlib.contextmanager
@@ -32,11 +30,6 @@ def nodes(program: str, folder: Path, *flags: str) -> Iterator[Cluster]:
         start_nsquorum(cluster, program, flags=flags)
         yield cluster
     shutil.rmtree(folder / "backups", ignore_errors=True)
-
-
-def load(cluster: Cluster, seconds: float, flags: str, kind: str = "") -> Figures:
-    command = [*load_command(cluster, seconds), "-system=nsquorum", f"-topic=t{kind}", f"-invoices={kind}"]
-    return json.loads(subprocess.check_output(command + flags.split(), input=kind and invoices.pool(kind), text=True))
 
 
 def compare(what: str, pairs: list[list[Figures]]) -> None:
