@@ -14,6 +14,8 @@ fail() { printf '%s\n' "$*" >&2; exit 1; }
 . build/packages.sh
 # shellcheck source=build/progress.sh
 . build/progress.sh
+# shellcheck source=build/pgo.sh
+. build/pgo.sh
 
 # bindgen reads RocksDB's C header through the newest libclang that it finds. libclang-cpp is another library.
 libclang_works() {
@@ -40,6 +42,13 @@ missing_for_build() {
 missing_for_package() {
     missing_for_build
     command -v dpkg-shlibdeps >/dev/null || echo dpkg-dev
+}
+
+# The load of `./dev package --pgo` comes from a stock client.
+missing_for_training() {
+    missing_for_package
+    # shellcheck source=tests/interop/clients.sh
+    (. tests/interop/clients.sh && missing_tools python go) || exit
 }
 
 # What `./dev test` needs: stock clients, and a file system of its own, which only root mounts without help.
@@ -82,7 +91,7 @@ check_rust() {
     return 1
 }
 
-# install_missing for_build|for_package|for_tests|for_all_tests
+# install_missing for_build|for_package|for_training|for_tests|for_all_tests
 # Whatever is missing is said at once, because one may have to ask somebody else for it.
 install_missing() {
     local packages complete=yes

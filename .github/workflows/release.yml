@@ -26,7 +26,7 @@ jobs:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 180
+    timeout-minutes: 240
     container:
       # The packages need this system's C library, or a later one.
       image: rust:1.95-bookworm

@@ -94,6 +94,13 @@ class Cluster:
         process.wait(START_SECONDS)
         self.spawn(name, self.commands[name])
 
+    def stop(self) -> None:
+        for process in self.processes.values():
+            process.terminate()
+        for log, process in self.processes.items():
+            if process.wait(START_SECONDS) != 0:
+                raise Failure(f"a server stopped with status {process.returncode}: see {log}")
+
     def check_alive(self) -> None:
         for log, process in self.processes.items():
             if process.poll() is not None:

@@ -27,9 +27,9 @@ def http_addresses(cluster: Cluster) -> list[str]:
     return [flag.partition("=")[2] for flag in cluster.flags if flag.startswith("-http-addr=")]
 
 
-def http(cluster: Cluster, method: str, path: str, node: int = 0) -> bytes:
+def http(cluster: Cluster, method: str, path: str, node: int = 0, data: bytes | None = None) -> bytes:
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    request = urllib.request.Request(f"http://{http_addresses(cluster)[node]}{path}", method=method)
+    request = urllib.request.Request(f"http://{http_addresses(cluster)[node]}{path}", data, method=method)
     with direct.open(request, timeout=60) as answer:
         body: bytes = answer.read()
     return body

@@ -29,6 +29,7 @@ import rates
 import rates_chart
 import restoring
 import table
+import training
 from cluster import Cluster, Failure
 from comparison import Comparison, load_command
 from results import FILE_NAME, Results
@@ -91,7 +92,8 @@ def parse() -> argparse.Namespace:
     weighing = commands.add_parser("memory", help="what a node takes in memory: at rest, for each topic, under load")
     restorer = commands.add_parser("restore", help="what restoring one topic costs")
     ageing = commands.add_parser("keys", help="what up to ten million dedup keys cost")
-    for each in (parser, climbing, ageing, soaking, protecting, forwarder, keeper, tracer, weighing, restorer):
+    trainer = commands.add_parser("training", help="the load for the profile of `./dev package --pgo`")
+    for each in (parser, climbing, ageing, soaking, protecting, forwarder, keeper, tracer, weighing, restorer, trainer):
         text = "an empty or new folder on the disk to measure (a new one in the cache)"
         each.add_argument("--out", type=Path, default=argparse.SUPPRESS, help=text)
     for each in (parser, again):
@@ -190,6 +192,7 @@ SINGLE_RUNS = {
     "memory": memory.run,
     "outcomes": outcomes.run,
     "restore": restoring.run,
+    "training": training.run,
 }
 
 

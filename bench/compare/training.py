@@ -1,0 +1,60 @@
+"""The load from which an instrumented build writes its profile, for `./dev package --pgo`.
+
+The compiler optimises for size what this load does not reach, so it has each kind of work that must be fast.
+"""
+
+import sys
+from pathlib import Path
+
+import invoices
+from cluster import Cluster, Failure
+from comparison import load, measure
+from forwarding import http
+from rates import start_protected
+from rows import BILLING
+from systems import start_nsquorum
+
+SECONDS = 3
+PLAIN_ROWS = [
+    "json-50",
+    "xml-50",
+    "json-1",
+    "xml-1",
+    "json-50-none",
+    "ordered-light",
+    "one-sync",
+    "latency",
+    "many-sync",
+    "many-topics",
+    "batch",
+    "drain",
+    "default-follower",
+    "default-paced",
+]
+
+
+def publish_over_http(cluster: Cluster) -> None:
+    """With the key rules that no row has."""
+    http(cluster, "POST", "/topic/configure?topic=http&dedup_key=body&order_key=einvoice:buyer")
+    for body in invoices.pool("xml").split("\0"):
+        http(cluster, "POST", "/pub?topic=http", data=body.encode())
+
+
+def run(program: str, folder: Path) -> None:
+    """Each cluster is stopped in order, because a process that is killed writes no profile."""
+    with Cluster(folder / "plain") as cluster:
+        start_nsquorum(cluster, program)
+        for row in PLAIN_ROWS:
+            print(f"training: {row}", file=sys.stderr)
+            result = measure(cluster, "nsquorum", row, "training", SECONDS)
+            if "error" in result:
+                raise Failure(f"{row}: {result['error']}")
+        print("training: HTTP", file=sys.stderr)
+        publish_over_http(cluster)
+        cluster.stop()
+    with Cluster(folder / "protected") as cluster:
+        start_protected(cluster, program)
+        for kind in ("json", "xml"):
+            print(f"training: {kind} with TLS, accounts and encryption", file=sys.stderr)
+            load(cluster, SECONDS, f"{BILLING} -topics=50", kind)
+        cluster.stop()
