@@ -75,6 +75,8 @@ missing_for_all_tests() {
     (. examples/ledger/postgres.sh && postgres_programs >/dev/null) || echo postgresql
 }
 
+rustc_says() { rustc --version --verbose | sed -n "s/^$1: //p"; }
+
 check_rust() {
     local version
     if ! command -v cargo >/dev/null; then
@@ -121,7 +123,7 @@ prepare_rocksdb() {
     [ "$free_gib" -ge "$first_build_gib" ] ||
         fail "It needs $first_build_gib GiB in $cache, where $free_gib are free. XDG_CACHE_HOME chooses another place."
     # All that the build needs from the network, before the part that takes long.
-    cargo fetch --locked --quiet --target "$(rustc --version --verbose | sed -n 's/^host: //p')"
+    cargo fetch --locked --quiet --target "$(rustc_says host)"
     local sources=("${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/librocksdb-sys-"$version")
     with_progress RocksDB "$rocksdb_work" "$crates_work" build/rocksdb.sh "${sources[0]}" "$version" "$cache" "$1" build
 }
@@ -203,11 +205,14 @@ use_release() {
     export NSQUORUM_FAULTFS="$CARGO_TARGET_DIR/release/nsquorum-faultfs"
 }
 
-# build_dist for_build|for_package: the server as it is shipped and measured. Sets NSQUORUM_BIN.
+# compile_dist [CARGO FLAG]...
+compile_dist() { with_progress nsquorum "$crates_work" 0 counting_crates --locked --profile dist -p nsquorum "$@"; }
+
+# build_dist for_build|for_package: the optimised server, without a recorded profile. Sets NSQUORUM_BIN.
 build_dist() {
     install_missing "$1"
     prepare_rocksdb full
-    with_progress nsquorum "$crates_work" 0 counting_crates --locked --profile dist -p nsquorum
+    compile_dist
     export NSQUORUM_BIN="$CARGO_TARGET_DIR/dist/nsquorum"
     build/strip.sh "$NSQUORUM_BIN"
 }

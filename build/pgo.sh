@@ -3,8 +3,6 @@
 #
 # It builds the server twice. The first build counts which branches a load takes, and the second is compiled for them.
 
-rustc_says() { rustc --version --verbose | sed -n "s/^$1: //p"; }
-
 # fits_rustc PROGRAM: the format of a profile changes with LLVM's major version.
 fits_rustc() {
     local version
@@ -31,8 +29,7 @@ build_dist_with() {
     local host
     host="$(rustc_says host)"
     # With --target, build scripts and macros get no flags, and are built once.
-    with_progress nsquorum "${crates_work:?}" 0 counting_crates --locked --profile dist -p nsquorum \
-        --target "$host" --config "target.$host.rustflags=$1"
+    compile_dist --target "$host" --config "target.$host.rustflags=$1"
     export NSQUORUM_BIN="$CARGO_TARGET_DIR/$host/dist/nsquorum"
 }
 
@@ -45,6 +42,10 @@ build_with_pgo() {
     profdata="$(find_profdata)"
     prepare_rocksdb full
     folder="$(realpath --canonicalize-missing "$CARGO_TARGET_DIR/pgo")"
+    # All clones share these files. The lock lasts until this process has made its packages.
+    mkdir -p "$CARGO_TARGET_DIR"
+    exec 9>"$folder.lock"
+    flock --nonblock 9 || fail "Another build with a profile is using $CARGO_TARGET_DIR."
 
     say "building a server that writes a profile"
     build_dist_with "['-Cprofile-generate','-Cdebuginfo=0']"
@@ -53,8 +54,11 @@ build_with_pgo() {
     rm -rf "$folder"
     LLVM_PROFILE_FILE="$folder/raw/%m.profraw" bench/compare/run training --out "$folder/nodes"
     "$profdata" merge --output "$folder/nsquorum.profdata" "$folder"/raw/*.profraw
+    # A node that cannot write its profile still exits with 0, and `--version` writes one too.
+    "$profdata" show --covered "$folder/nsquorum.profdata" | grep nsquorum_broker >/dev/null ||
+        fail "No node has written its profile. See their logs in $folder/nodes."
 
     say "building the server with that profile"
-    build_dist_with "['-Cprofile-use=$folder/nsquorum.profdata']"
+    build_dist_with "['''-Cprofile-use=$folder/nsquorum.profdata''']"
     build/strip.sh "$NSQUORUM_BIN"
 }

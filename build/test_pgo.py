@@ -1,5 +1,6 @@
 """The steps of `./dev package --pgo`, with stand-ins for the compiler and the load."""
 
+import fcntl
 import os
 import subprocess
 import tempfile
@@ -13,19 +14,23 @@ say() {{ :; }}
 fail() {{ echo "$*" >&2; exit 1; }}
 install_missing() {{ :; }}
 prepare_rocksdb() {{ :; }}
-with_progress() {{ echo "build ${{*: -1}}"; }}
-crates_work=1
+rustc_says() {{ if [ "$1" = host ]; then echo machine; else echo 22.1.2; fi; }}
+compile_dist() {{ echo "build $*"; }}
 . "{SCRIPT}"
 """
 STAND_INS = {
-    "bin/rustc": """if [ "$1" = --print ]; then echo "$PWD/lib"; else printf 'host: h\\nLLVM version: 22.1.2\\n'; fi""",
+    "bin/rustc": "echo $PWD/lib",
     "bin/rustup": "exit 1",
     "bin/llvm-profdata": """
-        if [ "$2" = --version ]; then echo "LLVM version ${LLVM:-22.1.0}"; else cat "${@:4}" >"$3"; fi""",
+        case "$2" in
+            --version) echo "LLVM version ${LLVM:-22.1.0}" ;;
+            --output) cat "${@:4}" >"$3" ;;
+            --covered) cat "$3" ;;
+        esac""",
     "bench/compare/run": """
         echo "train"
         mkdir -p "$(dirname "$LLVM_PROFILE_FILE")"
-        [ -n "${WRITES_NOTHING:-}" ] || echo new >"$LLVM_PROFILE_FILE"
+        echo "${COVERED:-nsquorum_broker}" >"$LLVM_PROFILE_FILE"
         exit "${TRAINING_STATUS:-0}" """,
     "build/strip.sh": "echo strip",
 }
@@ -58,10 +63,10 @@ class Steps(unittest.TestCase):
         self.assertIn("-Cprofile-generate", first)
         self.assertEqual(load, "train")
         self.assertIn(f"-Cprofile-use={profile}", second)
-        self.assertEqual(profile.read_text(), "new\n")
+        self.assertEqual(profile.read_text(), "nsquorum_broker\n")
 
     def test_without_a_whole_profile_there_is_no_second_build(self):
-        for variables in ({"TRAINING_STATUS": "1"}, {"WRITES_NOTHING": "yes"}):
+        for variables in ({"TRAINING_STATUS": "1"}, {"COVERED": "print_version"}):
             with self.subTest(variables):
                 done = self.build(**variables)
                 self.assertNotEqual(done.returncode, 0)
@@ -74,6 +79,14 @@ class Steps(unittest.TestCase):
                 self.assertEqual(done.returncode, 1)
                 self.assertEqual(done.stdout, "")
                 self.assertIn(cause, done.stderr)
+
+    def test_a_second_run_leaves_the_files_of_the_first_alone(self):
+        (self.root / "target").mkdir()
+        with (self.root / "target/pgo.lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            done = self.build()
+        self.assertEqual(done.stdout, "")
+        self.assertIn("Another build", done.stderr)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 """The load from which an instrumented build writes its profile, for `./dev package --pgo`.
 
-The compiler optimises for size what this load does not reach, so it has each kind of work that must be fast.
+The compiler optimises for size what is not reached, so the load must include each kind of work that has to be fast.
 """
 
 import sys
@@ -41,7 +41,7 @@ def publish_over_http(cluster: Cluster) -> None:
 
 
 def run(program: str, folder: Path) -> None:
-    """Each cluster is stopped in order, because a process that is killed writes no profile."""
+    """Each cluster is stopped with SIGTERM, because a process that is killed writes no profile."""
     with Cluster(folder / "plain") as cluster:
         start_nsquorum(cluster, program)
         for row in PLAIN_ROWS:
