@@ -22,18 +22,21 @@ pub(super) fn count_gathered<'a>(requests: impl IntoIterator<Item = &'a Request>
     usize::try_from(count).unwrap_or(usize::MAX).min(GATHERED_MAX)
 }
 
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct BatchSize {
+#[derive(Clone, Copy, Debug)]
+pub(super) struct AcceptedBatch {
+    pub(super) proposed_at: Monotonic,
+    /// Among its first [`GATHERED_MAX`] requests.
     publishes: usize,
     /// Up to [`GATHERED_MAX`].
     messages: usize,
 }
 
-impl BatchSize {
-    pub(super) fn of(requests: &[Request]) -> Self {
+impl AcceptedBatch {
+    pub(super) fn of(requests: &[Request], proposed_at: Monotonic) -> Self {
         let is_publish = |request: &&Request| matches!(request, Request::Publish { .. });
         Self {
-            publishes: requests.iter().filter(is_publish).count(),
+            proposed_at,
+            publishes: requests.iter().take(GATHERED_MAX).filter(is_publish).count(),
             messages: count_gathered(requests),
         }
     }
@@ -47,7 +50,8 @@ pub(super) struct Overload {
 
 impl Overload {
     /// `waiting` requests have come while the accepted batch was under way.
-    pub(super) fn after(accepted: BatchSize, took: Duration, waiting: usize, now: Monotonic) -> Option<Self> {
+    pub(super) fn after(accepted: AcceptedBatch, waiting: usize, now: Monotonic) -> Option<Self> {
+        let took = now.since(accepted.proposed_at);
         if took <= SLOW_COMMIT || accepted.messages >= GATHERED_MAX {
             return None;
         }

@@ -23,7 +23,7 @@ use tokio::sync::oneshot;
 
 use super::batch_content::{BatchContent, CommandResult, Mark, Request, Stored, Verdict, deferred_in, number_of};
 use super::finishes::{FinishKind, WaitingFinishes, of_channel};
-use super::overload::{BatchSize, GATHERED_MAX, Overload, count_gathered};
+use super::overload::{AcceptedBatch, GATHERED_MAX, Overload, count_gathered};
 use crate::leases::LeaseEvent;
 use crate::publish::{PublishError, Receipt};
 use crate::refusals::{no_topic, unavailable};
@@ -77,10 +77,8 @@ pub(in crate::topic_leader) struct Pipeline {
     with_finishes: Vec<Request>,
     /// To the nearest majority, if that is distant.
     round_trip: Option<Duration>,
-    /// When the batch was proposed that was accepted in this step.
-    accepted_since: Option<Monotonic>,
-    /// Of the last accepted batch.
-    accepted_size: BatchSize,
+    /// The batch that was accepted in this step.
+    just_accepted: Option<AcceptedBatch>,
     /// From proposal to acceptance, of the last batch.
     took: Duration,
     is_node_busy: bool,
@@ -597,8 +595,8 @@ impl Pipeline {
         bytes_max: usize,
         header_room: usize,
     ) -> Option<Ready> {
-        if let Some(since) = self.accepted_since.take() {
-            self.note_commit(now.since(since), now);
+        if let Some(accepted) = self.just_accepted.take() {
+            self.note_commit(accepted, now);
         }
         self.ready_at(under_way_max).filter(|at| *at <= now)?;
         let content = self.take(bytes_max);
@@ -621,11 +619,11 @@ impl Pipeline {
         })
     }
 
-    fn note_commit(&mut self, took: Duration, now: Monotonic) {
-        self.took = took;
+    fn note_commit(&mut self, accepted: AcceptedBatch, now: Monotonic) {
+        self.took = now.since(accepted.proposed_at);
         self.overload = None;
         if self.is_node_busy && self.round_trip.is_none() {
-            self.overload = Overload::after(self.accepted_size, took, self.requests.len(), now);
+            self.overload = Overload::after(accepted, self.requests.len(), now);
         }
     }
 
@@ -723,8 +721,7 @@ impl Pipeline {
     pub(in crate::topic_leader) fn accepted(&mut self, first_seq: Seq) -> Vec<Stored> {
         let index = self.index_under_way(first_seq);
         let proposed = self.under_way.remove(index).expect("the index was just looked up");
-        self.accepted_since = Some(proposed.at);
-        self.accepted_size = BatchSize::of(&proposed.content.requests);
+        self.just_accepted = Some(AcceptedBatch::of(&proposed.content.requests, proposed.at));
         let mut stored = Vec::new();
         if index == 0 {
             stored.extend(proposed.content.marks.into_iter().map(Stored::from));
