@@ -59,6 +59,7 @@ build_with_pgo() {
         fail "No node has written its profile. See their logs in $folder/nodes."
 
     say "building the server with that profile"
+    # Between TOML's triple quotes, the path may contain an apostrophe.
     build_dist_with "['''-Cprofile-use=$folder/nsquorum.profdata''']"
     build/strip.sh "$NSQUORUM_BIN"
 }

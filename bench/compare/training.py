@@ -1,6 +1,6 @@
 """The load from which an instrumented build writes its profile, for `./dev package --pgo`.
 
-The compiler optimises for size what is not reached, so the load must include each kind of work that has to be fast.
+Code that never runs here is compiled for size, so the load must include each kind of work that has to be fast.
 """
 
 import sys
@@ -34,7 +34,7 @@ PLAIN_ROWS = [
 
 
 def publish_over_http(cluster: Cluster) -> None:
-    """With the key rules that no row has."""
+    """Also runs the key rules `body` and `einvoice`, which no row of the comparison uses."""
     http(cluster, "POST", "/topic/configure?topic=http&dedup_key=body&order_key=einvoice:buyer")
     for body in invoices.pool("xml").split("\0"):
         http(cluster, "POST", "/pub?topic=http", data=body.encode())
