@@ -166,7 +166,7 @@ stage_fast_tests() {
 # nextest runs no doc tests. rustdoc takes seconds for each crate, so only crates with a block of Rust are asked.
 stage_doc_tests() {
     local manifest
-    for manifest in crates/*/Cargo.toml tests/*/Cargo.toml; do
+    for manifest in crates/*/Cargo.toml tests/*/Cargo.toml tests/support/*/Cargo.toml; do
         grep -rhE --include='*.rs' '^ *//[/!] *```' "$(dirname "$manifest")/src" |
             awk 'NR % 2 && !/```text/ { found = 1 } END { exit !found }' || continue
         cargo test "${quick_profile[@]}" --doc --manifest-path "$manifest"

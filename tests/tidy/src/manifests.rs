@@ -1,4 +1,4 @@
-//! All test builds share their dependencies (see `tests/features`), and each crate has one integration test program.
+//! All test builds share their dependencies (see `tests/support/features`), and each crate has one integration test program.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -7,7 +7,7 @@ use toml::Table;
 
 use crate::sources::Source;
 
-const FEATURES_MANIFEST: &str = "tests/features/Cargo.toml";
+const FEATURES_MANIFEST: &str = "tests/support/features/Cargo.toml";
 const FEATURES_CRATE: &str = "nsquorum-test-features";
 
 /// The dependencies of one kind, such as `dev-dependencies`.
@@ -28,7 +28,7 @@ fn is_member(source: &&Source) -> bool {
 /// Dependencies that would give the tests of one crate other features than those of another.
 ///
 /// # Panics
-/// If a manifest is not TOML, or that of `tests/features` is missing.
+/// If a manifest is not TOML, or that of `tests/support/features` is missing.
 pub fn unshared_features(sources: &[Source]) -> Vec<String> {
     let shared = sources
         .iter()
