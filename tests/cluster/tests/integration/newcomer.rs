@@ -36,7 +36,9 @@ async fn the_commands_of_the_page_do_what_it_says() {
     });
     printed.await.unwrap();
     let commands = commands(&page);
-    assert!(commands.len() >= 6, "{page}");
+    // The page sets PATH only for a shell that does not find the program.
+    let steps = commands.iter().filter(|command| !command.starts_with("PATH="));
+    assert!(steps.count() >= 5, "{page}");
 
     let seen = cluster.dir().join("terminal");
     let terminal = File::create(&seen).unwrap();
