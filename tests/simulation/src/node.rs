@@ -19,7 +19,8 @@ use nsquorum_ids::{ClusterId, FEATURE_LEVEL, FeatureLevel, GroupId, NodeId, Node
 use nsquorum_links::{Links, MemoryMesh, PeerIdentity};
 use nsquorum_monitor::{Monitor, Settings, Vitals};
 use nsquorum_storage::{DiskActivity, MemoryStore, NodeStore as _};
-use tokio::runtime::{Builder, Handle, Runtime};
+use nsquorum_virtual_time::PausedRuntime;
+use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 use crate::dice::Dice;
@@ -76,7 +77,7 @@ pub(crate) struct Start<'a> {
 
 /// A node that runs, until it is dropped.
 pub(crate) struct RunningNode {
-    runtime: Runtime,
+    runtime: PausedRuntime,
     clock: Arc<TokioClock>,
     broker: Arc<OnceLock<Broker>>,
     cluster: Arc<OnceLock<Arc<ClusterNode>>>,
@@ -160,17 +161,11 @@ fn on_loss(is_expected: bool, is_told: Arc<AtomicBool>) -> impl Fn(NodeId, Group
     }
 }
 
-/// A runtime whose time passes only when it is told to.
-pub(crate) fn paused_runtime() -> Runtime {
-    let mut builder = Builder::new_current_thread();
-    builder.enable_time().start_paused(true).build().expect("a runtime")
-}
-
 impl RunningNode {
     pub(crate) fn start(start: Start<'_>) -> Self {
-        let runtime = paused_runtime();
+        let runtime = PausedRuntime::new();
         let handle = runtime.handle().clone();
-        let entered = runtime.enter();
+        let entered = runtime.handle().enter();
         let clock = Arc::new(TokioClock::new(start.wall));
         let spawn = NodeSpawn {
             runtime: handle.clone(),
@@ -209,7 +204,7 @@ impl RunningNode {
         let has_lost_data = Arc::new(AtomicBool::new(false));
         let data_lost = on_loss(start.is_set_back, Arc::clone(&has_lost_data));
         drop(entered);
-        drop(runtime.spawn(async move {
+        drop(runtime.handle().spawn(async move {
             if part == Part::Asks {
                 let newcomer = Newcomer::new(address, FEATURE_LEVEL);
                 join_cluster(shared, || links.start(), newcomer).await;
@@ -272,29 +267,19 @@ impl RunningNode {
         self.has_lost_data.load(Ordering::Relaxed)
     }
 
-    /// Lets the node work for this long.
-    pub(crate) fn run_for(&self, time: Duration) {
-        self.runtime.block_on(async { tokio::time::sleep(time).await });
-    }
-
-    /// Lets the tasks work that are ready, while no time passes. Of very many, some wait for the next call.
-    pub(crate) fn run_ready(&self) {
-        self.runtime.block_on(tokio::task::yield_now());
-    }
-
-    /// The node's process stood still for this long.
-    pub(crate) fn wake_after(&self, time: Duration) {
-        self.runtime.block_on(tokio::time::advance(time));
+    /// The runtime, with which the world lets the node work.
+    pub(crate) const fn runtime(&self) -> &PausedRuntime {
+        &self.runtime
     }
 
     /// Calls something as the node.
     pub(crate) fn enter<T>(&self, call: impl FnOnce() -> T) -> T {
-        let _node = self.runtime.enter();
+        let _node = self.runtime.handle().enter();
         call()
     }
 
     pub(crate) fn spawn<T: Send + 'static>(&self, task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
-        self.runtime.spawn(task)
+        self.runtime.handle().spawn(task)
     }
 
     /// The broker, once the node runs.
@@ -311,7 +296,7 @@ impl RunningNode {
     }
 
     pub(crate) fn task_count(&self) -> usize {
-        self.runtime.metrics().num_alive_tasks()
+        self.runtime.handle().metrics().num_alive_tasks()
     }
 
     pub(crate) fn link_count(&self) -> usize {

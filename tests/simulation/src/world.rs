@@ -398,7 +398,7 @@ impl World {
         let (now, deaf_for) = (self.now, self.dice.millis(0, 20));
         let machine = self.machine(node);
         if let (Some(since), Some(running)) = (machine.paused_since.take(), &machine.running) {
-            running.wake_after(now.saturating_sub(since));
+            running.runtime().wake_after(now.saturating_sub(since));
         }
         machine.deaf_until = Some(now + deaf_for);
     }
@@ -448,7 +448,7 @@ impl World {
             let machine = self.machine(node);
             if let (Some(running), None) = (&machine.running, machine.paused_since) {
                 running.enter(|| machine.disk.work(now));
-                running.run_for(TICK);
+                running.runtime().run_for(TICK);
             }
         }
         trace::place(self.now, None);

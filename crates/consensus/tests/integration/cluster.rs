@@ -11,13 +11,12 @@ use nsquorum_consensus::{
     Cluster as _, ClusterNode, ClusterPeers, ConsensusOptions, CopyRate, FormerNode, LeaderLocation, Newcomer,
     NodeIdentity, PeerPlace, TopicRecord, join_cluster,
 };
-use nsquorum_environment::Environment;
 use nsquorum_ids::{ClusterId, FEATURE_LEVEL, GroupId, LogIndex, NodeId, NodeIncarnation};
 use nsquorum_links::{MemoryLinks, MemoryMesh, MeshOptions, PeerIdentity};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::{CheckpointSlot, GroupLog as _, LogId, NodeStore as _, SpaceState};
 use nsquorum_topic::{Event, Seq};
-use tokio::runtime::Runtime;
+use nsquorum_virtual_time::{Process, environment};
 use tokio::sync::oneshot;
 
 use crate::disk::{Disk, MemoryDisk};
@@ -50,30 +49,12 @@ pub(crate) fn name(topic: &str) -> TopicName {
     TopicName::try_from(topic).unwrap()
 }
 
-/// The process of a node. Its tasks live in a runtime of their own, so a kill leaves nothing behind.
+/// A node that runs, until it is dropped.
 struct RunningNode {
-    runtime: Option<Runtime>,
+    process: Process,
     node: Arc<ClusterNode>,
     host: Host,
     links: Arc<MemoryLinks>,
-}
-
-impl Drop for RunningNode {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
-    }
-}
-
-impl RunningNode {
-    /// Not until every thread has ended: a blocked one must not write into the store of the next process.
-    fn end(mut self) {
-        let runtime = self.runtime.take().unwrap();
-        std::thread::spawn(move || runtime.shutdown_timeout(Duration::from_secs(10)))
-            .join()
-            .unwrap();
-    }
 }
 
 struct Slot<D: Disk> {
@@ -152,7 +133,7 @@ impl<D: Disk> TestCluster<D> {
                 .try_init(),
         );
         let mesh = MemoryMesh::new(MeshOptions::default());
-        mesh.run(&Environment::system());
+        mesh.run(&environment());
         let slot = || Slot {
             has_joined: false,
             disk: D::new(),
@@ -230,17 +211,13 @@ impl<D: Disk> TestCluster<D> {
             node: id,
             incarnation: identity.incarnation,
         });
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(1)
-            .enable_all()
-            .build()
-            .unwrap();
+        let process = Process::start();
         let host = Host::default();
         let store = slot.disk.open();
         slot.store = Some(store.clone());
         let options = ConsensusOptions {
             store: Arc::new(store),
-            environment: Environment::system(),
+            environment: environment(),
             identity,
             checkpoint_bytes: self.checkpoint_bytes,
             replace_after: self.replace_after,
@@ -258,7 +235,7 @@ impl<D: Disk> TestCluster<D> {
             }),
         };
         let shared = Arc::new(host.clone());
-        let started = runtime.spawn(async move {
+        let started = process.spawn(async move {
             let node = ClusterNode::join(options, peers, shared).await.expect("a node starts");
             node.meet_peers(PeerPlace {
                 address: address(id),
@@ -271,7 +248,7 @@ impl<D: Disk> TestCluster<D> {
         let node = Arc::new(within(started).await.unwrap());
         links.start();
         slot.running = Some(RunningNode {
-            runtime: Some(runtime),
+            process,
             node,
             host,
             links,
@@ -350,7 +327,7 @@ impl<D: Disk> TestCluster<D> {
     pub(crate) fn kill(&mut self, id: NodeId) {
         self.mesh.kill(id);
         let slot = self.nodes.get_mut(&id).unwrap();
-        slot.running.take().expect("runs").end();
+        drop(slot.running.take().expect("runs"));
         slot.store = None;
         slot.disk.cut_power();
     }
@@ -368,14 +345,10 @@ impl<D: Disk> TestCluster<D> {
         let slot = self.nodes.get_mut(&id).unwrap();
         let running = slot.running.take().expect("runs");
         let node = Arc::clone(&running.node);
-        let stopping = running
-            .runtime
-            .as_ref()
-            .unwrap()
-            .spawn(async move { node.stop().await });
+        let stopping = running.process.spawn(async move { node.stop().await });
         within(stopping).await.unwrap();
         running.links.stop();
-        running.end();
+        drop(running);
         slot.store = None;
         slot.disk.cut_power();
     }

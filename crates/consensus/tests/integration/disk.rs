@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use nsquorum_environment::Environment;
 use nsquorum_storage::{Durability, MemoryStore, NodeStore, RocksStore, StoreOptions};
+use nsquorum_virtual_time::Process;
 
 /// One node's disk, over all starts of the node.
 pub(crate) trait Disk: Send + 'static {
@@ -20,14 +21,14 @@ pub(crate) trait Disk: Send + 'static {
     fn cut_power(&mut self);
 }
 
-/// A store in memory whose operations become durable one by one, on a thread of its own.
+/// A store in memory whose operations become durable one by one, in a process of its own.
 pub(crate) struct MemoryDisk {
     store: MemoryStore,
     /// Nothing becomes durable while this is set.
     pub(crate) stalled: Arc<AtomicBool>,
     /// How long a sync takes. It covers what was waiting when it began.
     pub(crate) sync_ms: Arc<AtomicU64>,
-    spinning: Option<(Arc<AtomicBool>, std::thread::JoinHandle<()>)>,
+    syncing: Option<Process>,
 }
 
 impl MemoryDisk {
@@ -45,13 +46,6 @@ impl MemoryDisk {
     pub(crate) fn set_back(&mut self, snapshot: MemoryStore) {
         self.store = snapshot;
     }
-
-    fn stop(&mut self) {
-        if let Some((stop, thread)) = self.spinning.take() {
-            stop.store(true, Ordering::Relaxed);
-            thread.join().unwrap();
-        }
-    }
 }
 
 impl Disk for MemoryDisk {
@@ -62,41 +56,34 @@ impl Disk for MemoryDisk {
             store: MemoryStore::new(Durability::Stepped),
             stalled: Arc::default(),
             sync_ms: Arc::default(),
-            spinning: None,
+            syncing: None,
         }
     }
 
     fn open(&mut self) -> MemoryStore {
-        self.stop();
-        let stop = Arc::new(AtomicBool::new(false));
-        let thread = std::thread::spawn({
-            let (store, stop, stalled) = (self.store.clone(), Arc::clone(&stop), Arc::clone(&self.stalled));
-            let sync_ms = Arc::clone(&self.sync_ms);
-            move || {
-                while !stop.load(Ordering::Relaxed) {
-                    let (waiting, sync_ms) = (store.waiting(), sync_ms.load(Ordering::Relaxed));
-                    if waiting > 0 && sync_ms > 0 {
-                        std::thread::sleep(Duration::from_millis(sync_ms));
-                        (0..waiting).for_each(|_| _ = store.step());
-                    } else if sync_ms > 0 || stalled.load(Ordering::Relaxed) || !store.step() {
-                        std::thread::sleep(Duration::from_micros(50));
-                    }
-                }
-            }
-        });
-        self.spinning = Some((stop, thread));
+        let process = self.syncing.insert(Process::start());
+        let syncing = sync(self.store.clone(), Arc::clone(&self.stalled), Arc::clone(&self.sync_ms));
+        drop(process.spawn(syncing));
         self.store.clone()
     }
 
     fn cut_power(&mut self) {
-        self.stop();
+        self.syncing = None;
         self.store = self.store.crash();
     }
 }
 
-impl Drop for MemoryDisk {
-    fn drop(&mut self) {
-        self.stop();
+async fn sync(store: MemoryStore, stalled: Arc<AtomicBool>, sync_ms: Arc<AtomicU64>) {
+    loop {
+        let waiting = store.waiting();
+        if waiting == 0 || stalled.load(Ordering::Relaxed) {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            continue;
+        }
+        tokio::time::sleep(Duration::from_millis(sync_ms.load(Ordering::Relaxed))).await;
+        for _ in 0..waiting {
+            store.step();
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use nsquorum_consensus::Cluster as _;
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_storage::{CheckpointSlot, GroupLog as _, NodeStore as _};
 use nsquorum_topic::TopicState;
+use nsquorum_virtual_time::in_virtual_time;
 
 use crate::cluster::{TestCluster, node, until, within};
 use crate::disk::MemoryDisk;
@@ -87,12 +88,16 @@ async fn is_replaced_while_the_topic_is_written(change: fn(&[u8]) -> Bytes) {
     ledger.settle(&mut cluster, group).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_replica_whose_state_differs_from_the_majority_is_replaced() {
-    is_replaced_while_the_topic_is_written(miscounted).await;
+#[test]
+fn a_replica_whose_state_differs_from_the_majority_is_replaced() {
+    in_virtual_time(async {
+        is_replaced_while_the_topic_is_written(miscounted).await;
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_replica_that_has_stopped_where_the_others_go_on_is_replaced() {
-    is_replaced_while_the_topic_is_written(|_| Bytes::from_static(b"no state")).await;
+#[test]
+fn a_replica_that_has_stopped_where_the_others_go_on_is_replaced() {
+    in_virtual_time(async {
+        is_replaced_while_the_topic_is_written(|_| Bytes::from_static(b"no state")).await;
+    });
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use nsquorum_consensus::{Cluster as _, Membership, NodeChange, NodeDescription, PlacementChange, Voters};
 use nsquorum_environment::{Random as _, SeededRandom};
 use nsquorum_ids::{FEATURE_LEVEL, GroupId, NodeId};
+use nsquorum_virtual_time::in_virtual_time;
 
 use crate::cluster::{TestCluster, name, node, until, within};
 use crate::disk::{Disk, MemoryDisk, RocksDisk};
@@ -153,9 +154,11 @@ async fn one_becomes_three<D: Disk>() {
     other.settle(&mut cluster, later.group).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn one_node_becomes_three_by_one_joint_change() {
-    one_becomes_three::<MemoryDisk>().await;
+#[test]
+fn one_node_becomes_three_by_one_joint_change() {
+    in_virtual_time(async {
+        one_becomes_three::<MemoryDisk>().await;
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -163,69 +166,75 @@ async fn one_node_becomes_three_by_one_joint_change_on_rocksdb() {
     one_becomes_three::<RocksDisk>().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn five_of_seven_nodes_vote_and_all_know_the_metadata() {
-    let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
-    for id in 4..=7 {
-        cluster.join(node(id)).await;
-    }
-    let voting = |cluster: &TestCluster<MemoryDisk>| cluster.metadata_membership(node(1)).voters().len();
-    until("five vote", || (voting(&cluster) == 5).then_some(())).await;
-    let topic = cluster.create(node(7), "orders").await;
-    for id in cluster.ids() {
-        let known = cluster.cluster(id).metadata().borrow().topic(&name("orders"));
-        assert_eq!(known.as_ref(), Some(&topic), "at node {id}");
-    }
-    let status = within(cluster.cluster(node(7)).status()).await;
-    let shown: Vec<NodeId> = status.nodes.iter().map(|node| node.node).collect();
-    assert_eq!(shown, cluster.ids());
+#[test]
+fn five_of_seven_nodes_vote_and_all_know_the_metadata() {
+    in_virtual_time(async {
+        let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+        for id in 4..=7 {
+            cluster.join(node(id)).await;
+        }
+        let voting = |cluster: &TestCluster<MemoryDisk>| cluster.metadata_membership(node(1)).voters().len();
+        until("five vote", || (voting(&cluster) == 5).then_some(())).await;
+        let topic = cluster.create(node(7), "orders").await;
+        for id in cluster.ids() {
+            let known = cluster.cluster(id).metadata().borrow().topic(&name("orders"));
+            assert_eq!(known.as_ref(), Some(&topic), "at node {id}");
+        }
+        let status = within(cluster.cluster(node(7)).status()).await;
+        let shown: Vec<NodeId> = status.nodes.iter().map(|node| node.node).collect();
+        assert_eq!(shown, cluster.ids());
+    });
 }
 
 /// Whoever is killed, and whenever, the nodes that have joined vote in the end. `NSQUORUM_SEED` and
 /// `NSQUORUM_HISTORIES` are those of [`crate::histories`].
-#[tokio::test(flavor = "multi_thread")]
-async fn a_kill_at_any_moment_does_not_keep_nodes_from_joining() {
-    for seed in seeds("") {
-        println!("NSQUORUM_SEED={seed}");
-        let random = SeededRandom::new(seed);
-        let mut cluster = TestCluster::<MemoryDisk>::open(1).await;
-        cluster.join(node(2)).await;
-        cluster.join(node(3)).await;
-        for _ in 0..4 {
-            tokio::time::sleep(Duration::from_millis(random.below(700))).await;
-            let victim = node(1 + random.below(3));
-            cluster.kill(victim);
-            tokio::time::sleep(Duration::from_millis(random.below(300))).await;
-            cluster.boot(victim).await;
+#[test]
+fn a_kill_at_any_moment_does_not_keep_nodes_from_joining() {
+    in_virtual_time(async {
+        for seed in seeds("") {
+            println!("NSQUORUM_SEED={seed}");
+            let random = SeededRandom::new(seed);
+            let mut cluster = TestCluster::<MemoryDisk>::open(1).await;
+            cluster.join(node(2)).await;
+            cluster.join(node(3)).await;
+            for _ in 0..4 {
+                tokio::time::sleep(Duration::from_millis(random.below(700))).await;
+                let victim = node(1 + random.below(3));
+                cluster.kill(victim);
+                tokio::time::sleep(Duration::from_millis(random.below(300))).await;
+                cluster.boot(victim).await;
+            }
+            cluster.until_voting(&[1, 2, 3]).await;
+            let mut ledger = Ledger::default();
+            let group = cluster.create(node(2), "orders").await.group;
+            cluster.write(group, "of all", &mut ledger).await;
+            ledger.settle(&mut cluster, group).await;
         }
-        cluster.until_voting(&[1, 2, 3]).await;
-        let mut ledger = Ledger::default();
-        let group = cluster.create(node(2), "orders").await.group;
-        cluster.write(group, "of all", &mut ledger).await;
-        ledger.settle(&mut cluster, group).await;
-    }
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_topic_of_one_node_survives_it_once_others_have_joined() {
-    let mut cluster = TestCluster::<MemoryDisk>::open(1).await;
-    let mut ledger = Ledger::default();
-    let group = cluster.create(node(1), "orders").await.group;
-    for message in 0..20 {
-        cluster.write(group, &format!("alone {message}"), &mut ledger).await;
-    }
-    cluster.join(node(2)).await;
-    cluster.join(node(3)).await;
-    cluster.describe_all().await;
-    let all = cluster.ids();
-    cluster.until_placed(group, &all).await;
-    cluster.write(group, "of three", &mut ledger).await;
-    cluster.kill(node(1));
-    cluster.write(group, "without the first", &mut ledger).await;
-    cluster.boot(node(1)).await;
-    until("the group runs again", || cluster.cluster(node(1)).membership(group)).await;
-    cluster.write(group, "of all", &mut ledger).await;
-    ledger.settle(&mut cluster, group).await;
+#[test]
+fn a_topic_of_one_node_survives_it_once_others_have_joined() {
+    in_virtual_time(async {
+        let mut cluster = TestCluster::<MemoryDisk>::open(1).await;
+        let mut ledger = Ledger::default();
+        let group = cluster.create(node(1), "orders").await.group;
+        for message in 0..20 {
+            cluster.write(group, &format!("alone {message}"), &mut ledger).await;
+        }
+        cluster.join(node(2)).await;
+        cluster.join(node(3)).await;
+        cluster.describe_all().await;
+        let all = cluster.ids();
+        cluster.until_placed(group, &all).await;
+        cluster.write(group, "of three", &mut ledger).await;
+        cluster.kill(node(1));
+        cluster.write(group, "without the first", &mut ledger).await;
+        cluster.boot(node(1)).await;
+        until("the group runs again", || cluster.cluster(node(1)).membership(group)).await;
+        cluster.write(group, "of all", &mut ledger).await;
+        ledger.settle(&mut cluster, group).await;
+    });
 }
 
 /// Replicas move one after the other between five nodes, back as well, while somebody writes and nodes are killed.
@@ -265,157 +274,169 @@ async fn move_about(seed: u64) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn replicas_move_between_nodes_and_leave_nothing_behind() {
-    for seed in seeds("") {
-        println!("NSQUORUM_SEED={seed}");
-        move_about(seed).await;
-    }
+#[test]
+fn replicas_move_between_nodes_and_leave_nothing_behind() {
+    in_virtual_time(async {
+        for seed in seeds("") {
+            println!("NSQUORUM_SEED={seed}");
+            move_about(seed).await;
+        }
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_is_drained_and_removed_and_another_one_takes_its_place() {
-    let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
-    let mut ledger = Ledger::default();
-    let group = cluster.create(node(1), "orders").await.group;
-    cluster.join(node(4)).await;
-    cluster.describe_all().await;
-    let asked = cluster.cluster(node(2));
-    within(asked.change_node(NodeChange::Drain(node(1)), None))
-        .await
-        .unwrap();
-    cluster.until_voting(&[2, 3, 4]).await;
-    cluster.until_placed(group, &[node(2), node(3), node(4)]).await;
-    until("it has no replicas", || {
-        (asked.metadata().borrow().topic_count_on(node(1)) == 0).then_some(())
-    })
-    .await;
-    until("the topic can still be served from there", || {
-        cluster.topic(node(1), group)
-    })
-    .await;
-    within(asked.change_node(NodeChange::Remove(node(1)), None))
-        .await
-        .unwrap();
-    until("nothing keeps it", || {
-        asked.metadata().borrow().is_removed(node(1)).then_some(())
-    })
-    .await;
-    cluster.remove(node(1));
-    cluster.write(group, "without it", &mut ledger).await;
-    let asked = cluster.cluster(node(2));
-    let members: Vec<NodeId> = asked.metadata().borrow().members().collect();
-    assert_eq!(members, cluster.ids());
-    cluster.join(node(5)).await;
-    cluster.kill(node(2));
-    cluster.write(group, "of two", &mut ledger).await;
-    within(cluster.cluster(node(3)).change_node(NodeChange::Remove(node(2)), None))
-        .await
-        .unwrap();
-    cluster.remove(node(2));
-    cluster.describe_all().await;
-    cluster.until_voting(&[3, 4, 5]).await;
-    cluster.until_placed(group, &cluster.ids()).await;
-    let asked = cluster.cluster(node(3));
-    until("the dead one has left", || {
-        asked.metadata().borrow().is_removed(node(2)).then_some(())
-    })
-    .await;
-    cluster.write(group, "of three again", &mut ledger).await;
-    ledger.settle(&mut cluster, group).await;
+#[test]
+fn a_node_is_drained_and_removed_and_another_one_takes_its_place() {
+    in_virtual_time(async {
+        let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let mut ledger = Ledger::default();
+        let group = cluster.create(node(1), "orders").await.group;
+        cluster.join(node(4)).await;
+        cluster.describe_all().await;
+        let asked = cluster.cluster(node(2));
+        within(asked.change_node(NodeChange::Drain(node(1)), None))
+            .await
+            .unwrap();
+        cluster.until_voting(&[2, 3, 4]).await;
+        cluster.until_placed(group, &[node(2), node(3), node(4)]).await;
+        until("it has no replicas", || {
+            (asked.metadata().borrow().topic_count_on(node(1)) == 0).then_some(())
+        })
+        .await;
+        until("the topic can still be served from there", || {
+            cluster.topic(node(1), group)
+        })
+        .await;
+        within(asked.change_node(NodeChange::Remove(node(1)), None))
+            .await
+            .unwrap();
+        until("nothing keeps it", || {
+            asked.metadata().borrow().is_removed(node(1)).then_some(())
+        })
+        .await;
+        cluster.remove(node(1));
+        cluster.write(group, "without it", &mut ledger).await;
+        let asked = cluster.cluster(node(2));
+        let members: Vec<NodeId> = asked.metadata().borrow().members().collect();
+        assert_eq!(members, cluster.ids());
+        cluster.join(node(5)).await;
+        cluster.kill(node(2));
+        cluster.write(group, "of two", &mut ledger).await;
+        within(cluster.cluster(node(3)).change_node(NodeChange::Remove(node(2)), None))
+            .await
+            .unwrap();
+        cluster.remove(node(2));
+        cluster.describe_all().await;
+        cluster.until_voting(&[3, 4, 5]).await;
+        cluster.until_placed(group, &cluster.ids()).await;
+        let asked = cluster.cluster(node(3));
+        until("the dead one has left", || {
+            asked.metadata().borrow().is_removed(node(2)).then_some(())
+        })
+        .await;
+        cluster.write(group, "of three again", &mut ledger).await;
+        ledger.settle(&mut cluster, group).await;
+    });
 }
 
 /// Nobody has to say that it will not come back.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_stays_away_is_removed_when_another_can_take_its_place() {
-    let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
-    cluster.replace_after = Duration::from_secs(1);
-    for id in [1, 2].map(node) {
-        cluster.kill(id);
-        cluster.boot(id).await;
-    }
-    let mut ledger = Ledger::default();
-    let group = cluster.create(node(1), "orders").await.group;
-    cluster.write(group, "of three", &mut ledger).await;
-    cluster.describe_all().await;
-    cluster.remove(node(3));
-    cluster.join(node(4)).await;
-    cluster.describe_all().await;
-    let left = [1, 2, 4].map(node);
-    cluster.until_placed(group, &left).await;
-    let members = || {
-        let metadata = cluster.cluster(node(4)).metadata();
-        let members: Vec<NodeId> = metadata.borrow().members().collect();
-        (members == left).then_some(())
-    };
-    until("it does not belong to the cluster any more", members).await;
-    cluster.write(group, "after it", &mut ledger).await;
-    ledger.settle(&mut cluster, group).await;
+#[test]
+fn a_node_that_stays_away_is_removed_when_another_can_take_its_place() {
+    in_virtual_time(async {
+        let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+        cluster.replace_after = Duration::from_secs(1);
+        for id in [1, 2].map(node) {
+            cluster.kill(id);
+            cluster.boot(id).await;
+        }
+        let mut ledger = Ledger::default();
+        let group = cluster.create(node(1), "orders").await.group;
+        cluster.write(group, "of three", &mut ledger).await;
+        cluster.describe_all().await;
+        cluster.remove(node(3));
+        cluster.join(node(4)).await;
+        cluster.describe_all().await;
+        let left = [1, 2, 4].map(node);
+        cluster.until_placed(group, &left).await;
+        let members = || {
+            let metadata = cluster.cluster(node(4)).metadata();
+            let members: Vec<NodeId> = metadata.borrow().members().collect();
+            (members == left).then_some(())
+        };
+        until("it does not belong to the cluster any more", members).await;
+        cluster.write(group, "after it", &mut ledger).await;
+        ledger.settle(&mut cluster, group).await;
+    });
 }
 
 /// Whoever takes over a directory gives up what is in it.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_data_a_topic_needs_cannot_join_as_a_new_one() {
-    let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
-    let mut ledger = Ledger::default();
-    let group = cluster.create(node(1), "orders").await.group;
-    cluster.announce_addresses().await;
-    let [needed, others] = [[2, 3], [1, 2]].map(|nodes| nodes.map(node));
-    let two = PlacementChange::Count(2);
-    within(cluster.cluster(node(1)).place_topic(name("orders"), group, two, None))
-        .await
-        .unwrap();
-    cluster.place(group, &needed.into()).await;
-    cluster.until_placed(group, &needed).await;
-    cluster.write(group, "on two nodes", &mut ledger).await;
-    cluster.kill(node(3));
-    let refused = tokio::time::timeout(REFUSED_FOR, cluster.ask_to_join(node(4), Some(node(3)))).await;
-    assert!(refused.is_err(), "its replica is half of the topic");
-    cluster.boot(node(3)).await;
-    cluster.place(group, &others.into()).await;
-    let has_left = || cluster.progress_of(node(3), group).is_none().then_some(());
-    until("node 3 has no replica any more", has_left).await;
-    cluster.kill(node(3));
-    within(cluster.ask_to_join(node(5), Some(node(3)))).await;
+#[test]
+fn a_node_whose_data_a_topic_needs_cannot_join_as_a_new_one() {
+    in_virtual_time(async {
+        let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let mut ledger = Ledger::default();
+        let group = cluster.create(node(1), "orders").await.group;
+        cluster.announce_addresses().await;
+        let [needed, others] = [[2, 3], [1, 2]].map(|nodes| nodes.map(node));
+        let two = PlacementChange::Count(2);
+        within(cluster.cluster(node(1)).place_topic(name("orders"), group, two, None))
+            .await
+            .unwrap();
+        cluster.place(group, &needed.into()).await;
+        cluster.until_placed(group, &needed).await;
+        cluster.write(group, "on two nodes", &mut ledger).await;
+        cluster.kill(node(3));
+        let refused = tokio::time::timeout(REFUSED_FOR, cluster.ask_to_join(node(4), Some(node(3)))).await;
+        assert!(refused.is_err(), "its replica is half of the topic");
+        cluster.boot(node(3)).await;
+        cluster.place(group, &others.into()).await;
+        let has_left = || cluster.progress_of(node(3), group).is_none().then_some(());
+        until("node 3 has no replica any more", has_left).await;
+        cluster.kill(node(3));
+        within(cluster.ask_to_join(node(5), Some(node(3)))).await;
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_status_names_a_dead_node_that_has_the_only_copy_and_is_to_give_it_away() {
-    let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
-    cluster.describe_all().await;
-    cluster.announce_addresses().await;
-    let group = cluster.create(node(1), "orders").await.group;
-    let one = PlacementChange::Count(1);
-    within(cluster.cluster(node(1)).place_topic(name("orders"), group, one, None))
-        .await
-        .unwrap();
-    let holder = until("one node has it", || {
-        let metadata = cluster.cluster(node(1)).metadata();
-        let metadata = metadata.borrow();
-        let nodes = metadata.wanted_nodes(&metadata.topic(&name("orders"))?);
-        (nodes.len() == 1 && metadata.is_settled()).then(|| nodes[0])
-    })
-    .await;
-    cluster.kill(holder);
-    let other = cluster.alive()[0];
-    cluster.place(group, &BTreeSet::from([other])).await;
-    let status = cluster.cluster(other).status().await;
-    assert!(status.topics[0].1.replicas.iter().any(|replica| replica.node == holder));
+#[test]
+fn the_status_names_a_dead_node_that_has_the_only_copy_and_is_to_give_it_away() {
+    in_virtual_time(async {
+        let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+        cluster.describe_all().await;
+        cluster.announce_addresses().await;
+        let group = cluster.create(node(1), "orders").await.group;
+        let one = PlacementChange::Count(1);
+        within(cluster.cluster(node(1)).place_topic(name("orders"), group, one, None))
+            .await
+            .unwrap();
+        let holder = until("one node has it", || {
+            let metadata = cluster.cluster(node(1)).metadata();
+            let metadata = metadata.borrow();
+            let nodes = metadata.wanted_nodes(&metadata.topic(&name("orders"))?);
+            (nodes.len() == 1 && metadata.is_settled()).then(|| nodes[0])
+        })
+        .await;
+        cluster.kill(holder);
+        let other = cluster.alive()[0];
+        cluster.place(group, &BTreeSet::from([other])).await;
+        let status = cluster.cluster(other).status().await;
+        assert!(status.topics[0].1.replicas.iter().any(|replica| replica.node == holder));
+    });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_topic_is_created_on_a_living_and_a_dead_node_while_the_third_drains() {
-    let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
-    cluster.kill(node(3));
-    let asked = cluster.cluster(node(2));
-    until("the node is missed", || {
-        (asked.silent_for(node(3)) > Duration::from_secs(1)).then_some(())
-    })
-    .await;
-    let change = async |change| while asked.change_node(change, None).await.is_err() {};
-    within(change(NodeChange::Drain(node(1)))).await;
-    assert!(within(asked.create_topic(name("orders"))).await.is_err());
-    within(change(NodeChange::Undrain(node(1)))).await;
-    let group = cluster.create(node(2), "orders").await.group;
-    cluster.write(group, "served", &mut Ledger::default()).await;
+#[test]
+fn no_topic_is_created_on_a_living_and_a_dead_node_while_the_third_drains() {
+    in_virtual_time(async {
+        let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+        cluster.kill(node(3));
+        let asked = cluster.cluster(node(2));
+        until("the node is missed", || {
+            (asked.silent_for(node(3)) > Duration::from_secs(1)).then_some(())
+        })
+        .await;
+        let change = async |change| while asked.change_node(change, None).await.is_err() {};
+        within(change(NodeChange::Drain(node(1)))).await;
+        assert!(within(asked.create_topic(name("orders"))).await.is_err());
+        within(change(NodeChange::Undrain(node(1)))).await;
+        let group = cluster.create(node(2), "orders").await.group;
+        cluster.write(group, "served", &mut Ledger::default()).await;
+    });
 }

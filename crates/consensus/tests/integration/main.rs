@@ -1,4 +1,6 @@
 //! Three nodes in one process: real groups over links and disks that the test owns.
+//!
+//! The tests run in virtual time. Those of `histories` and those on RocksDB have real threads.
 
 #![allow(
     clippy::unwrap_used,

@@ -11,6 +11,7 @@ use std::time::Duration;
 use nsquorum_consensus::{Cluster as _, Membership, MembershipChange, ReplicaId, Voters};
 use nsquorum_environment::Random as _;
 use nsquorum_ids::{GroupId, NodeId, Term};
+use nsquorum_virtual_time::in_virtual_time;
 
 use crate::cluster::{TestCluster, node, until, within};
 use crate::disk::MemoryDisk;
@@ -77,77 +78,81 @@ impl TestCluster<MemoryDisk> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_group_goes_on_while_it_shrinks_to_one_replica_and_grows_again() {
-    let mut cluster = TestCluster::<MemoryDisk>::start(4).await;
-    let mut ledger = Ledger::default();
-    let group = cluster.create(node(1), "orders").await.group;
-    let all = cluster.ids();
-    for voters in [&all[1..4], &all[3..4], &all[0..2], &all[..]] {
-        cluster.change(group, MembershipChange::To(replicas(voters))).await;
-        let rest: Vec<NodeId> = all.iter().copied().filter(|id| !voters.contains(id)).collect();
-        // Those that have left are not needed, and lead no more.
-        until("a voter leads", || {
-            cluster.leader_among(group, &rest).is_none().then_some(())?;
-            cluster.leader_among(group, voters)
-        })
-        .await;
-        cluster.part(voters, &rest);
-        // Longer than any lease.
-        for message in 0..5 {
-            cluster
-                .write(group, &format!("{voters:?} {message}"), &mut ledger)
-                .await;
-            tokio::time::sleep(Duration::from_millis(300)).await;
+#[test]
+fn a_group_goes_on_while_it_shrinks_to_one_replica_and_grows_again() {
+    in_virtual_time(async {
+        let mut cluster = TestCluster::<MemoryDisk>::start(4).await;
+        let mut ledger = Ledger::default();
+        let group = cluster.create(node(1), "orders").await.group;
+        let all = cluster.ids();
+        for voters in [&all[1..4], &all[3..4], &all[0..2], &all[..]] {
+            cluster.change(group, MembershipChange::To(replicas(voters))).await;
+            let rest: Vec<NodeId> = all.iter().copied().filter(|id| !voters.contains(id)).collect();
+            // Those that have left are not needed, and lead no more.
+            until("a voter leads", || {
+                cluster.leader_among(group, &rest).is_none().then_some(())?;
+                cluster.leader_among(group, voters)
+            })
+            .await;
+            cluster.part(voters, &rest);
+            // Longer than any lease.
+            for message in 0..5 {
+                cluster
+                    .write(group, &format!("{voters:?} {message}"), &mut ledger)
+                    .await;
+                tokio::time::sleep(Duration::from_millis(300)).await;
+            }
+            let leader = cluster.leader(group).await;
+            let status = within(cluster.cluster(leader).status()).await;
+            let (_, topic) = &status.topics[0];
+            let shown: Vec<NodeId> = topic.replicas.iter().map(|replica| replica.node).collect();
+            assert_eq!((&shown[..], topic.in_sync()), (voters, voters.len()));
+            cluster.mesh.heal_all();
         }
-        let leader = cluster.leader(group).await;
-        let status = within(cluster.cluster(leader).status()).await;
-        let (_, topic) = &status.topics[0];
-        let shown: Vec<NodeId> = topic.replicas.iter().map(|replica| replica.node).collect();
-        assert_eq!((&shown[..], topic.in_sync()), (voters, voters.len()));
-        cluster.mesh.heal_all();
-    }
-    ledger.settle(&mut cluster, group).await;
+        ledger.settle(&mut cluster, group).await;
+    });
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_change_that_is_left_half_done_needs_a_majority_of_each_half() {
-    let mut cluster = TestCluster::<MemoryDisk>::start(5).await;
-    let mut ledger = Ledger::default();
-    let group = cluster.create(node(1), "orders").await.group;
-    let all = cluster.ids();
-    let (old, new) = (&all[..3], &all[2..]);
-    cluster.change(group, MembershipChange::To(replicas(old))).await;
-    cluster.change(group, MembershipChange::Begin(replicas(new))).await;
-    cluster.write(group, "both halves are there", &mut ledger).await;
-    for (side, other) in [(old, &all[3..]), (new, &all[..2])] {
-        cluster.part(side, other);
-        until("nobody leads with one half", || {
-            cluster.serving(group).is_empty().then_some(())
-        })
-        .await;
-        // Nor is anybody elected by it.
-        tokio::time::sleep(Duration::from_secs(2)).await;
-        assert_eq!(cluster.serving(group), []);
+#[test]
+fn a_change_that_is_left_half_done_needs_a_majority_of_each_half() {
+    in_virtual_time(async {
+        let mut cluster = TestCluster::<MemoryDisk>::start(5).await;
+        let mut ledger = Ledger::default();
+        let group = cluster.create(node(1), "orders").await.group;
+        let all = cluster.ids();
+        let (old, new) = (&all[..3], &all[2..]);
+        cluster.change(group, MembershipChange::To(replicas(old))).await;
+        cluster.change(group, MembershipChange::Begin(replicas(new))).await;
+        cluster.write(group, "both halves are there", &mut ledger).await;
+        for (side, other) in [(old, &all[3..]), (new, &all[..2])] {
+            cluster.part(side, other);
+            until("nobody leads with one half", || {
+                cluster.serving(group).is_empty().then_some(())
+            })
+            .await;
+            // Nor is anybody elected by it.
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            assert_eq!(cluster.serving(group), []);
+            cluster.mesh.heal_all();
+            cluster.write(group, "both halves are there again", &mut ledger).await;
+        }
+        // Nodes 2, 3 and 4 are a majority of each.
+        cluster.part(&all[1..4], &[all[0], all[4]]);
+        let mut tries = 0;
+        let bodies = || {
+            tries += 1;
+            format!("with a majority of each {tries}")
+        };
+        cluster.write_among(&all[1..4], group, bodies, &mut ledger).await;
         cluster.mesh.heal_all();
-        cluster.write(group, "both halves are there again", &mut ledger).await;
-    }
-    // Nodes 2, 3 and 4 are a majority of each.
-    cluster.part(&all[1..4], &[all[0], all[4]]);
-    let mut tries = 0;
-    let bodies = || {
-        tries += 1;
-        format!("with a majority of each {tries}")
-    };
-    cluster.write_among(&all[1..4], group, bodies, &mut ledger).await;
-    cluster.mesh.heal_all();
-    // Long enough for the lease of an idle leader to end.
-    tokio::time::sleep(2 * TWO_LEADERS_MAX).await;
-    cluster.change(group, MembershipChange::Finish).await;
-    let leader = cluster.leader(group).await;
-    assert_eq!(cluster.membership(leader, group).voters, Voters::Uniform(replicas(new)));
-    cluster.change(group, MembershipChange::To(replicas(&all))).await;
-    ledger.settle(&mut cluster, group).await;
+        // Long enough for the lease of an idle leader to end.
+        tokio::time::sleep(2 * TWO_LEADERS_MAX).await;
+        cluster.change(group, MembershipChange::Finish).await;
+        let leader = cluster.leader(group).await;
+        assert_eq!(cluster.membership(leader, group).voters, Voters::Uniform(replicas(new)));
+        cluster.change(group, MembershipChange::To(replicas(&all))).await;
+        ledger.settle(&mut cluster, group).await;
+    });
 }
 
 /// Who led in which term.
@@ -277,19 +282,21 @@ impl Changes {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn random_changes_of_membership_keep_every_promise() {
-    for seed in seeds(include_str!("membership_seeds.txt")) {
-        println!("NSQUORUM_SEED={seed}");
-        let mut changes = Changes {
-            history: History::begin(3 + seed % 3, seed).await,
-            leaders: Leaders::new(),
-        };
-        for _ in 0..STEPS {
-            changes.history.write().await;
-            changes.step().await;
+#[test]
+fn random_changes_of_membership_keep_every_promise() {
+    in_virtual_time(async {
+        for seed in seeds(include_str!("membership_seeds.txt")) {
+            println!("NSQUORUM_SEED={seed}");
+            let mut changes = Changes {
+                history: History::begin(3 + seed % 3, seed).await,
+                leaders: Leaders::new(),
+            };
+            for _ in 0..STEPS {
+                changes.history.write().await;
+                changes.step().await;
+            }
+            changes.history.tell(seed);
+            changes.settle().await;
         }
-        changes.history.tell(seed);
-        changes.settle().await;
-    }
+    });
 }

@@ -125,9 +125,9 @@ impl SteadyCluster {
                 }
             }
             if millis > 0 {
-                node.running.run_for(Duration::from_millis(millis as u64));
+                node.running.runtime().run_for(Duration::from_millis(millis as u64));
             } else {
-                node.running.run_ready();
+                node.running.runtime().run_ready();
             }
         }
     }

@@ -12,14 +12,14 @@ use nsquorum_consensus::{Cluster, ClusterNode, ConsensusOptions};
 use nsquorum_environment::{Environment, Random, TokioClock};
 use nsquorum_ids::{ClusterId, FEATURE_LEVEL, NodeId};
 use nsquorum_storage::NodeStore as _;
+use nsquorum_virtual_time::PausedRuntime;
 use parking_lot::Mutex;
-use tokio::runtime::Runtime;
 
 use super::producer::{Ledger, Producer};
 use super::uplink::{SimulatedDestination, Uplink};
 use crate::dice::Dice;
 use crate::disk::Disk;
-use crate::node::{NodeSpawn, broker, environment, identity, paused_runtime};
+use crate::node::{NodeSpawn, broker, environment, identity};
 use crate::trace;
 use crate::tuning::Tuning;
 use crate::world::{TICK, World};
@@ -52,7 +52,7 @@ pub(super) struct Host {
     dice: Dice,
     disk: Disk,
     /// Dropping it ends the node's tasks where they wait.
-    process: Option<Runtime>,
+    process: Option<PausedRuntime>,
     starts_at: Duration,
     draws_shared_run: Arc<AtomicBool>,
     pub(super) uplink: Uplink,
@@ -112,9 +112,9 @@ impl Host {
             self.process = Some(self.start(world));
         }
         if let Some(process) = &self.process {
-            let _entered = process.enter();
+            let _entered = process.handle().enter();
             self.disk.work(world.now());
-            process.block_on(async { tokio::time::sleep(TICK).await });
+            process.run_for(TICK);
         }
         trace::place(world.now(), None);
         self.uplink.carry(world);
@@ -123,9 +123,9 @@ impl Host {
         }
     }
 
-    fn start(&mut self, world: &World) -> Runtime {
-        let runtime = paused_runtime();
-        let entered = runtime.enter();
+    fn start(&mut self, world: &World) -> PausedRuntime {
+        let runtime = PausedRuntime::new();
+        let entered = runtime.handle().enter();
         let store = self.disk.store();
         let spawn = NodeSpawn {
             runtime: runtime.handle().clone(),
@@ -165,7 +165,7 @@ impl Host {
             keep_bytes: u64::MAX,
         };
         let serving = serve(options, settings, broker, self.uplink.destination(), producer);
-        drop(runtime.spawn(async {
+        drop(runtime.handle().spawn(async {
             if let Err(error) = serving.await {
                 trace::fail(format_args!("moving: a host does not start: {error}"));
             }

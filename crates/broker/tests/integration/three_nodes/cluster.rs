@@ -18,7 +18,7 @@ use nsquorum_links::{Links, MemoryMesh, MeshOptions, PeerIdentity};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_storage::{Durability, GroupLog as _, MemoryStore, NodeStore as _, SpaceState};
 use nsquorum_topic::{LogTime, NewMessage};
-use tokio::runtime::Runtime;
+use nsquorum_virtual_time::{Process, environment};
 
 pub(crate) const NODES: [NodeId; 3] = [NodeId::new(1), NodeId::new(2), NodeId::new(3)];
 /// A hang is a failure; anything below this is not.
@@ -28,30 +28,12 @@ pub(crate) async fn within<F: Future>(future: F) -> F::Output {
     tokio::time::timeout(PATIENCE, future).await.expect("in time")
 }
 
-/// A running node. Its tasks live in a runtime of their own, so a kill leaves nothing behind.
+/// A node that runs, until it is dropped.
 struct Node {
-    runtime: Runtime,
+    _process: Process,
     broker: Broker,
     cluster: Arc<ClusterNode>,
     store: MemoryStore,
-}
-
-impl Node {
-    fn end(self) {
-        let Self { runtime, .. } = self;
-        // A runtime may not be dropped within another one.
-        std::thread::spawn(move || runtime.shutdown_timeout(Duration::from_secs(10)))
-            .join()
-            .expect("the node is gone");
-    }
-}
-
-impl Drop for TestCluster {
-    fn drop(&mut self) {
-        for node in std::mem::take(&mut self.nodes).into_values() {
-            node.end();
-        }
-    }
 }
 
 pub(crate) struct TestCluster {
@@ -63,7 +45,7 @@ impl TestCluster {
     /// Three nodes that have formed a cluster with one topic.
     pub(crate) async fn start() -> Self {
         let mesh = MemoryMesh::new(MeshOptions::default());
-        mesh.run(&Environment::system());
+        mesh.run(&environment());
         let mut cluster = Self {
             mesh,
             nodes: BTreeMap::new(),
@@ -86,16 +68,12 @@ impl TestCluster {
             node,
             incarnation: identity.incarnation,
         });
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(1)
-            .enable_all()
-            .build()
-            .expect("a runtime");
+        let process = Process::start();
+        let environment = environment();
         let shared = Arc::clone(&links) as Arc<dyn Links>;
         let store = MemoryStore::new(Durability::Immediate);
         let (opened, looked_at) = (store.clone(), store.clone());
-        let starting = runtime.spawn(async move {
-            let environment = Environment::system();
+        let starting = process.spawn(async move {
             let broker = Broker::new(BrokerConfig {
                 new_topics_per_client: 0,
                 replicas_max: usize::MAX,
@@ -136,7 +114,7 @@ impl TestCluster {
         let (broker, cluster) = within(starting).await.expect("a node starts");
         links.start();
         let running = Node {
-            runtime,
+            _process: process,
             broker,
             cluster,
             store,
@@ -147,7 +125,7 @@ impl TestCluster {
     /// The process is gone.
     pub(crate) fn kill(&mut self, node: NodeId) {
         self.mesh.kill(node);
-        self.nodes.remove(&node).expect("runs").end();
+        drop(self.nodes.remove(&node).expect("runs"));
     }
 
     /// No other node can reach this one, nor can it reach them.
