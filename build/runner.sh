@@ -26,7 +26,7 @@ signal_stages() {
 duration() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 
 # A stage without a result has not run, or was killed.
-result_of() { cat "$logs/$1.result" 2>/dev/null || echo "FAILED -"; }
+result_of() { cat "$logs/$1.result" 2>/dev/null || echo "FAILED - -"; }
 has_failed() { [[ "$(result_of "$1")" == FAILED* ]]; }
 
 # The skips of Python's unittest, in the form of `skips_in`. Without --verbose, unittest only counts them.
@@ -96,16 +96,17 @@ step() {
     return 1
 }
 
-# Runs one stage and writes its result.
+# Runs one stage. Writes its result, its duration and its processor time.
 execute() {
-    local log="$logs/$1.log" began=$SECONDS result=passed status
+    local log="$logs/$1.log" result=passed status real user system TIMEFORMAT='%0R %0U %0S'
     # Not as a condition: bash ignores `set -e` there, and only the stage's last command would count.
     set +e
-    (set -e; "stage_${1//-/_}") </dev/null >>"$log" 2>&1
+    { time { (set -e; "stage_${1//-/_}") </dev/null >>"$log" 2>&1; }; } 2>"$logs/$1.time"
     status=$?
+    read -r real user system <"$logs/$1.time"
     [ -z "$(skips_in "$log")" ] || result=incomplete
     [ "$status" = 0 ] && [ -z "$(refused_skips_in "$log")" ] || result=FAILED
-    echo "$result $(duration $((SECONDS - began)))" >"$logs/$1.result"
+    echo "$result $(duration "$real") $(duration $((user + system)))" >"$logs/$1.result"
 }
 
 # start STAGE: in the background. Sets `started` to its process id.
@@ -129,7 +130,7 @@ closing_lines_of() {
 
 # finish PID: waits for a stage, and prints its result. Only a failed or repeated test shows its whole output.
 finish() {
-    local stage="${running[$1]}"
+    local stage="${running[$1]}" result time processor
     if [ "$stage" = command ]; then
         tail --lines=+1 --follow --sleep-interval=0.1 --pid="$1" "$logs/$stage.log"
     fi
@@ -137,7 +138,8 @@ finish() {
     wait "$1" || true
     [ ! -t 2 ] || printf '\033[K' >&2
     unset "running[$1]"
-    say "$stage: $(result_of "$stage")"
+    read -r result time processor <<<"$(result_of "$stage")"
+    say "$stage: $result $time (processor $processor)"
     if has_failed "$stage"; then
         [ "$stage" = command ] || cat "$logs/$stage.log"
         repeats_of "$stage"
@@ -182,17 +184,18 @@ leave_out() {
     for stage in "${@:2}"; do
         stages_started+=("$stage")
         echo "NOT RUN: $stage: the stage $1 failed" >"$logs/$stage.log"
-        echo "skipped -" >"$logs/$stage.result"
+        echo "skipped - -" >"$logs/$stage.result"
     done
 }
 
 # Fails if a stage has failed.
 summary() {
-    local stage result time status=0 skips
+    local stage result time processor status=0 skips
     say "summary"
+    printf '%-20s %6s %10s\n' stage time processor
     for stage in "${stages_started[@]}"; do
-        read -r result time <<<"$(result_of "$stage")"
-        printf '%-20s %6s  %s\n' "$stage" "$time" "$result"
+        read -r result time processor <<<"$(result_of "$stage")"
+        printf '%-20s %6s %10s  %s\n' "$stage" "$time" "$processor" "$result"
         [ "$result" != FAILED ] || status=1
     done
     printf '%-20s %6s\n\n' total "$(duration "$SECONDS")"
