@@ -47,15 +47,15 @@ missing_for_package() {
 # The load of `./dev package --pgo` comes from a stock client.
 missing_for_training() {
     missing_for_package
-    # shellcheck source=tests/interop/clients.sh
-    (. tests/interop/clients.sh && missing_tools python go) || exit
+    # shellcheck source=tests/harness/clients.sh
+    (. tests/harness/clients.sh && missing_tools python go) || exit
 }
 
 # What `./dev test` needs: stock clients, and a file system of its own, which only root mounts without help.
 missing_for_tests() {
     missing_for_build
-    # shellcheck source=tests/interop/clients.sh
-    (. tests/interop/clients.sh && missing_tools python node go) || exit
+    # shellcheck source=tests/harness/clients.sh
+    (. tests/harness/clients.sh && missing_tools python node go) || exit
     command -v git >/dev/null || echo git
     [ "$(id -u)" = 0 ] || command -v fusermount3 >/dev/null || echo fuse3
     command -v curl >/dev/null || echo curl
@@ -63,8 +63,8 @@ missing_for_tests() {
 
 missing_for_all_tests() {
     missing_for_tests
-    # shellcheck source=tests/interop/clients.sh
-    (. tests/interop/clients.sh && missing_tools java) || exit
+    # shellcheck source=tests/harness/clients.sh
+    (. tests/harness/clients.sh && missing_tools java) || exit
     command -v ip >/dev/null || echo iproute2
     command -v jq >/dev/null || echo jq
     command -v shellcheck >/dev/null || command -v micromamba >/dev/null || echo shellcheck

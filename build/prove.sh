@@ -24,10 +24,10 @@ cluster_test() { module_test nsquorum-cluster-tests "$1" "${2:-}"; }
 node_test() { module_test nsquorum-node-tests "$1" "${2:-}"; }
 # The path of the pinned stock nsqd, built where it is not yet.
 stock_nsqd() (
-    # shellcheck source=tests/interop/clients.sh
-    . tests/interop/clients.sh
-    # shellcheck source=tests/stock/programs.sh
-    . tests/stock/programs.sh
+    # shellcheck source=tests/harness/clients.sh
+    . tests/harness/clients.sh
+    # shellcheck source=tests/nsq/stock/programs.sh
+    . tests/nsq/stock/programs.sh
     require_tools go
     stock_programs
     echo "$stock_bin/nsqd"
@@ -73,10 +73,12 @@ place() {
 lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness simulated-kinds storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade slips disasters false-verdicts marathon membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install aarch64 release docker kubernetes helm kubernetes-production fuzz invoices ledger bench cluster-bench fresh-debian)
 
 line_check() { ./dev check; }
-line_nsqjs_suite() { tests/interop/nsqjs_suite/run; }
-line_migration() { tests/stock/migration/run --count 100000 && tests/stock/migration/run --nodes 3 --count 100000; }
+line_nsqjs_suite() { tests/nsq/interop/nsqjs_suite/run; }
+line_migration() { for nodes in 1 3; do tests/run tests/nsq/stock/migration/driver.py --nodes $nodes --count 100000; done; }
 line_interop() {
-    tests/interop/run --count 100000 && tests/interop/run --count 20000 --transport all --pairs all && tests/interop/run --nodes 3 --count 30000
+    tests/run tests/nsq/interop/driver.py --count 100000 &&
+        tests/run tests/nsq/interop/driver.py --count 20000 --transport all --pairs all &&
+        tests/run tests/nsq/interop/driver.py --nodes 3 --count 30000
 }
 line_cargo_package() {
     # Cargo takes a packed crate for unchanged while its version and its folder stay the same.
@@ -84,10 +86,10 @@ line_cargo_package() {
     trap 'rm -rf "$fresh"' EXIT
     CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo package --locked --workspace --target-dir "$fresh"
 }
-line_cargo_install() { tests/package/cargo-install; }
-line_aarch64() { tests/aarch64/run; }
-line_release() { tests/package/release; }
-line_docker() { tests/docker/run --build; }
+line_cargo_install() { tests/deploy/package/cargo-install; }
+line_aarch64() { tests/deploy/aarch64/run; }
+line_release() { tests/deploy/package/release; }
+line_docker() { tests/deploy/docker/run --build; }
 line_kubernetes() { tests/kubernetes/run --rounds 10; }
 line_helm() { tests/kubernetes/run --chart; }
 line_kubernetes_production() { # also upgrades the last release's chart and manifests
@@ -135,11 +137,11 @@ line_quorum_loss() { cluster_test quorum_loss; }
 line_many_topics() { NSQUORUM_TOPICS=5000 cluster_test many_topics; }
 line_power_loss() { NSQUORUM_KILLS=50 NSQUORUM_ROUNDS=30 cluster_test power_loss; }
 line_partitions() { NSQUORUM_ROUNDS=10 cluster_test partitions; }
-line_sick_nodes() { tests/sick/run sick-nodes; }
+line_sick_nodes() { tests/run tests/features/sick/main.py sick-nodes; }
 line_false_verdicts() { # also with the last release, to compare the numbers of elections
-    other=${NSQUORUM_OTHER_BINARY:-$(previous_release)} && NSQUORUM_OTHER_BINARY=$other tests/sick/run false-verdicts
+    other=${NSQUORUM_OTHER_BINARY:-$(previous_release)} && NSQUORUM_OTHER_BINARY=$other tests/run tests/features/sick/main.py false-verdicts
 }
-line_marathon() { tests/sick/run marathon; } # ten million messages with keys, under faults
+line_marathon() { tests/run tests/features/sick/main.py marathon; } # ten million messages with keys, under faults
 line_leader_kills() { NSQUORUM_LEADER_KILLS=100 cluster_test leader_death killed; }
 line_leader_pauses() { NSQUORUM_LEADER_PAUSES=20 cluster_test leader_death paused; }
 line_rolling_restarts() { NSQUORUM_ROLLING_RESTARTS=20 cluster_test rolling; }
@@ -148,28 +150,28 @@ line_upgrade() { # two releases in one cluster
     # receipts begin at feature level 13, so their tests need a release below that level.
     previous=$(previous_release) && level_12=$(release_program tests/releases/format-3) &&
         NSQUORUM_OTHER_BINARY=$previous cluster_test upgrade &&
-        NSQUORUM_OTHER_BINARY=$previous tests/teams/run prove_upgrade &&
-        NSQUORUM_OTHER_BINARY=$previous tests/forwarding/run prove_releases &&
-        NSQUORUM_OTHER_BINARY=$level_12 tests/teams/run prove_upgrade &&
-        NSQUORUM_OTHER_BINARY=$level_12 tests/forwarding/run prove_upgrade
+        NSQUORUM_OTHER_BINARY=$previous tests/run tests/features/teams prove_upgrade &&
+        NSQUORUM_OTHER_BINARY=$previous tests/run tests/features/forwarding prove_releases &&
+        NSQUORUM_OTHER_BINARY=$level_12 tests/run tests/features/teams prove_upgrade &&
+        NSQUORUM_OTHER_BINARY=$level_12 tests/run tests/features/forwarding prove_upgrade
 }
-line_slips() { tests/teams/run prove_slips; }
+line_slips() { tests/run tests/features/teams prove_slips; }
 line_disasters() { NSQUORUM_DISASTERS=500 cluster_test disasters; }
 line_membership() { NSQUORUM_RESIZES=100 NSQUORUM_LOST_DISKS=100 cluster_test membership; }   # a cluster grows, shrinks and loses disks
 line_large_topic() { NSQUORUM_TOPIC_MB=20000 cluster_test large_topic; }                       # a new replica of 20 GB
 line_deferred() { NSQUORUM_DEFERRED=1000000 cluster_test deferred; }                          # a million deferred messages
 line_retained() { NSQUORUM_FINISHED_MB=10000 cluster_test retained; }                         # 10 GB behind a deferred message
-line_cluster_clients() { tests/interop/run --cluster --count 300000 --kills 10; }
-line_stock_lookup() { tests/stock/lookupd_differential; }
+line_cluster_clients() { tests/run tests/nsq/interop/cluster_driver.py --count 300000 --kills 10; }
+line_stock_lookup() { tests/run tests/nsq/stock/lookupd_differential.py; }
 line_stock_nsqd() {
     for what in http tcp statsd; do
-        tests/stock/run "$what" && tests/stock/run "$what" --nodes 3 || return
+        for nodes in 1 3; do tests/run "tests/nsq/stock/${what}_differential.py" --nodes $nodes; done
     done
 }
-line_stock_tools() { tests/stock/tools --count 5000 --rounds 5; }
+line_stock_tools() { tests/run tests/nsq/stock/tools.py --count 5000 --rounds 5; }
 line_starts() { NSQUORUM_STARTS=50 node_test starts; }
 line_fresh_debian() { # both commands of the README
-    tests/fresh-debian/run --until test minimal && tests/fresh-debian/run --finished-rocksdb partial-llvm ordinary-user
+    tests/deploy/fresh-debian/run --until test minimal && tests/deploy/fresh-debian/run --finished-rocksdb partial-llvm ordinary-user
 }
 line_greedy_clients() { node_test greedy_clients && node_test few_files; }
 line_restart() { node_test restart; }

@@ -126,16 +126,8 @@ nextest() {
 # simulate ARGUMENT...: whole clusters in virtual time. A stage sets `niceness`, to use the time in which others wait.
 simulate() { nice -n "${niceness:-0}" "$CARGO_TARGET_DIR/release/nsquorum-simulation" "$@"; }
 
-# unittests_in FOLDER [TEST]: with the interpreter that has the packages of FOLDER/requirements.txt, if there is one.
-unittests_in() (
-    use_clients
-    client_python=python3
-    [ ! -f "$1/requirements.txt" ] || python_client "$1/requirements.txt"
-    cd "$1" && "$client_python" -B -m unittest --quiet "${@:2}"
-)
-
-# shellcheck source=tests/interop/clients.sh
-use_clients() { . tests/interop/clients.sh; }
+# shellcheck source=tests/harness/clients.sh
+use_clients() { . tests/harness/clients.sh; }
 
 stage_format() { cargo fmt --all --check; }
 stage_lint() { build/lint/run; }
@@ -147,8 +139,8 @@ stage_nsq_table() {
         echo "NOT RUN: the table of NSQ's behaviours: needs python3"
         return
     fi
-    (cd tests/compatibility && python3 -m unittest --quiet)
-    python3 tests/compatibility/check.py
+    tests/run tests/nsq/compatibility
+    tests/run tests/nsq/compatibility/check.py
 }
 
 # shellcheck disable=SC2154 # set by ./dev
@@ -198,28 +190,28 @@ stage_release() { build_release_for_tests; }
 # Everything that the scripts would install on their first run. Two installations into one folder would collide.
 stage_install_quick() {
     use_clients
-    python_client tests/interop/python/requirements.txt
-    python_client tests/s3/requirements.txt
-    node_client tests/interop/node
-    go_client tests/interop/go
+    python_client tests/nsq/interop/python/requirements.txt
+    python_client tests/features/s3/requirements.txt
+    node_client tests/nsq/interop/node
+    go_client tests/nsq/interop/go
 }
 
 stage_install_rest() {
     stage_install_quick
-    # shellcheck source=tests/stock/programs.sh
-    . tests/stock/programs.sh
+    # shellcheck source=tests/nsq/stock/programs.sh
+    . tests/nsq/stock/programs.sh
     python_client examples/invoices/requirements.txt
     python_client examples/ledger/requirements.txt
-    python_client tests/openapi/requirements.txt
-    node_client tests/interop/nsqjs_suite
-    node_client tests/console
+    python_client tests/features/openapi/requirements.txt
+    node_client tests/nsq/interop/nsqjs_suite
+    node_client tests/features/console
     node_client examples/invoices
     node_client examples/ledger/tests/node
     go_client examples/ledger/tests/go
-    go_client tests/refusals/go
-    go_client tests/outcomes/go
-    java_client "$PWD/tests/interop/java"
-    java_client "$PWD/tests/refusals/java"
+    go_client tests/nsq/refusals/go
+    go_client tests/features/outcomes/go
+    java_client "$PWD/tests/nsq/interop/java"
+    java_client "$PWD/tests/nsq/refusals/java"
     stock_programs
     install_seaweedfs
 }
@@ -290,32 +282,32 @@ stage_simulation_rest() {
 stage_releases_data() { step tests/releases/run data; }
 stage_releases_interface() { step tests/releases/run interface; }
 
-interop=(tests/interop/run --count "${NSQUORUM_INTEROP_COUNT:-3000}")
+interop=(tests/run tests/nsq/interop/driver.py --count "${NSQUORUM_INTEROP_COUNT:-3000}")
 stage_interop_quick() { step "${interop[@]}" --transport all --part first; }
 stage_interop_rest() { step "${interop[@]}" --transport all --part others; }
 stage_interop_nodes() { step "${interop[@]}" --nodes 3; }
-stage_interop_kills() { step tests/interop/run --cluster; }
-stage_nsqjs_suite() { step tests/interop/nsqjs_suite/run; }
-stage_stock_lookup() { step tests/stock/lookupd_differential; }
-stage_stock_tools() { step tests/stock/tools; }
+stage_interop_kills() { step tests/run tests/nsq/interop/cluster_driver.py; }
+stage_nsqjs_suite() { step tests/nsq/interop/nsqjs_suite/run; }
+stage_stock_lookup() { step tests/run tests/nsq/stock/lookupd_differential.py; }
+stage_stock_tools() { step tests/run tests/nsq/stock/tools.py; }
 stage_invoices() { step examples/invoices/run; }
-stage_tutorial() { step tests/tutorial/run; }
-stage_teams() { step tests/teams/run; }
-stage_snippets() { step tests/snippets/run; }
-stage_forwarding() { step tests/forwarding/run; }
-stage_access() { step tests/access/run; }
-stage_move() { step tests/stock/move/run; }
-stage_refusals() { step tests/refusals/run; }
-stage_outcomes() { step tests/outcomes/run; }
-stage_console() { step tests/console/run; }
-stage_openapi() { step tests/openapi/run; }
-stage_monitoring() { step tests/monitoring/run; }
-stage_backups_quick() { step tests/backups/run; }
+stage_tutorial() { step tests/run tests/manual/tutorial/main.py; }
+stage_teams() { step tests/run tests/features/teams; }
+stage_snippets() { step tests/run tests/manual/snippets; }
+stage_forwarding() { step tests/run tests/features/forwarding; }
+stage_access() { step tests/run tests/features/access/compare.py; }
+stage_refusals() { step tests/run tests/nsq/refusals; }
+stage_outcomes() { step tests/run tests/features/outcomes; }
+stage_console() { step tests/features/console/run; }
+stage_openapi() { step tests/run tests/features/openapi; }
+stage_monitoring() { step tests/run tests/features/monitoring; }
+stage_backups_quick() { step tests/run tests/features/backups; }
 stage_backups_rest() { step examples/ledger/run lost-site; }
 
 stage_s3() {
-    # shellcheck disable=SC2154 # set by build/environment.sh
-    PATH="$PATH:$(seaweedfs_folder)/bin" step tests/s3/run
+    local program
+    PATH="$PATH:$(seaweedfs_folder)/bin"
+    for program in driver strict_buckets real_server; do step tests/run "tests/features/s3/$program.py"; done
 }
 
 stage_ledger() {
@@ -327,21 +319,26 @@ stage_ledger() {
 stage_stock_nsqd() {
     local what
     for what in http tcp statsd; do
-        step tests/stock/run "$what"
-        step tests/stock/run "$what" --nodes 3
+        step tests/run "tests/nsq/stock/${what}_differential.py"
+        step tests/run "tests/nsq/stock/${what}_differential.py" --nodes 3
     done
 }
 
+stage_move() {
+    step tests/run tests/nsq/stock/move
+    step tests/run tests/nsq/stock/move/driver.py
+}
+
 stage_migration() {
-    step tests/stock/migration/run
-    step tests/stock/migration/run --nodes 3
+    step tests/run tests/nsq/stock/migration/driver.py
+    step tests/run tests/nsq/stock/migration/driver.py --nodes 3
 }
 
 # The harness, the runner, and the checkers of the scripts above and of the comparison have tests of their own.
 stage_script_tests() {
     local folder
-    for folder in tests/harness tests/interop examples/ledger/tests examples/invoices build bench/compare; do
-        step unittests_in "$folder"
+    for folder in tests/harness tests/nsq/interop examples/ledger/tests examples/invoices build bench/compare; do
+        step tests/run "$folder"
     done
     step env --chdir=bench/compare/load GOTOOLCHAIN=local go test -mod=readonly -buildvcs=false .
 }
@@ -349,13 +346,13 @@ stage_script_tests() {
 # `./dev prove cargo-package` also builds the packed crates.
 stage_package() {
     cargo package --quiet --locked --workspace --no-verify --allow-dirty
-    tests/package/checksums "$NSQUORUM_BIN"
-    tests/package/symbols "$NSQUORUM_BIN"
-    tests/package/tag
-    tests/package/run
-    tests/package/production
+    tests/deploy/package/checksums "$NSQUORUM_BIN"
+    tests/deploy/package/symbols "$NSQUORUM_BIN"
+    tests/deploy/package/tag
+    tests/deploy/package/run
+    tests/deploy/package/production
 }
 
-stage_docker() { tests/docker/run; }
-stage_helm() { step tests/helm/run; }
+stage_docker() { tests/deploy/docker/run; }
+stage_helm() { step tests/run tests/deploy/helm; }
 stage_kubernetes() { tests/kubernetes/run; }

@@ -22,7 +22,7 @@ RATES = [100, *range(200, 2000, 200), *range(2000, 4000, 400), 4000, 4800, 6400,
 BOUND_MS = 100
 # One stall of the machine can lift a p99 to any height, so a system leaves only after this many misses in a row.
 MISSES_MAX = 3
-CERTIFICATE = Path(__file__).resolve().parents[2] / "tests/interop/certificate"
+CERTIFICATE = Path(__file__).resolve().parents[2] / "tests/harness/certificate"
 JVM_WARM_UP_RATE = 400
 
 

@@ -12,5 +12,5 @@ module.exports = [
   },
   { ignores: [browserModules], languageOptions: { globals: globals.node } },
   // The console's tests run in Node, and hand functions to the browser.
-  { files: [browserModules, "tests/console/**/*.{js,cjs,mjs}"], languageOptions: { globals: globals.browser } },
+  { files: [browserModules, "tests/features/console/**/*.{js,cjs,mjs}"], languageOptions: { globals: globals.browser } },
 ];

@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn the_folders_of_cargo_and_maven_are_build_folders() {
-        for folder in ["target", "fuzz/target", "tests/interop/java/target"] {
+        for folder in ["target", "fuzz/target", "tests/nsq/interop/java/target"] {
             assert!(is_build_folder(&root().join(folder)), "{folder}");
         }
     }

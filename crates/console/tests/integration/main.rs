@@ -1,3 +1,3 @@
-//! The templates and pages, without a node. `tests/console` has the tests in a browser.
+//! The templates and pages, without a node. `tests/features/console` has the tests in a browser.
 
 mod escaping;

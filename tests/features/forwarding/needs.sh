@@ -1,0 +1,8 @@
+# shellcheck shell=bash
+# A forwarding node and its cluster, on real nodes. Two modules run only when they are named, and need
+# NSQUORUM_OTHER_BINARY:
+# - prove_upgrade upgrades a cluster under a backlog. The other program is a release without POST /forward.
+# - prove_releases pairs hosts and clusters of two releases. The other program is a release of feature level 13.
+use_nsquorum
+python_client tests/nsq/interop/python/requirements.txt
+export files_at_once=3

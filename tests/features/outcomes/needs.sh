@@ -1,0 +1,7 @@
+# shellcheck shell=bash
+# What stock libraries give up comes back, and `find` says what became of a message.
+use_nsquorum
+require_tools go
+python_client tests/nsq/interop/python/requirements.txt
+go_client tests/features/outcomes/go
+export OUTCOMES_GO="${client_go:?}"
