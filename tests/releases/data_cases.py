@@ -21,6 +21,8 @@ LONG_DELAYS = ["--max-req-timeout", "1176h"]
 WITH_SETTINGS = "settings-"  # begins the names of the topics that no `TopicWriter` wrote, which `Stats` leaves out
 KEY_FILE = "keys"
 
+Holds = Literal["topics", "points", "export", "accounts", "forwarding", "resending", "moving", "outcomes"]
+
 
 @dataclass(frozen=True)
 class Case:
@@ -29,7 +31,7 @@ class Case:
     ending: Literal["stop", "kill", "backup"]
     first_port: int  # stored in the directories, so it never changes
     compared_at_start: int = 1  # 2 reads what a migration has written, not what the migration has left in memory
-    holds: Literal["topics", "points", "export", "accounts", "forwarding", "moving"] = "topics"
+    holds: Holds = "topics"
     is_encrypted: bool = False
 
 
@@ -47,7 +49,9 @@ CASES = {
     "backup": Case("serve", 1, "backup", 27090),
     "encrypted-one-stopped": Case("serve", 1, "stop", 27140, compared_at_start=2, is_encrypted=True),
     "forwarding": Case("serve", 1, "kill", 27170, holds="forwarding"),
+    "resending": Case("serve", 1, "kill", 27800, holds="resending"),
     "moving": Case("serve", 1, "kill", 27190, holds="moving"),
+    "outcomes": Case("serve", 1, "kill", 27820, holds="outcomes"),
     "export": Case("serve", 1, "stop", 27150, holds="export"),
     "accounts": Case("serve", 1, "stop", 27160, holds="accounts"),
 }

@@ -18,7 +18,9 @@ import data_failures
 import data_forwarding
 import data_keys
 import data_moving
+import data_outcomes
 import data_points
+import data_resending
 import data_settings
 import fact_list
 from data_archive import Contents
@@ -104,9 +106,17 @@ def check_case(programs: Programs, release: Path, case: Case, folder: Path, expe
             verify(programs, folder / "node-1")
             verify(programs, folder / "host" / "node-1")
             return data_forwarding.compare(programs, case, folder, expected)
+        case "resending":
+            verify(programs, folder / "node-1")
+            verify(programs, folder / "host" / "node-1")
+            verify(programs, folder / data_resending.BACKUP)
+            return data_resending.compare(programs, case, folder, expected)
         case "moving":
             verify(programs, folder / "node-1")
             return data_moving.compare(programs, case, folder, expected)
+        case "outcomes":
+            verify(programs, folder / "node-1")
+            return data_outcomes.compare(programs, case, folder, expected)
 
 
 def report_case(release: Path, folder: Path, expected: Any, scratch: Path) -> bool:

@@ -42,9 +42,10 @@ class Forwarding(TypedDict):
     due: float  # the Unix time of the last message in KEYED
 
 
-def start_host(programs: Programs, case: Case, folder: Path, target_port: int) -> Nodes:
+def start_host(programs: Programs, case: Case, folder: Path, target_port: int, *flags: str) -> Nodes:
     host_case = replace(case, first_port=case.first_port + HOST_OFFSET)
-    return Nodes(programs, host_case, folder / "host", *SMALL_BUDGET, f"--forward-to=http://127.0.0.1:{target_port}")
+    forward_to = f"--forward-to=http://127.0.0.1:{target_port}"
+    return Nodes(programs, host_case, folder / "host", *SMALL_BUDGET, forward_to, *flags)
 
 
 def unfinished(nodes: Nodes, topic: str, channel: str) -> list[dict[str, Any]]:

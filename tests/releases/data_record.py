@@ -16,7 +16,9 @@ import data_failures
 import data_forwarding
 import data_keys
 import data_moving
+import data_outcomes
 import data_points
+import data_resending
 import data_settings
 from client import metric
 from data_archive import Contents
@@ -134,7 +136,9 @@ def record_case(name: str, data: Path, scratch: Path) -> object:
         "export": data_export.record,
         "accounts": data_accounts.record,
         "forwarding": data_forwarding.record,
+        "resending": data_resending.record,
         "moving": data_moving.record,
+        "outcomes": data_outcomes.record,
     }
     folder.mkdir()
     if case.is_encrypted:

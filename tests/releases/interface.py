@@ -18,6 +18,8 @@ import survey_export
 import survey_failures
 import survey_moving
 import survey_node
+import survey_outcomes
+import survey_resending
 from programs import BINARY, side_by_side
 from survey import PORTS, Survey
 
@@ -28,6 +30,8 @@ GROUPS: dict[str, list[Part]] = {
     "node": [survey_node.running_node, survey_node.directory_commands, survey_node.nsq_names],
     "backups": [survey_backups.encrypted_points],
     "moving": [survey_moving.moving, survey_moving.forwarding],
+    "resending": [survey_resending.resending],
+    "outcomes": [survey_outcomes.outcomes],
     "admin": [survey_admin.administration],
     "failures": [survey_failures.failures],
     "commands": [

@@ -9,7 +9,7 @@ from typing import Any
 from harness.processes import PATIENCE_S, Server
 from harness.waiting import wait_for
 
-from client import Connection, Refused, ask, batch, serves
+from client import Connection, Refused, ask, batch, get, serves
 from programs import Programs
 
 PORTS = range(28000, 29000)
@@ -111,6 +111,16 @@ class Survey(Programs):
             elif sample := re.match(r"(\w+)\{(.*)\}", line):
                 name = sample[1] if sample[1] in names else sample[1].rpartition("_")[0]  # _bucket, _sum, _count
                 self.facts |= {f"metric {name} has label {label}" for label in re.findall(r'(\w+)="', sample[2])}
+
+    def advice(self, port: int, code: str) -> None:
+        """Waits until the node gives this advice, and notes its fields."""
+
+        def given() -> list[Any]:
+            status = json.loads(get(port, "/cluster/status"))
+            return [advice for advice in status["advice"] if advice["code"] == code]
+
+        self.json_fields(f"advice {code}", wait_for(f"the advice {code}", given)[0])
+        self.add(f"advice {code} is given")
 
     def traffic(self, producer_port: int, consumer_port: int) -> tuple[Connection, Connection]:
         """Gives t/c a timeout, a FIN, a TOUCH, a REQ and a deferred message. Returns the open clients, for /stats."""

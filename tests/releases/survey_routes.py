@@ -1,5 +1,8 @@
 """The HTTP requests of the survey, in the order in which they are sent. A new route gets a line here."""
 
+import json
+import struct
+
 from client import batch
 from survey import Route
 
@@ -151,3 +154,43 @@ HOST = [
     *each("POST", "/channel/create?topic=keyed&channel=c /topic/configure?topic=keyed&keep=1h"),
     *each("POST", "/receive?topic=keyed&channel=forward"),
 ]
+
+# For survey_outcomes.py, after the messages 1 and 2 of g/c are given up.
+OUTCOMES = [
+    *each("GET", f"/api/v1/message?topic=g&id={1:016x} /api/v1/message?topic=g&id={1:016x}&after=!"),
+    *each("GET", "/messages?topic=g&channel=c&state=given_up /api/v1/messages?topic=g&channel=c&state=given_up"),
+    *each("GET", "/api/v1/channels?given_up=true"),
+    *each("POST", "/api/v1/node/check", b'{"node":"1"}'),
+    *each("POST", "/api/v1/node/check?malformed", b"{}"),
+]
+
+# For survey_resending.py. A host may be upgraded long after its cluster, which must still take the host's requests.
+OTHER_ID = "ab" * 16
+REPORT = {
+    "directory": OTHER_ID,
+    "name": "gone",
+    "keeps": True,
+    "holdings": {"waiting": 3, "is_behind": True, "dead_letters": 0, "incomplete_topics": ["t"]},
+    "refused_channels": [{"topic": "t", "channel": "none"}],
+}
+# The layout is in crates/api/src/forward.rs.
+RESEND = b"".join(
+    [
+        b"NSQr",
+        struct.pack("<4Q", 7, 0, 0, 0),  # the run 7, of which the cluster has no message
+        struct.pack("<3Q", 1, 1, 3001),  # the message 1, which is a second old and was stored the first time
+        struct.pack("<2I2B", 0, 0xE3069283, 0, 0),  # no delay, the body's CRC32C, and no keys
+        struct.pack("<I", 9),
+        b"123456789",
+    ]
+)
+RESENDING = [
+    *each("POST", "/forward/report", json.dumps(REPORT).encode()),
+    *each("POST", "/forward/report?malformed", b"{}"),
+    *each("POST", "/forward?topic=t&epoch=0&term=0&next_id=0 /forward?topic=t&epoch=0", RESEND),
+    *each("GET", "/api/v1/hosts"),
+]
+RESENDING_ACTIONS: dict[str, dict[str, object]] = {
+    "adopt_hosts": {"cluster": OTHER_ID},
+    "forget_host": {"host": "gone"},
+}
