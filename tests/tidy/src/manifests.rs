@@ -1,4 +1,5 @@
-//! All test builds share their dependencies (see `tests/support/features`), and each crate has one integration test program.
+//! All test builds share their dependencies (see `tests/support/features`), and each crate has one integration test
+//! program.
 
 use std::collections::BTreeSet;
 use std::path::Path;

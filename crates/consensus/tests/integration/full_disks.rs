@@ -83,7 +83,8 @@ fn a_full_node_hands_nothing_to_a_damaged_replica() {
             (!cluster.cluster(full).metadata().borrow().is_settled()).then_some(())
         })
         .await;
-        // The dead one looks like a better leader until its last answer is older than a lease, 0.9 s. Nothing shows that.
+        // The dead one looks like a better leader until its last answer is older than a lease, 0.9 s.
+        // Nothing shows that.
         tokio::time::sleep(Duration::from_secs(2)).await;
 
         cluster.set_space(full, SpaceState::RefusePublishes);

@@ -65,11 +65,18 @@ pub(crate) fn add_runtime() -> Option<Arc<PausedRuntime>> {
         let runtime = Arc::new(PausedRuntime::new());
         // On another thread, because this one is inside the test's runtime.
         thread::scope(|scope| {
-            scope.spawn(|| runtime.block_on(async { tokio::time::advance(now - Instant::now()).await }));
+            scope.spawn(|| catch_up(&runtime, now));
         });
         lockstep.runtimes.push(Arc::downgrade(&runtime));
         Some(runtime)
     })
+}
+
+/// Moves by whole ticks. A clock between two ticks would round each sleep up, and run twice as fast.
+fn catch_up(runtime: &PausedRuntime, now: Instant) {
+    let behind = now - runtime.block_on(async { Instant::now() });
+    let ticks = u32::try_from(behind.as_nanos() / TICK.as_nanos()).expect("a test of less than a month");
+    runtime.wake_after(TICK * ticks);
 }
 
 /// The environment of a node that starts now: virtual time inside [`in_virtual_time`], and the real world elsewhere.

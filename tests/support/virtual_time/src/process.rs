@@ -86,7 +86,7 @@ mod tests {
                 Instant::now()
             });
             let woken = sleeping.await.unwrap();
-            assert_eq!((woken - started).as_secs(), 60);
+            assert!((woken - started).abs_diff(MINUTE) <= Duration::from_millis(1));
             assert_eq!(started.elapsed().as_secs(), 60);
             assert_eq!(clock.now().as_nanos() / 1_000_000_000, 120);
             assert_eq!(environment().clock.wall(), clock.wall());
