@@ -53,7 +53,7 @@ previous_release() { release_program "$(printf '%s\n' tests/releases/format-* | 
 
 # Where a line's log and result are: the name says what it ran on.
 place() {
-    local inputs=(Cargo.toml Cargo.lock .cargo clippy.toml dev build/environment.sh build/packages.sh build/libclang.c build/rocksdb.sh build/quick.toml build/bench.sh crates proto tests)
+    local inputs=(Cargo.toml Cargo.lock .cargo clippy.toml dev build/environment.sh build/packages.sh build/libclang.c build/rocksdb.sh build/quick.toml build/rustc-quick build/bench.sh crates proto tests)
     inputs+=(.config build/runner.sh build/stages.sh)
     [ "$1" != check ] || inputs+=(build/lint)
     case "$1" in invoices | ledger) inputs+=(examples) ;; esac
@@ -147,11 +147,13 @@ line_leader_pauses() { NSQUORUM_LEADER_PAUSES=20 cluster_test leader_death pause
 line_rolling_restarts() { NSQUORUM_ROLLING_RESTARTS=20 cluster_test rolling; }
 line_upgrade() { # two releases in one cluster
     # The assignments are commands of their own, so that a failed build fails the line. Forwarding and the key of
-    # receipts begin at feature level 13, so their tests need a release below that level.
+    # receipts begin at feature level 13, and a host's copies at 14, so their tests need a release below that level.
     previous=$(previous_release) && level_12=$(release_program tests/releases/format-3) &&
+        level_13=$(release_program tests/releases/format-3-level-13) &&
         NSQUORUM_OTHER_BINARY=$previous cluster_test upgrade &&
         NSQUORUM_OTHER_BINARY=$previous tests/run tests/features/teams prove_upgrade &&
-        NSQUORUM_OTHER_BINARY=$previous tests/run tests/features/forwarding prove_releases &&
+        NSQUORUM_OTHER_BINARY=$previous tests/run tests/features/forwarding prove_releases -k earlier_host &&
+        NSQUORUM_OTHER_BINARY=$level_13 tests/run tests/features/forwarding prove_releases &&
         NSQUORUM_OTHER_BINARY=$level_12 tests/run tests/features/teams prove_upgrade &&
         NSQUORUM_OTHER_BINARY=$level_12 tests/run tests/features/forwarding prove_upgrade
 }

@@ -1,4 +1,4 @@
-"""`run data`: what an earlier release stored, opens."""
+"""`main.py data`: what an earlier release stored, opens."""
 
 import hashlib
 import json
@@ -125,7 +125,7 @@ def report_case(release: Path, folder: Path, expected: Any, scratch: Path) -> bo
             compared = check_case(programs, release, CASES[folder.name], folder, expected)
         except Exception as error:
             print(f"FAILED: {release.name} {folder.name}: {programs.explain(error)}")
-            print_repeat("tests/releases/run", "data", release.name, folder.name)
+            print_repeat("tests/run", "tests/releases/main.py", "data", release.name, folder.name)
             return False
     print(f"{release.name} {folder.name}: whole, {compared} compared")
     return True

@@ -119,7 +119,7 @@ def record_topics(programs: Programs, case: Case, folder: Path) -> Contents:
     contents["with_failures"] = data_failures.record(nodes, has_checkpoint)
     if has_checkpoint and case.command != "nsqd":
         wait_for("a checkpoint", lambda: metric(nodes.http[0], "nsquorum_checkpoints_total"))
-    # FIN and REQ have no answer, and nothing shows when they are on disk. `run record` checks the result at its end.
+    # FIN and REQ have no answer, and nothing shows when they are on disk. `record` checks the result at its end.
     time.sleep(2)
     nodes.wait_in_sync()
     if case.ending == "backup":

@@ -1,4 +1,4 @@
-"""`run interface`: what an earlier release offered is still offered."""
+"""`main.py interface`: what an earlier release offered is still offered."""
 
 import re
 from collections.abc import Callable
@@ -59,7 +59,7 @@ def run_parts(parts: list[Part], facts: set[str], awaited: set[str], scratch: Pa
             try:
                 part(survey)
             except Exception as error:
-                print_repeat("tests/releases/run", "survey", part.__name__)
+                print_repeat("tests/run", "tests/releases/main.py", "survey", part.__name__)
                 raise Failed(f"the survey of {part.__name__}: {survey.explain(error)}") from error
     return facts
 
@@ -111,7 +111,7 @@ def compare(release: Path, facts: set[str]) -> bool:
     for fault in faults:
         print(f"FAILED: {release.name}: {fault}")
     if faults:
-        print_repeat("tests/releases/run", "interface", release.name)
+        print_repeat("tests/run", "tests/releases/main.py", "interface", release.name)
     print(f"{release.name}: {len(recorded)} facts, {len(withdrawn)} withdrawn, {len(absent - unseen)} gone")
     return not faults
 

@@ -1,4 +1,4 @@
-"""Usage: NSQUORUM_BIN=PROGRAM tests/releases/run COMMAND
+"""Usage: tests/run tests/releases/main.py COMMAND
 
 data [RELEASE [CASE]]    open the directories that each earlier release wrote, and compare their contents
 interface [RELEASE]      check that all that each earlier release offered is still offered
@@ -6,7 +6,6 @@ survey PART              print the facts that one part of the survey finds
 record DIR COMMIT        write the data and the interface of PROGRAM, built from COMMIT, into the new folder DIR
 """
 
-import os
 import signal
 import subprocess
 import sys
@@ -69,8 +68,6 @@ def exit_with_usage() -> NoReturn:
 
 
 def main(arguments: list[str]) -> int:
-    if not os.access(programs.BINARY, os.X_OK) or not programs.BINARY.is_file():
-        exit_with_usage()
     network.enter_private()
     sys.stdout.reconfigure(line_buffering=True, write_through=False)  # whole lines, also from several processes
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
