@@ -206,7 +206,9 @@ use_release() {
 }
 
 # compile_dist [CARGO FLAG]...
-compile_dist() { with_progress nsquorum "$crates_work" 0 counting_crates --locked --profile dist -p nsquorum "$@"; }
+compile_dist() {
+    CARGO_INCREMENTAL=0 with_progress nsquorum "$crates_work" 0 counting_crates --locked --profile dist -p nsquorum "$@"
+}
 
 # build_dist for_build|for_package: the optimised server, without a recorded profile. Sets NSQUORUM_BIN.
 build_dist() {
@@ -218,6 +220,8 @@ build_dist() {
 }
 
 quick_profile=(--locked --release --config build/quick.toml)
+# An incremental build compiles a whole unit again if any of its functions has changed.
+[ "${CARGO_INCREMENTAL:-}" != 1 ] || quick_profile+=(--config profile.release.codegen-units=256)
 # Always the whole workspace, so that the dependencies have the same features for every target and are built once.
 quick_build=("${quick_profile[@]}" --workspace)
 

@@ -3,7 +3,7 @@
 # and `build` its progress as lines "DONE TOTAL". The variant `quick` is optimised less, and lacks what nsquorum never calls.
 #
 # Cargo would compile these 342 C++ files again for every profile and every clean clone.
-# Most of that is header parsing, so the files are concatenated sixteen at a time ("unity build").
+# Most of that is header parsing, so the files are concatenated in groups ("unity build").
 # A group that does not compile as one unit is split in two until it does.
 set -euo pipefail
 
@@ -14,7 +14,8 @@ cache_dir="${3:?$usage}"
 optimisation=(-O2 -fPIC) unused=()
 if [ "${4:?$usage}" = quick ]; then
     # The C API names the unused parts. With sections the linker drops those functions, and reports one that we do call.
-    optimisation=(-O1 -fPIE -ffunction-sections -fdata-sections)
+    # xxHash forces inlining that -Og cannot do.
+    optimisation=(-Og -DXXH_NO_INLINE_HINTS -fPIE -ffunction-sections -fdata-sections)
     unused=(tools/ test_util/transaction table/sst_file_dumper utilities/{agg_merge,backup,blob_db,cache_dump,cassandra,debug}
         utilities/{env_mirror,fault_injection,option_change,persistent_cache,secondary_index,simulator_cache,sorted_run}
         utilities/transactions/{lock,optimistic,pessimistic,transaction_,write_})
@@ -46,8 +47,12 @@ includes=(-I rocksdb/include -I rocksdb -I .)
 
 grep -vf <(printf '^%s\n' util/build_version.cc "${unused[@]}") rocksdb_lib_sources.txt | tr -d '\r' | sed '/^ *$/d; s#^#rocksdb/#' >"$work/sources"
 echo build_version.cc >>"$work/sources"
-# Neighbours in the list come from one directory; a directory change starts a new group, so that clashes stay rare.
-split -l 16 -d -a 3 "$work/sources" "$work/group."
+# Each group parses the headers again, so few groups take the least time, and the most memory.
+available_kb="$(sed -n 's/^MemAvailable: *\([0-9]*\) kB/\1/p' /proc/meminfo)"
+group_files=16 compiler_kb=1700000
+if [ "$4" = quick ] && [ "$available_kb" -ge 8000000 ]; then group_files=76 compiler_kb=4000000; fi
+# Neighbours in the list come from one directory, so clashes of names are rare.
+split -l "$group_files" -d -a 3 "$work/sources" "$work/group."
 
 cat >"$work/compile" <<'SCRIPT'
 #!/usr/bin/env bash
@@ -71,8 +76,8 @@ all=("${group%.*}".???) finished=("${group%.*}".???.done)
 echo "${#finished[@]} ${#all[@]}"
 SCRIPT
 chmod +x "$work/compile"
-# Each compiler takes up to 1.7 GB. The kernel would kill those that do not fit.
-fitting=$(($(sed -n 's/^MemAvailable: *\([0-9]*\) kB/\1/p' /proc/meminfo) / 1700000))
+# The kernel would kill the compilers that do not fit.
+fitting=$((available_kb / compiler_kb))
 jobs="$(nproc)"
 [ "$jobs" -le "$fitting" ] || jobs=$((fitting > 0 ? fitting : 1))
 echo 0 1

@@ -67,8 +67,8 @@ impl Admin {
     }
 
     /// Answers such a request.
-    pub async fn console(&self, request: &Request) -> Response {
-        page(request, &OfRequest { admin: self, request }).await
+    pub fn console<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Response> {
+        Box::pin(async move { page(request, &OfRequest { admin: self, request }).await })
     }
 
     /// The console of a node that cannot serve yet, if the request asks for the console.

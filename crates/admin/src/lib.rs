@@ -3,6 +3,9 @@
 //! Every route that changes a topic, a channel or the cluster is a parser into one
 //! [`Change`](nsquorum_api::Change). The module `change` checks its right, has the broker carry it out, and records its
 //! effect. This crate knows nothing of NSQ's clients, and decides nothing about a topic.
+//!
+//! The large handlers return boxed futures. An `async fn` would be compiled in the crate that awaits it, and the quick
+//! build optimises `nsquorum-frontend` but not this crate.
 
 mod admin;
 mod audit_limits;

@@ -2,6 +2,7 @@
 
 use std::str::FromStr;
 
+use futures_util::future::BoxFuture;
 use nsquorum_access::{Need, Refusal, Target};
 use nsquorum_api::{
     Change, ChangeOptions, Error, ErrorCode, Message, Operation, REPLICAS_MAX, Read, Route, TopicChange,
@@ -101,7 +102,15 @@ impl ChangeRoute {
 
 impl Admin {
     /// Answers such a route, if the caller has the right to the change that it asks for.
-    pub async fn change_by(&self, route: ChangeRoute, request: &Request) -> Result<Response, Refusal> {
+    pub fn change_by<'a>(
+        &'a self,
+        route: ChangeRoute,
+        request: &'a Request,
+    ) -> BoxFuture<'a, Result<Response, Refusal>> {
+        Box::pin(self.parse_and_change(route, request))
+    }
+
+    async fn parse_and_change(&self, route: ChangeRoute, request: &Request) -> Result<Response, Refusal> {
         let names = names_in(request.uri().query());
         let need = route.need_if_malformed(Target::from(&names));
         let entry = AuditEntry::of(request, need);

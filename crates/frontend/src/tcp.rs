@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use nsquorum_broker::{Broker, ClientDescription};
 use nsquorum_http::{Place, Port, Socket, StopSignal};
 
@@ -45,10 +46,16 @@ impl TcpServer {
 
     /// Serves until `stop`; then accepts nothing more, lets publishes in progress be answered (up to the publish
     /// timeout), and closes.
-    pub async fn serve(self, port: impl Into<Port>, stop: StopSignal) {
+    ///
+    /// Boxed, so that connections are compiled in this crate, which the quick build optimises.
+    pub fn serve(self, port: Port, stop: StopSignal) -> BoxFuture<'static, ()> {
+        Box::pin(self.accept(port, stop))
+    }
+
+    async fn accept(self, port: Port, stop: StopSignal) {
         let stop_time_max = self.config.publish_timeout + STOP_GRACE;
         let connection = |socket, address, place| self.connection(socket, address, place, stop.clone());
-        let cut = nsquorum_http::accept(port.into(), stop_time_max, stop.clone(), connection).await;
+        let cut = nsquorum_http::accept(port, stop_time_max, stop.clone(), connection).await;
         if cut > 0 {
             tracing::warn!(connections = cut, "connections are cut: they did not end in time");
         }

@@ -368,7 +368,7 @@ fn open_http(
             servers.spawn(nsquorum_http::serve(port, service, stopped.clone()));
         }
         (Some(port), TlsRequirement::TcpClients | TlsRequirement::Nobody) => {
-            servers.spawn(nsquorum_http::serve(port, Arc::clone(&gates.http), stopped.clone()));
+            servers.spawn(HttpFrontend::serve(Arc::clone(&gates.http), port, stopped.clone()));
         }
     }
     if let (Some(port), Some(tls)) = (ports.https, &config.tls) {

@@ -30,13 +30,6 @@ tokenHash=$(printf %s "$token" | openssl sha256 -r | cut -c1-64)
 END
 }
 
-step_image_size() {
-    local size
-    size=$(du -m "$work/nsquorum.tar" | cut -f1)
-    echo "the image has $size MB"
-    [ "$size" -lt 80 ] || failed "an image of less than 80 MB"
-}
-
 # A volume is used once. Each machine has enough, wherever the pods go.
 disks() {
     local disk

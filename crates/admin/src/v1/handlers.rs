@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use hyper::body::Body as _;
 use nsquorum_api::v1::{self, Failure, Route, RouteNeed};
 use nsquorum_api::{Error, ErrorCode};
@@ -39,10 +40,12 @@ impl Admin {
     }
 
     /// Answers such a request, if the caller has the right.
-    pub async fn api(&self, request: &mut Request) -> Response {
-        self.try_api(request)
-            .await
-            .unwrap_or_else(|error| guarded(status_of(error.code), &[JSON], to_bytes(&Failure::from(error))))
+    pub fn api<'a>(&'a self, request: &'a mut Request) -> BoxFuture<'a, Response> {
+        Box::pin(async move {
+            self.try_api(request)
+                .await
+                .unwrap_or_else(|error| guarded(status_of(error.code), &[JSON], to_bytes(&Failure::from(error))))
+        })
     }
 
     async fn try_api(&self, request: &mut Request) -> Result<Response, Error> {

@@ -22,6 +22,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use metrics_exporter_prometheus::PrometheusHandle;
 use nsquorum_access::Target;
 use nsquorum_admin::{Admin, Backups, channel_argument, nsqd_refusal, query, refusal, topic_argument};
@@ -30,8 +31,8 @@ use nsquorum_api::v1::Route;
 use nsquorum_api::{Effect, Parameters};
 use nsquorum_broker::{Broker, ClientDescription, FORWARDER_AGENT, Health, NodeDescription};
 use nsquorum_http::{
-    AuditEntry, HttpError, Method, Reply, Request, Resolution, Response, RoutedReply, Service, StatusCode, account_of,
-    client_of, names_in, refusal_response, team_of,
+    AuditEntry, Gate, HttpError, Method, Port, Reply, Request, Resolution, Response, RoutedReply, Service, StatusCode,
+    StopSignal, account_of, client_of, names_in, refusal_response, team_of,
 };
 use nsquorum_ids::ClusterId;
 use nsquorum_monitor::Monitor;
@@ -114,6 +115,13 @@ impl HttpFrontend {
         };
         frontend.tell_monitor();
         frontend
+    }
+
+    /// Serves plain HTTP until `stop`, with the frontend that is behind the gate by then.
+    ///
+    /// Boxed, so that the server is compiled in this crate, which the quick build optimises.
+    pub fn serve(gate: Arc<Gate<Self>>, port: Port, stop: StopSignal) -> BoxFuture<'static, ()> {
+        Box::pin(nsquorum_http::serve(port, gate, stop))
     }
 
     /// The method and the path of every route.
@@ -298,17 +306,19 @@ impl Service for HttpFrontend {
         self.config.access.identify(request);
         let (endpoint, parameter) = match ROUTER.resolve(request.method(), request.uri().path()) {
             Resolution::Endpoint(Routed::Change(route)) => {
-                return Box::pin(self.admin.change_by(route, request))
+                return self
+                    .admin
+                    .change_by(route, request)
                     .await
                     .unwrap_or_else(|refusal| refusal_response(&refusal));
             }
             Resolution::Endpoint(Routed::Other(endpoint)) => (endpoint, String::new()),
             Resolution::WithParameter(Routed::Other(endpoint), parameter) => (endpoint, parameter),
             Resolution::NotFound if Admin::is_api(request) => {
-                return Box::pin(self.admin.api(request)).await;
+                return self.admin.api(request).await;
             }
             Resolution::NotFound if self.has_console && Admin::is_console(request) => {
-                return Box::pin(self.admin.console(request)).await;
+                return self.admin.console(request).await;
             }
             routed => return RoutedReply::of(routed, request),
         };

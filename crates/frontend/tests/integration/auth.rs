@@ -266,7 +266,7 @@ async fn who_comes_through_the_file_system_has_no_address() {
     let path = directory.path().join("tcp.sock");
     let listener = Listener::bind(&ListenAddress::Unix(path.clone())).expect("a free path");
     let tcp = TcpServer::new(node.broker.clone(), Arc::clone(&node.config), node.registry.clone());
-    tokio::spawn(tcp.serve(listener, node.stopped.clone()));
+    tokio::spawn(tcp.serve(listener.into(), node.stopped.clone()));
     let mut client = transports::Client::over(UnixStream::connect(&path).await.expect("the node listens"));
     client.send(b"  V2").await;
     client.send(&auth(b"s")).await;

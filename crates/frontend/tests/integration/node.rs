@@ -149,7 +149,7 @@ impl TestNode {
         });
         tokio::spawn(nsquorum_http::serve(http_listener, Arc::new(frontend), stopped.clone()));
         let server = TcpServer::new(broker.clone(), Arc::clone(&config), registry.clone());
-        let server = server.serve(tcp_listener, stopped.clone());
+        let server = server.serve(tcp_listener.into(), stopped.clone());
         let server = tokio::spawn(server);
         Self {
             tcp,

@@ -43,7 +43,7 @@ async fn both_protocols_work_through_the_file_system() {
     let directory = tempfile::tempdir().expect("a directory");
     let (tcp_path, http_path) = (directory.path().join("tcp.sock"), directory.path().join("http.sock"));
     let server = TcpServer::new(node.broker.clone(), Arc::clone(&node.config), node.registry.clone());
-    tokio::spawn(server.serve(unix(&tcp_path), node.stopped.clone()));
+    tokio::spawn(server.serve(unix(&tcp_path).into(), node.stopped.clone()));
     tokio::spawn(nsquorum_http::serve(unix(&http_path), web(&node), node.stopped.clone()));
 
     let mut publishers = Vec::new();

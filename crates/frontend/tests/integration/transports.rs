@@ -600,7 +600,7 @@ async fn what_waits_in_a_layer_leaves_when_the_socket_has_room() {
     let path = directory.path().join("tcp.sock");
     let listener = Listener::bind(&ListenAddress::Unix(path.clone())).expect("a free path");
     let server = TcpServer::new(node.broker.clone(), Arc::clone(&node.config), node.registry.clone());
-    tokio::spawn(server.serve(listener, node.stopped.clone()));
+    tokio::spawn(server.serve(listener.into(), node.stopped.clone()));
     let mut producer = crate::node::Client::open(&node).await;
     let mut consumer = Client::over(UnixStream::connect(&path).await.expect("the node listens"));
     let mut bytes = BytesMut::from(&b"  V2"[..]);
