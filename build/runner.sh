@@ -157,24 +157,40 @@ one_by_one() {
     done
 }
 
-# in_parallel STAGE...: one stage for each core.
+# load_of STAGE...: what these stages take together, in percent of a core.
+load_of() {
+    local stage load=0
+    # shellcheck disable=SC2154 # set by build/stages.sh
+    for stage in "$@"; do load=$((load + ${stage_loads[$stage]:-100})); done
+    echo "$load"
+}
+
+# in_parallel STAGE...: starts each stage as soon as its load fits into the cores beside the stages that run.
 in_parallel() {
-    local pid pids=() remaining cores
-    cores="$(nproc)"
-    while [ $# -gt 0 ] || [ ${#pids[@]} -gt 0 ]; do
-        if [ $# -gt 0 ] && [ ${#pids[@]} -lt "$cores" ]; then
-            start "$1"
-            pids+=("$started")
-            shift
-            continue
+    local capacity stage waiting=("$@") later has_changed=yes
+    local -A pids=() # stage -> process id
+    capacity=$(($(nproc) * 100))
+    while [ ${#waiting[@]} -gt 0 ] || [ ${#pids[@]} -gt 0 ]; do
+        if [ -n "$has_changed" ]; then
+            later=()
+            for stage in "${waiting[@]}"; do
+                if [ ${#pids[@]} = 0 ] || [ "$(load_of "$stage" "${!pids[@]}")" -le "$capacity" ]; then
+                    start "$stage"
+                    pids[$stage]=$started
+                else
+                    later+=("$stage")
+                fi
+            done
+            waiting=("${later[@]}") has_changed=
         fi
         show_running
         sleep 0.2
-        remaining=()
-        for pid in "${pids[@]}"; do
-            if kill -0 "$pid" 2>/dev/null; then remaining+=("$pid"); else finish "$pid"; fi
+        for stage in "${!pids[@]}"; do
+            if kill -0 "${pids[$stage]}" 2>/dev/null; then continue; fi
+            finish "${pids[$stage]}"
+            unset "pids[$stage]"
+            has_changed=yes
         done
-        pids=("${remaining[@]}")
     done
 }
 

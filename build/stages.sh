@@ -20,6 +20,16 @@ script_stages=(console interop-rest stock-nsqd interop-nodes stock-tools ledger 
 # These need a build of their own, so `./dev test rest` leaves them out.
 fuzz_stages=(fuzz-parsers fuzz-node)
 
+# What a stage takes beside others, in percent of a core: its processor time over its duration, as the summary shows
+# them, with room for its peaks. A stage that is not named here counts as a whole core.
+# shellcheck disable=SC2034 # for build/runner.sh
+declare -A stage_loads=(
+    [fast-tests]=130 [releases-data]=130 [nodes-quick]=70 [interop-quick]=70 [releases-interface]=70 [tutorial]=40
+    [interop-rest]=65 [stock-nsqd]=30 [interop-nodes]=65 [stock-tools]=50 [ledger]=65 [snippets]=65 [backups-rest]=50
+    [interop-kills]=65 [forwarding]=70 [refusals]=50 [move]=65 [migration]=65 [outcomes]=40 [nsqjs-suite]=50
+    [stock-lookup]=20 [s3]=65 [invoices]=65 [monitoring]=50 [script-tests]=65
+)
+
 deploy_process_stages=(package docker kubernetes)
 # shellcheck disable=SC2034 # for ./dev
 deploy_stages=(helm "${deploy_process_stages[@]}")
@@ -279,8 +289,8 @@ stage_simulation_rest() {
     simulate_tier rest
 }
 
-stage_releases_data() { step tests/releases/run data; }
-stage_releases_interface() { step tests/releases/run interface; }
+stage_releases_data() { step tests/run tests/releases/main.py data; }
+stage_releases_interface() { step tests/run tests/releases/main.py interface; }
 
 interop=(tests/run tests/nsq/interop/driver.py --count "${NSQUORUM_INTEROP_COUNT:-3000}")
 stage_interop_quick() { step "${interop[@]}" --transport all --part first; }

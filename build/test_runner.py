@@ -79,6 +79,37 @@ class Output(unittest.TestCase):
         self.assertNotIn("detail", lines)
 
 
+class Scheduling(unittest.TestCase):
+    def started_beside(self, loads):
+        """For each stage, the stages that ran when it began, on two cores."""
+        done = run(f"""
+            nproc() {{ echo 2; }}
+            stage_loads=({" ".join(f"[{stage}]={load}" for stage, load in loads.items())})
+            execute() {{ echo "BESIDE $1 ${{running[*]}}"; echo "passed 0:00 0:00" >"$logs/$1.result"; }}
+            in_parallel {" ".join(loads)}
+        """)
+        lines = [line.split() for line in done.stdout.splitlines() if line.startswith("BESIDE")]
+        return {line[1]: set(line[2:]) for line in lines}
+
+    def test_more_stages_than_cores_run_if_they_mostly_wait(self):
+        self.assertEqual(self.started_beside({"a": 50, "b": 50, "c": 50, "d": 50})["d"], {"a", "b", "c"})
+
+    def test_a_stage_that_does_not_fit_waits_and_lets_a_lighter_one_pass(self):
+        beside = self.started_beside({"a": 150, "b": 100, "c": 50})
+        self.assertEqual(beside["c"], {"a"})
+        self.assertNotIn("a", beside["b"])
+
+    def test_a_stage_that_needs_more_than_all_cores_runs_alone(self):
+        self.assertEqual(self.started_beside({"a": 300, "b": 10}), {"a": set(), "b": set()})
+
+    def test_the_summary_tells_computing_from_waiting(self):
+        computing = "import time\nwhile time.process_time() < 2: pass"
+        stages = f"stage_busy() {{ python3 -c '{computing}'; }}; stage_idle() {{ sleep 2; }}"
+        summary = run(f"{stages}\nin_parallel busy idle\nsummary").stdout
+        self.assertRegex(summary, r"\nbusy +\d+:\d\d +0:0[1-3]  passed")
+        self.assertRegex(summary, r"\nidle +\d+:\d\d +0:00  passed")
+
+
 class Skipping(unittest.TestCase):
     def summary(self, body, flag="--verbose", ci="false", code=0):
         """The summary of a stage that runs one test with this body under the real unittest."""
