@@ -47,10 +47,13 @@ includes=(-I rocksdb/include -I rocksdb -I .)
 
 grep -vf <(printf '^%s\n' util/build_version.cc "${unused[@]}") rocksdb_lib_sources.txt | tr -d '\r' | sed '/^ *$/d; s#^#rocksdb/#' >"$work/sources"
 echo build_version.cc >>"$work/sources"
-# Each group parses the headers again, so few groups take the least time, and the most memory.
+# Each group parses the headers again, so four large groups take the least processor time. They need more memory, and
+# cannot keep many cores busy.
 available_kb="$(sed -n 's/^MemAvailable: *\([0-9]*\) kB/\1/p' /proc/meminfo)"
 group_files=16 compiler_kb=1700000
-if [ "$4" = quick ] && [ "$available_kb" -ge 8000000 ]; then group_files=76 compiler_kb=4000000; fi
+if [ "$4" = quick ] && [ "$available_kb" -ge 8000000 ] && [ "$(nproc)" -lt 8 ]; then
+    group_files=76 compiler_kb=4000000
+fi
 # Neighbours in the list come from one directory, so clashes of names are rare.
 split -l "$group_files" -d -a 3 "$work/sources" "$work/group."
 

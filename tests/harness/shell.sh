@@ -21,6 +21,9 @@ isolate_from_shell() {
     done
     [ -z "${NSQUORUM_TEST_LOG:-}" ] || export NSQUORUM_LOG="$NSQUORUM_TEST_LOG"
     # Installations still need the user's proxy.
-    no_proxy="127.0.0.1,localhost,${no_proxy:-${NO_PROXY:-}}"
-    export no_proxy="${no_proxy%,}" NO_PROXY="${no_proxy%,}"
+    no_proxy="${no_proxy:-${NO_PROXY:-}}"
+    [ "$no_proxy" = '*' ] || no_proxy="127.0.0.1,localhost,$no_proxy"
+    no_proxy="${no_proxy%,}"
+    NO_PROXY="$no_proxy"
+    export no_proxy NO_PROXY
 }

@@ -19,7 +19,6 @@ from harness.checks import Failed
 import data_check
 import data_record
 import interface
-import programs
 
 HERE = Path(__file__).resolve().parent
 

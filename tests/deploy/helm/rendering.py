@@ -7,7 +7,6 @@ import tempfile
 from pathlib import Path
 
 import yaml
-
 from harness.repository import ROOT
 
 CHART = ROOT / "deploy/helm/nsquorum"

@@ -7,10 +7,9 @@ from pathlib import Path
 
 import tomllib
 import yaml
+from harness.repository import ROOT
 
 from rendering import (
-
-from harness.repository import ROOT
     CHART,
     NAMESPACE,
     PRODUCTION,

@@ -81,7 +81,8 @@ def main():
             else:
                 different.append(name)
     if different:
-        print("The answers have changed. If that is intended, record them with `tests/run tests/features/access/compare.py --write`.")
+        print("The answers have changed. If that is intended, record them:")
+        print("    tests/run tests/features/access/compare.py --write")
         print_repeat("tests/run", "tests/features/access/compare.py", *different)
         sys.exit(1)
 

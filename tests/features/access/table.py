@@ -6,7 +6,7 @@ from wording import ALLOWED, MALFORMED
 
 COLUMNS = 120
 LEGEND = """\
-# Recorded by `tests/run tests/features/access/compare.py --write`. A block has requests as `NAMES: ROUTES`, then `-> ANSWER <- CALLERS`.
+# Recorded by `compare.py --write`. A block has requests as `NAMES: ROUTES`, then `-> ANSWER <- CALLERS`.
 # questions.py explains the names, configurations.py the callers, and credentials.py their rights.
 # T, C and VERB stand for the request's own topic, channel and command. Audit records are in [brackets].
 # `allowed` is any answer of the handler except 400 and 5xx. After names with `(400)` it is 400."""

@@ -2,7 +2,6 @@
 
 import json
 import logging
-import pathlib
 import secrets
 import threading
 from datetime import datetime, timedelta, timezone

@@ -1,6 +1,6 @@
 # promtool test rules alerts.test.yaml
 # A series has one value a minute. `1x9` is ten values, and `_x5` is five gaps.
-rule_files: [../../deploy/monitoring/alerts.yaml]
+rule_files: [../../../deploy/monitoring/alerts.yaml]
 tests:
   - name: a topic without a leader pages after a minute, until it has one
     interval: 1m

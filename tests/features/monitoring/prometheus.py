@@ -1,7 +1,6 @@
 """A Prometheus with the sample configuration, and promtool."""
 
 import json
-import pathlib
 import re
 import signal
 import subprocess

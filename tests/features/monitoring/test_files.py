@@ -4,9 +4,9 @@ import pathlib
 import re
 import unittest
 
-from prometheus import DEPLOY, promtool
-
 from harness.repository import ROOT
+
+from prometheus import DEPLOY, promtool
 
 CASES = pathlib.Path(__file__).with_name("alerts.test.yaml")
 RULES = (DEPLOY / "alerts.yaml").read_text()

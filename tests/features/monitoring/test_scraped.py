@@ -12,7 +12,7 @@ from harness import nsq_tcp
 from harness.nodes import start_nodes
 from harness.ports import port_of
 from harness.processes import Server
-from harness.repository import CERTIFICATE_FOLDER, ROOT
+from harness.repository import CERTIFICATE_FOLDER
 from harness.waiting import attempts, wait_for
 
 from prometheus import DEPLOY, NO_LOOKUP, Prometheus, ask, promtool, until_ready

@@ -1,6 +1,5 @@
 """The fenced blocks of docs/clients.md, by their headings."""
 
-import pathlib
 import re
 from collections import defaultdict
 

@@ -1,6 +1,10 @@
 # shellcheck shell=bash
 # Stock NSQ clients: driver.py at a node, cluster_driver.py at a cluster of three whose leader is killed. README.md
 # says what is checked. Only the toolchains of the chosen clients are installed.
+
+# The folder's own tests are those of the checkers, which need no client.
+[ ! -d "${named:?}" ] || return 0
+
 clients=""
 previous=""
 for argument in "$@"; do

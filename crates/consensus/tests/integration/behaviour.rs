@@ -100,7 +100,7 @@ fn a_killed_leader_is_replaced_long_before_its_lease_ends() {
         let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
         let mut ledger = Ledger::default();
         let group = cluster.create(node(1), "orders").await.group;
-        // The fastest of several, so that a busy machine does not decide: by lease alone none could be below 900 ms.
+        // The fastest of several: by lease alone none could be below 900 ms.
         let clock = environment().clock;
         let mut fastest = Duration::MAX;
         for round in 0..5 {

@@ -80,7 +80,14 @@ async fn sync(store: MemoryStore, stalled: Arc<AtomicBool>, sync_ms: Arc<AtomicU
             tokio::time::sleep(Duration::from_millis(1)).await;
             continue;
         }
-        tokio::time::sleep(Duration::from_millis(sync_ms.load(Ordering::Relaxed))).await;
+        let sync_time = Duration::from_millis(sync_ms.load(Ordering::Relaxed));
+        if sync_time.is_zero() {
+            // On real threads, the power may go between any two operations.
+            store.step();
+            tokio::task::yield_now().await;
+            continue;
+        }
+        tokio::time::sleep(sync_time).await;
         for _ in 0..waiting {
             store.step();
         }

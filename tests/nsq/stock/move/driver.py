@@ -16,7 +16,9 @@ from move import Move
 def main():
     arguments = argparse.ArgumentParser(description=__doc__)
     arguments.add_argument("--binary", default=os.environ["NSQUORUM_BIN"], help="nsquorum")
-    arguments.add_argument("--stock", default=os.environ["STOCK_PROGRAMS"], type=Path, help="the folder with NSQ's own programs")
+    arguments.add_argument(
+        "--stock", default=os.environ["STOCK_PROGRAMS"], type=Path, help="the folder with NSQ's own programs"
+    )
     options = arguments.parse_args()
     with tempfile.TemporaryDirectory(prefix="nsquorum-move-") as folder:
         try:
