@@ -107,7 +107,7 @@ install_missing() {
 }
 
 # The shares of a first build's time, in thousandths. RocksDB's is a little low, because its first parts are its quickest.
-rocksdb_work=300 crates_work=700
+rocksdb_work=200 crates_work=800
 first_build_gib=2
 
 # prepare_rocksdb quick|full: builds RocksDB once per machine and lets cargo link it (see build/rocksdb.sh).

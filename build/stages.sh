@@ -24,10 +24,10 @@ fuzz_stages=(fuzz-parsers fuzz-node)
 # them, with room for its peaks. A stage that is not named here counts as a whole core.
 # shellcheck disable=SC2034 # for build/runner.sh
 declare -A stage_loads=(
-    [fast-tests]=130 [releases-data]=130 [nodes-quick]=70 [interop-quick]=70 [releases-interface]=70 [tutorial]=40
-    [interop-rest]=65 [stock-nsqd]=30 [interop-nodes]=65 [stock-tools]=50 [ledger]=65 [snippets]=65 [backups-rest]=50
-    [interop-kills]=65 [forwarding]=70 [refusals]=50 [move]=65 [migration]=65 [outcomes]=40 [nsqjs-suite]=50
-    [stock-lookup]=20 [s3]=65 [invoices]=65 [monitoring]=50 [script-tests]=65
+    [fast-tests]=130 [clusters-quick]=70 [releases-data]=175 [nodes-quick]=70 [interop-quick]=70 [releases-interface]=70
+    [tutorial]=50 [console]=70 [interop-rest]=80 [stock-nsqd]=30 [interop-nodes]=90 [stock-tools]=50 [ledger]=70
+    [snippets]=60 [backups-rest]=60 [interop-kills]=75 [forwarding]=60 [refusals]=50 [access]=160 [migration]=70
+    [outcomes]=40 [nsqjs-suite]=60 [stock-lookup]=20 [s3]=40 [monitoring]=50 [openapi]=50
 )
 
 deploy_process_stages=(package docker kubernetes)
