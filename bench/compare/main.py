@@ -84,6 +84,7 @@ def parse() -> argparse.Namespace:
     add_to_rates("--each", type=at_least(0.1), default=20, metavar="SECONDS", help="at each rate (%(default)s)")
     soaking = commands.add_parser("soak", help="a steady rate on 50 billing topics with changing consumers")
     soaking.add_argument("--minutes", type=at_least(0.1), default=20, help="length of the load (%(default)s)")
+    soaking.add_argument("--rate", type=at_least(1), help="messages/s (a rate that leaves the cores 30 %% idle)")
     protecting = commands.add_parser("protection", help="what encryption, accounts and restore points cost")
     protecting.add_argument("part", choices=protection.PARTS)
     forwarder = commands.add_parser("forwarding", help="what a forwarding node costs")
@@ -169,6 +170,8 @@ def soak(options: argparse.Namespace) -> bool:
     with Cluster(folder / "nodes") as cluster, (folder / "soak.txt").open("w") as file:
         start_nsquorum(cluster, server)
         command = [*load_command(cluster, options.minutes * 60), "-soak"]
+        if options.rate:
+            command.append(f"-rate={options.rate}")
         pipe = subprocess.PIPE
         with subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=subprocess.STDOUT, text=True) as load:
             try:

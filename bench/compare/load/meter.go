@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -56,6 +57,35 @@ func cpuMicroseconds(pid int) float64 {
 	var t unix.Timespec
 	check(unix.ClockGettime(int32(^pid<<3|2), &t)) // the id that clock_getcpuclockid(3) gives
 	return float64(t.Nano()) / 1000
+}
+
+// coreTimes are the kernel's ticks, so other programs and the time that a hypervisor steals do not count as idle.
+type coreTimes struct{ idle, total float64 }
+
+// readCoreTimes sums the cores that this process may use.
+func readCoreTimes() coreTimes {
+	var cores unix.CPUSet
+	check(unix.SchedGetaffinity(0, &cores))
+	return parseCoreTimes(string(must(os.ReadFile("/proc/stat"))), cores.IsSet)
+}
+
+func parseCoreTimes(stat string, isUsable func(core int) bool) (sum coreTimes) {
+	for _, line := range strings.Split(stat, "\n") {
+		name, ticks, _ := strings.Cut(line, " ")
+		core, err := strconv.Atoi(strings.TrimPrefix(name, "cpu"))
+		if err != nil || !isUsable(core) {
+			continue
+		}
+		var user, nice, system, idle, iowait, irq, softirq, steal float64
+		must(fmt.Sscan(ticks, &user, &nice, &system, &idle, &iowait, &irq, &softirq, &steal))
+		sum.idle += idle + iowait
+		sum.total += user + nice + system + idle + iowait + irq + softirq + steal
+	}
+	return sum
+}
+
+func (t coreTimes) idleSince(before coreTimes) float64 {
+	return (t.idle - before.idle) / (t.total - before.total)
 }
 
 func residentMiB(pids []string) (sum float64) {

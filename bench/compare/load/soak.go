@@ -6,7 +6,6 @@ import (
 	"log"
 	"math"
 	"math/rand"
-	"runtime"
 	"sort"
 	"sync/atomic"
 	"time"
@@ -26,7 +25,7 @@ const (
 
 type soakMessage struct {
 	Key, Number int
-	Due         time.Duration
+	Sent        time.Duration
 	Invoice     json.RawMessage
 }
 
@@ -37,6 +36,7 @@ type soak struct {
 	sent                                               [soakPublishers]int
 	keys                                               [soakPublishers * keysPerPublisher]keyOrder
 	acknowledged, bytes, delivered, repeats, consumers atomic.Int64
+	skipped                                            atomic.Int64
 	latencies                                          samples
 }
 
@@ -53,7 +53,13 @@ func runSoak(o options) {
 	}
 	go each(soakConsumers, soakConsumers, s.comeAndGo)
 
-	rate := s.chooseRate()
+	rate := float64(o.rate)
+	if rate == 0 {
+		rate = s.chooseRate()
+	} else {
+		fmt.Printf("Publishing %.0f messages/s for %s.\n\n", rate, o.duration)
+	}
+	s.skipped.Store(0)
 	s.latencies.take()
 	before := s.acknowledged.Load()
 	wait := background(func() { s.publish(o.duration, rate) })
@@ -69,11 +75,6 @@ func runSoak(o options) {
 	}
 }
 
-// idle gives the share of the cores that neither the nodes nor the clients used.
-func idle(result figures) float64 {
-	return 1 - (result["cpu_us"]+result["client_cpu_us"])*result["rate"]/1e6/float64(runtime.NumCPU())
-}
-
 // chooseRate lowers the rate until the cores have time to spare. Half of the highest rate can still saturate them,
 // because fewer messages then share an entry.
 func (s *soak) chooseRate() float64 {
@@ -84,7 +85,9 @@ func (s *soak) chooseRate() float64 {
 	probe(length/4, math.Inf(1))
 	highest := probe(length, math.Inf(1))["rate"]
 	for rate := highest / 2; rate > highest/50; rate *= 0.8 {
-		if share := idle(probe(length, rate)); share >= idleMin {
+		before := readCoreTimes()
+		probe(length, rate)
+		if share := readCoreTimes().idleSince(before); share >= idleMin {
 			fmt.Printf("The highest rate is %.0f messages/s. Publishing %.0f messages/s, which leaves the cores "+
 				"%.0f %% idle, for %s.\n\n", highest, rate, 100*share, s.duration)
 			return rate
@@ -94,22 +97,37 @@ func (s *soak) chooseRate() float64 {
 	return 0
 }
 
+// nextTurn gives the time of a publisher's next message, and skips the turns whose whole period has passed. Making up
+// for them would run the nodes at their highest rate long after a stall. Whole periods keep the publishers out of step.
+func nextTurn(last, period, answered time.Duration) (due time.Duration, skipped int64) {
+	due = last + period
+	if period == 0 || answered < due {
+		return due, 0
+	}
+	missed := (answered - due) / period
+	return due + missed*period, int64(missed)
+}
+
 // publish lets each publisher send one message in each period, but never before the last OK: that keeps a key's order.
 func (s *soak) publish(duration time.Duration, rate float64) {
 	began, period := now(), time.Duration(soakPublishers/rate*float64(time.Second))
 	end := began + duration
 	each(soakPublishers, soakPublishers, func(i int) {
 		// Shuffled, so that a topic's publishers are not in step.
-		for due := began + time.Duration(rand.Float64()*float64(period)); due < end && now() < end; due += period {
+		due := began + time.Duration(rand.Float64()*float64(period))
+		for due < end && now() < end {
 			time.Sleep(due - now())
 			key, number := i*keysPerPublisher+s.sent[i]%keysPerPublisher, s.sent[i]/keysPerPublisher
-			body := must(json.Marshal(soakMessage{key, number, due, s.pool.next(i % soakTopics)}))
+			body := must(json.Marshal(soakMessage{key, number, now(), s.pool.next(i % soakTopics)}))
 			check(s.connections[i].publish(body))
 			s.sent[i]++
 			s.bytes.Add(int64(len(body)))
 			if s.acknowledged.Add(1)%resendEvery == 0 {
 				check(s.connections[i].publish(body))
 			}
+			next, skipped := nextTurn(due, period, now())
+			s.skipped.Add(skipped)
+			due = next
 		}
 	})
 }
@@ -136,7 +154,7 @@ func (s *soak) receive(delivery *nsq.Message) {
 	case err != nil:
 		log.Fatalf("FAILED: key %d of %s: %v", message.Key, soakTopic(message.Key/keysPerPublisher), err)
 	case isNew:
-		s.latencies.add(now() - message.Due)
+		s.latencies.add(now() - message.Sent)
 		s.delivered.Add(1)
 	default:
 		s.repeats.Add(1)
@@ -151,19 +169,22 @@ func (s *soak) complete() error {
 }
 
 // watch prints a line for each interval, and the trend. The trend skips the first quarter, in which the buffers fill.
+// Latency counts from the publish, so a stall shows in few samples. The skipped messages show its whole length.
 func (s *soak) watch() {
 	fmt.Println("| seconds | deliveries/s | p50, ms | p99, ms | memory of three nodes, MiB | fullest disk, MiB |",
-		"idle, % |")
-	fmt.Println("|---|---|---|---|---|---|---|")
+		"idle, % | skipped messages |")
+	fmt.Println("|---|---|---|---|---|---|---|---|")
 	var memory, p50, p99 [intervals]float64
 	began := now()
 	for i := range memory {
 		end := s.duration * time.Duration(i+1) / intervals
+		before := readCoreTimes()
 		result := metered(s.pids, s.delivered.Load, func() { time.Sleep(began + end - now()) })
+		idle := readCoreTimes().idleSince(before)
 		memory[i] = result["rss_mib"]
 		p50[i], p99[i] = s.latencies.take()
-		fmt.Printf("| %g | %.0f | %.1f | %.1f | %.0f | %.0f | %.0f |\n",
-			end.Seconds(), result["rate"], p50[i], p99[i], memory[i], diskMiB(s.dirs), 100*idle(result))
+		fmt.Printf("| %g | %.0f | %.1f | %.1f | %.0f | %.0f | %.0f | %d |\n",
+			end.Seconds(), result["rate"], p50[i], p99[i], memory[i], diskMiB(s.dirs), 100*idle, s.skipped.Swap(0))
 	}
 	median := func(values []float64) float64 { sort.Float64s(values); return values[len(values)/2] }
 	trend := func(all [intervals]float64) float64 {
