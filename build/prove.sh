@@ -70,7 +70,7 @@ place() {
 }
 
 # Names of the lines, in the order in which they run: cheap ones first.
-lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness simulated-kinds storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade slips disasters false-verdicts marathon membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install aarch64 release docker kubernetes helm kubernetes-production fuzz invoices ledger bench cluster-bench fresh-debian)
+lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness simulated-kinds storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade slips disasters false-verdicts retry-storm marathon membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install aarch64 release docker kubernetes helm kubernetes-production fuzz invoices ledger bench cluster-bench fresh-debian)
 
 line_check() { ./dev check; }
 line_nsqjs_suite() { tests/nsq/interop/nsqjs_suite/run; }
@@ -141,6 +141,7 @@ line_sick_nodes() { tests/run tests/features/sick/main.py sick-nodes; }
 line_false_verdicts() { # also with the last release, to compare the numbers of elections
     other=${NSQUORUM_OTHER_BINARY:-$(previous_release)} && NSQUORUM_OTHER_BINARY=$other tests/run tests/features/sick/main.py false-verdicts
 }
+line_retry_storm() { tests/run tests/features/sick/main.py retry-storm; } # overload by callers that retry
 line_marathon() { tests/run tests/features/sick/main.py marathon; } # ten million messages with keys, under faults
 line_leader_kills() { NSQUORUM_LEADER_KILLS=100 cluster_test leader_death killed; }
 line_leader_pauses() { NSQUORUM_LEADER_PAUSES=20 cluster_test leader_death paused; }

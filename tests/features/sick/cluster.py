@@ -42,10 +42,10 @@ class Node:
     def start(self):
         self.process = Server(self.name, self.command, self.log)
 
-    def delay_disk(self, sync_ms=0, read_ms=0):
+    def delay_disk(self, sync_ms=0, read_ms=0, bytes_per_ms=0):
         # The node has mapped this file, so truncating it would crash the node.
         with self.delays.open("r+b") as file:
-            file.write(struct.pack("ii", sync_ms, read_ms))
+            file.write(struct.pack("iii", sync_ms, read_ms, bytes_per_ms))
 
     def is_ready(self):
         return answers(self.http, "/ready")

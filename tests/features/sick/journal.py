@@ -16,6 +16,7 @@ class Journal:
     def __init__(self, text):
         self.sent = {}
         self.acknowledged = {}
+        self.errors = 0
         self.delivered = {}
         self.message_ids = defaultdict(set)
         # A client may still be writing the last line.
@@ -27,6 +28,8 @@ class Journal:
                 self.sent[invoice] = at
             elif event == "acknowledged":
                 self.acknowledged[invoice] = at
+            elif event == "failed":
+                self.errors += 1
             else:
                 channel, message_id = details
                 self.delivered.setdefault((invoice, channel), at)

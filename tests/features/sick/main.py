@@ -11,11 +11,12 @@ from harness.checks import print_repeat
 
 import false_verdicts
 import marathon
+import retry_storm
 import sick_nodes
 from scene import Scene
 
 LINES = {"sick-nodes": sick_nodes.SCENES, "false-verdicts": false_verdicts.SCENES}
-SCENES = sick_nodes.SCENES | false_verdicts.SCENES | marathon.SCENES
+SCENES = sick_nodes.SCENES | false_verdicts.SCENES | marathon.SCENES | retry_storm.SCENES
 
 
 def parse_options():
@@ -26,6 +27,8 @@ def parse_options():
     parser.add_argument("--megabytes", type=int, default=3000, help="the size of large-copy's topic (%(default)s)")
     parser.add_argument("--topics", type=int, default=5000, help="the topics of many-topics (%(default)s)")
     parser.add_argument("--messages", type=int, default=10_000_000, help="the messages of marathon (%(default)s)")
+    factors = "the loads of retry-storm, as multiples of the peak (%(default)s)"
+    parser.add_argument("--factors", type=float, nargs="*", default=[0.5, 1, 2, 5], help=factors)
     return parser.parse_args()
 
 

@@ -1,5 +1,5 @@
 // One stock go-nsq client at one node: clients [FLAG]... produce|consume|flood|drain
-// The role marathon takes all nodes and topics, separated by commas.
+// The roles marathon and offer take all nodes and topics, separated by commas.
 package main
 
 import (
@@ -18,6 +18,7 @@ var (
 	size    = flag.Int("size", 0, "the bytes of a message")
 	count   = flag.Int("count", 1<<62, "a producer exits after this many publishes")
 	period  = flag.Duration("period", 0, "the least time between the starts of two invoices")
+	callers = flag.Int("callers", 1<<30, "the most invoices that the role offer publishes at once")
 )
 
 func must(err error) {
@@ -63,6 +64,8 @@ func main() {
 		produce()
 	case "consume":
 		consume()
+	case "offer":
+		offer()
 	case "flood":
 		flood()
 	case "drain":
