@@ -5,10 +5,13 @@
 //! second name here soon after it was made; the database's own deletion then frees nothing, and the file, down to one
 //! name, is shrunk in small steps. The [keeper](super::keeper) says when the database has released a file. See
 //! docs/internals/decisions/0002-slow-deletion.md.
+//!
+//! A grave's name ends with its inode. In a copied directory the inodes differ, so each file gets a new grave, and the
+//! copied one is unlinked. That is the one exception: a copy that was made without hard links is freed whole.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
-use std::fs::{self, OpenOptions};
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, Metadata, OpenOptions};
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -25,6 +28,21 @@ const STEP_BYTES: u64 = 4 << 20;
 pub(super) enum Swept {
     Clean,
     More,
+}
+
+struct GraveName {
+    file: DatabaseFile,
+    inode: u64,
+}
+
+impl GraveName {
+    fn parse(name: &OsStr) -> Option<Self> {
+        let (file, inode) = name.to_str()?.rsplit_once('.')?;
+        Some(Self {
+            file: DatabaseFile::parse(file)?,
+            inode: inode.parse().ok()?,
+        })
+    }
 }
 
 pub(super) struct Graveyard {
@@ -61,6 +79,7 @@ impl Graveyard {
         };
         self.living.retain(|_, name| names.contains(name));
         let living: BTreeSet<&OsString> = self.living.values().collect();
+        let mut has_freed_copy = false;
         for name in names.iter().filter(|name| !living.contains(name)) {
             let grave = self.graves.join(name);
             let Ok(found) = fs::symlink_metadata(&grave) else {
@@ -69,9 +88,20 @@ impl Graveyard {
             // Some file systems report one link for every file, and others a count that is out of date.
             if found.is_file() && found.nlink() == 1 && !self.has_first_name(&grave) {
                 self.dead.entry(grave).or_insert(found.len());
+            } else if !has_freed_copy && self.is_needless_copy(name, &found) {
+                // Never shrunk, because it may share its content with a file in use. So only one is freed at a time.
+                has_freed_copy = fs::remove_file(&grave).is_ok() && found.nlink() == 1 && found.len() > STEP_BYTES;
             }
         }
         self.swept()
+    }
+
+    /// Whether a grave has come with a copy of the directory, and does not protect a file.
+    fn is_needless_copy(&self, name: &OsStr, found: &Metadata) -> bool {
+        let Some(name) = GraveName::parse(name) else {
+            return false;
+        };
+        name.inode != found.ino() && (found.nlink() > 1 || self.disabled || self.living.contains_key(&name.file))
     }
 
     fn swept(&self) -> Swept {
@@ -99,7 +129,12 @@ impl Graveyard {
             let Ok(found) = fs::metadata(&path) else { continue };
             // The inode makes the name unique: the database may count its files from the start again.
             let name = OsString::from(format!("{file}.{}", found.ino()));
-            match link_counted(&path, &self.graves.join(&name)) {
+            let grave = self.graves.join(&name);
+            // A copy of a file can get the inode of its original, so a copied grave can have this very name.
+            if fs::metadata(&grave).is_ok_and(|copied| copied.ino() != found.ino()) {
+                drop(fs::remove_file(&grave));
+            }
+            match link_counted(&path, &grave) {
                 Ok(()) => drop(self.living.insert(*file, name)),
                 Err(error) if error.kind() == ErrorKind::AlreadyExists => drop(self.living.insert(*file, name)),
                 Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::StorageFull) => {}
@@ -124,11 +159,10 @@ impl Graveyard {
     /// The graves that earlier processes have left, without copies of graves, whose inodes differ from their names.
     pub(super) fn graves_written_since(&self, time: SystemTime) -> BTreeMap<DatabaseFile, PathBuf> {
         let grave = |item: fs::DirEntry| {
-            let name = item.file_name();
-            let (first_name, inode) = name.to_str()?.rsplit_once('.')?;
+            let name = GraveName::parse(&item.file_name())?;
             let found = item.metadata().ok()?;
-            let is_own = inode.parse() == Ok(found.ino()) && found.modified().ok()? >= time;
-            is_own.then_some((DatabaseFile::parse(first_name)?, item.path()))
+            let is_own = name.inode == found.ino() && found.modified().ok()? >= time;
+            is_own.then_some((name.file, item.path()))
         };
         let listing = fs::read_dir(&self.graves).into_iter().flatten().flatten();
         listing.filter_map(grave).collect()
@@ -269,5 +303,54 @@ mod tests {
         assert_eq!(graveyard.find_dead(), Swept::Clean);
         fs::remove_file(living).unwrap();
         assert_eq!(graveyard.find_dead(), Swept::More);
+    }
+
+    fn sweep(graveyard: &mut Graveyard) {
+        for _ in 0..2 {
+            graveyard.find_dead();
+            while graveyard.step() == Swept::More {}
+        }
+    }
+
+    #[test]
+    fn a_copied_directory_keeps_each_file_once_and_frees_it() {
+        for (keeps_links, keeps_inode) in [(true, false), (false, false), (false, true)] {
+            let (_directory, mut graveyard) = setup();
+            let file = DatabaseFile::Blob(4);
+            let path = graveyard.database.join(file.to_string());
+            let content = vec![1; STEP_BYTES as usize + 5];
+            fs::write(&path, &content).unwrap();
+            let inode = fs::metadata(&path).unwrap().ino();
+            let copied = graveyard
+                .graves
+                .join(format!("{file}.{}", if keeps_inode { inode } else { 0 }));
+            if keeps_links {
+                fs::hard_link(&path, copied).unwrap();
+            } else {
+                fs::copy(&path, copied).unwrap();
+            }
+            graveyard.link_new(&[file].into());
+            sweep(&mut graveyard);
+            let inodes = graves(&graveyard)
+                .into_iter()
+                .map(|grave| fs::metadata(grave).unwrap().ino());
+            assert_eq!(Vec::from_iter(inodes), [inode]);
+            assert!(fs::read(&path).unwrap() == content);
+            fs::remove_file(&path).unwrap();
+            graveyard.release(file);
+            sweep(&mut graveyard);
+            assert!(graves(&graveyard).is_empty());
+        }
+    }
+
+    #[test]
+    fn a_file_that_has_nothing_left_but_two_graves_is_freed() {
+        let (_directory, mut graveyard) = setup();
+        let copied = graveyard.graves.join("000004.sst.0");
+        fs::write(&copied, "x").unwrap();
+        let own = format!("000004.sst.{}", fs::metadata(&copied).unwrap().ino());
+        fs::hard_link(copied, graveyard.graves.join(own)).unwrap();
+        sweep(&mut graveyard);
+        assert!(graves(&graveyard).is_empty());
     }
 }
