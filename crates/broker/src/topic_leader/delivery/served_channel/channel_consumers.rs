@@ -1,7 +1,8 @@
 //! The consumers of a channel, and which of them gets the next message.
 //!
 //! Of the consumers with room, the one that holds the fewest messages gets the next one, at whichever node it is. So
-//! fast consumers get more work than slow ones. Equals take turns, as in nsqd.
+//! fast consumers get more work than slow ones. Among equals, the one whose [worker](super::workers) holds messages on
+//! the fewest other connections goes first. The rest take turns, as in nsqd.
 //!
 //! If the node is topology-aware, near consumers go before far ones: see [`crate::nearness`].
 
@@ -12,6 +13,7 @@ use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
 use tokio::sync::mpsc;
 
+use super::workers::Workers;
 use crate::leases::LeaseOutcome;
 use crate::nearness::{DeliveriesByNearness, Nearness};
 use crate::stats::SubscriptionStats;
@@ -70,6 +72,12 @@ pub(in crate::topic_leader) struct Consumer {
     pub(super) has_timed_out: bool,
     /// Until then its program may be dead: see [`isolation`](super::isolation).
     pub(super) doubted_until: Monotonic,
+    /// The number of its worker among those of its name.
+    worker: usize,
+    /// How many other connections of its worker hold messages.
+    busy_siblings: usize,
+    /// Whether those connections count it among their busy siblings.
+    counts_as_busy: bool,
     /// `None` without room.
     turn: Option<Turn>,
 }
@@ -94,6 +102,9 @@ impl Consumer {
             is_suspended: false,
             has_timed_out: false,
             doubted_until: Monotonic::START,
+            worker: 0,
+            busy_siblings: 0,
+            counts_as_busy: false,
             turn: None,
         }
     }
@@ -158,17 +169,19 @@ impl Distance {
 struct Turn {
     distance: Distance,
     in_flight: u64,
+    busy_siblings: usize,
     /// Counts all turns of the channel. Among equals the lowest has waited longest.
     number: u64,
 }
 
-/// See the module documentation. A message costs a few steps in two ordered maps, however many consumers there are.
+/// See the module documentation. A message costs a few steps in ordered maps, however many consumers there are.
 #[derive(Debug, Default)]
 pub(in crate::topic_leader) struct ChannelConsumers {
     consumers: BTreeMap<ConsumerId, Consumer>,
     /// Those with room.
     order: BTreeMap<Turn, ConsumerId>,
     turns_taken: u64,
+    workers: Workers<ConsumerId>,
     /// The consumer that has changed since it took its turn. Clients send several FINs at once, so one consumer changes
     /// several times in a row; this way it takes one new turn only.
     changed: Option<ConsumerId>,
@@ -242,14 +255,22 @@ impl ChannelConsumers {
         !self.order.is_empty()
     }
 
-    pub(in crate::topic_leader) fn attach(&mut self, id: ConsumerId, consumer: Consumer) {
+    pub(in crate::topic_leader) fn attach(&mut self, id: ConsumerId, mut consumer: Consumer) {
         self.detach(id);
+        let name = consumer.options.client.name();
+        consumer.worker = self.workers.add(name, id.node, id);
+        let siblings = self.workers.connections(name, consumer.worker).iter();
+        let siblings = siblings.filter_map(|sibling| self.consumers.get(sibling));
+        consumer.busy_siblings = siblings.filter(|sibling| sibling.counts_as_busy).count();
         self.consumers.insert(id, consumer);
         self.change(id, |_| ());
     }
 
     pub(in crate::topic_leader) fn detach(&mut self, id: ConsumerId) -> Option<Consumer> {
+        self.tell_siblings(id, false);
         let consumer = self.consumers.remove(&id)?;
+        self.workers
+            .remove(consumer.options.client.name(), consumer.worker, id.node, &id);
         if let Some(turn) = consumer.turn {
             self.order.remove(&turn);
         }
@@ -337,6 +358,7 @@ impl ChannelConsumers {
     /// after all it keeps its place, because some clients repeat their RDY all the time.
     fn renew_turn(&mut self) {
         let Some(id) = self.changed.take() else { return };
+        self.tell_siblings(id, self.held_by(id).is_some_and(|held| held > 0));
         let Some(consumer) = self.consumers.get_mut(&id) else {
             return;
         };
@@ -347,6 +369,7 @@ impl ChannelConsumers {
         let turn = (consumer.has_room() && !is_reserved).then(|| Turn {
             distance: Distance::of(id, consumer.options.nearness),
             in_flight: consumer.in_flight,
+            busy_siblings: consumer.busy_siblings,
             number: self.turns_taken,
         });
         if let (Some(before), Some(turn)) = (consumer.turn, turn)
@@ -360,6 +383,34 @@ impl ChannelConsumers {
         if let Some(turn) = turn {
             self.order.insert(turn, id);
             self.turns_taken += 1;
+        }
+    }
+
+    /// Moves the other connections of a consumer's worker in the order, if the consumer has become busy or idle.
+    fn tell_siblings(&mut self, id: ConsumerId, is_busy: bool) {
+        let Some(consumer) = self.consumers.get_mut(&id) else {
+            return;
+        };
+        if std::mem::replace(&mut consumer.counts_as_busy, is_busy) == is_busy {
+            return;
+        }
+        let connections = self
+            .workers
+            .connections(consumer.options.client.name(), consumer.worker);
+        for other in connections.iter().filter(|other| **other != id) {
+            let Some(sibling) = self.consumers.get_mut(other) else {
+                continue;
+            };
+            if is_busy {
+                sibling.busy_siblings += 1;
+            } else {
+                sibling.busy_siblings -= 1;
+            }
+            if let Some(turn) = &mut sibling.turn {
+                self.order.remove(turn);
+                turn.busy_siblings = sibling.busy_siblings;
+                self.order.insert(*turn, *other);
+            }
         }
     }
 
@@ -556,5 +607,53 @@ mod tests {
         finish(&mut consumers, unreachable, 1);
         assert_eq!(serve(&mut consumers), Some(full));
         assert_eq!(next(&mut consumers), Some(full), "nobody else may be given anything");
+    }
+
+    /// Connects a worker to three nodes. Its number is that of its subscriptions.
+    fn connect_worker(consumers: &mut ChannelConsumers, worker: u64, name: &str) {
+        for node in [None, Some(2), Some(3)] {
+            let client = crate::client_description::ClientDescription {
+                client_id: name.to_owned(),
+                ..Default::default()
+            };
+            let options = SubscriptionOptions {
+                client: Arc::new(client),
+                msg_timeout: Duration::from_secs(60),
+                nearness: None,
+            };
+            let recipient = Recipient::Connection(mpsc::unbounded_channel().0);
+            consumers.attach(consumer(node, worker), Consumer::new(options, recipient, 1, 0));
+        }
+    }
+
+    #[test]
+    fn the_next_job_goes_to_a_worker_that_holds_the_fewest_also_if_workers_share_a_name() {
+        for names in [["a", "b", "c", "d"], ["a"; 4], ["a", "a", "a", "b"]] {
+            let mut dice = crate::dice::Dice::new(1);
+            let mut consumers = ChannelConsumers::default();
+            for (worker, name) in (0..).zip(names) {
+                connect_worker(&mut consumers, worker, name);
+            }
+            let mut held: Vec<ConsumerId> = Vec::new();
+            for _ in 0..500 {
+                if dice.one_in(20) {
+                    let restarted = dice.below(4);
+                    held.retain(|id| id.subscription.0 != restarted);
+                    connect_worker(&mut consumers, restarted, names[restarted as usize]);
+                } else if dice.one_in(2)
+                    && let Some(place) = dice.place(held.len())
+                {
+                    finish(&mut consumers, held.swap_remove(place), 1);
+                } else if let Some(served) = serve(&mut consumers) {
+                    let jobs_of = |worker| held.iter().filter(|id| id.subscription.0 == worker).count();
+                    assert_eq!(
+                        Some(jobs_of(served.subscription.0)),
+                        (0..4).map(jobs_of).min(),
+                        "{names:?}"
+                    );
+                    held.push(served);
+                }
+            }
+        }
     }
 }

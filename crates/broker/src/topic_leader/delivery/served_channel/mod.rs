@@ -20,6 +20,7 @@ mod queue;
 mod set_aside;
 mod unread;
 mod waiting_sets;
+mod workers;
 
 use std::collections::btree_map::Entry;
 use std::time::Duration;
