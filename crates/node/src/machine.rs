@@ -1,12 +1,14 @@
 //! Checks of a machine: its file system, its limits, and how long a sync takes.
 
 use std::io::Write as _;
-use std::path::Path;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use nsquorum_api::v1::{Finding, Level};
 use nsquorum_display::{bytes, duration, number};
-use nsquorum_monitor::finding;
+use nsquorum_monitor::{advice, finding};
+use rustix::fs::{major, minor};
 use rustix::process::{Resource, getrlimit};
 
 use crate::cli::ServeArgs;
@@ -36,7 +38,7 @@ pub fn check(directory: &Path, memory_budget: u64) -> Vec<Finding> {
         .find(|(known, _)| Some(*known) == magic)
         .map(|(_, name)| *name);
     let (files, memory) = (getrlimit(Resource::Nofile).maximum, limit_bytes(Path::new("/")));
-    vec![
+    let mut findings = vec![
         finding(
             "file_system",
             (magic.map(|_| unfit.is_none()), Level::Failure),
@@ -58,7 +60,37 @@ pub fn check(directory: &Path, memory_budget: u64) -> Vec<Finding> {
             &format!("at least {}", bytes(memory_budget.saturating_mul(2))),
             "Give the node more memory, or lower --memory-budget.",
         ),
-    ]
+    ];
+    findings.extend(check_data_device(directory, Path::new("/proc/self/exe")));
+    findings
+}
+
+/// A node whose disk hangs cannot read its own code from that disk, so it may be unable to go out of service.
+fn check_data_device(directory: &Path, program: &Path) -> Option<Finding> {
+    let is_apart = disk_of(directory)? != disk_of(program)?;
+    let value = if is_apart {
+        "apart from the program"
+    } else {
+        "shared with the program"
+    };
+    Some(advice(
+        "data_device",
+        is_apart,
+        value.to_owned(),
+        "apart from the program",
+        "Put --data-path on another disk, so that the node can hand its work over if that disk hangs.",
+    ))
+}
+
+/// The place in sysfs of the device that a file is on. For a partition it is that of the whole disk.
+fn disk_of(path: &Path) -> Option<PathBuf> {
+    let device = path.metadata().ok()?.dev();
+    let link = PathBuf::from(format!("/sys/dev/block/{}:{}", major(device), minor(device)));
+    let mut place = link.canonicalize().unwrap_or(link);
+    if place.join("partition").exists() {
+        place.pop();
+    }
+    Some(place)
 }
 
 /// The checks of a machine on which no node runs yet. The directory need not exist.
@@ -99,4 +131,20 @@ fn slowest_sync(directory: &Path) -> std::io::Result<Duration> {
     }
     times.sort_unstable();
     Ok(times[(times.len() - 1) * 99 / 100])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn data_beside_the_program_is_advice_that_changes_no_exit_code() {
+        let program = std::env::current_exe().unwrap();
+        let shared = check_data_device(&program, Path::new("/proc/self/exe")).unwrap();
+        assert_eq!((shared.level, shared.advisory), (Level::Warning, true));
+        assert_eq!(
+            check_data_device(Path::new("/proc"), &program).unwrap().level,
+            Level::Ok
+        );
+    }
 }
