@@ -44,7 +44,7 @@ pub enum ProblemCode {
     LostCommits,
     /// Restored topics refuse publishes until they have their replicas.
     Restoring,
-    /// The node that answers refuses publishes.
+    /// Publishes are refused, or keep timing out.
     RefusesPublishes,
     /// A node does not answer.
     NodeDown,

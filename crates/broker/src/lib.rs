@@ -48,10 +48,12 @@ mod refusals;
 mod refused;
 mod repeated_actions;
 mod shared_budget;
+mod shedding;
 mod sifting;
 mod stats;
 mod subscription;
 mod subscription_handle;
+mod timeouts;
 mod topic_context;
 mod topic_input;
 mod topic_leader;
@@ -86,7 +88,7 @@ pub use nsquorum_consensus::{
 #[cfg(any(test, fuzzing))]
 pub use wire::hostile;
 
-pub use broker::{Broker, BrokerConfig, CreateError, Health, OtherNode, Poll, Polled, Unforwarded};
+pub use broker::{Broker, BrokerConfig, CreateError, Health, OtherNode, PipelinedPublisher, Poll, Polled, Unforwarded};
 pub use client_description::ClientDescription;
 pub use message_history::{TraceRequest, Traced};
 pub use nearness::{DeliveriesByNearness, Nearness, Topology};
@@ -102,3 +104,4 @@ pub use subscription::{
     UNWRITTEN_BYTES_MAX,
 };
 pub use subscription_handle::{Subscription, SubscriptionHandle};
+pub use timeouts::TimedOutPublishes;

@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 
 use crate::publish::PublishError;
 use crate::refused::Refusals;
+use crate::timeouts::{TimedOutPublishes, Timeouts};
 
 /// How long the answer waits that a topic does not exist and may not be created. Without it a client with a wrong name
 /// would come back at once, for ever.
@@ -28,6 +29,8 @@ const DELAY_MAX: Duration = Duration::from_secs(5);
 /// A topic whose last failure is this old is forgotten. Longer than any sensible publish timeout and [`DELAY_MAX`]
 /// together, because that much lies between two failures of one client.
 const FORGET_AFTER: Duration = Duration::from_secs(120);
+/// For so many publish timeouts after one, the node counts as overloaded. A producer tries the other nodes meanwhile.
+const OVERLOADED_FOR_TIMEOUTS: u32 = 6;
 /// Failing topics that are remembered: about 2 MiB.
 const TOPICS_MAX: usize = 16_384;
 
@@ -43,6 +46,8 @@ struct Shared {
     count: AtomicUsize,
     topics: Mutex<BTreeMap<TopicName, Outage>>,
     refusals: Refusals,
+    timeouts: Timeouts,
+    last_overload: Mutex<Option<Monotonic>>,
 }
 
 /// The topics of this node whose publishes fail; clones share it.
@@ -53,6 +58,23 @@ impl Outages {
     /// What operators are told of refused publishes.
     pub fn refusals(&self) -> &Refusals {
         &self.0.refusals
+    }
+
+    /// The topics whose publishes keep timing out.
+    pub fn timeouts(&self, now: Monotonic) -> Vec<TimedOutPublishes> {
+        let failing = self.0.topics.lock();
+        self.0.timeouts.lasting(|topic| failing.contains_key(topic), now)
+    }
+
+    /// A producer has not got its answer in time.
+    pub(crate) fn note_overload(&self, now: Monotonic) {
+        *self.0.last_overload.lock() = Some(now);
+    }
+
+    /// Whether a producer has not got its answer in time lately. `timeout` is the publish timeout.
+    pub fn is_overloaded(&self, timeout: Duration, now: Monotonic) -> bool {
+        let last = *self.0.last_overload.lock();
+        last.is_some_and(|at| now.since(at) < timeout * OVERLOADED_FOR_TIMEOUTS)
     }
 
     /// A publish has failed. Returns how long to hold its answer back: zero if the topic is being deleted, the node is
@@ -87,9 +109,22 @@ impl Outages {
             | PublishError::TopicFull
             | PublishError::Restoring
             | PublishError::Stopped
-            | PublishError::TimedOut
             | PublishError::Quarantined => {}
+            PublishError::TimedOut | PublishError::Shed => {
+                self.0.timeouts.note(topic, now);
+                self.note_overload(now);
+            }
         }
+        let delay = self.note_outage(topic, error, now);
+        // A shed publish has waited already, and a delay would leave the disks idle when a stall ends.
+        if *error == PublishError::Shed {
+            Duration::ZERO
+        } else {
+            delay
+        }
+    }
+
+    fn note_outage(&self, topic: &TopicName, error: &PublishError, now: Monotonic) -> Duration {
         let mut topics = self.0.topics.lock();
         if let Some(outage) = topics.get_mut(topic)
             && now.since(outage.last) < FORGET_AFTER
@@ -220,5 +255,20 @@ mod tests {
         let later = at(0) + FORGET_AFTER;
         assert_eq!(outages.failed(&one_more, &PublishError::TimedOut, later), ms(0));
         assert_eq!(outages.0.topics.lock().len(), 1, "what was quiet is gone");
+    }
+
+    #[test]
+    fn timeouts_are_a_problem_while_they_go_on_even_between_stored_publishes() {
+        let outages = Outages::default();
+        for now in [0, 2_000, 4_000, 6_000] {
+            assert_eq!(outages.timeouts(at(now)), []);
+            outages.stored(&topic(1), at(now));
+            outages.failed(&topic(1), &PublishError::Shed, at(now));
+        }
+        assert_eq!(outages.failed(&topic(1), &PublishError::Shed, at(8_000)), ms(0));
+        assert_eq!(outages.timeouts(at(17_000))[0].count, 5);
+        assert_eq!(outages.timeouts(at(18_000)), []);
+        outages.stored(&topic(1), at(9_000));
+        assert_eq!(outages.timeouts(at(13_000)), []);
     }
 }

@@ -49,6 +49,9 @@ pub enum PublishError {
     /// No answer within `publish_timeout`; the messages may still be stored.
     #[error("timed out waiting for the replicas")]
     TimedOut,
+    /// The leader has dropped it, because it had waited too long. Clients see a timeout.
+    #[error("{}", Self::TimedOut)]
+    Shed,
     /// The topic's group is quarantined on this node, because its log holds an entry that no correct leader writes.
     #[error("the topic is quarantined on this node")]
     Quarantined,
@@ -217,7 +220,7 @@ impl PublishError {
     pub fn is_refusal(&self) -> bool {
         !matches!(
             self,
-            Self::TimedOut | Self::EndedHere | Self::TopicDeleted | Self::BehindRefusal | Self::RunBusy
+            Self::TimedOut | Self::Shed | Self::EndedHere | Self::TopicDeleted | Self::BehindRefusal | Self::RunBusy
         )
     }
 

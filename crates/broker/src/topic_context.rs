@@ -93,6 +93,15 @@ pub(crate) enum Replicas {
     Several { publish_timeout: Duration },
 }
 
+impl Replicas {
+    pub(crate) const fn publish_timeout(self) -> Option<Duration> {
+        match self {
+            Self::One => None,
+            Self::Several { publish_timeout } => Some(publish_timeout),
+        }
+    }
+}
+
 /// What does not change while the topic's task runs, except `replicas`.
 #[derive(Clone, Debug)]
 pub(crate) struct TopicSettings {
@@ -221,10 +230,7 @@ impl TopicContext {
     pub(crate) fn place_publish(&mut self, now: Monotonic) -> PublishPlace {
         let number = self.next.publish;
         self.next.publish += 1;
-        let deadline = match self.settings.replicas {
-            Replicas::One => None,
-            Replicas::Several { publish_timeout } => Some(now + publish_timeout),
-        };
+        let deadline = self.settings.replicas.publish_timeout().map(|timeout| now + timeout);
         PublishPlace { number, deadline }
     }
 

@@ -17,7 +17,7 @@ use crate::known_nodes::PeerLink;
 use crate::leases::{DeliveryToken, LeaseEvent, OrphanedLeases};
 use crate::operation::{Operation, OperationResult};
 use crate::publish::{MANY_MESSAGES, PublishError, PublishResult};
-use crate::publisher::Turn;
+use crate::publisher::{Overdue, Turn};
 use crate::refusals::{no_topic, unavailable};
 use crate::stats::TopicStats;
 use crate::subscription::{SubscribeError, SubscriptionEvent, SubscriptionId, SubscriptionOptions};
@@ -35,7 +35,7 @@ pub(crate) struct Publish {
     /// `None` for a producer's publish to an ordinary node.
     pub(crate) forwarding: Option<Forwarding>,
     pub(crate) answer: PublishAnswer,
-    /// `None` over HTTP, where each request stands alone.
+    /// `None` unless it is a producer's publish. Only those are shed.
     pub(crate) turn: Option<Turn>,
     /// Its place in this node's session; `None` before it has reached the topic's task, and for publishes of other
     /// nodes.
@@ -63,9 +63,20 @@ impl Publish {
         self.turn.as_ref().is_some_and(Turn::is_behind_refusal)
     }
 
+    pub(crate) fn overdue(&self) -> Option<Overdue> {
+        self.turn.as_ref()?.overdue()
+    }
+
     /// To be called as soon as its result is known.
     pub(crate) fn note(&self, result: &PublishResult) {
-        self.turn.iter().filter(|_| result.is_err()).for_each(Turn::refuse);
+        if let Some(turn) = &self.turn
+            && let Err(error) = result
+        {
+            turn.refuse();
+            if *error == PublishError::Shed {
+                turn.mark(Overdue::Failed);
+            }
+        }
     }
 
     /// Answers a client of this node. Other nodes are told by their leader alone.

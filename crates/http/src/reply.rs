@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use http_body_util::Full;
-use hyper::header::{ALLOW, CONNECTION, CONTENT_TYPE, HeaderName, HeaderValue, LOCATION};
+use hyper::header::{ALLOW, CONNECTION, CONTENT_TYPE, HeaderName, HeaderValue, LOCATION, RETRY_AFTER};
 use hyper::{Method, StatusCode};
 use serde_json::Value;
 
@@ -130,10 +130,19 @@ impl Reply {
 }
 
 impl HttpError {
+    /// A publish was not stored in time. The response has the header `Retry-After`.
+    pub const TIMED_OUT: Self = Self::unavailable("TIMED_OUT");
+
     /// The complete response.
     pub fn into_response(self) -> Response {
         let body = format!("{{\"message\":\"{}\"}}", self.code);
-        nsq(response(self.status, Some(JSON), body.into()))
+        let mut response = nsq(response(self.status, Some(JSON), body.into()));
+        if self == Self::TIMED_OUT {
+            response
+                .headers_mut()
+                .insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        }
+        response
     }
 }
 

@@ -15,6 +15,7 @@
 //! | 10 | the steps of a backup's cut, and pages of an export; said only from feature level 12 on |
 //! | 11 | set-ups of topics, and forwarded requests; said only from feature level 13 on |
 //! | 12 | echoes that measure links, and turns to stop |
+//! | 13 | a node tells a topic's leader which publishes are overdue |
 
 use std::ops::RangeInclusive;
 
@@ -25,7 +26,7 @@ use crate::FeatureLevel;
 ///
 /// A new field needs no new version: a node that does not know it skips it. A new kind of message does, and so does
 /// another meaning of an old one. They are only said over links whose version has them.
-pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 2..=12;
+pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 2..=13;
 
 /// What each level adds to [`FeatureLevel::FIRST`].
 impl FeatureLevel {

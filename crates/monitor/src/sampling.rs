@@ -52,6 +52,7 @@ impl Monitor {
                 vitals,
                 unheard: self.follow_nodes(now),
                 refused: self.0.broker.outages().refusals().recent(now.at),
+                timed_out: self.0.broker.outages().timeouts(now.at),
                 replaced_at: self.0.replaced_at.get().copied(),
                 hosts: self.0.contacts.lock().take_unrelayed(),
                 ..Report::default()

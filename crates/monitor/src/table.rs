@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_api::Timestamp;
-use nsquorum_broker::{ChannelFigures, Oldest, RefusedPublishes, TopicFigures};
+use nsquorum_broker::{ChannelFigures, Oldest, RefusedPublishes, TimedOutPublishes, TopicFigures};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::NodeId;
 
@@ -106,6 +106,7 @@ pub(crate) struct NodeEntry {
     pub(crate) vitals: Arc<Vitals>,
     pub(crate) unheard: Vec<u64>,
     pub(crate) refused: Vec<RefusedPublishes>,
+    pub(crate) timed_out: Vec<TimedOutPublishes>,
     pub(crate) replaced_at: Option<Timestamp>,
     pub(crate) received: Now,
 }
@@ -162,6 +163,7 @@ impl Table {
                 vitals,
                 unheard,
                 refused: report.refused,
+                timed_out: report.timed_out,
                 replaced_at: report.replaced_at,
                 received: now,
             },

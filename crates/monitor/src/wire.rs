@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use nsquorum_api::host_report::{ChannelOfTopic, Holdings};
 use nsquorum_api::v1::{Client, Finding, GetClients};
 use nsquorum_api::{LimitUse, RefusedAccount, Timestamp};
-use nsquorum_broker::{RefusedPublishes, TopicFigures};
+use nsquorum_broker::{RefusedPublishes, TimedOutPublishes, TopicFigures};
 use serde::{Deserialize, Serialize};
 
 /// What a node says of itself.
@@ -138,6 +138,8 @@ pub(crate) struct Report {
     pub(crate) last_restore_point: Option<Timestamp>,
     pub(crate) rows: Vec<TopicRow>,
     pub(crate) refused: Vec<RefusedPublishes>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) timed_out: Vec<TimedOutPublishes>,
     /// When it joined as a new node, if it did so at its start.
     pub(crate) replaced_at: Option<Timestamp>,
     /// The forwarding nodes that have reported to it since its last report.

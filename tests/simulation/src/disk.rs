@@ -46,6 +46,7 @@ pub(crate) struct Disk {
     sync_delay: Duration,
     read_delay: ReadDelay,
     stalled_until: Duration,
+    bytes_a_second: Option<u32>,
 }
 
 impl Disk {
@@ -61,6 +62,16 @@ impl Disk {
             sync_delay: Duration::ZERO,
             read_delay: ReadDelay::default(),
             stalled_until: Duration::ZERO,
+            bytes_a_second: None,
+        }
+    }
+
+    /// A disk with a limited throughput, under the store of a running node.
+    pub(crate) fn limited(store: MemoryStore, dice: Dice, bytes_a_second: u32) -> Self {
+        Self {
+            directory: Directory { store, starts: 1 },
+            bytes_a_second: Some(bytes_a_second),
+            ..Self::new(dice)
         }
     }
 
@@ -117,9 +128,12 @@ impl Disk {
         let count = store.waiting();
         if count > 0 || now >= self.synced_at + PROBE_EVERY && store.disk_activity().is_probing() {
             let longest = if self.dice.percent(1) { 100 } else { 4 };
+            let transfer = self
+                .bytes_a_second
+                .map(|rate| Duration::from_secs(store.pending_bytes()) / rate);
             self.syncing = Some(Syncing {
                 count,
-                end: now + self.dice.millis(0, longest),
+                end: now + self.dice.millis(0, longest) + transfer.unwrap_or_default(),
                 _operation: store.disk_activity().begin(),
             });
         }

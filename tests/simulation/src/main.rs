@@ -6,7 +6,8 @@
 //! Half of the runs also have a topic with [settings](invoicing). Unless nodes join, one more topic gets random
 //! [`changes`], and the other half of the runs have one with [retries and limits](paying).
 //!
-//! The command [`costs`] has no faults, and counts what messages, topics and nodes cost.
+//! The command [`costs`] has no faults, and counts what messages, topics and nodes cost. The command [`overload`]
+//! has slow disks, and callers that retry.
 
 mod changes;
 mod clients;
@@ -25,6 +26,7 @@ mod lost_majority;
 mod moving;
 mod node;
 mod outcomes;
+mod overload;
 mod paying;
 mod racing;
 mod relaying;
@@ -33,12 +35,14 @@ mod restoring;
 mod run;
 mod seeds;
 mod sickness;
+mod steady_cluster;
 mod trace;
 mod traffic;
 mod tuning;
 mod unseen_starts;
 mod world;
 
+use std::panic::UnwindSafe;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -117,6 +121,8 @@ struct Arguments {
 enum Command {
     /// Counts what a cluster costs: idle, at 1,000 messages a second, and when leaders change.
     Costs(costs::Arguments),
+    /// Checks that slow disks work for callers that still wait, after a stall or under too much load.
+    Overload(overload::Arguments),
 }
 
 fn parse_fault(name: &str) -> Result<Option<Fault>, String> {
@@ -162,10 +168,26 @@ impl Arguments {
     }
 }
 
+fn run_command(seed: u64, command: impl FnOnce() -> anyhow::Result<()> + UnwindSafe) -> ExitCode {
+    entropy::seed(seed);
+    trace::begin(false);
+    // A panic is in the trace already.
+    if let Ok(Err(error)) = std::panic::catch_unwind(command) {
+        trace::fail(format_args!("{error:#}"));
+    }
+    let Some(failure) = trace::summary().failures.into_iter().next() else {
+        return ExitCode::SUCCESS;
+    };
+    println!("FAILED {failure}");
+    ExitCode::FAILURE
+}
+
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    if let Some(Command::Costs(arguments)) = &arguments.command {
-        return costs::run(arguments);
+    match &arguments.command {
+        Some(Command::Costs(arguments)) => return run_command(arguments.seed, || costs::count(arguments)),
+        Some(Command::Overload(arguments)) => return run_command(arguments.seed, || overload::check(arguments)),
+        None => {}
     }
     if arguments.seeds.is_some() || arguments.check_repeat {
         return seeds::run_all(&arguments);

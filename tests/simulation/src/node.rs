@@ -31,7 +31,7 @@ use crate::traffic::TrafficMeter;
 use crate::tuning::Tuning;
 
 /// As the server's default.
-const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
 
 const CLUSTER: ClusterId = ClusterId::new([7; 16]);
 /// As the server's default.

@@ -58,6 +58,7 @@ impl TopicHost for Broker {
                 new_channels: Arc::clone(&inner.new_channels),
                 runs: Arc::clone(&inner.runs),
                 disk_reads: Arc::clone(&inner.disk_reads),
+                key_lookups: Arc::clone(&inner.key_lookups),
                 own_disk_reads: Arc::new(Semaphore::new(TOPIC_DISK_READS_MAX)),
                 read_cache: inner.read_cache.clone(),
                 in_flight_budget: inner.in_flight_budget.clone(),

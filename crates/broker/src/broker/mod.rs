@@ -14,6 +14,7 @@ mod hosting;
 mod hosts;
 mod new_topics;
 mod overview;
+mod pipelining;
 mod placement;
 mod receiving;
 mod restoring;
@@ -40,6 +41,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 pub(crate) use forwarding::Outbox;
 pub use forwarding::Unforwarded;
 pub use overview::{Health, OtherNode};
+pub use pipelining::PipelinedPublisher;
 pub use receiving::{Poll, Polled};
 pub use routes::CreateError;
 
@@ -54,7 +56,7 @@ use crate::latency::LatencySettings;
 use crate::lockout::LastLockout;
 use crate::outages::Outages;
 use crate::peers::Peers;
-use crate::publish::{PublishError, PublishTicket};
+use crate::publish::{PublishError, PublishResult, PublishTicket};
 use crate::publisher::Publisher;
 use crate::read_cache::ReadCache;
 use crate::repeated_actions::TopicDeletions;
@@ -70,6 +72,8 @@ use routes::Routes;
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Concurrent disk reads for all channels of a node. Each holds about 1 MiB, or one larger entry.
 const DISK_READS_MAX: usize = 16;
+/// Concurrent key lookups of a node that need a thread. A topic has one at a time.
+const KEY_LOOKUPS_MAX: usize = 16;
 /// What channels may read ahead, as a multiple of [`BrokerConfig::window_bytes_max`].
 const READ_CACHE_WINDOWS: usize = 4;
 
@@ -123,6 +127,7 @@ struct Inner {
     new_channels: Arc<Allowances>,
     runs: Arc<Semaphore>,
     disk_reads: Arc<Semaphore>,
+    key_lookups: Arc<Semaphore>,
     read_cache: ReadCache,
     in_flight_budget: SharedBudget,
     blocked_budget: SharedBudget,
@@ -160,6 +165,7 @@ impl Broker {
             new_channels: Arc::default(),
             runs: Arc::new(Semaphore::new(RUNS_MAX)),
             disk_reads: Arc::new(Semaphore::new(DISK_READS_MAX)),
+            key_lookups: Arc::new(Semaphore::new(KEY_LOOKUPS_MAX)),
             read_cache: ReadCache::new(config.window_bytes_max.saturating_mul(READ_CACHE_WINDOWS)),
             in_flight_budget: SharedBudget::of_messages_in_flight(config.set_aside_max),
             blocked_budget: SharedBudget::of_blocked_bytes(),
@@ -237,9 +243,10 @@ impl Broker {
         self.publish_with_keys(topic, GivenKeys::default(), messages, admitted, None)
     }
 
-    /// For a connection, which has to end when one of its publishes fails: no later one is stored.
-    pub fn publisher(&self) -> Publisher {
-        Publisher::new(self.inner.publishers.fetch_add(1, Ordering::Relaxed))
+    /// For a connection, which has to end when one of its publishes fails: no later one is stored. Its producer waits
+    /// for `timeout`, and a publish that is not proposed by then is shed, unless the producer has left.
+    pub fn publisher(&self, timeout: Duration) -> Publisher {
+        Publisher::new(self.inner.publishers.fetch_add(1, Ordering::Relaxed), timeout)
     }
 
     /// [Publishes](Self::publish) with keys that the producer gives. They hold for each of the messages.
@@ -251,7 +258,9 @@ impl Broker {
         admitted: Option<Admitted>,
         publisher: Option<&mut Publisher>,
     ) -> PublishTicket {
-        self.publish_for(topic, (None, given, publisher), messages, admitted)
+        let (answer, receiver) = oneshot::channel();
+        self.send_publish(topic, self.new_publish(given, messages, admitted, publisher, answer));
+        PublishTicket::new(receiver)
     }
 
     /// Publishes to one channel only: for the others the messages are finished as soon as they are stored. These are
@@ -263,42 +272,43 @@ impl Broker {
         channel: ChannelName,
         mut messages: Vec<NewMessage>,
         admitted: Option<Admitted>,
+        publisher: Option<&mut Publisher>,
     ) -> PublishTicket {
         // Deferred messages do not come by reading the log. They could reach the other channels before they are
         // finished there.
         messages.iter_mut().for_each(|message| message.defer_ms = 0);
-        self.publish_for(topic, (Some(channel), GivenKeys::default(), None), messages, admitted)
-    }
-
-    fn publish_for(
-        &self,
-        topic: &TopicName,
-        (only, given, publisher): (Option<ChannelName>, GivenKeys, Option<&mut Publisher>),
-        messages: Vec<NewMessage>,
-        admitted: Option<Admitted>,
-    ) -> PublishTicket {
         let (answer, receiver) = oneshot::channel();
-        let publish = Publish {
-            messages,
-            only,
-            given,
-            forwarding: self.forwards().then_some(Forwarding::Outbound),
-            answer: answer.into(),
-            turn: publisher.map(Publisher::next_turn),
-            place: None,
-            _room: admitted.into(),
-        };
-        if publish.given.has_parameter() && !self.has_level(FeatureLevel::SETTINGS) {
-            // A leader of an earlier release would store the messages and drop the keys.
-            publish.answer_client(Err(PublishError::UpgradeNotFinished));
-        } else {
-            self.send_publish(topic, publish);
-        }
+        let mut publish = self.new_publish(GivenKeys::default(), messages, admitted, publisher, answer);
+        publish.only = Some(channel);
+        self.send_publish(topic, publish);
         PublishTicket::new(receiver)
     }
 
+    fn new_publish(
+        &self,
+        given: GivenKeys,
+        messages: Vec<NewMessage>,
+        admitted: Option<Admitted>,
+        publisher: Option<&mut Publisher>,
+        answer: oneshot::Sender<PublishResult>,
+    ) -> Publish {
+        Publish {
+            messages,
+            only: None,
+            given,
+            forwarding: self.forwards().then_some(Forwarding::Outbound),
+            answer: answer.into(),
+            turn: publisher.map(|publisher| publisher.next_turn(self.environment().clock.now())),
+            place: None,
+            _room: admitted.into(),
+        }
+    }
+
     fn send_publish(&self, topic: &TopicName, publish: Publish) {
-        if self.client.is_some() && self.inner.audit_topic.get() == Some(topic) {
+        if publish.given.has_parameter() && !self.has_level(FeatureLevel::SETTINGS) {
+            // A leader of an earlier release would store the messages and drop the keys.
+            publish.answer_client(Err(PublishError::UpgradeNotFinished));
+        } else if self.client.is_some() && self.inner.audit_topic.get() == Some(topic) {
             publish.answer_client(Err(PublishError::AuditTopic));
         } else {
             self.send(topic, ClientRequest::Publish(publish));

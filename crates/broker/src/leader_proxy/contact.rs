@@ -14,10 +14,13 @@ use super::proxy::{LeaderContact, LeaderProxy, ProxyOutput, number_of, subscribe
 use crate::known_nodes::PeerLink;
 use crate::leases::{LeaseEvent, LeaseOutcome};
 use crate::publish::PublishError;
+use crate::shedding::Shedding;
 use crate::stats::TopicStats;
 use crate::subscription::{SubscribeError, SubscriptionEvent, SubscriptionId};
 use crate::topic_input::Publish;
-use crate::wire::{self, Association, Claim, FrameOrder, Framed, FromLeader, PublishFrame, Question, Reply, ToLeader};
+use crate::wire::{
+    self, Association, Claim, FrameOrder, Framed, FromLeader, OverduePublish, PublishFrame, Question, Reply, ToLeader,
+};
 
 /// How often a proxy that needs the leader asks the node that leads, until that node begins an association. A question
 /// may get lost, or arrive before the topic's task there knows that it leads.
@@ -121,6 +124,9 @@ impl LeaderProxy {
         if !matches!(self.contact, LeaderContact::Joined { .. }) {
             return;
         }
+        if let Some(turn) = &publish.turn {
+            self.shedding.watch(turn);
+        }
         let number = number_of(publish);
         self.last_sent = self.last_sent.max(number);
         self.send(ToLeader::Publish(PublishFrame {
@@ -132,6 +138,41 @@ impl LeaderProxy {
             connection: publish.turn.as_ref().map(|turn| turn.connection),
             messages: publish.messages.clone(),
         }));
+    }
+
+    /// When [`report_overdue`](Self::report_overdue) has something to do.
+    pub(super) fn checks_publishes_at(&self) -> Option<Monotonic> {
+        if self.publishes.is_empty() || !matches!(self.contact, LeaderContact::Joined { .. }) {
+            return None;
+        }
+        self.shedding.check_at()
+    }
+
+    /// Tells the leader which publishes to shed. Each check repeats those that are still unanswered.
+    pub(super) fn report_overdue(&mut self, now: Monotonic) {
+        let LeaderContact::Joined { node, .. } = self.contact else {
+            return;
+        };
+        if !self.shedding.is_check_due(now) {
+            return;
+        }
+        let turns = self.publishes.iter().filter_map(|publish| publish.turn.as_ref());
+        self.shedding.check(turns, now);
+        let overdue = self.publishes.iter().filter_map(|publish| {
+            Some(OverduePublish {
+                connection: publish.turn.as_ref()?.connection,
+                number: number_of(publish),
+                why: publish.overdue()?,
+            })
+        });
+        let overdue: Vec<OverduePublish> = overdue.take(self.context.settings.limits.frame_records_max).collect();
+        if !overdue.is_empty() {
+            let frame = Framed {
+                header: wire::Header::default(),
+                content: ToLeader::Overdue(overdue),
+            };
+            self.outputs.push(ProxyOutput::Send { to: node, frame });
+        }
     }
 
     /// Sends a claim: everything that this node's clients have or wait for.
@@ -208,6 +249,8 @@ impl LeaderProxy {
                 node: from,
                 association: Association::join(header),
             };
+            // Earlier timeouts say nothing about this leader's load.
+            self.shedding = Shedding::default();
             return self.claim();
         }
         let LeaderContact::Joined { node, association } = &mut self.contact else {
@@ -219,14 +262,17 @@ impl LeaderProxy {
         match association.receive(header, content.class()) {
             FrameOrder::Foreign => {}
             FrameOrder::Gap => self.seek(now),
-            FrameOrder::Next => self.content(content),
+            FrameOrder::Next => self.content(content, now),
         }
     }
 
-    fn content(&mut self, content: FromLeader) {
+    fn content(&mut self, content: FromLeader, now: Monotonic) {
         match content {
             FromLeader::Lead => {}
             FromLeader::Answer { number, result } => {
+                if result == Err(PublishError::Shed) {
+                    self.shedding.note_failure(now);
+                }
                 if let Ok(place) = self.publishes.binary_search_by_key(&number, number_of)
                     && let Some(publish) = self.publishes.remove(place)
                 {

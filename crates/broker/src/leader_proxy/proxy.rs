@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 use super::questions::OpenQuestion;
 use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome, OrphanedLeases};
 use crate::publish::PublishError;
+use crate::shedding::Shedding;
 use crate::subscription::{SubscriptionId, SubscriptionOptions};
 use crate::topic_context::{Replicas, TopicContext};
 use crate::topic_input::{ClientRequest, ClientState, LocalConsumer, Publish, PublishPlace};
@@ -49,6 +50,7 @@ pub(crate) struct LeaderProxy {
     /// The highest number of a publish that was sent to any leader.
     pub(super) last_sent: u64,
     pub(super) publishes: VecDeque<Publish>,
+    pub(super) shedding: Shedding,
     pub(super) consumers: BTreeMap<SubscriptionId, LocalConsumer>,
     pub(super) held: BTreeMap<(ChannelIncarnation, Seq), (SubscriptionId, DeliveryToken)>,
     /// Events that are not known to be in the log, with the consumers that held the messages until then; the next one
@@ -75,6 +77,7 @@ impl LeaderProxy {
             joined: (Term::default(), 0),
             last_sent: clients.publishes.last().map_or(0, number_of),
             publishes: clients.publishes.into(),
+            shedding: Shedding::default(),
             consumers: clients
                 .consumers
                 .into_iter()
@@ -271,6 +274,7 @@ impl LeaderProxy {
 impl LeaderProxy {
     /// Does what is due by `now`, and returns everything that the shell has to do.
     pub(crate) fn step(&mut self, now: Monotonic) -> Vec<ProxyOutput> {
+        self.report_overdue(now);
         while let Some(publish) = self
             .publishes
             .pop_front_if(|publish| deadline_of(publish).is_some_and(|at| at <= now))
@@ -307,7 +311,10 @@ impl LeaderProxy {
         let close = self.context.cut_off_since;
         let close = close.filter(|_| self.consumers.values().any(is_open));
         let close = close.map(|since| since + CUT_OFF_MAX);
-        [publish, orphans, self.asks_at(), close].into_iter().flatten().min()
+        [publish, orphans, self.asks_at(), self.checks_publishes_at(), close]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Ends the consumers' subscriptions, in the way that they end with a deleted channel. Consumers keep what they

@@ -674,7 +674,7 @@ fn a_discard_is_sent_to_one_leader_only_and_a_peek_to_the_next_too() {
 #[test]
 fn no_leader_gets_what_a_connection_has_sent_behind_a_refusal() {
     let (mut proxy, _consumer, _) = with_consumer();
-    let mut publishers = [1, 2].map(crate::publisher::Publisher::new);
+    let mut publishers = [1, 2].map(|connection| crate::publisher::Publisher::new(connection, Duration::from_secs(5)));
     let mut publish = |proxy: &mut LeaderProxy, of: usize| {
         let publish = Publish {
             forwarding: None,
@@ -682,7 +682,7 @@ fn no_leader_gets_what_a_connection_has_sent_behind_a_refusal() {
             only: None,
             answer: oneshot::channel().0.into(),
             place: None,
-            turn: Some(publishers[of].next_turn()),
+            turn: Some(publishers[of].next_turn(at(0))),
             _room: BodyRoom::Nothing,
             given: Default::default(),
         };
@@ -727,6 +727,38 @@ fn a_node_that_is_out_closes_its_consumers_and_returns_their_messages_at_once() 
     assert!(
         told.iter()
             .any(|(_, content)| matches!(content, ToLeader::Events { events, .. } if *events == [returned])),
+        "{told:?}"
+    );
+}
+
+#[test]
+fn the_leader_hears_of_a_timeout_unless_the_producer_has_left() {
+    let mut proxy = new_proxy();
+    Leader::begin(&mut proxy, B, 4, at(0));
+    let mut publishers = [1, 2].map(|connection| crate::publisher::Publisher::new(connection, Duration::from_secs(5)));
+    for publisher in &mut publishers {
+        let publish = Publish {
+            forwarding: None,
+            messages: Vec::new(),
+            only: None,
+            answer: oneshot::channel().0.into(),
+            place: None,
+            turn: Some(publisher.next_turn(at(0))),
+            _room: BodyRoom::Nothing,
+            given: Default::default(),
+        };
+        proxy.request(ClientRequest::Publish(publish), at(0));
+    }
+    publishers[0].leave();
+    proxy.step(at(4999));
+    let timed_out = crate::wire::OverduePublish {
+        connection: 2,
+        number: 2,
+        why: crate::publisher::Overdue::Failed,
+    };
+    let told = sent(&mut proxy, at(5000));
+    assert!(
+        matches!(&told[..], [(B, ToLeader::Overdue(overdue))] if *overdue == [timed_out]),
         "{told:?}"
     );
 }

@@ -29,7 +29,7 @@ use crate::shared_budget::SharedBudget;
 use crate::topic_context::{LeaderLimits, Replicas, TopicSettings};
 use crate::topic_input::TopicInput;
 use crate::topic_leader::{LeaderOutput, ReaderDone, ReaderJob};
-use crate::wire::{Bundles, Parcel, ToLeader};
+use crate::wire::{Bundles, OVERDUE_SINCE_VERSION, Parcel, ToLeader};
 
 /// Inputs taken before the machine steps: one entry's worth.
 const INPUTS_PER_STEP_MAX: usize = 4096;
@@ -79,6 +79,8 @@ pub(crate) struct TopicTask {
     pub(crate) disk_reads: Arc<Semaphore>,
     /// The same for this topic alone.
     pub(crate) own_disk_reads: Arc<Semaphore>,
+    /// Limits the concurrent key lookups of all topics. Publishers wait for them, so they queue behind no other read.
+    pub(crate) key_lookups: Arc<Semaphore>,
     pub(crate) read_cache: ReadCache,
     pub(crate) in_flight_budget: SharedBudget,
     pub(crate) blocked_budget: SharedBudget,
@@ -347,6 +349,10 @@ impl TopicTask {
     fn follow(&self, output: ProxyOutput, bundles: &mut Bundles) {
         match output {
             ProxyOutput::Send { to, frame } => {
+                let knows_overdue = |peers: &Arc<Peers>| peers.speaks(to, OVERDUE_SINCE_VERSION);
+                if matches!(frame.content, ToLeader::Overdue(_)) && !self.peers.as_ref().is_some_and(knows_overdue) {
+                    return;
+                }
                 let class = frame.content.class();
                 let is_long =
                     matches!(&frame.content, ToLeader::Publish(publish) if publish.messages.len() >= MANY_MESSAGES);
@@ -373,13 +379,20 @@ impl TopicTask {
             return;
         }
         let (log, reads) = (Arc::clone(log), reads.clone());
-        let (spawn, places) = (Arc::clone(&self.environment.spawn), Arc::clone(&self.disk_reads));
-        let own_places = Arc::clone(&self.own_disk_reads);
+        let spawn = Arc::clone(&self.environment.spawn);
+        let limits = if matches!(job, ReaderJob::LookUpKeys { .. }) {
+            vec![Arc::clone(&self.key_lookups)]
+        } else {
+            vec![Arc::clone(&self.own_disk_reads), Arc::clone(&self.disk_reads)]
+        };
         self.environment.spawn.spawn(Box::pin(async move {
-            let place = (own_places.acquire_owned().await, places.acquire_owned().await);
+            let mut permits = Vec::new();
+            for limit in limits {
+                permits.push(limit.acquire_owned().await);
+            }
             spawn.spawn_blocking(Box::new(move || {
                 drop(reads.send(job.run_from_disk(&*log)));
-                drop(place);
+                drop(permits);
             }));
         }));
     }

@@ -66,6 +66,7 @@ const fn is_from_leader(content: &Content) -> bool {
         | Content::Events(_)
         | Content::Ready(_)
         | Content::Ask(_)
+        | Content::Overdue(_)
         | Content::Claim(_)
         | Content::Subscribe(_)
         | Content::Unsubscribe(_)

@@ -42,6 +42,7 @@ use crate::forward_requests::Forwarded;
 use crate::leases::{Delivery, DeliveryToken, LeaseEvent};
 use crate::operation::{Operation, OperationResult};
 use crate::publish::PublishResult;
+use crate::publisher::Overdue;
 use crate::stats::TopicStats;
 use crate::subscription::{SubscribeError, SubscriptionId, SubscriptionOptions};
 use nsquorum_protocol::{ChannelName, GivenKeys};
@@ -99,6 +100,8 @@ pub(crate) struct Framed<T> {
 pub(crate) enum ToLeader {
     /// Outside of any association: whoever leads, please open one.
     Ask,
+    /// Outside of any association, and only from [`OVERDUE_SINCE_VERSION`] on: publishes to shed.
+    Overdue(Vec<OverduePublish>),
     /// The first frames of an association.
     Claim(Claim),
     /// Messages to store.
@@ -120,6 +123,17 @@ pub(crate) enum ToLeader {
     Events { last: u64, events: Vec<LeaseEvent> },
     /// Something to be answered by [`FromLeader::Reply`].
     Question(Question),
+}
+
+/// The first version of the protocol between nodes that has [`ToLeader::Overdue`].
+pub(crate) const OVERDUE_SINCE_VERSION: u32 = 13;
+
+/// A publish of the sender's session that the leader should shed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct OverduePublish {
+    pub(crate) connection: u64,
+    pub(crate) number: u64,
+    pub(crate) why: Overdue,
 }
 
 /// A numbered question.
@@ -269,6 +283,7 @@ impl ToLeader {
         match self {
             Self::Publish(_) => Class::Bulk,
             Self::Ask
+            | Self::Overdue(_)
             | Self::Claim(_)
             | Self::Subscribe(_)
             | Self::Ready { .. }

@@ -165,7 +165,8 @@ pub(super) fn client_from_wire(client: Option<messages::Client>) -> Result<Arc<C
 }
 
 /// Errors that carry nothing, and how they travel.
-const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 25] = [
+const PUBLISH_ERRORS: [(PublishError, messages::PublishResult); 26] = [
+    (PublishError::Shed, messages::PublishResult::Shed),
     (PublishError::Restoring, messages::PublishResult::Restoring),
     (PublishError::Stopped, messages::PublishResult::Stopped),
     (PublishError::RunBusy, messages::PublishResult::RunBusy),

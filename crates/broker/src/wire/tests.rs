@@ -15,8 +15,8 @@ use rand::{Rng as _, SeedableRng as _};
 use super::earlier;
 use super::hostile::{encoded, frame_seeds, frames, only_frame};
 use super::{
-    Asked, Association, Claim, FrameOrder, Framed, FromLeader, Header, PublishFrame, Question, Reply, Subscriber,
-    ToLeader, TopicFrame,
+    Asked, Association, Claim, FrameOrder, Framed, FromLeader, Header, OverduePublish, PublishFrame, Question, Reply,
+    Subscriber, ToLeader, TopicFrame,
 };
 use crate::client_description::ClientDescription;
 use crate::latency::{LatencyPercentile, LatencySummary, Quantile};
@@ -24,6 +24,7 @@ use crate::leases::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome, LeaseStep
 use crate::nearness::{DeliveriesByNearness, Nearness};
 use crate::operation::{Answer, Consumption, Operation};
 use crate::publish::PublishError;
+use crate::publisher::Overdue;
 use crate::stats::{ChannelStats, SubscriptionStats, TopicStats};
 use crate::subscription::{SubscribeError, SubscriptionId, SubscriptionOptions};
 
@@ -109,6 +110,15 @@ fn every_to_leader() -> Vec<ToLeader> {
     let big = Bytes::from(vec![7; 5_000]);
     let mut all = vec![
         ToLeader::Ask,
+        ToLeader::Overdue(
+            [Overdue::Late, Overdue::Failed]
+                .map(|why| OverduePublish {
+                    connection: 7,
+                    number: 8,
+                    why,
+                })
+                .into(),
+        ),
         ToLeader::Claim(Claim::default()),
         ToLeader::Claim(Claim {
             subscribers: vec![subscriber(None), subscriber(Some(4))],
@@ -390,6 +400,7 @@ fn every_publish_result() -> Vec<Result<crate::Receipt, PublishError>> {
         Err(PublishError::ChannelNotFound),
         Err(PublishError::TopicPaused),
         Err(PublishError::TimedOut),
+        Err(PublishError::Shed),
         Err(PublishError::Quarantined),
         Err(PublishError::EndedHere),
     ]

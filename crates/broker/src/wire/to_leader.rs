@@ -20,9 +20,10 @@ use super::parts::{
     channel_name, event_from_wire, event_to_wire, mark_from_wire, mark_to_wire, newest_from_wire, newest_to_wire,
     options_from_wire, options_to_wire, split_body, token_from_wire, token_to_wire,
 };
-use super::{Asked, Claim, Framed, PublishFrame, Question, Subscriber, ToLeader, WireError, earlier};
+use super::{Asked, Claim, Framed, OverduePublish, PublishFrame, Question, Subscriber, ToLeader, WireError, earlier};
 use crate::forward_requests::{Forwarded, ForwardedSource};
 use crate::operation::{Consumption, Operation};
+use crate::publisher::Overdue;
 use crate::subscription::SubscriptionId;
 
 impl Framed<ToLeader> {
@@ -30,6 +31,9 @@ impl Framed<ToLeader> {
     pub(crate) fn encode(&self) -> Frame {
         let content = match &self.content {
             ToLeader::Ask => Content::Ask(messages::Nothing {}),
+            ToLeader::Overdue(publishes) => Content::Overdue(messages::OverduePublishes {
+                publishes: publishes.iter().map(overdue_to_wire).collect(),
+            }),
             ToLeader::Claim(claim) => Content::Claim(claim_to_wire(claim)),
             ToLeader::Publish(publish) => {
                 let bodies = publish.messages.iter().map(|message| &message.body);
@@ -67,6 +71,7 @@ impl ToLeader {
     pub(super) fn from_wire(content: Content, bodies: &mut Bytes) -> Result<Self, WireError> {
         Ok(match content {
             Content::Ask(_) => Self::Ask,
+            Content::Overdue(overdue) => Self::Overdue(overdue.publishes.iter().map(overdue_from_wire).collect()),
             Content::Claim(claim) => Self::Claim(claim_from_wire(claim)?),
             Content::Publish(publish) => Self::Publish(publish_from_wire(publish, bodies)?),
             Content::Subscribe(subscriber) => Self::Subscribe(subscriber_from_wire(subscriber)?),
@@ -95,6 +100,26 @@ impl ToLeader {
             Content::Question(question) => Self::Question(question_from_wire(question)?),
             _ => return Err(WireError::Value("direction")),
         })
+    }
+}
+
+fn overdue_to_wire(publish: &OverduePublish) -> messages::OverduePublish {
+    messages::OverduePublish {
+        connection: publish.connection,
+        number: publish.number,
+        has_failed: publish.why == Overdue::Failed,
+    }
+}
+
+const fn overdue_from_wire(publish: &messages::OverduePublish) -> OverduePublish {
+    OverduePublish {
+        connection: publish.connection,
+        number: publish.number,
+        why: if publish.has_failed {
+            Overdue::Failed
+        } else {
+            Overdue::Late
+        },
     }
 }
 

@@ -8,6 +8,7 @@ use nsquorum_environment::Monotonic;
 use nsquorum_protocol::{ConnectionState, Fatality, InFlightError, ProtocolError, frame};
 use nsquorum_topic::MessageIds;
 
+use super::congestion::Congestion;
 use super::consumer::{Consumer, ConsumerUpdate, Room};
 use super::machine::{Machine, OUTPUT_BYTES_MAX, Phase};
 use super::replies::{LeaseCommand, Reply};
@@ -35,6 +36,7 @@ impl Machine {
         };
         let reply = match result {
             Ok(()) => {
+                self.congestion.note_ok(publish.bytes);
                 self.metrics.publishes_ok.increment(1);
                 self.metrics.published_messages.increment(publish.message_count);
                 self.metrics
@@ -45,6 +47,7 @@ impl Machine {
                 Reply::Response(Bytes::from_static(frame::OK))
             }
             Err(cause) => {
+                self.has_failed_publish = true;
                 self.metrics.publishes_failed.increment(1);
                 let error = match cause.is_of_message() {
                     true => publish.kind.refused(&cause),
@@ -210,10 +213,18 @@ impl Machine {
         let subscribe = self.subscribing.as_ref().map(|(_, _, deadline)| *deadline);
         let lease = self.consumer.as_ref().and_then(Consumer::next_deadline);
         let connection = self.deadlines.next(self.waits_for_client());
-        [publish, finish, subscribe, lease, connection, self.command_by()]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            publish,
+            finish,
+            subscribe,
+            lease,
+            connection,
+            self.command_by(),
+            self.congestion.deadline(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// Does what is due.
@@ -235,6 +246,7 @@ impl Machine {
             self.published(Err(PublishError::TimedOut), now);
         }
         self.tell_failure(now);
+        self.check_congestion(now);
         if self
             .subscribing
             .as_ref()
@@ -251,6 +263,27 @@ impl Machine {
             || self.command_by().is_some_and(|by| by <= now);
         if due.client_silent || due.client_stuck || overdue {
             self.phase = Phase::Ended(End::Close);
+        }
+    }
+
+    /// Whether the shell is to read on, and to drop what it reads.
+    pub(crate) fn discards_input(&self) -> bool {
+        self.congestion == Congestion::Discarding
+    }
+
+    fn check_congestion(&mut self, now: Monotonic) {
+        let timeout = self.config.publish_timeout;
+        self.congestion.conclude(self.replies.weight_bytes(), timeout, now);
+        if self.discards_input() {
+            // Without an error frame, because the client may have no further command that the frame would answer.
+            self.finish(End::Linger, now);
+        } else if self.congestion == Congestion::None
+            && self.phase == Phase::Open
+            && matches!(self.replies.front(), Some(Reply::Publish(_)))
+            && self.has_back_pressure()
+            && self.outages.is_overloaded(timeout, now)
+        {
+            self.congestion = Congestion::measure_from(now);
         }
     }
 

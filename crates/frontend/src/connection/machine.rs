@@ -17,6 +17,7 @@ use nsquorum_protocol::{
 use nsquorum_topic::{LogTime, Seq};
 
 use super::authority::{Asking, Authority, RefusedCommand};
+use super::congestion::Congestion;
 use super::consumer::Consumer;
 use super::deadlines::Deadlines;
 use super::layers::Layers;
@@ -96,6 +97,9 @@ pub(crate) struct Machine {
     pub(super) magic_by: Monotonic,
     /// A large command has begun and may not be read on yet, for want of room.
     pub(super) waits_for_room: bool,
+    /// The client gets an error, and takes all its unanswered publishes for failed.
+    pub(super) has_failed_publish: bool,
+    pub(super) congestion: Congestion,
     /// When the large command that is arriving has to be complete.
     pub(super) command_by: Option<Monotonic>,
     /// A command that was read and may not be executed yet.
@@ -145,6 +149,8 @@ impl Machine {
             phase: Phase::Magic,
             magic_by: now + MAGIC_TIME_MAX,
             waits_for_room: false,
+            has_failed_publish: false,
+            congestion: Congestion::None,
             command_by: None,
             held: None,
             admitting: None,
@@ -202,6 +208,15 @@ impl Machine {
     /// Whether reading makes sense now.
     pub(crate) fn wants_input(&self) -> bool {
         self.may_execute() && self.held.is_none()
+    }
+
+    /// Whether a command has arrived only in part, or the connection does not take what the client sends.
+    pub(crate) fn has_unsubmitted_input(&self) -> bool {
+        self.decoder.at_eof().is_some() || self.has_back_pressure() || self.congestion == Congestion::Discarding
+    }
+
+    pub(super) fn has_back_pressure(&self) -> bool {
+        self.waits_for_room || self.admitting.is_some() || !self.replies.has_room(self.config.read_ahead_bytes_max())
     }
 
     /// How many bytes more the command that has begun needs.

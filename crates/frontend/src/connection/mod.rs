@@ -9,6 +9,7 @@ mod answers;
 mod authenticating;
 mod authority;
 mod authorizing;
+mod congestion;
 mod consumer;
 mod deadlines;
 mod input;

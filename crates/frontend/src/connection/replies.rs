@@ -178,6 +178,10 @@ impl Replies {
         *self = Self::default();
     }
 
+    pub(crate) const fn weight_bytes(&self) -> usize {
+        self.weight_bytes
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.queue.is_empty()
     }

@@ -18,8 +18,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use nsquorum_access::{Need, ServerGrants, Target};
 use nsquorum_broker::{
-    Admitted, Arriving, Broker, DeliveryReceiver, LeaseEvent, LeaseOutcome, PublishTicket, Publisher, SubscribeError,
-    Subscription, SubscriptionEvent, SubscriptionHandle, SubscriptionOptions,
+    Admitted, Arriving, Broker, DeliveryReceiver, LeaseEvent, LeaseOutcome, PipelinedPublisher, PublishTicket,
+    SubscribeError, Subscription, SubscriptionEvent, SubscriptionHandle, SubscriptionOptions,
 };
 use nsquorum_environment::{Environment, Monotonic};
 use nsquorum_http::{Holder, Place, Socket, StopSignal};
@@ -120,6 +120,10 @@ pub(crate) async fn run(socket: Socket, parts: ConnectionParts) {
         let last_commands = std::future::poll_fn(|cx| shell.poll_last_commands(&mut transport, cx));
         drop(tokio::time::timeout(LINGER_TIME, last_commands).await);
     }
+    if end.is_err() && shell.machine.has_unsubmitted_input() {
+        shell.publisher.break_off(&shell.broker);
+    }
+    shell.publisher.leave();
     shell.give_back();
     match end {
         Ok(End::Close) => drop(tokio::time::timeout(LINGER_TIME, transport.shutdown()).await),
@@ -161,7 +165,7 @@ struct Admitting {
 
 struct Shell {
     broker: Broker,
-    publisher: Publisher,
+    publisher: PipelinedPublisher,
     environment: Environment,
     config: Arc<FrontendConfig>,
     metrics: FrontendMetrics,
@@ -239,7 +243,7 @@ impl Shell {
         };
         let address = remote_ip.parse().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
         Self {
-            publisher: broker.publisher(),
+            publisher: PipelinedPublisher::new(&broker, config.publish_timeout),
             broker: broker.for_client(address),
             environment,
             config,
@@ -338,6 +342,7 @@ impl Shell {
             // The leader gets the FINs before the questions about other messages.
             progress |= self.tell_leader();
             progress |= self.poll_answers(cx, now);
+            self.note_producer_end();
             progress |= self.poll_write(transport, cx, now)?;
             progress |= self.machine.limit_unread(now.monotonic);
             if let Some(end) = self.machine.ended() {
@@ -379,6 +384,15 @@ impl Shell {
         }
     }
 
+    /// Tells the broker whether the producer will send its unanswered publishes again.
+    fn note_producer_end(&mut self) {
+        if self.machine.has_failed_publish {
+            self.publisher.fail();
+        } else if self.input_ended && !self.machine.has_unsubmitted_input() {
+            self.publisher.leave();
+        }
+    }
+
     fn poll_stop(&mut self, cx: &mut Context<'_>) {
         if let Some(stop) = &mut self.stop
             && stop.as_mut().poll(cx).is_ready()
@@ -408,6 +422,9 @@ impl Shell {
                         return progress;
                     };
                     self.tickets.pop_front();
+                    if result.is_ok() {
+                        self.publisher.note_ok();
+                    }
                     self.machine.published(result, now.monotonic);
                 }
                 AwaitedResult::InFlight(seq) => {
@@ -588,13 +605,10 @@ impl Shell {
     fn submit(&mut self, publish: PublishRequest, admitted: Admitted, now: Now) {
         let (topic, keys) = (publish.topic.clone(), publish.keys.clone());
         let messages = publish.into_messages();
-        self.tickets.push_back(self.broker.publish_with_keys(
-            &topic,
-            keys,
-            messages,
-            Some(admitted),
-            Some(&mut self.publisher),
-        ));
+        let ticket = self
+            .publisher
+            .publish(&self.broker, topic, keys, messages, Some(admitted));
+        self.tickets.push_back(ticket);
         self.machine.submitted(now.monotonic);
     }
 
@@ -723,6 +737,9 @@ impl Shell {
     }
 
     fn poll_read(&mut self, transport: &mut Transport, cx: &mut Context<'_>, now: Now) -> io::Result<bool> {
+        if self.machine.discards_input() && !self.input_ended {
+            return self.poll_discard(transport, cx);
+        }
         if self.input_ended || !self.machine.wants_input() {
             return Ok(false);
         }
@@ -748,6 +765,19 @@ impl Shell {
                 Ok(true)
             }
         }
+    }
+
+    fn poll_discard(&mut self, transport: &mut Transport, cx: &mut Context<'_>) -> io::Result<bool> {
+        self.room = None;
+        self.waiting_for_room = None;
+        let read = self.input.poll_read(transport, 0, false, cx);
+        self.input.bytes().clear();
+        match read {
+            Poll::Pending => return Ok(false),
+            Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::Interrupted => {}
+            Poll::Ready(count) => self.input_ended = count? == 0,
+        }
+        Ok(true)
     }
 
     /// Whether the command that has begun, which has so many bytes, may be read on.

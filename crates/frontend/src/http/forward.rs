@@ -65,7 +65,7 @@ impl HttpFrontend {
             let account = account_of(request).map_or(0, |account| crc32c::crc32c(account.name.as_bytes()));
             let broker = self.broker_after_set_up(request, &topic).await;
             let ticket = broker.accept_forwarded(&topic, forwarded, account.into(), Some(admitted));
-            answer = match self.await_receipt(request, &topic, ticket, count as u64).await {
+            answer = match self.await_receipt(request, &topic, ticket, count as u64, None).await {
                 Ok(receipt) => receipt
                     .into_forward_answer(count)
                     .ok_or(HttpError::internal("INTERNAL_ERROR"))?,

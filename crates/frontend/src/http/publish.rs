@@ -3,6 +3,8 @@
 //! The order of checks is nsqd's: the body before the topic for /pub, only the announced length before the topic for
 //! /mpub.
 
+use std::pin::pin;
+
 use bytes::Bytes;
 use nsquorum_access::{Need, Target};
 use nsquorum_api::Effect;
@@ -10,10 +12,11 @@ use nsquorum_api::{
     DUPLICATE_HEADER, DUPLICATES_HEADER, Error, ErrorCode, IDEMPOTENCY_KEY_HEADER, IGNORED_HEADER, MESSAGE_ID_HEADER,
 };
 use nsquorum_broker::{
-    Admitted, Arriving, Broker, CreateError, MANY_MESSAGES, PublishError, PublishTicket, Receipt, publish_bytes,
+    Admitted, Arriving, Broker, CreateError, MANY_MESSAGES, PublishError, PublishTicket, Publisher, Receipt,
+    publish_bytes,
 };
 use nsquorum_environment::run_long;
-use nsquorum_http::{AuditEntry, BodyError, HttpError, Query, Reply, Request, StatusCode};
+use nsquorum_http::{AuditEntry, BodyError, HttpError, Query, Reply, Request, StatusCode, abandoned};
 use nsquorum_protocol::{
     ChannelName, GivenKeys, InvalidKeys, MpubBodyError, TopicName, mpub_binary, mpub_count, mpub_text,
 };
@@ -247,12 +250,24 @@ impl HttpFrontend {
         let is_long = bodies.len() >= MANY_MESSAGES;
         let messages = run_long(is_long, || bodies.into_iter().map(message).collect());
         let broker = self.broker_after_set_up(request, topic).await;
+        let mut publisher = broker.publisher(self.config.publish_timeout);
         let ticket = match only {
-            None => broker.publish_with_keys(topic, keys, messages, Some(admitted), None),
-            Some(channel) => broker.publish_to_channel(topic, channel, messages, Some(admitted)),
+            None => broker.publish_with_keys(topic, keys, messages, Some(admitted), Some(&mut publisher)),
+            Some(channel) => broker.publish_to_channel(topic, channel, messages, Some(admitted), Some(&mut publisher)),
         };
         self.metrics.published_bytes.increment(bytes as u64);
-        self.await_receipt(request, topic, ticket, count).await
+        let mut receipt = pin!(self.await_receipt(request, topic, ticket, count, Some(&publisher)));
+        // Watching the connection costs a read, and no publish is shed in the first half of its time.
+        let closed = async {
+            tokio::time::sleep(self.config.publish_timeout / 4).await;
+            abandoned(request).await;
+        };
+        tokio::select! {
+            biased;
+            result = &mut receipt => return result,
+            () = closed => publisher.leave(),
+        }
+        receipt.await
     }
 
     /// The caller's broker, once the creator of a new topic has had its time for settings and channels.
@@ -271,6 +286,7 @@ impl HttpFrontend {
         topic: &TopicName,
         ticket: PublishTicket,
         count: u64,
+        publisher: Option<&Publisher>,
     ) -> Result<Receipt, PublishError> {
         let clock = &self.broker.environment().clock;
         let received = clock.now();
@@ -288,6 +304,9 @@ impl HttpFrontend {
                 Ok(receipt)
             }
             Err(error) => {
+                if let Some(publisher) = publisher {
+                    publisher.fail();
+                }
                 self.metrics.publishes_failed.increment(1);
                 if error == PublishError::NoRightToCreate
                     && let Some(missing) = self.broker_for(request).missing_right(topic, None)
@@ -343,7 +362,7 @@ pub(super) fn publish_error(error: PublishError) -> HttpResult {
         PublishError::Restoring => "RESTORING",
         PublishError::Stopped => "TOPIC_STOPPED",
         PublishError::TooManyDeferred => "TOO_MANY_DEFERRED",
-        PublishError::TimedOut => "TIMED_OUT",
+        PublishError::TimedOut | PublishError::Shed => return Err(HttpError::TIMED_OUT),
         PublishError::Quarantined => "QUARANTINED",
     }))
 }

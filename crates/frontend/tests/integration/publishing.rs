@@ -356,3 +356,38 @@ async fn clients_make_no_topics_beyond_the_clusters_limit() {
     within(node.cluster.announce_topic_limit(2)).await.expect("replicated");
     assert_eq!(request(&node, "POST", "/pub?topic=other", b"x").await.status, 200);
 }
+
+#[tokio::test]
+async fn after_a_stall_the_publishes_of_producers_that_closed_are_stored_and_not_those_that_were_answered() {
+    let settings = Settings {
+        publish_timeout: Duration::from_secs(1),
+        ..Settings::default()
+    };
+    let node = TestNode::with(settings).await;
+    let mut consumer = Client::subscribed(&node, "c", 100).await;
+    let fails = async |body: &[u8]| {
+        let mut client = Client::open(&node).await;
+        client.publish(body).await;
+        assert!(matches!(client.frame().await, Some(Frame::Error(_))));
+    };
+    node.stop_disk();
+    fails(b"proposed").await;
+    fails(b"proposed").await;
+
+    Client::open(&node).await.publish(b"closed").await;
+    let mut http = tokio::net::TcpStream::connect(node.http).await.unwrap();
+    let closed = b"POST /pub?topic=t HTTP/1.1\r\nHost: a\r\nContent-Length: 6\r\n\r\nclosed";
+    http.write_all(closed).await.unwrap();
+    drop(http);
+    fails(b"answered").await;
+    let answer = request(&node, "POST", "/pub?topic=t", b"answered").await;
+    assert_eq!(answer.status, 503);
+    assert!(answer.head.to_lowercase().contains("retry-after: 1"), "{}", answer.head);
+    fails(b"answered").await;
+
+    node.run_disk();
+    Client::open(&node).await.publish(b"last").await;
+    for expected in ["proposed", "proposed", "closed", "closed", "last"] {
+        assert_eq!(String::from_utf8(consumer.message().await.2).unwrap(), expected);
+    }
+}

@@ -8,6 +8,7 @@ mod queues;
 mod set_up;
 mod shared_limits;
 mod slips;
+mod timeouts;
 
 pub(crate) use cluster::{of_cluster, of_replacement};
 pub(crate) use forwarding::{of_hosts, of_this_host, was_forwarding};
@@ -17,6 +18,7 @@ pub(crate) use queues::{of_late_finishes, of_refusals, of_topic};
 pub(crate) use set_up::{access_advice, of_set_up};
 pub(crate) use shared_limits::near_limits;
 pub(crate) use slips::{deleted_files, given_up, joined_key_rule, refused_accounts, second_cluster};
+pub(crate) use timeouts::{of_timeouts, timeouts_by_topic};
 
 use nsquorum_api::{Problem, ProblemCode, Severity, Subject};
 

@@ -20,8 +20,8 @@ pub use self::nodes::why_forwarding_node_must_stay;
 use crate::hosts::KnownHost;
 use crate::problems::{
     access_advice, blocked_topics, deleted_files, given_up, joined_key_rule, line, near_limits, of_cluster, of_drains,
-    of_health, of_hosts, of_late_finishes, of_refusals, of_replacement, of_set_up, of_this_host, of_topic,
-    placement_advice, problem, refused_accounts, second_cluster, slow_disks, was_forwarding,
+    of_health, of_hosts, of_late_finishes, of_refusals, of_replacement, of_set_up, of_this_host, of_timeouts, of_topic,
+    placement_advice, problem, refused_accounts, second_cluster, slow_disks, timeouts_by_topic, was_forwarding,
 };
 use crate::rows::Known;
 use crate::settings::Settings;
@@ -112,7 +112,8 @@ impl Snapshot {
         let (mut topics, mut channels, mut of_queues) = (Vec::new(), Vec::new(), Vec::new());
         let reports = table.nodes.keys().filter_map(|node| table.current_node(*node, *now));
         let mut refusals = of_refusals(reports.flat_map(|report| &report.refused));
-        let blocked = blocked_topics(status);
+        let mut blocked = blocked_topics(status);
+        blocked.extend(timeouts_by_topic(status, table, *now).into_keys());
         let mut advice = refused_accounts(table, *now);
         for (name, group) in &status.topics {
             let entry = table
@@ -253,6 +254,7 @@ impl Snapshot {
         } = &self.sources;
         let mut problems = of_health(status, name);
         problems.extend(of_cluster(status, health, &table.down, name));
+        problems.extend(of_timeouts(&timeouts_by_topic(status, table, self.sources.now)));
         let replaced = table
             .nodes
             .iter()

@@ -5,7 +5,7 @@ use std::alloc::System;
 use anyhow::Result;
 use stats_alloc::{Region, StatsAlloc};
 
-use super::cluster::SteadyCluster;
+use crate::steady_cluster::SteadyCluster;
 
 #[global_allocator]
 static ALLOCATOR: StatsAlloc<System> = StatsAlloc::system();

@@ -11,9 +11,8 @@ use nsquorum_topic::{LogTime, NewMessage};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
-use super::cluster::{Node, STEP, SteadyCluster};
 use crate::dice::Dice;
-use crate::trace;
+use crate::steady_cluster::{Node, STEP, SteadyCluster};
 
 /// The mean time between two messages, of all topics together.
 const MESSAGE_INTERVAL: Duration = Duration::from_millis(1);
@@ -55,7 +54,7 @@ impl Load {
         let (mut topics, mut creations) = (Vec::new(), Vec::new());
         for (number, node) in (0..count).zip(cluster.nodes.iter().cycle()) {
             let name: TopicName = format!("topic{number:05}").parse()?;
-            creations.push(spawn(node, create_topic(node.broker(), name.clone(), is_billing)));
+            creations.push(node.spawn_client(create_topic(node.broker(), name.clone(), is_billing)));
             let first = usize::try_from(dice.below(nodes as u64))?;
             let client_nodes = std::array::from_fn(|offset| (first + offset) % nodes);
             topics.push(Topic { name, client_nodes });
@@ -75,7 +74,7 @@ impl Load {
         for topic in &self.topics {
             for node in topic.client_nodes.map(|index| &cluster.nodes[index]) {
                 let consuming = consume(node.broker(), topic.name.clone(), Arc::clone(&self.receipts));
-                drop(spawn(node, consuming));
+                drop(node.spawn_client(consuming));
             }
         }
     }
@@ -129,7 +128,7 @@ impl Load {
             let messages = (0..count).map(|_| NewMessage::new(self.next_body(), now));
             broker.publish(topic, messages.collect(), None)
         });
-        drop(spawn(node, async move {
+        drop(node.spawn_client(async move {
             ticket.await?;
             receipts.lock().acknowledged += count;
             Ok(())
@@ -141,15 +140,6 @@ impl Load {
         let receipts = self.receipts.lock();
         receipts.acknowledged == receipts.deliveries.len() && receipts.deliveries.iter().all(|count| *count == 1)
     }
-}
-
-/// An error of the client fails the run.
-fn spawn(node: &Node, client: impl Future<Output = Result<()>> + Send + 'static) -> JoinHandle<()> {
-    node.running.spawn(async move {
-        if let Err(error) = client.await {
-            trace::fail(format_args!("a client has failed: {error:#}"));
-        }
-    })
 }
 
 fn channel() -> ChannelName {

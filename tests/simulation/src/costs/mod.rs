@@ -2,12 +2,10 @@
 //!
 //! Allocations include those of the simulated network, disks and clients, and none of sockets or RocksDB.
 
-mod cluster;
 mod counts;
 mod load;
 
 use std::collections::BTreeMap;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -15,11 +13,10 @@ use clap::{Args, value_parser};
 use nsquorum_consensus::BUSY_FROM_TOPICS;
 use nsquorum_links::MeshOrder;
 
-use self::cluster::{Node, SteadyCluster};
 use self::counts::{Footprint, print_work};
 use self::load::Load;
+use crate::steady_cluster::{Node, SteadyCluster};
 use crate::tuning::Tuning;
-use crate::{entropy, trace};
 
 /// After this time groups rest, and the monitors have reported every change.
 const SETTLING: Duration = Duration::from_secs(5);
@@ -52,24 +49,10 @@ pub(crate) struct Arguments {
     sync_every: u64,
     /// Chooses the times and topics of the messages, and the nodes of the clients.
     #[arg(long, default_value_t = 1)]
-    seed: u64,
+    pub(crate) seed: u64,
 }
 
-pub(crate) fn run(arguments: &Arguments) -> ExitCode {
-    entropy::seed(arguments.seed);
-    trace::begin(false);
-    // A panic is in the trace already.
-    if let Ok(Err(error)) = std::panic::catch_unwind(|| count(arguments)) {
-        trace::fail(format_args!("{error:#}"));
-    }
-    let Some(failure) = trace::summary().failures.into_iter().next() else {
-        return ExitCode::SUCCESS;
-    };
-    println!("FAILED {failure}");
-    ExitCode::FAILURE
-}
-
-fn count(arguments: &Arguments) -> Result<()> {
+pub(crate) fn count(arguments: &Arguments) -> Result<()> {
     let tuning = Tuning::for_costs(arguments.busy_from_topics);
     let order = if arguments.distant {
         MeshOrder::Steady(Duration::from_millis(5))

@@ -6,6 +6,7 @@ use nsquorum_topic::{LogTime, NewMessage};
 use super::invoice::Invoice;
 use super::record::{Connection, Phase, Publish};
 use super::setup::{Rule, topic};
+use crate::node::PUBLISH_TIMEOUT;
 use crate::trace;
 
 const CUSTOMERS: u64 = 60;
@@ -22,7 +23,13 @@ pub(super) async fn produce(connection: &Connection) {
     } else {
         150
     };
-    let mut publisher = connection.broker.publisher();
+    // Most faults of a run are shorter than a server's timeout. With a shorter one, publishes are shed.
+    let timeout = if dice.percent(50) && connection.phase == Phase::Busy {
+        dice.millis(5, 300)
+    } else {
+        PUBLISH_TIMEOUT
+    };
+    let mut publisher = connection.broker.publisher(timeout);
     while connection.lasts() {
         let publishes =
             (0..=dice.below(3)).filter_map(|_| send(connection, choose_publish(connection), Some(&mut publisher)));
@@ -37,7 +44,8 @@ pub(super) async fn produce(connection: &Connection) {
             }
         }
         if first_failure.is_some() {
-            publisher = connection.broker.publisher();
+            publisher.fail();
+            publisher = connection.broker.publisher(timeout);
         }
         tokio::time::sleep(dice.millis(1, pause_max_ms)).await;
     }

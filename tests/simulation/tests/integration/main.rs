@@ -1,6 +1,7 @@
 //! The simulation as a command: its runs with settings repeat, and come to the cases that their checks are about.
 
 mod costs;
+mod overload;
 
 use std::collections::BTreeSet;
 use std::process::Command;

@@ -111,6 +111,9 @@ impl TopicLeader {
         if matches!(content, ToLeader::Ask) {
             return self.open(from.node);
         }
+        if matches!(content, ToLeader::Overdue(_)) {
+            return self.request_of(from, content, room, now);
+        }
         let association = self.common.outputs.association(from.node);
         match association.and_then(|association| association.receive(header, &content)) {
             None | Some(FrameOrder::Foreign) => return,

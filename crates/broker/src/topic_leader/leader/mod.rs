@@ -291,10 +291,13 @@ impl TopicLeader {
         self.operations.step(dispatcher, shared, now);
         shared.outputs.send_replies(&shared.context.nodes);
         self.outbox.step(shared, now);
+        self.publishing.shed_overdue(shared, now);
         if !self.publishing.is_asking_for_channels() {
-            self.publishing.step(shared);
+            self.publishing.refuse_if_disk_is_full(shared);
             dispatcher.hurry_blocking_finishes(shared.pipeline);
             shared.propose(now);
+            // After the proposals, because an overloaded topic looks up no keys while a batch waits.
+            self.publishing.begin_lookup(shared);
         }
 
         let is_needed = |end| dispatcher.channels_mut().need_below(end);
@@ -363,6 +366,7 @@ impl TopicLeader {
             self.retention.wake_at(topic),
             self.outbox.wake_at(),
             proposal,
+            self.publishing.sheds_at(pipeline),
             pipeline.is_held().then(|| topic.stepped_at + HOLD_RECHECK),
             (!topic.is_confirmed).then(|| topic.stepped_at + CONFIRMATION_RECHECK),
         ];

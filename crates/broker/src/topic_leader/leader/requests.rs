@@ -72,6 +72,7 @@ impl TopicLeader {
         let shared = &mut self.common.lend();
         match content {
             ToLeader::Ask => {}
+            ToLeader::Overdue(publishes) => self.publishing.mark_overdue(proxy, &publishes, shared, now),
             ToLeader::Claim(claim) => self.consumers.claim(proxy, claim, dispatcher, shared, now),
             ToLeader::Publish(frame) => {
                 let publish = publish_of(proxy, frame, room, shared.outputs);

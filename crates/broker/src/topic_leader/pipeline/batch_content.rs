@@ -2,6 +2,7 @@
 
 use nsquorum_api::Error;
 use nsquorum_ids::{FeatureLevel, Term};
+use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
 use nsquorum_topic::{
     Attempts, BatchBuilder, Decision, Event, Keys, LogTime, RequestMark, RequeueCause, Seq, SeqRange, SessionId,
 };
@@ -72,6 +73,14 @@ impl Request {
         }
     }
 
+    /// The bytes of a publish that stores something.
+    pub(super) fn stored_bytes(&self) -> usize {
+        match self {
+            Self::Publish { bytes, .. } if self.message_count() > 0 => *bytes,
+            _ => 0,
+        }
+    }
+
     pub(in crate::topic_leader) fn fail(self, publish: PublishError, admin: Error) {
         // The receiver may be gone; ignore the error.
         match self {
@@ -133,6 +142,12 @@ pub(super) struct BatchContent {
     pub(in crate::topic_leader) requeues: Vec<Event>,
     /// With this batch, all events up to these are in the log.
     pub(in crate::topic_leader) marks: Vec<Mark>,
+}
+
+/// The row of each message counts, too: a million bodies of one byte are an entry of 29 MB.
+pub(super) fn bytes_in(publish: &Publish) -> usize {
+    let messages = publish.messages.iter();
+    messages.map(|message| message.body.len() + MESSAGE_ROW_BYTES).sum()
 }
 
 pub(super) fn deferred_in(publish: &Publish) -> u64 {

@@ -3,20 +3,18 @@
 //! It changes no other part, but answers this node's publishers itself.
 //! - [`proposals`] has what waits and what is under way, and proposes it again after a refusal.
 //! - [`finishes`] holds `FIN`s back for a moment, so that many share one batch.
-//! - [`overload`] holds publishes back while commits are slow.
+//! - [`throttle`] keeps the batches of an overloaded topic small.
 //! - [`batch_content`] remembers whom to answer when a batch is applied.
 
 mod batch_content;
 mod finishes;
-mod overload;
 mod proposals;
+mod throttle;
 
 pub(super) use self::batch_content::{CommandResult, EventsMark, Mark, Stored, Verdict};
 pub(super) use self::finishes::FINISH_LINGER;
 #[cfg(test)]
 pub(super) use self::finishes::{BUSY_FINISHES_MAX, DRAIN_FINISHES_MIN, DRAIN_LINGER};
-#[cfg(test)]
-pub(super) use self::overload::{GATHERED_MAX, SLOW_COMMIT};
 pub(super) use self::proposals::{Done, Pipeline};
 #[cfg(test)]
-pub(super) use self::proposals::{REFUSAL_PAUSE, Ready};
+pub(super) use self::proposals::{GATHERED_MAX, REFUSAL_PAUSE, Ready, SLOW_COMMIT};

@@ -9,21 +9,24 @@
 //! A publish that needs a verdict on its keys waits before that, with everything behind it. So does
 //! everything behind a change of settings or the release of a key, until that is applied.
 
+mod shed;
+
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{FeatureLevel, Term};
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
 use nsquorum_topic::{
     BatchBuilder, ChannelIncarnation, DropCause, Event, LogTime, RequestMark, RunId, Seq, SeqRange, SessionId,
 };
 use tokio::sync::oneshot;
 
-use super::batch_content::{BatchContent, CommandResult, Mark, Request, Stored, Verdict, deferred_in, number_of};
+use super::batch_content::{
+    BatchContent, CommandResult, Mark, Request, Stored, Verdict, bytes_in, deferred_in, number_of,
+};
 use super::finishes::{FinishKind, WaitingFinishes, of_channel};
-use super::overload::{AcceptedBatch, GATHERED_MAX, Overload, count_gathered};
+use super::throttle::Throttle;
 use crate::leases::LeaseEvent;
 use crate::publish::{PublishError, Receipt};
 use crate::refusals::{no_topic, unavailable};
@@ -35,6 +38,11 @@ pub(in crate::topic_leader) const REFUSAL_PAUSE: Duration = Duration::from_milli
 /// Proposals under way to a distant majority. They leave evenly over a round trip and a third, for the sync.
 const DISTANT_PROPOSALS_MAX: usize = 8;
 const PROPOSALS_PER_ROUND_TRIP: u32 = 6;
+
+/// On a busy node whose peers are close by, a commit that takes longer has waited for a processor or a disk.
+pub(in crate::topic_leader) const SLOW_COMMIT: Duration = Duration::from_millis(10);
+/// This many messages are worth an entry, which costs about six times a message.
+pub(in crate::topic_leader) const GATHERED_MAX: usize = 8;
 
 /// Finished numbers plus requeues of one batch. Its publishes plus commands have the same bound.
 const EVENTS_PER_BATCH_MAX: usize = 65_536;
@@ -52,6 +60,12 @@ struct Proposed {
     content: BatchContent,
     fate: Fate,
     at: Monotonic,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct AcceptedBatch {
+    proposed_at: Monotonic,
+    bytes: usize,
 }
 
 /// A batch that is ready to be proposed.
@@ -82,7 +96,8 @@ pub(in crate::topic_leader) struct Pipeline {
     /// From proposal to acceptance, of the last batch.
     took: Duration,
     is_node_busy: bool,
-    overload: Option<Overload>,
+    /// Set while the topic is overloaded.
+    throttle: Option<Throttle>,
     requeues: VecDeque<Event>,
     under_way: VecDeque<Proposed>,
     /// A proposal was refused or void: wait until nothing is under way, then propose again.
@@ -209,12 +224,7 @@ impl Pipeline {
     }
 
     fn counted(&mut self, publish: Publish) -> Request {
-        // The row of each message counts, too: a million bodies of one byte are an entry of 29 MB.
-        let bytes = publish
-            .messages
-            .iter()
-            .map(|message| message.body.len() + MESSAGE_ROW_BYTES)
-            .sum();
+        let bytes = bytes_in(&publish);
         self.deferred_waiting += deferred_in(&publish);
         self.long_count += usize::from(publish.is_long());
         self.numbers.extend(number_of(&publish));
@@ -302,11 +312,7 @@ impl Pipeline {
     /// Bytes of the publishes that are admitted to be stored, and not applied.
     pub(in crate::topic_leader) fn admitted_bytes(&self) -> u64 {
         let proposed = self.under_way.iter().flat_map(|proposed| &proposed.content.requests);
-        let bytes = proposed.chain(&self.requests).map(|request| match request {
-            Request::Publish { bytes, .. } if request.message_count() > 0 => *bytes as u64,
-            _ => 0,
-        });
-        bytes.sum()
+        proposed.chain(&self.requests).map(Request::stored_bytes).sum::<usize>() as u64
     }
 
     /// Gives back the publishes that wait. None of them is in the log, or will be.
@@ -425,7 +431,11 @@ impl Pipeline {
 
     /// Whether no publish or command waits, and no batch is under way.
     pub(in crate::topic_leader) fn is_idle(&self) -> bool {
-        self.requests.is_empty() && self.awaiting_verdict.is_empty() && self.under_way.is_empty()
+        !self.has_waiting_requests() && self.under_way.is_empty()
+    }
+
+    pub(in crate::topic_leader) fn has_waiting_requests(&self) -> bool {
+        !self.requests.is_empty() || !self.awaiting_verdict.is_empty()
     }
 
     /// Whether a forwarded request of this run waits or is under way.
@@ -532,14 +542,6 @@ impl Pipeline {
         if self.is_stalled || self.is_dropping() {
             return None;
         }
-        if let Some(overload) = self.overload
-            && (1..GATHERED_MAX).contains(&count_gathered(&self.requests))
-        {
-            if !self.under_way.is_empty() {
-                return None;
-            }
-            return Some(overload.wait_ends_at(self.requests.len()).max(self.not_before));
-        }
         if self.under_way.len() >= under_way_max || self.is_gathering() {
             return self.fills_link_at().map(|at| at.max(self.not_before));
         }
@@ -562,11 +564,21 @@ impl Pipeline {
         Some(last.at + round_trip / PROPOSALS_PER_ROUND_TRIP)
     }
 
-    /// Whether fewer requests wait than the last proposal has. An entry costs the same whatever it carries, so they go
-    /// when they are as many, or when that proposal is applied.
+    /// Whether the next batch is too small to go beside one that is under way. An entry costs the same whatever it
+    /// carries, so it needs as many requests as that batch, and [`GATHERED_MAX`] messages if a busy node's commits are
+    /// slow.
     fn is_gathering(&self) -> bool {
-        let last = self.under_way.back();
-        last.is_some_and(|last| self.requests.len() < last.content.requests.len())
+        let Some(last) = self.under_way.back() else {
+            return false;
+        };
+        if let Some(throttle) = &self.throttle {
+            return throttle.allows_one_batch_only();
+        }
+        let are_commits_slow = self.is_node_busy && self.round_trip.is_none() && self.took > SLOW_COMMIT;
+        let first_requests = self.requests.iter().take(GATHERED_MAX);
+        let messages: u64 = first_requests.map(|request| request.message_count().max(1)).sum();
+        let has_few_messages = (1..GATHERED_MAX as u64).contains(&messages);
+        self.requests.len() < last.content.requests.len() || are_commits_slow && has_few_messages
     }
 
     /// Whether the last proposal may drop messages and has none itself. If it were refused, a batch behind it would
@@ -599,7 +611,7 @@ impl Pipeline {
             self.note_commit(accepted, now);
         }
         self.ready_at(under_way_max).filter(|at| *at <= now)?;
-        let content = self.take(bytes_max);
+        let content = self.take(bytes_max.min(self.throttled_bytes_max()));
         let builder = content.build(header_room, self.level);
         let ticket = self.next_ticket;
         self.next_ticket += 1;
@@ -621,9 +633,8 @@ impl Pipeline {
 
     fn note_commit(&mut self, accepted: AcceptedBatch, now: Monotonic) {
         self.took = now.since(accepted.proposed_at);
-        self.overload = None;
-        if self.is_node_busy && self.round_trip.is_none() {
-            self.overload = Overload::after(accepted, self.requests.len(), now);
+        if let Some(throttle) = &mut self.throttle {
+            throttle.note_commit(accepted.bytes, accepted.proposed_at, now);
         }
     }
 
@@ -721,7 +732,10 @@ impl Pipeline {
     pub(in crate::topic_leader) fn accepted(&mut self, first_seq: Seq) -> Vec<Stored> {
         let index = self.index_under_way(first_seq);
         let proposed = self.under_way.remove(index).expect("the index was just looked up");
-        self.just_accepted = Some(AcceptedBatch::of(&proposed.content.requests, proposed.at));
+        self.just_accepted = Some(AcceptedBatch {
+            proposed_at: proposed.at,
+            bytes: proposed.content.requests.iter().map(Request::stored_bytes).sum(),
+        });
         let mut stored = Vec::new();
         if index == 0 {
             stored.extend(proposed.content.marks.into_iter().map(Stored::from));

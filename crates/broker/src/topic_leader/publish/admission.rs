@@ -27,6 +27,9 @@ impl Publishing {
         let Some(publish) = place_in_session(publish, shared) else {
             return;
         };
+        if let Some(turn) = &publish.turn {
+            self.shedding.watch(turn);
+        }
         let settings = shared.topic.state.settings();
         let has_limits = settings.max_bytes().is_some() || settings.max_defer().is_some();
         // A forwarding node cannot know whether the cluster takes the header as a key.
@@ -39,6 +42,7 @@ impl Publishing {
             Some(
                 why @ (PublishError::DiskFull
                 | PublishError::TooManyDeferred
+                | PublishError::Shed
                 | PublishError::BehindRefusal
                 | PublishError::Restoring
                 | PublishError::Stopped
@@ -94,8 +98,7 @@ impl Publishing {
         ControlFlow::Continue(())
     }
 
-    /// Refuses what waits if the disk is full, and has the keys of the next publishes looked up.
-    pub(in crate::topic_leader) fn step(&mut self, shared: &mut Shared<'_>) {
+    pub(in crate::topic_leader) fn refuse_if_disk_is_full(&mut self, shared: &mut Shared<'_>) {
         if shared.context.space == SpaceState::RefuseAll {
             // The last space is for what frees some: FINs and commands.
             for publish in shared.pipeline.take_publishes() {
@@ -103,6 +106,10 @@ impl Publishing {
             }
             self.deduplication.forget_from(shared.pipeline.admitted_end());
         }
+    }
+
+    /// Has the keys of the next publishes looked up.
+    pub(in crate::topic_leader) fn begin_lookup(&mut self, shared: &mut Shared<'_>) {
         if let Some(lookup) =
             self.deduplication
                 .begin(shared.pipeline, &shared.topic.state, shared.context.feature_level)
@@ -116,6 +123,9 @@ impl Publishing {
 fn publish_refusal(publish: &Publish, shared: &Shared<'_>) -> Option<PublishError> {
     if publish.is_behind_refusal() {
         return Some(PublishError::BehindRefusal);
+    }
+    if publish.overdue().is_some() {
+        return Some(PublishError::Shed);
     }
     // The state shows what a request has accepted only when that request is applied.
     if publish

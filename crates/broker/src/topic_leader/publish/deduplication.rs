@@ -12,6 +12,7 @@ use nsquorum_topic::{Seq, SessionVerdict, TopicState};
 use super::admitted_keys::AdmittedKeys;
 use super::verdict_draft::{Observations, PublishInputs, VerdictDraft};
 use crate::publish::{PublishError, Receipt};
+use crate::publisher::Overdue;
 use crate::topic_input::Publish;
 use crate::topic_leader::pipeline::{Pipeline, Verdict};
 use crate::topic_leader::reads::{KeyLookup, PublishKeys, PublishToLookUp, ReadError};
@@ -26,7 +27,8 @@ const LOOKUP_MESSAGES_MAX: usize = 2048;
 enum Job {
     #[default]
     None,
-    Running,
+    /// For so many of the first publishes that await their verdicts.
+    Running(usize),
     /// Its publishes have left the pipeline.
     Obsolete,
 }
@@ -58,6 +60,7 @@ impl Deduplication {
             return None;
         }
         self.admitted.forget_below(state.next_seq());
+        let bytes_max = pipeline.room_for_verdicts()?.min(LOOKUP_BYTES_MAX);
         let mut publishes = Vec::new();
         let mut bytes = 0;
         let mut count = 0;
@@ -69,14 +72,14 @@ impl Deduplication {
                 given: publish.given.clone(),
                 forwarding: publish.forwarding.clone(),
             });
-            if bytes >= LOOKUP_BYTES_MAX || count >= LOOKUP_MESSAGES_MAX {
+            if bytes >= bytes_max || count >= LOOKUP_MESSAGES_MAX {
                 break;
             }
         }
         if publishes.is_empty() {
             return None;
         }
-        self.job = Job::Running;
+        self.job = Job::Running(publishes.len());
         let settings = state.settings().clone();
         Some(KeyLookup {
             settings,
@@ -89,12 +92,19 @@ impl Deduplication {
 
     /// The lookup has ended. Returns whether its publishes still wait for it.
     pub(in crate::topic_leader) fn end(&mut self) -> bool {
-        std::mem::take(&mut self.job) == Job::Running
+        matches!(std::mem::take(&mut self.job), Job::Running(_))
     }
 
-    /// The publishes that waited have left the pipeline, which numbers on from `admitted_end`.
+    pub(super) const fn publishes_in_lookup(&self) -> usize {
+        match self.job {
+            Job::Running(count) => count,
+            Job::None | Job::Obsolete => 0,
+        }
+    }
+
+    /// The messages from `admitted_end` on have lost their numbers, and the result of the running lookup is void.
     pub(super) fn forget_from(&mut self, admitted_end: Seq) {
-        if self.job == Job::Running {
+        if matches!(self.job, Job::Running(_)) {
             self.job = Job::Obsolete;
         }
         self.admitted.forget_from(admitted_end);
@@ -116,6 +126,8 @@ impl Deduplication {
             Verdict::only(Ok(receipt_of_stored(&looked_up, known)))
         } else if publish.is_behind_refusal() {
             Verdict::only(Err(PublishError::BehindRefusal))
+        } else if publish.overdue() == Some(Overdue::Failed) {
+            Verdict::only(Err(PublishError::Shed))
         } else if publish.only.is_some() && refuses_one_channel(known.state) {
             Verdict::only(Err(PublishError::TopicHasSettings))
         } else {

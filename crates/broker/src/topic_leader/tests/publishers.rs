@@ -132,7 +132,7 @@ impl Publishers {
                 )) => {
                     self.refused.extend(waiting.bodies);
                 }
-                Ok(Err(PublishError::EndedHere | PublishError::TimedOut)) => {}
+                Ok(Err(PublishError::EndedHere | PublishError::TimedOut | PublishError::Shed)) => {}
                 Ok(Err(
                     why @ (PublishError::Key(_)
                     | PublishError::KeyReused(_)

@@ -174,7 +174,7 @@ impl TestCluster {
     pub(crate) async fn publish_to(&self, node: NodeId, channel: &str, body: &str) -> Result<(), PublishError> {
         let message = NewMessage::new(Bytes::copy_from_slice(body.as_bytes()), LogTime::new(1));
         let broker = &self.nodes[&node].broker;
-        within(broker.publish_to_channel(&topic(), name(channel), vec![message], None)).await
+        within(broker.publish_to_channel(&topic(), name(channel), vec![message], None, None)).await
     }
 
     pub(crate) async fn subscribe(&self, node: NodeId, channel: &str, ready: u32) -> Consumer {

@@ -32,3 +32,4 @@ mod searching;
 mod set_ups;
 mod settings;
 mod settling;
+mod shedding;

@@ -5,7 +5,6 @@ use nsquorum_storage::SpaceState;
 use super::keys::{OTHER_SESSION, answers_to_other, with_other_node};
 use super::rig::{DEDUP, Rig};
 use crate::publish::PublishError;
-use crate::publisher::Publisher;
 use crate::topic_input::BodyRoom;
 use crate::topic_leader::tests::group::OTHER;
 use crate::wire::{PublishFrame, ToLeader};
@@ -14,7 +13,7 @@ use crate::wire::{PublishFrame, ToLeader};
 fn a_full_disk_stops_later_publishes_and_no_earlier_one_that_awaits_its_verdict() {
     for settings in ["", DEDUP] {
         let mut rig = Rig::new(settings);
-        rig.publisher = Some(Publisher::new(1));
+        rig.connect();
         for (words, space) in [
             ("a", SpaceState::Ok),
             ("b", SpaceState::RefuseAll),
@@ -23,7 +22,7 @@ fn a_full_disk_stops_later_publishes_and_no_earlier_one_that_awaits_its_verdict(
             rig.roles.set_space(space);
             drop(rig.start_publish(words, 0));
         }
-        rig.publisher = Some(Publisher::new(2));
+        rig.connect();
         rig.publish("d");
         assert_eq!(rig.stored(), "a d");
     }
@@ -32,7 +31,7 @@ fn a_full_disk_stops_later_publishes_and_no_earlier_one_that_awaits_its_verdict(
 #[test]
 fn it_holds_if_the_leader_ends_between_the_refusal_and_its_answer() {
     let mut rig = Rig::new(DEDUP);
-    rig.publisher = Some(Publisher::new(1));
+    rig.connect();
     let mut answers = ["a", "a//other", "b"].map(|words| rig.start_publish(words, 0));
     rig.propose();
     rig.group.lose_unapplied();

@@ -306,6 +306,11 @@ impl Rig {
 // === publishers ===
 
 impl Rig {
+    /// The next publishes come over a new connection. Returns the connection before it.
+    pub(super) fn connect(&mut self) -> Option<Publisher> {
+        self.publisher.replace(Publisher::new(1, Duration::from_secs(5)))
+    }
+
     /// One message for each word; see [`body`].
     pub(super) fn messages(&self, words: &str, defer_ms: u32) -> Vec<NewMessage> {
         let message = |keys| NewMessage {
@@ -317,7 +322,7 @@ impl Rig {
 
     pub(super) fn start_publish(&mut self, words: &str, defer_ms: u32) -> oneshot::Receiver<PublishResult> {
         let (answer, answered) = oneshot::channel();
-        let turn = self.publisher.as_mut().map(Publisher::next_turn);
+        let turn = self.publisher.as_mut().map(|publisher| publisher.next_turn(self.now));
         self.request(ClientRequest::Publish(Publish {
             messages: self.messages(words, defer_ms),
             only: None,

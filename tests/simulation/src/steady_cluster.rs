@@ -14,43 +14,62 @@ use nsquorum_environment::WallTime;
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_links::{MemoryMesh, MeshOptions, MeshOrder};
 use nsquorum_storage::{Durability, GroupLog as _, MemoryStore, NodeStore as _};
+use tokio::task::JoinHandle;
 
 use crate::dice::Dice;
+use crate::disk::Disk;
 use crate::node::{Part, RunningNode, Start, identity};
 use crate::trace;
 use crate::traffic::TrafficMeter;
 use crate::tuning::Tuning;
 use crate::world::{TICK, WALL_START_SECONDS};
 
-pub(super) const STEP: Duration = Duration::from_micros(250);
+pub(crate) const STEP: Duration = Duration::from_micros(250);
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
-pub(super) struct Node {
+pub(crate) struct Node {
     id: NodeId,
-    pub(super) running: RunningNode,
+    pub(crate) running: RunningNode,
     store: MemoryStore,
+    /// Replaces the steady disk.
+    disk: Option<Disk>,
 }
 
 impl Node {
-    pub(super) fn broker(&self) -> Broker {
+    pub(crate) fn limit_disk(&mut self, seed: u64, bytes_a_second: u32) -> &mut Disk {
+        let dice = Dice::new(seed, &format!("disk {}", self.id));
+        self.disk
+            .insert(Disk::limited(self.store.clone(), dice, bytes_a_second))
+    }
+
+    /// An error of the client fails the run.
+    pub(crate) fn spawn_client(&self, client: impl Future<Output = Result<()>> + Send + 'static) -> JoinHandle<()> {
+        self.running.spawn(async move {
+            if let Err(error) = client.await {
+                trace::fail(format_args!("a client has failed: {error:#}"));
+            }
+        })
+    }
+
+    pub(crate) fn broker(&self) -> Broker {
         self.running.broker().expect("the node has started").clone()
     }
 }
 
-pub(super) struct SteadyCluster {
+pub(crate) struct SteadyCluster {
     mesh: MemoryMesh,
     now: Duration,
-    pub(super) nodes: Vec<Node>,
-    pub(super) meter: TrafficMeter,
+    pub(crate) nodes: Vec<Node>,
+    pub(crate) meter: TrafficMeter,
     /// Of all nodes. Only those that write entries or checkpoints count: a real disk is not synced for a commit mark.
-    pub(super) syncs: u64,
-    pub(super) sync_every: Duration,
+    pub(crate) syncs: u64,
+    pub(crate) sync_every: Duration,
     next_sync: Duration,
 }
 
 impl SteadyCluster {
     /// Returns when every node can take replicas.
-    pub(super) fn start(seed: u64, count: u8, tuning: Tuning, order: MeshOrder) -> Result<Self> {
+    pub(crate) fn start(seed: u64, count: u8, tuning: Tuning, order: MeshOrder) -> Result<Self> {
         let (mesh, meter) = (
             MemoryMesh::new(MeshOptions {
                 order,
@@ -79,7 +98,12 @@ impl SteadyCluster {
                 tuning,
                 meter: Some(meter.clone()),
             });
-            Node { id, running, store }
+            Node {
+                id,
+                running,
+                store,
+                disk: None,
+            }
         };
         let nodes = ids().map(start).collect();
         let mut cluster = Self {
@@ -98,11 +122,11 @@ impl SteadyCluster {
         Ok(cluster)
     }
 
-    pub(super) const fn now(&self) -> Duration {
+    pub(crate) const fn now(&self) -> Duration {
         self.now
     }
 
-    pub(super) fn step(&mut self) {
+    pub(crate) fn step(&mut self) {
         self.advance(STEP);
     }
 
@@ -116,9 +140,11 @@ impl SteadyCluster {
         if is_sync_due {
             self.next_sync = self.now + self.sync_every;
         }
-        for node in &self.nodes {
+        for node in &mut self.nodes {
             trace::place(self.now, Some(node.id));
-            if is_sync_due {
+            if let Some(disk) = &mut node.disk {
+                node.running.enter(|| disk.work(self.now));
+            } else if is_sync_due {
                 self.syncs += u64::from(node.store.pending_bytes() > 0);
                 for _ in 0..node.store.waiting() {
                     node.running.enter(|| node.store.step());
@@ -133,14 +159,14 @@ impl SteadyCluster {
     }
 
     /// For a cluster without load: longer steps make the run faster.
-    pub(super) fn pass(&mut self, time: Duration) {
+    pub(crate) fn pass(&mut self, time: Duration) {
         let end = self.now + time;
         while self.now < end {
             self.advance(TICK);
         }
     }
 
-    pub(super) fn until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) -> Result<()> {
+    pub(crate) fn until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) -> Result<()> {
         let end = self.now + WAIT_MAX;
         while !holds(self) {
             ensure!(self.now < end && !trace::has_failed(), "not reached: {what}");
@@ -150,13 +176,13 @@ impl SteadyCluster {
     }
 
     /// As the first node knows it.
-    pub(super) fn metadata(&self) -> Arc<MetadataState> {
+    pub(crate) fn metadata(&self) -> Arc<MetadataState> {
         let cluster = self.nodes[0].running.cluster();
         cluster.map_or_else(Arc::default, |cluster| Arc::clone(&cluster.metadata().borrow()))
     }
 
     /// The leader of each topic, as the first node knows it.
-    pub(super) fn leaders(&self) -> Vec<NodeId> {
+    pub(crate) fn leaders(&self) -> Vec<NodeId> {
         let cluster = self.nodes[0].running.cluster().expect("the node has started");
         let leader = |group| cluster.leader(group).borrow().map(|leader| leader.node);
         self.metadata()
@@ -166,7 +192,7 @@ impl SteadyCluster {
     }
 
     /// How many entries the groups have written. An entry counts once, not at each replica.
-    pub(super) fn entries(&self) -> Result<u64> {
+    pub(crate) fn entries(&self) -> Result<u64> {
         let mut lengths: BTreeMap<GroupId, u64> = BTreeMap::new();
         for node in &self.nodes {
             for group in node.store.groups()? {
@@ -179,13 +205,13 @@ impl SteadyCluster {
     }
 
     /// The connections from the first node to the others break, and are made anew.
-    pub(super) fn break_links(&self) {
+    pub(crate) fn break_links(&self) {
         for other in &self.nodes[1..] {
             self.mesh.break_link(self.nodes[0].id, other.id);
         }
     }
 
-    pub(super) fn kill(&mut self, id: NodeId) {
+    pub(crate) fn kill(&mut self, id: NodeId) {
         self.mesh.kill(id);
         self.nodes.retain(|node| node.id != id);
     }
