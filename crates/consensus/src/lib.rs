@@ -47,6 +47,7 @@ mod status;
 mod stops;
 mod topic_groups;
 mod uploads;
+mod voter_sets;
 mod wall_clocks;
 
 pub use activity::{BUSY_FROM_TOPICS, BUSY_LINGER};
@@ -74,4 +75,5 @@ pub use reports::StopTurn;
 pub use serving::ServedTopics;
 pub use status::{ClusterStatus, GroupStatus, Liveness, NodeStatus, ReplicaProgress, ReplicaStatus};
 pub use uploads::{RECORD_HEADER_BYTES, UploadError, UploadSource, Uploads, push_record};
+pub use voter_sets::VoterSets;
 pub use wall_clocks::ClockError;

@@ -129,6 +129,7 @@ mod tests {
             last: None,
             replicas: voters.iter().map(replica).collect(),
             learners: Vec::new(),
+            changing_voters: None,
         }
     }
 

@@ -9,6 +9,7 @@ use crate::health::StopStage;
 use crate::liveness::QuorumClock;
 use crate::registry::{GroupHandle, GroupRegistry};
 use crate::replica_id::ReplicaId;
+use crate::voter_sets::VoterSets;
 
 /// A group that a node leads, as that node says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +54,7 @@ pub(crate) struct GroupReport {
     pub(crate) replicas: Vec<ReplicaReport>,
     /// The replicas that do not vote.
     pub(crate) learners: Vec<ReplicaReport>,
+    pub(crate) changing_voters: Option<VoterSets>,
 }
 
 /// What one node asks of another about stopping.
@@ -123,6 +125,7 @@ fn report(handle: &GroupHandle, term: Term, quorum: &QuorumClock, now: Monotonic
         last: progress.last.map(LogIndex::new),
         replicas: membership.voters().into_iter().map(report).collect(),
         learners: membership.learners.iter().copied().map(report).collect(),
+        changing_voters: Some(handle.voter_sets()).filter(|voters| voters.sets().len() > 1),
     }
 }
 

@@ -43,12 +43,11 @@ pub(crate) fn is_listed_for(sources: &StatusSources, node: NodeId, topic: &Topic
 
 /// Whether the node has a replica of the topic, and the other replicas cannot carry a majority.
 fn is_needed_for(sources: &StatusSources, node: NodeId, topic: &TopicRecord) -> bool {
-    let replicas = sources.replicas_of(topic);
+    let voters = sources.voter_sets(topic);
     let metadata = sources.metadata.borrow();
-    let dependable = replicas
-        .iter()
-        .filter(|other| sources.health.has_dependable_replica(**other, topic.group, &metadata));
-    replicas.contains(&node) && dependable.count() * 2 <= replicas.len()
+    voters.needs(node, |other| {
+        sources.health.has_dependable_replica(other, topic.group, &metadata)
+    })
 }
 
 /// `close_after` is for how long a node without a majority keeps its consumers; zero means for ever.
@@ -59,9 +58,9 @@ pub(crate) fn served_topics(sources: &StatusSources, close_after: Duration) -> S
         only(sources, |topic| is_needed_for(sources, me, topic))
     } else if verdict == Verdict::NoMajority && !close_after.is_zero() && is_cut_off_for(sources, close_after) {
         only(sources, |topic| {
-            let replicas = sources.replicas_of(topic);
-            let answering = replicas.iter().filter(|node| sources.quorum.answers(**node));
-            answering.count() * 2 > replicas.len()
+            sources
+                .voter_sets(topic)
+                .has_majority(|node| sources.quorum.answers(node))
         })
     } else {
         ServedTopics::All

@@ -30,6 +30,7 @@ use crate::peers::Reporters;
 use crate::registry::{GroupHandle, GroupRegistry};
 use crate::replica_id::ReplicaId;
 use crate::reports::{GroupReport, NodeReport, ReplicaReport, report_of_this_node};
+use crate::voter_sets::VoterSets;
 use crate::wall_clocks::{ClockError, WallClocks};
 
 /// Pauses before the nodes are asked again because a group has no leader. An election takes milliseconds; after this
@@ -105,9 +106,11 @@ impl ClusterStatus {
             .filter(|node| node.is_dependable() && !node.is_damaged);
         let intact: Vec<NodeId> = intact.map(|node| node.node).collect();
         let topics = self.topics_on(node, metadata).map(|(_, group)| group);
-        topics
-            .chain([&self.metadata])
-            .all(|group| group.has_majority_on(&intact))
+        topics.chain([&self.metadata]).all(|group| {
+            group
+                .voter_sets()
+                .has_majority(|node| intact.contains(&node) && group.is_in_sync_on(node))
+        })
     }
 
     /// Whether a node has acknowledged entries of the group, or of the metadata, that the leader lacks.
@@ -124,10 +127,12 @@ impl ClusterStatus {
         let is_slow = own.is_some_and(|own| own.health.has_slow_disk);
         let counts = |other: &&NodeStatus| {
             let has_worse_disk = other.is_short_of_space && !is_full || other.health.has_slow_disk && !is_slow;
-            other.node != node && other.is_dependable() && !has_worse_disk
+            other.is_dependable() && !has_worse_disk
         };
         let others: Vec<NodeId> = self.nodes.iter().filter(counts).map(|other| other.node).collect();
-        group.replicas.iter().any(|replica| replica.node == node) && !group.has_majority_on(&others)
+        group
+            .voter_sets()
+            .needs(node, |other| others.contains(&other) && group.is_in_sync_on(other))
     }
 
     /// A topic of `node` that has no intact replica in sync on another node.
@@ -224,6 +229,8 @@ pub struct GroupStatus {
     pub replicas: Vec<ReplicaStatus>,
     /// Replicas that do not vote. A topic's learners are still being copied. Empty if the group has no leader.
     pub learners: Vec<ReplicaStatus>,
+    /// Set while the leader changes the voters.
+    pub changing_voters: Option<VoterSets>,
 }
 
 impl GroupStatus {
@@ -237,8 +244,16 @@ impl GroupStatus {
         self.replicas.iter().filter(in_sync).map(|replica| replica.node)
     }
 
-    fn has_majority_on(&self, nodes: &[NodeId]) -> bool {
-        self.nodes_in_sync().filter(|node| nodes.contains(node)).count() * 2 > self.replicas.len()
+    /// The sets of nodes of which each needs a majority.
+    pub fn voter_sets(&self) -> VoterSets {
+        let nodes = self.replicas.iter().map(|replica| replica.node);
+        self.changing_voters
+            .clone()
+            .unwrap_or_else(|| VoterSets::new([nodes.collect()]))
+    }
+
+    fn is_in_sync_on(&self, node: NodeId) -> bool {
+        self.nodes_in_sync().any(|in_sync| in_sync == node)
     }
 
     /// Whether a replica is missing or not in sync, or that is not known.
@@ -318,6 +333,13 @@ impl StatusSources {
     pub(crate) fn replicas_of(&self, topic: &TopicRecord) -> Vec<NodeId> {
         let known = self.voting_nodes(topic);
         known.unwrap_or_else(|| self.metadata.borrow().wanted_nodes(topic))
+    }
+
+    /// A topic's voters by this node's own replica, or else as the metadata want them.
+    pub(crate) fn voter_sets(&self, topic: &TopicRecord) -> VoterSets {
+        let known = self.registry.get(topic.group).map(|handle| handle.voter_sets());
+        let known = known.filter(|known| !known.sets().is_empty());
+        known.unwrap_or_else(|| VoterSets::new([self.metadata.borrow().wanted_nodes(topic)]))
     }
 
     fn voting_nodes(&self, topic: &TopicRecord) -> Option<Vec<NodeId>> {
@@ -555,6 +577,7 @@ fn group_status(
         last,
         replicas,
         learners,
+        changing_voters: leader.and_then(|(_, report)| report.changing_voters.clone()),
     }
 }
 
@@ -584,6 +607,7 @@ mod tests {
             last: Some(LogIndex::new(20)),
             replicas: NODES.into_iter().zip(matched).map(replica).collect(),
             learners: Vec::new(),
+            changing_voters: None,
         }
     }
 

@@ -35,13 +35,7 @@ impl Elections {
             return false;
         }
         let metadata = Arc::clone(&self.metadata.borrow());
-        let is_dependable = |replica| {
-            self.health
-                .has_dependable_replica(handle.nodes.node_of(replica), handle.group, &metadata)
-        };
-        // The other replicas may know only the committed membership. A new group has none yet.
-        let committed = handle.replica.committed_membership();
-        let is_new = !committed.has_quorum(|_| true);
-        handle.membership().has_quorum(is_dependable) && (is_new || committed.has_quorum(is_dependable))
+        let is_dependable = |node| self.health.has_dependable_replica(node, handle.group, &metadata);
+        handle.voter_sets().has_majority(is_dependable)
     }
 }

@@ -91,6 +91,26 @@ impl Echoes {
         }
     }
 
+    /// The recent delays of the links that have had any.
+    pub(super) fn link_delays_ms(&self, others: &[NodeId]) -> BTreeMap<NodeId, u64> {
+        let mut delays = BTreeMap::new();
+        for (node, peer) in self.peers.lock().iter() {
+            let millis = u64::try_from(peer.link.recent_delay().as_millis()).unwrap_or(u64::MAX);
+            if millis > 0 && others.contains(node) {
+                delays.insert(*node, millis);
+            }
+        }
+        delays
+    }
+
+    pub(super) fn has_dead_link(&self, others: &[NodeId]) -> bool {
+        let peers = self.peers.lock();
+        others
+            .iter()
+            .filter_map(|node| peers.get(node))
+            .any(|peer| peer.link.is_dead())
+    }
+
     /// Sends the echoes that are due, and returns how the link to each of the `others` is.
     pub(super) fn look(&self, others: &[NodeId], now: Monotonic, elapsed: Duration) -> BTreeMap<NodeId, LinkState> {
         let links = Arc::clone(&self.links.peers().borrow());

@@ -4,13 +4,14 @@
 //! [`report`]s of all nodes. Heartbeats carry the reports to the [`board`] of every other node. Leading, readiness,
 //! lookup, the placement of replicas and the status all read that board.
 //!
-//! A sick node withdraws only while a majority without it is known to be fast ([`survey`]). So overload, or a fault
+//! A sick node withdraws only while a majority without it is not stuck ([`survey`]). So overload, or a fault
 //! that all nodes share, puts no node out. No lease depends on a verdict: a wrong verdict costs elections, never data.
 
 mod board;
 mod disk;
 mod echoes;
 mod link;
+mod link_history;
 mod probation;
 mod report;
 mod sampler;

@@ -1,5 +1,6 @@
 //! What heartbeats say about health.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
@@ -29,6 +30,10 @@ pub(crate) struct HealthReport {
     pub(crate) doubtful_links: Vec<NodeId>,
     /// The doubtful links that get no work done.
     pub(crate) stuck_links: Vec<NodeId>,
+    /// The sum of each link's echo delays within the last 30 s. Links without a delay are left out.
+    pub(crate) link_delays_ms: BTreeMap<NodeId, u64>,
+    /// Release 0.4 does not.
+    pub(crate) measures_link_delays: bool,
 }
 
 /// A report on its way, from its own node or through another one.

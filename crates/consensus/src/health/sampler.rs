@@ -81,6 +81,9 @@ impl HealthSampler {
                 report.stuck_links.push(node);
             }
         }
+        report.link_delays_ms = echoes.link_delays_ms(&others);
+        report.measures_link_delays = true;
+        self.rules.set_dead_link(echoes.has_dead_link(&others));
         self.conclude(report, &others, elapsed);
     }
 

@@ -7,6 +7,9 @@ use nsquorum_ids::NodeId;
 use super::report::{DiskState, HealthReport};
 use super::verdict::{Sickness, Verdict};
 
+/// Less delay than this within 30 s is noise.
+const DELAY_STEP_MS: u64 = 300;
+
 /// The reports of the members that are not silent.
 pub(super) struct Survey {
     reports: BTreeMap<NodeId, HealthReport>,
@@ -83,8 +86,22 @@ impl Survey {
         says_so(one, other) || says_so(other, one)
     }
 
+    /// The recent delays of a link in both directions, in steps of [`DELAY_STEP_MS`]. It is 0 while any node measures
+    /// none, because both ends of a link must blame the same node.
+    fn delay_steps(&self, one: NodeId, other: NodeId) -> u64 {
+        if !self.reports.values().all(|report| report.measures_link_delays) {
+            return 0;
+        }
+        let millis = |from, to| self.reports.get(&from)?.link_delays_ms.get(&to).copied();
+        millis(one, other)
+            .unwrap_or(0)
+            .saturating_add(millis(other, one).unwrap_or(0))
+            / DELAY_STEP_MS
+    }
+
     /// Drops the node with the most bad links until no such link is left. Of two equal ends it drops the one with the
-    /// worse disk, then the one with more doubtful links, then the one with the higher id.
+    /// worse disk, then the one whose links had more delay, then the one with more doubtful links, then the one with
+    /// the higher id.
     fn drop_ends_of_bad_links(
         &self,
         mut nodes: BTreeSet<NodeId>,
@@ -93,8 +110,17 @@ impl Survey {
         loop {
             let bad_links = |node| nodes.iter().filter(|other| is_bad(self, node, **other)).count();
             let doubtful_links = |node| nodes.iter().filter(|other| self.is_doubtful(node, **other)).count();
+            let delay = |node| nodes.iter().map(|other| self.delay_steps(node, *other)).sum::<u64>();
             let suspects = nodes.iter().copied().filter(|node| bad_links(*node) > 0);
-            let worst = suspects.max_by_key(|&node| (bad_links(node), self.disk_of(node), doubtful_links(node), node));
+            let worst = suspects.max_by_key(|&node| {
+                (
+                    bad_links(node),
+                    self.disk_of(node),
+                    delay(node),
+                    doubtful_links(node),
+                    node,
+                )
+            });
             let Some(worst) = worst else { return nodes };
             nodes.remove(&worst);
         }

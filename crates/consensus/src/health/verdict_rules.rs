@@ -18,12 +18,19 @@ use crate::replica_id::ReplicaId;
 /// A majority must have been fast for so long before a node leaves its work to it. When a fault of all nodes ends, one
 /// node is always the last to recover.
 const OTHERS_FAST_FOR: Duration = Duration::from_secs(3);
+/// If the others have a milder form of its fault, a node waits so long before it leaves its work to them. With a fault
+/// that all nodes share, the others get stuck too within this time.
+const SICK_ALONE_FOR: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct VerdictRules {
     me: NodeId,
     others_fast_for: Duration,
+    others_not_slow_for: Duration,
     others_well_linked_for: Duration,
+    /// For how long this node has been sick beside a majority that is not stuck.
+    sick_alone_for: Duration,
+    has_dead_link: bool,
     /// Runs while the node is withdrawn.
     withdrawal: Probation,
     last_sickness: Option<Sickness>,
@@ -35,11 +42,18 @@ impl VerdictRules {
         Self {
             me,
             others_fast_for: Duration::ZERO,
+            others_not_slow_for: Duration::ZERO,
             others_well_linked_for: Duration::ZERO,
+            sick_alone_for: Duration::ZERO,
+            has_dead_link: false,
             withdrawal: Probation::default(),
             last_sickness: None,
             slow_disk: Probation::default(),
         }
+    }
+
+    pub(super) const fn set_dead_link(&mut self, has_dead_link: bool) {
+        self.has_dead_link = has_dead_link;
     }
 
     /// `membership` is that of the metadata group, whose replicas have the numbers of their nodes.
@@ -53,23 +67,24 @@ impl VerdictRules {
 
         let mut others = working;
         others.retain(|node| *node != self.me && membership.is_voter(ReplicaId::new(node.get())));
-        if is_majority(&survey.fast_among(others.clone())) {
-            self.others_fast_for += elapsed;
-        } else {
-            self.others_fast_for = Duration::ZERO;
-        }
+        let lasting = |so_far: Duration, holds: bool| if holds { so_far + elapsed } else { Duration::ZERO };
+        let mut not_slow = others.clone();
+        not_slow.retain(|node| survey.disk_of(*node) < DiskState::Slow);
+        let well_linked = survey.well_linked_among(others.clone());
+        self.others_fast_for = lasting(self.others_fast_for, is_majority(&survey.fast_among(others.clone())));
+        self.others_not_slow_for = lasting(self.others_not_slow_for, is_majority(&not_slow));
+        self.others_well_linked_for = lasting(self.others_well_linked_for, is_majority(&well_linked));
+        // Among equally narrow links, traffic decides which ones are stuck, and it would follow the next leader.
+        let is_stuck_for_good = sickness.is_some_and(|sickness| sickness == Sickness::Disk || self.has_dead_link);
+        self.sick_alone_for = lasting(self.sick_alone_for, is_stuck_for_good && is_majority(&others));
         let are_others_fast = self.others_fast_for >= OTHERS_FAST_FOR;
-        if is_majority(&survey.well_linked_among(others.clone())) {
-            self.others_well_linked_for += elapsed;
-        } else {
-            self.others_well_linked_for = Duration::ZERO;
-        }
-        // Behind a stuck link a node stores nothing on the others' disks, however fast its own is.
-        let would_others_do_better = match sickness {
-            Some(Sickness::Disk) => are_others_fast,
-            Some(Sickness::Link) => self.others_well_linked_for >= OTHERS_FAST_FOR,
-            None => false,
+        let others_without_this_fault_for = match sickness {
+            Some(Sickness::Disk) => self.others_not_slow_for,
+            Some(Sickness::Link) => self.others_well_linked_for,
+            None => Duration::ZERO,
         };
+        let would_others_do_better =
+            others_without_this_fault_for >= OTHERS_FAST_FOR || self.sick_alone_for >= SICK_ALONE_FOR;
 
         self.withdrawal.advance(elapsed, sickness.is_none() && !has_slow_disk);
         if would_others_do_better {

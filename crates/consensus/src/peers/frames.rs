@@ -14,6 +14,7 @@ use super::{generated, health_wire};
 use crate::faults::ReplicaFault;
 use crate::health::{ECHO_BYTES, HealthNews};
 use crate::reports::{GroupReport, Led, LedNews, NodeReport, ReplicaReport, StopQuestion, StopTurn};
+use crate::voter_sets::VoterSets;
 use crate::wall_clocks::NodeClock;
 
 /// What became of a metadata command at the node that was asked.
@@ -328,17 +329,29 @@ fn fault_from_wire(faulty: generated::FaultyReplica) -> Option<(GroupId, Replica
     Some((GroupId::new(faulty.group), fault))
 }
 
+fn nodes_to_wire(nodes: &[NodeId]) -> generated::Nodes {
+    generated::Nodes {
+        nodes: nodes.iter().map(|node| node.get()).collect(),
+    }
+}
+
+fn nodes_from_wire(wire: generated::Nodes) -> Vec<NodeId> {
+    wire.nodes.into_iter().map(NodeId::new).collect()
+}
+
 fn group_to_wire(group: &GroupReport) -> generated::GroupReport {
     let replica = |replica: &ReplicaReport| generated::ReplicaReport {
         node: replica.node.get(),
         matched: replica.matched.map(LogIndex::get),
         in_sync: replica.in_sync,
     };
+    let voter_sets = group.changing_voters.iter().flat_map(VoterSets::sets);
     generated::GroupReport {
         led: Some(led_to_wire(&group.led)),
         last: group.last.map(LogIndex::get),
         replicas: group.replicas.iter().map(replica).collect(),
         learners: group.learners.iter().map(replica).collect(),
+        changing_voters: voter_sets.map(|nodes| nodes_to_wire(nodes)).collect(),
     }
 }
 
@@ -348,11 +361,13 @@ fn group_from_wire(group: generated::GroupReport) -> Option<GroupReport> {
         matched: replica.matched.map(LogIndex::new),
         in_sync: replica.in_sync,
     };
+    let voters = VoterSets::new(group.changing_voters.into_iter().map(nodes_from_wire));
     Some(GroupReport {
         led: led_from_wire(group.led?),
         last: group.last.map(LogIndex::new),
         replicas: group.replicas.into_iter().map(replica).collect(),
         learners: group.learners.into_iter().map(replica).collect(),
+        changing_voters: (!voters.sets().is_empty()).then_some(voters),
     })
 }
 
@@ -457,6 +472,7 @@ mod tests {
             last: Some(LogIndex::new(0)),
             replicas: vec![replica(1, Some(LogIndex::new(0)), true), replica(2, None, false)],
             learners: vec![replica(3, Some(LogIndex::new(0)), false)],
+            changing_voters: Some(VoterSets::new([vec![NodeId::new(1)], vec![NodeId::new(2)]])),
         };
         let report = NodeFrame::Report {
             call: 5,

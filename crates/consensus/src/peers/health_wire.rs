@@ -57,6 +57,15 @@ pub(super) fn report_to_wire(aged: &AgedReport) -> generated::HealthReport {
         reaches_majority: report.reaches_majority,
         disk: disk as i32,
         doubtful_links: report.doubtful_links.iter().map(|node| node.get()).collect(),
+        measures_link_delays: report.measures_link_delays,
+        link_delays: report
+            .link_delays_ms
+            .iter()
+            .map(|(node, millis)| generated::LinkDelay {
+                node: node.get(),
+                millis: *millis,
+            })
+            .collect(),
         stuck_links: report.stuck_links.iter().map(|node| node.get()).collect(),
     }
 }
@@ -93,6 +102,12 @@ pub(super) fn report_from_wire(wire: generated::HealthReport) -> Option<AgedRepo
             reaches_majority: wire.reaches_majority,
             disk,
             doubtful_links: wire.doubtful_links.into_iter().map(NodeId::new).collect(),
+            measures_link_delays: wire.measures_link_delays,
+            link_delays_ms: wire
+                .link_delays
+                .iter()
+                .map(|delay| (NodeId::new(delay.node), delay.millis))
+                .collect(),
             stuck_links: wire.stuck_links.into_iter().map(NodeId::new).collect(),
         },
     })
@@ -166,6 +181,8 @@ mod tests {
                     disk,
                     doubtful_links: vec![5, 6],
                     stuck_links: vec![6],
+                    measures_link_delays: true,
+                    link_delays: vec![generated::LinkDelay { node: 7, millis: 8 }],
                 };
                 let relayed = report_from_wire(wire.clone()).as_ref().map(report_to_wire);
                 let is_known = (1..=10).contains(&verdict) && (1..=4).contains(&disk);

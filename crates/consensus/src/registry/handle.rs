@@ -14,6 +14,7 @@ use crate::liveness::{Followers, LeaderLiveness, QuorumClock};
 use crate::membership::Membership;
 use crate::raft::{IncomingRequest, Replica};
 use crate::replica_id::{ReplicaId, ReplicaNodes};
+use crate::voter_sets::VoterSets;
 
 /// What the rest of the node needs of a group, whatever the group replicates.
 pub(crate) struct GroupHandle {
@@ -47,6 +48,14 @@ impl GroupHandle {
     /// The nodes whose replicas vote, ascending.
     pub(crate) fn voting_nodes(&self) -> Vec<NodeId> {
         self.nodes_of(self.membership().voters())
+    }
+
+    /// The voters of the newest membership and of the committed one, which other replicas may still go by.
+    pub(crate) fn voter_sets(&self) -> VoterSets {
+        let newest = self.membership();
+        let committed = self.replica.committed_membership();
+        let halves = newest.halves().chain(committed.halves());
+        VoterSets::new(halves.map(|half| half.iter().map(|replica| self.nodes.node_of(*replica)).collect()))
     }
 
     /// The nodes that have a replica, ascending, also those that do not vote.

@@ -9,7 +9,7 @@ use nsquorum_broker::{ClusterStatus, GroupStatus, NodeStatus, Sickness, Verdict}
 use super::cluster::{Naming, about, named_groups, topics};
 use super::{listed, problem};
 
-const STAYS: &str = "It goes on serving, because the other nodes have no fast majority.";
+const STAYS: &str = "It goes on serving until the other nodes are known to have a working majority.";
 
 pub(crate) fn of_health(status: &ClusterStatus, name: Naming<'_>) -> Vec<Problem> {
     let mut problems: Vec<Problem> = status
@@ -83,10 +83,8 @@ fn groups_that_need(status: &ClusterStatus, has_fault: impl Fn(&NodeStatus, &Gro
                 .iter()
                 .filter(|node| group.replicas.iter().any(|replica| replica.node == node.node))
         };
-        let working = nodes().filter(|node| runs(status, node) && !has_fault(node, group));
-        group.leader.is_some()
-            && nodes().any(|node| has_fault(node, group))
-            && working.count() * 2 <= group.replicas.len()
+        let works = |id| nodes().any(|node| node.node == id && runs(status, node) && !has_fault(node, group));
+        group.leader.is_some() && nodes().any(|node| has_fault(node, group)) && !group.voter_sets().has_majority(works)
     };
     named_groups(status)
         .filter(|(_, group)| is_in_need(group))

@@ -30,6 +30,7 @@ fn group(number: u64, leader: Option<u64>, in_sync: [bool; 3]) -> GroupStatus {
         last: leader.map(|_| LogIndex::new(20)),
         replicas: (1..=3).zip(in_sync).map(replica).collect(),
         learners: Vec::new(),
+        changing_voters: None,
     }
 }
 
@@ -723,4 +724,27 @@ fn a_disk_that_topics_fill_to_four_fifths_is_advice_that_names_the_largest() {
     let advice = advice_at(300);
     assert_eq!(advice[0].code, ProblemCode::NearLimit);
     assert!(advice[0].text.contains("the largest user is orders"), "{advice:?}");
+}
+
+#[test]
+fn publishes_that_keep_timing_out_at_any_node_degrade_the_cluster() {
+    let mut table = Table::default();
+    for node in [2, 3] {
+        let timed_out = ["orders", "unknown"].map(|topic| nsquorum_broker::TimedOutPublishes {
+            topic: topic.into(),
+            count: node,
+        });
+        let report = Report {
+            timed_out: timed_out.into(),
+            ..Report::default()
+        };
+        table.take_report(NodeId::new(node), report, at(1));
+    }
+    let snapshot = snapshot(healthy(), table, Settings::default(), 1);
+    assert_eq!(snapshot.state(), State::Degraded);
+    assert_eq!(codes(&snapshot), [ProblemCode::RefusesPublishes]);
+    assert_eq!(
+        snapshot.problems[0].text,
+        "publishes keep timing out (5 so far): orders"
+    );
 }

@@ -177,3 +177,47 @@ fn under_any_lasting_faults_the_verdicts_settle_and_a_majority_stays() {
         }
     }
 }
+
+#[test]
+fn a_node_whose_disk_hangs_goes_out_beside_a_slow_disk_and_a_narrow_link() {
+    for (disk, seconds) in [(DiskState::Doubtful, 1), (DiskState::Slow, 10)] {
+        let mut nodes = Nodes::new(3);
+        nodes.report(2).disk = disk;
+        nodes.doubt(2, 3);
+        nodes.after(5);
+        nodes.report(1).disk = DiskState::Stuck;
+        assert_eq!(nodes.after(seconds)[0], Out(Disk));
+    }
+}
+
+#[test]
+fn equally_slow_disks_that_are_stuck_in_turn_put_no_node_out() {
+    let mut nodes = Nodes::new(3);
+    for stuck in (1..=3).cycle().take(9) {
+        (1..=3).for_each(|node| nodes.report(node).disk = DiskState::Slow);
+        nodes.report(stuck).disk = DiskState::Stuck;
+        assert!(!nodes.after(4).iter().any(|verdict| verdict.is_withdrawn()));
+    }
+}
+
+#[test]
+fn the_end_whose_other_link_had_more_delay_is_blamed_once_all_nodes_measure_that() {
+    for (measuring, verdicts) in [(3, [Out(Link), Fit, Fit]), (2, [Fit, Fit, Out(Link)])] {
+        let mut nodes = Nodes::new(3);
+        (1..=measuring).for_each(|node| nodes.report(node).measures_link_delays = true);
+        nodes.report(2).link_delays_ms = [(NodeId::new(1), 2000), (NodeId::new(3), 700)].into();
+        nodes.block(3, 1);
+        assert_eq!(nodes.after(1), verdicts);
+    }
+}
+
+#[test]
+fn beside_a_narrow_link_a_node_goes_out_only_if_its_own_link_is_dead() {
+    let mut nodes = Nodes::new(3);
+    nodes.doubt(2, 3);
+    nodes.block(1, 2);
+    nodes.block(1, 3);
+    assert_eq!(nodes.after(60), [Sick(Link), Fit, Fit]);
+    nodes.judges[0].set_dead_link(true);
+    assert_eq!(nodes.after(10), [Out(Link), Fit, Fit]);
+}
