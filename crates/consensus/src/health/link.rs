@@ -33,7 +33,7 @@ const QUICK_COUNTS_FOR: Duration = Duration::from_secs(4);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LinkState {
     Fast,
-    /// Unknown, narrow or late.
+    /// Unknown, narrow or late, or it has just stalled.
     Doubtful,
     Stuck,
 }
@@ -190,7 +190,7 @@ impl LinkWatch {
         let was_quick = self.last_quick.is_some_and(|quick| now.since(quick) < QUICK_COUNTS_FOR);
         if is_blocked || is_too_narrow || self.history.is_flapping(now) {
             LinkState::Stuck
-        } else if !is_late && (was_quick || is_busy) {
+        } else if !is_late && (was_quick || is_busy) && !self.history.has_just_stalled(now) {
             LinkState::Fast
         } else {
             LinkState::Doubtful
@@ -297,6 +297,7 @@ mod tests {
             flapping.iter().position(|state| *state == LinkState::Stuck),
             Some(flapping.len() - 1)
         );
+        assert!(!flapping.contains(&LinkState::Fast));
         assert!(!states(&line(15)).contains(&LinkState::Stuck));
     }
 }

@@ -36,8 +36,13 @@ impl LinkHistory {
         self.0.iter().map(|echo| echo.delay).sum()
     }
 
+    pub(super) fn has_just_stalled(&self, now: Monotonic) -> bool {
+        self.0
+            .iter()
+            .any(|echo| echo.has_stalled && now.since(echo.confirmed) < FLAPPING_FOR)
+    }
+
     pub(super) fn is_flapping(&self, now: Monotonic) -> bool {
-        let mut stalls = self.0.iter().filter(|echo| echo.has_stalled);
-        stalls.clone().count() >= FLAPPING_STALLS && stalls.any(|echo| now.since(echo.confirmed) < FLAPPING_FOR)
+        self.has_just_stalled(now) && self.0.iter().filter(|echo| echo.has_stalled).count() >= FLAPPING_STALLS
     }
 }

@@ -21,7 +21,7 @@ pub enum Verdict {
     Fit,
     /// Its disk is much slower than a majority's, or was a moment ago. It hands its leaderships over.
     SlowDisk,
-    /// It is sick, and goes on serving until the other nodes are known to have a working majority.
+    /// It is sick, and goes on serving until the other nodes are known to do better.
     Sick(Sickness),
     /// It is about to stop, or to be removed.
     Leaving,

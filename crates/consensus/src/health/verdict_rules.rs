@@ -75,7 +75,7 @@ impl VerdictRules {
         self.others_not_slow_for = lasting(self.others_not_slow_for, is_majority(&not_slow));
         self.others_well_linked_for = lasting(self.others_well_linked_for, is_majority(&well_linked));
         // Among equally narrow links, traffic decides which ones are stuck, and it would follow the next leader.
-        let is_stuck_for_good = sickness.is_some_and(|sickness| sickness == Sickness::Disk || self.has_dead_link);
+        let is_stuck_for_good = survey.disk_of(self.me) == DiskState::Stuck || sickness.is_some() && self.has_dead_link;
         self.sick_alone_for = lasting(self.sick_alone_for, is_stuck_for_good && is_majority(&others));
         let are_others_fast = self.others_fast_for >= OTHERS_FAST_FOR;
         let others_without_this_fault_for = match sickness {

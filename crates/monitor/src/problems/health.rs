@@ -9,7 +9,7 @@ use nsquorum_broker::{ClusterStatus, GroupStatus, NodeStatus, Sickness, Verdict}
 use super::cluster::{Naming, about, named_groups, topics};
 use super::{listed, problem};
 
-const STAYS: &str = "It goes on serving until the other nodes are known to have a working majority.";
+const STAYS: &str = "It goes on serving until the other nodes are known to do better.";
 
 pub(crate) fn of_health(status: &ClusterStatus, name: Naming<'_>) -> Vec<Problem> {
     let mut problems: Vec<Problem> = status
