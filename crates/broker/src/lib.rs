@@ -34,6 +34,7 @@ mod late_finishes;
 mod latency;
 mod leader_proxy;
 mod leases;
+mod limited_topics;
 mod link_news;
 mod lockout;
 mod message_history;

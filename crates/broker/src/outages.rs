@@ -29,8 +29,6 @@ const DELAY_MAX: Duration = Duration::from_secs(5);
 /// A topic whose last failure is this old is forgotten. Longer than any sensible publish timeout and [`DELAY_MAX`]
 /// together, because that much lies between two failures of one client.
 const FORGET_AFTER: Duration = Duration::from_secs(120);
-/// For so many publish timeouts after one, the node counts as overloaded. A producer tries the other nodes meanwhile.
-const OVERLOADED_FOR_TIMEOUTS: u32 = 6;
 /// Failing topics that are remembered: about 2 MiB.
 const TOPICS_MAX: usize = 16_384;
 
@@ -47,7 +45,6 @@ struct Shared {
     topics: Mutex<BTreeMap<TopicName, Outage>>,
     refusals: Refusals,
     timeouts: Timeouts,
-    last_overload: Mutex<Option<Monotonic>>,
 }
 
 /// The topics of this node whose publishes fail; clones share it.
@@ -62,19 +59,7 @@ impl Outages {
 
     /// The topics whose publishes keep timing out.
     pub fn timeouts(&self, now: Monotonic) -> Vec<TimedOutPublishes> {
-        let failing = self.0.topics.lock();
-        self.0.timeouts.lasting(|topic| failing.contains_key(topic), now)
-    }
-
-    /// A producer has not got its answer in time.
-    pub(crate) fn note_overload(&self, now: Monotonic) {
-        *self.0.last_overload.lock() = Some(now);
-    }
-
-    /// Whether a producer has not got its answer in time lately. `timeout` is the publish timeout.
-    pub fn is_overloaded(&self, timeout: Duration, now: Monotonic) -> bool {
-        let last = *self.0.last_overload.lock();
-        last.is_some_and(|at| now.since(at) < timeout * OVERLOADED_FOR_TIMEOUTS)
+        self.0.timeouts.lasting(now)
     }
 
     /// A publish has failed. Returns how long to hold its answer back: zero if the topic is being deleted, the node is
@@ -110,10 +95,7 @@ impl Outages {
             | PublishError::Restoring
             | PublishError::Stopped
             | PublishError::Quarantined => {}
-            PublishError::TimedOut | PublishError::Shed => {
-                self.0.timeouts.note(topic, now);
-                self.note_overload(now);
-            }
+            PublishError::TimedOut | PublishError::Shed => self.0.timeouts.note(topic, now),
         }
         let delay = self.note_outage(topic, error, now);
         // A shed publish has waited already, and a delay would leave the disks idle when a stall ends.
@@ -268,7 +250,5 @@ mod tests {
         assert_eq!(outages.failed(&topic(1), &PublishError::Shed, at(8_000)), ms(0));
         assert_eq!(outages.timeouts(at(17_000))[0].count, 5);
         assert_eq!(outages.timeouts(at(18_000)), []);
-        outages.stored(&topic(1), at(9_000));
-        assert_eq!(outages.timeouts(at(13_000)), []);
     }
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 /// Timeouts are a problem once they have gone on for so long. One hiccup fails many publishes at once.
 const LASTING_FROM: Duration = Duration::from_secs(5);
-/// The problem ends so long after the last timeout, and in half of that time if a publish was stored since.
+/// The problem ends so long after the last timeout.
 const SHOWN_FOR: Duration = Duration::from_secs(10);
 /// After so long a timeout begins a new series. A producer that tries the nodes in turn is back sooner.
 const SERIES_GAP: Duration = Duration::from_secs(40);
@@ -53,12 +53,10 @@ impl Timeouts {
         }
     }
 
-    /// `is_failing` says whether the last publish to a topic has failed.
-    pub(crate) fn lasting(&self, is_failing: impl Fn(&TopicName) -> bool, now: Monotonic) -> Vec<TimedOutPublishes> {
+    pub(crate) fn lasting(&self, now: Monotonic) -> Vec<TimedOutPublishes> {
         let mut lasting = Vec::new();
         for (topic, series) in self.0.lock().iter() {
-            let shown_for = if is_failing(topic) { SHOWN_FOR } else { SHOWN_FOR / 2 };
-            if series.last.since(series.first) >= LASTING_FROM && now.since(series.last) < shown_for {
+            if series.last.since(series.first) >= LASTING_FROM && now.since(series.last) < SHOWN_FOR {
                 lasting.push(TimedOutPublishes {
                     topic: topic.to_string(),
                     count: series.count,

@@ -4,12 +4,12 @@ use std::io::{self, IoSlice};
 use std::net::{Ipv6Addr, SocketAddr};
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
-use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use socket2::{SockRef, TcpKeepalive};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
 
 const BACKLOG: u32 = 1024;
@@ -153,6 +153,18 @@ impl Socket {
         Ok(())
     }
 
+    /// Whether a TCP peer has closed the connection in good order, even if some of its bytes are still unread.
+    pub fn is_closed_by_peer(&self) -> bool {
+        let both = Interest::READABLE | Interest::WRITABLE;
+        let mut context = Context::from_waker(Waker::noop());
+        let ready = match self {
+            Self::Tcp(stream) => pin!(stream.ready(both)).poll(&mut context),
+            Self::Unix(_) | Self::Closed => return false,
+        };
+        // A reset closes both directions.
+        matches!(ready, Poll::Ready(Ok(ready)) if ready.is_read_closed() && !ready.is_write_closed())
+    }
+
     /// What every client's connection has.
     pub(crate) fn set_options(&self) -> io::Result<()> {
         let Self::Tcp(stream) = self else { return Ok(()) };
@@ -281,5 +293,23 @@ mod tests {
         std::fs::write(&path, "precious").expect("written");
         assert!(Listener::bind(&address).is_err());
         assert_eq!(std::fs::read(&path).expect("kept"), b"precious");
+    }
+
+    #[tokio::test]
+    async fn a_close_is_seen_behind_unread_bytes() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        client.write_all(b"unread").await.unwrap();
+        let stream = listener.accept().await.unwrap().0;
+        stream.readable().await.unwrap();
+        let socket = Socket::Tcp(stream);
+        assert!(!socket.is_closed_by_peer());
+        drop(client);
+        let closed = async {
+            while !socket.is_closed_by_peer() {
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(30), closed).await.unwrap();
     }
 }

@@ -53,6 +53,7 @@ use crate::host::Host;
 use crate::idle_stats::IdleStats;
 use crate::known_channels::ChannelSource;
 use crate::latency::LatencySettings;
+use crate::limited_topics::LimitedTopics;
 use crate::lockout::LastLockout;
 use crate::outages::Outages;
 use crate::peers::Peers;
@@ -123,6 +124,7 @@ struct Inner {
     cluster: OnceLock<Arc<dyn Cluster>>,
     admission: Admission,
     outages: Outages,
+    limited_topics: LimitedTopics,
     new_topics: Allowances,
     new_channels: Arc<Allowances>,
     runs: Arc<Semaphore>,
@@ -161,6 +163,7 @@ impl Broker {
         let inner = Inner {
             admission: Admission::new(config.publish_bytes_max, config.environment.clone()),
             outages: Outages::default(),
+            limited_topics: LimitedTopics::default(),
             new_topics: Allowances::default(),
             new_channels: Arc::default(),
             runs: Arc::new(Semaphore::new(RUNS_MAX)),

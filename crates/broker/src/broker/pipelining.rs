@@ -1,12 +1,14 @@
 //! The publishes of one TCP connection, which need not wait for each other's answers.
 //!
 //! An error ends the connection, and its producer sends all unanswered publishes again. Those that a quicker topic has
-//! stored meanwhile were wasted work, and that waste can keep the slower topic overloaded. So after a timeout at this
-//! node, a connection that uses several topics has a window, which grows with its `OK`s. Further publishes wait here.
+//! stored meanwhile were wasted work, and that waste can keep the slower topic overloaded. So a timeout *limits* the
+//! connection's topics at this node for a while. A connection that uses a limited topic and any other has a window,
+//! which grows with its `OK`s. Further publishes wait here.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use nsquorum_environment::Monotonic;
 use nsquorum_protocol::{GivenKeys, TopicName};
 use nsquorum_topic::NewMessage;
 use tokio::sync::oneshot;
@@ -20,8 +22,14 @@ use crate::topic_input::Publish;
 const FIRST_WINDOW_BYTES: usize = 64 << 10;
 /// A window grows by this part of the bytes that were answered `OK`, which bounds the share of wasted work.
 const GROWTH_DIVISOR: usize = 4;
-/// A producer that breaks off with less unanswered than this was not slowed down by this node.
-const LONG_QUEUE_BYTES: usize = 4 << 20;
+/// For so many publish timeouts a topic is limited. A producer tries the other nodes meanwhile.
+const LIMITED_FOR_TIMEOUTS: u32 = 6;
+
+struct SentPublish {
+    topic: TopicName,
+    bytes: usize,
+    at: Monotonic,
+}
 
 struct HeldPublish {
     /// With the rights that the connection had when it published.
@@ -36,9 +44,12 @@ pub struct PipelinedPublisher {
     timeout: Duration,
     first_topic: Option<TopicName>,
     has_several_topics: bool,
+    limited_until: Option<Monotonic>,
+    /// The limited topics in which its publishes have waited in queues.
+    congested_topics: BTreeSet<TopicName>,
     window_bytes: usize,
-    /// The sizes of the unanswered publishes that their topics have, oldest first.
-    sent: VecDeque<usize>,
+    /// The unanswered publishes that were passed to their topics, oldest first.
+    sent: VecDeque<SentPublish>,
     sent_bytes: usize,
     /// Bounded by how far the connection reads ahead.
     held: VecDeque<HeldPublish>,
@@ -52,6 +63,8 @@ impl PipelinedPublisher {
             timeout,
             first_topic: None,
             has_several_topics: false,
+            limited_until: None,
+            congested_topics: BTreeSet::new(),
             window_bytes: FIRST_WINDOW_BYTES,
             sent: VecDeque::new(),
             sent_bytes: 0,
@@ -59,8 +72,8 @@ impl PipelinedPublisher {
         }
     }
 
-    /// Like [`Broker::publish_with_keys`]. Tell each answer, in order, with [`note_ok`](Self::note_ok) or
-    /// [`fail`](Self::fail).
+    /// Like [`Broker::publish_with_keys`]. Tell each answer, in order, with [`note_ok`](Self::note_ok),
+    /// [`time_out`](Self::time_out) or [`fail`](Self::fail).
     pub fn publish(
         &mut self,
         broker: &Broker,
@@ -71,9 +84,14 @@ impl PipelinedPublisher {
     ) -> PublishTicket {
         let (answer, receiver) = oneshot::channel();
         let publish = broker.new_publish(given, messages, admitted, Some(&mut self.publisher), answer);
+        let limit_end = broker
+            .inner
+            .limited_topics
+            .end_of(&topic, broker.environment().clock.now());
+        self.limited_until = self.limited_until.max(limit_end);
         self.has_several_topics |= *self.first_topic.get_or_insert_with(|| topic.clone()) != topic;
         if self.held.is_empty() && self.has_room(broker) {
-            self.send(broker, &topic, publish);
+            self.send(broker, topic, publish);
         } else {
             let broker = broker.clone();
             self.held.push_back(HeldPublish { broker, topic, publish });
@@ -82,8 +100,16 @@ impl PipelinedPublisher {
     }
 
     /// The oldest unanswered publish is stored.
-    pub fn note_ok(&mut self) {
-        let bytes = self.sent.pop_front().unwrap_or_default();
+    pub fn note_ok(&mut self, broker: &Broker, now: Monotonic) {
+        let Some(SentPublish { topic, bytes, at }) = self.sent.pop_front() else {
+            return;
+        };
+        if self.is_limited(now) && broker.inner.limited_topics.note_answer(&topic, now.since(at)) {
+            self.congested_topics.insert(topic);
+        }
+        if self.sent.is_empty() {
+            self.sent.shrink_to(64);
+        }
         self.sent_bytes -= bytes;
         self.window_bytes = self.window_bytes.saturating_add(bytes / GROWTH_DIVISOR);
         self.send_held();
@@ -104,20 +130,31 @@ impl PipelinedPublisher {
         }
     }
 
-    /// The connection broke while its producer was writing. That is how a producer's write timeout ends back-pressure.
-    pub fn break_off(&mut self, broker: &Broker) {
-        if self.sent_bytes >= LONG_QUEUE_BYTES || !self.held.is_empty() {
-            broker.outages().note_overload(broker.environment().clock.now());
+    /// Like [`fail`](Self::fail), because the producer has not got its answers in time.
+    pub fn time_out(&mut self, broker: &Broker) {
+        let now = broker.environment().clock.now();
+        // A window can cause a timeout by itself. So under a window, only a topic with a queue has its limit prolonged.
+        let had_window = self.has_several_topics && self.limited_until.is_some_and(|until| now < until + self.timeout);
+        if !had_window {
+            self.congested_topics
+                .extend(self.sent.iter().map(|sent| sent.topic.clone()));
+        }
+        let until = now + self.timeout * LIMITED_FOR_TIMEOUTS;
+        for topic in &self.congested_topics {
+            broker.inner.limited_topics.limit(topic, until);
         }
         self.fail();
     }
 
+    /// Whether the connection uses a topic that is limited.
+    pub fn is_limited(&self, now: Monotonic) -> bool {
+        self.limited_until.is_some_and(|until| now < until)
+    }
+
     fn has_room(&self, broker: &Broker) -> bool {
-        if !self.has_several_topics || self.sent_bytes < self.window_bytes {
-            return true;
-        }
-        let now = broker.environment().clock.now();
-        !broker.outages().is_overloaded(self.timeout, now)
+        !self.has_several_topics
+            || self.sent_bytes < self.window_bytes
+            || !self.is_limited(broker.environment().clock.now())
     }
 
     fn send_held(&mut self) {
@@ -129,7 +166,7 @@ impl PipelinedPublisher {
             if limit.is_some_and(|limit| limit.is_late(now)) {
                 held.publish.answer_client(Err(PublishError::Shed));
             } else {
-                self.send(&held.broker, &held.topic, held.publish);
+                self.send(&held.broker, held.topic, held.publish);
             }
         }
         if self.held.is_empty() {
@@ -138,12 +175,16 @@ impl PipelinedPublisher {
         }
     }
 
-    fn send(&mut self, broker: &Broker, topic: &TopicName, publish: Publish) {
+    fn send(&mut self, broker: &Broker, topic: TopicName, publish: Publish) {
         let body_bytes = publish.messages.iter().map(|message| message.body.len()).sum();
         let bytes = publish_bytes(body_bytes, publish.messages.len());
-        self.sent.push_back(bytes);
         self.sent_bytes += bytes;
-        broker.send_publish(topic, publish);
+        broker.send_publish(&topic, publish);
+        self.sent.push_back(SentPublish {
+            topic,
+            bytes,
+            at: broker.environment().clock.now(),
+        });
     }
 }
 

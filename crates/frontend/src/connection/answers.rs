@@ -8,7 +8,7 @@ use nsquorum_environment::Monotonic;
 use nsquorum_protocol::{ConnectionState, Fatality, InFlightError, ProtocolError, frame};
 use nsquorum_topic::MessageIds;
 
-use super::congestion::Congestion;
+use super::congestion::{Congestion, WRITE_TIMEOUT};
 use super::consumer::{Consumer, ConsumerUpdate, Room};
 use super::machine::{Machine, OUTPUT_BYTES_MAX, Phase};
 use super::replies::{LeaseCommand, Reply};
@@ -47,7 +47,7 @@ impl Machine {
                 Reply::Response(Bytes::from_static(frame::OK))
             }
             Err(cause) => {
-                self.has_failed_publish = true;
+                self.publish_failure = Some(Box::new(cause.clone()));
                 self.metrics.publishes_failed.increment(1);
                 let error = match cause.is_of_message() {
                     true => publish.kind.refused(&cause),
@@ -271,17 +271,29 @@ impl Machine {
         self.congestion == Congestion::Discarding
     }
 
+    /// Whether a broken connection means that the client has given up waiting to write.
+    pub(crate) fn has_kept_writer_waiting(&self, now: Monotonic) -> bool {
+        let is_old =
+            |reply: &Reply| matches!(reply, Reply::Publish(publish) if publish.received + WRITE_TIMEOUT <= now);
+        self.has_unsubmitted_input() && self.replies.front().is_some_and(is_old)
+    }
+
     fn check_congestion(&mut self, now: Monotonic) {
         let timeout = self.config.publish_timeout;
         self.congestion.conclude(self.replies.weight_bytes(), timeout, now);
-        if self.discards_input() {
+        if self.discards_input() && self.phase == Phase::Open {
+            let client = self.record.client();
+            tracing::warn!(
+                client = client.remote_address,
+                "a producer is disconnected: it sends more than can be stored in time"
+            );
             // Without an error frame, because the client may have no further command that the frame would answer.
             self.finish(End::Linger, now);
         } else if self.congestion == Congestion::None
             && self.phase == Phase::Open
             && matches!(self.replies.front(), Some(Reply::Publish(_)))
             && self.has_back_pressure()
-            && self.outages.is_overloaded(timeout, now)
+            && self.is_limited
         {
             self.congestion = Congestion::measure_from(now);
         }

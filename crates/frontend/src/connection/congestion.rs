@@ -1,4 +1,4 @@
-//! Ends back-pressure that cannot help, at a node that is overloaded.
+//! Ends back-pressure that cannot help, on a connection whose topics have had timeouts lately.
 //!
 //! While go-nsq waits to write, it reads no answers, and after a second it closes the connection. So it would hear no
 //! `OK`, and send everything again. Therefore a connection whose queue is too long to be served in time takes no more
@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 
-/// For how long the pace of the answers is measured: half of go-nsq's write timeout.
+/// go-nsq's default.
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
+/// For how long the pace of the answers is measured: well within [`WRITE_TIMEOUT`].
 const MEASURED_FOR: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use nsquorum_broker::{LeaseTable, Outages, publish_bytes};
+use nsquorum_broker::{LeaseTable, Outages, PublishError, publish_bytes};
 use nsquorum_environment::{Monotonic, Random, WallTime};
 use nsquorum_protocol::{
     ChannelName, Command, ConnectionState, DecodeContext, Decoder, Fatality, GivenKeys, IdentifyRequest, InFlightError,
@@ -97,8 +97,10 @@ pub(crate) struct Machine {
     pub(super) magic_by: Monotonic,
     /// A large command has begun and may not be read on yet, for want of room.
     pub(super) waits_for_room: bool,
-    /// The client gets an error, and takes all its unanswered publishes for failed.
-    pub(super) has_failed_publish: bool,
+    /// Why a publish has failed, until the shell takes it. The client takes all its unanswered publishes for failed.
+    pub(super) publish_failure: Option<Box<PublishError>>,
+    /// Whether the connection uses a topic that has had a timeout lately, as the shell last saw.
+    pub(super) is_limited: bool,
     pub(super) congestion: Congestion,
     /// When the large command that is arriving has to be complete.
     pub(super) command_by: Option<Monotonic>,
@@ -149,7 +151,8 @@ impl Machine {
             phase: Phase::Magic,
             magic_by: now + MAGIC_TIME_MAX,
             waits_for_room: false,
-            has_failed_publish: false,
+            publish_failure: None,
+            is_limited: false,
             congestion: Congestion::None,
             command_by: None,
             held: None,

@@ -18,8 +18,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use nsquorum_access::{Need, ServerGrants, Target};
 use nsquorum_broker::{
-    Admitted, Arriving, Broker, DeliveryReceiver, LeaseEvent, LeaseOutcome, PipelinedPublisher, PublishTicket,
-    SubscribeError, Subscription, SubscriptionEvent, SubscriptionHandle, SubscriptionOptions,
+    Admitted, Arriving, Broker, DeliveryReceiver, LeaseEvent, LeaseOutcome, PipelinedPublisher, PublishError,
+    PublishTicket, SubscribeError, Subscription, SubscriptionEvent, SubscriptionHandle, SubscriptionOptions,
 };
 use nsquorum_environment::{Environment, Monotonic};
 use nsquorum_http::{Holder, Place, Socket, StopSignal};
@@ -120,8 +120,8 @@ pub(crate) async fn run(socket: Socket, parts: ConnectionParts) {
         let last_commands = std::future::poll_fn(|cx| shell.poll_last_commands(&mut transport, cx));
         drop(tokio::time::timeout(LINGER_TIME, last_commands).await);
     }
-    if end.is_err() && shell.machine.has_unsubmitted_input() {
-        shell.publisher.break_off(&shell.broker);
+    if end.is_err() && shell.machine.has_kept_writer_waiting(shell.now().monotonic) {
+        shell.publisher.time_out(&shell.broker);
     }
     shell.publisher.leave();
     shell.give_back();
@@ -342,7 +342,8 @@ impl Shell {
             // The leader gets the FINs before the questions about other messages.
             progress |= self.tell_leader();
             progress |= self.poll_answers(cx, now);
-            self.note_producer_end();
+            self.note_producer_end(transport);
+            self.machine.is_limited = self.publisher.is_limited(now.monotonic);
             progress |= self.poll_write(transport, cx, now)?;
             progress |= self.machine.limit_unread(now.monotonic);
             if let Some(end) = self.machine.ended() {
@@ -385,10 +386,18 @@ impl Shell {
     }
 
     /// Tells the broker whether the producer will send its unanswered publishes again.
-    fn note_producer_end(&mut self) {
-        if self.machine.has_failed_publish {
-            self.publisher.fail();
-        } else if self.input_ended && !self.machine.has_unsubmitted_input() {
+    fn note_producer_end(&mut self, transport: &mut Transport) {
+        match self.machine.publish_failure.take().as_deref() {
+            Some(PublishError::TimedOut | PublishError::Shed) => self.publisher.time_out(&self.broker),
+            Some(_) => self.publisher.fail(),
+            None => {}
+        }
+        let has_closed = if self.input_ended {
+            !self.machine.has_unsubmitted_input()
+        } else {
+            self.machine.has_back_pressure() && transport.socket().is_closed_by_peer()
+        };
+        if has_closed {
             self.publisher.leave();
         }
     }
@@ -423,7 +432,7 @@ impl Shell {
                     };
                     self.tickets.pop_front();
                     if result.is_ok() {
-                        self.publisher.note_ok();
+                        self.publisher.note_ok(&self.broker, now.monotonic);
                     }
                     self.machine.published(result, now.monotonic);
                 }

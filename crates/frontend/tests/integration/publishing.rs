@@ -391,3 +391,22 @@ async fn after_a_stall_the_publishes_of_producers_that_closed_are_stored_and_not
         assert_eq!(String::from_utf8(consumer.message().await.2).unwrap(), expected);
     }
 }
+
+#[tokio::test]
+async fn a_timeout_limits_only_its_own_topics_and_one_under_that_limit_spreads_no_further() {
+    let node = TestNode::start().await;
+    let broker = &node.broker;
+    let connection = |topics: &[&str]| {
+        let mut publisher = nsquorum_broker::PipelinedPublisher::new(broker, DEADLINE);
+        for topic in topics {
+            let message = nsquorum_topic::NewMessage::new("x".into(), nsquorum_topic::LogTime::new(1));
+            drop(publisher.publish(broker, topic.parse().unwrap(), Default::default(), vec![message], None));
+        }
+        publisher
+    };
+    let is_limited = |topic| connection(&[topic]).is_limited(broker.environment().clock.now());
+    connection(&["slow"]).time_out(broker);
+    connection(&["slow", "other"]).time_out(broker);
+    assert!(is_limited("slow"));
+    assert!(!is_limited("other"));
+}

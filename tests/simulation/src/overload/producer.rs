@@ -101,12 +101,12 @@ impl Producer {
             };
             if let Err(error) = result {
                 let delay = broker.outages().failed(&oldest.call.topic, &error, node_time);
-                self.disconnect(now + delay);
+                self.disconnect(node, now + delay);
             } else {
                 broker.outages().stored(&oldest.call.topic, node_time);
                 self.sent.pop_front();
                 if let Some(connection) = &mut self.connection {
-                    connection.note_ok();
+                    connection.note_ok(&broker, node_time);
                 }
                 answered += 1;
             }
@@ -114,9 +114,9 @@ impl Producer {
         answered
     }
 
-    fn disconnect(&mut self, hears_error_at: Duration) {
+    fn disconnect(&mut self, node: &Node, hears_error_at: Duration) {
         if let Some(mut connection) = self.connection.take() {
-            connection.fail();
+            connection.time_out(&node.broker());
         }
         while let Some(newest) = self.sent.pop_back() {
             self.unsent.push_front(newest.call);

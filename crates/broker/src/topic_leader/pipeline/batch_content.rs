@@ -161,6 +161,10 @@ pub(in crate::topic_leader) fn number_of(publish: &Publish) -> Option<(SessionId
 }
 
 impl BatchContent {
+    pub(super) fn stored_bytes(&self) -> usize {
+        self.requests.iter().map(Request::stored_bytes).sum()
+    }
+
     /// The finished numbers and requeues as lease events again. Their delivery numbers are lost and not needed: by a
     /// requeue's attempts the next leader sees whether it is in the log already.
     pub(in crate::topic_leader) fn lease_events(&self, term: Term, now: LogTime) -> Vec<LeaseEvent> {

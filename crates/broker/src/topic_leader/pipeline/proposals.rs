@@ -572,7 +572,7 @@ impl Pipeline {
             return false;
         };
         if let Some(throttle) = &self.throttle {
-            return throttle.allows_one_batch_only();
+            return throttle.holds_back_behind(last.content.stored_bytes());
         }
         let are_commits_slow = self.is_node_busy && self.round_trip.is_none() && self.took > SLOW_COMMIT;
         let first_requests = self.requests.iter().take(GATHERED_MAX);
@@ -734,7 +734,7 @@ impl Pipeline {
         let proposed = self.under_way.remove(index).expect("the index was just looked up");
         self.just_accepted = Some(AcceptedBatch {
             proposed_at: proposed.at,
-            bytes: proposed.content.requests.iter().map(Request::stored_bytes).sum(),
+            bytes: proposed.content.stored_bytes(),
         });
         let mut stored = Vec::new();
         if index == 0 {

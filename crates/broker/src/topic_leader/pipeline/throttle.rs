@@ -34,9 +34,9 @@ impl Throttle {
         self.bytes_max
     }
 
-    /// A second batch under way would only lengthen the disks' queues, unless commits can be quick.
-    pub(super) fn allows_one_batch_only(&self) -> bool {
-        self.quickest_commit > self.timeout / QUEUEING_SHARE / 2
+    /// Whether a second batch beside one of so many bytes would only lengthen the disks' queues.
+    pub(super) fn holds_back_behind(&self, bytes: usize) -> bool {
+        bytes >= BYTES_MIN / 2 && self.quickest_commit > self.timeout / QUEUEING_SHARE / 2
     }
 
     pub(super) fn note_commit(&mut self, bytes: usize, proposed_at: Monotonic, now: Monotonic) {

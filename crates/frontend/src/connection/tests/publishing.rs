@@ -292,11 +292,9 @@ fn a_client_that_takes_most_errors_for_success_hears_of_a_bad_message() {
 }
 
 /// A connection that has read as far ahead as it may, and gets so many answers within half a second.
-fn congested(is_node_overloaded: bool, answers: usize) -> Script {
+fn congested(is_limited: bool, answers: usize) -> Script {
     let mut script = Script::open();
-    if is_node_overloaded {
-        script.outages.failed(&topic(), &PublishError::TimedOut, script.now);
-    }
+    script.machine.is_limited = is_limited;
     assert_eq!(script.send_publishes(&publish(&vec![b'x'; 512 << 10]).repeat(21)), 20);
     script.advance(Duration::ZERO);
     (0..answers).for_each(|_| script.machine.published(Ok(()), script.now));
@@ -305,7 +303,7 @@ fn congested(is_node_overloaded: bool, answers: usize) -> Script {
 }
 
 #[test]
-fn at_an_overloaded_node_a_queue_that_cannot_be_served_in_time_is_answered_and_takes_no_more() {
+fn after_timeouts_a_queue_that_cannot_be_served_in_time_is_answered_and_takes_no_more() {
     assert!(!congested(false, 0).machine.discards_input());
     assert!(!congested(true, 2).machine.discards_input());
     let mut script = congested(true, 1);

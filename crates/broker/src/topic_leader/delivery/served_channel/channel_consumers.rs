@@ -483,6 +483,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::client_description::ClientDescription;
 
     fn consumer(node: Option<u64>, subscription: u64) -> ConsumerId {
         ConsumerId {
@@ -491,12 +492,19 @@ mod tests {
         }
     }
 
+    fn named(name: &str) -> Arc<ClientDescription> {
+        Arc::new(ClientDescription {
+            client_id: name.to_owned(),
+            ..ClientDescription::default()
+        })
+    }
+
     /// Consumers with room for many, which hold so many already.
     fn attached(consumers: &[(ConsumerId, Option<Nearness>, u64)]) -> ChannelConsumers {
         let mut all = ChannelConsumers::default();
         for (id, nearness, in_flight) in consumers {
             let options = SubscriptionOptions {
-                client: Arc::default(),
+                client: named(&format!("{:?} {}", id.node, id.subscription.0)),
                 msg_timeout: Duration::from_secs(60),
                 nearness: *nearness,
             };
@@ -612,12 +620,8 @@ mod tests {
     /// Connects a worker to three nodes. Its number is that of its subscriptions.
     fn connect_worker(consumers: &mut ChannelConsumers, worker: u64, name: &str) {
         for node in [None, Some(2), Some(3)] {
-            let client = crate::client_description::ClientDescription {
-                client_id: name.to_owned(),
-                ..Default::default()
-            };
             let options = SubscriptionOptions {
-                client: Arc::new(client),
+                client: named(name),
                 msg_timeout: Duration::from_secs(60),
                 nearness: None,
             };
