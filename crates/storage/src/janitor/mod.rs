@@ -1,10 +1,13 @@
-//! What must happen beside the writer, slowly and out of its way: one low-priority thread.
+//! What must happen beside the writer, slowly and out of its way: one thread, paced by its pauses.
 //!
 //! - [`keeper`]: files that the database needs get their names back if somebody deletes them.
 //! - [`graveyard`]: files that the database no longer needs are shrunk in small steps.
 //! - [`SyncedWriter`]: the mark up to where the write-ahead log is on stable storage.
 //! - [`space`]: watermarks and ballast.
 //! - background errors of the database become fatal at once, not at the next write.
+//!
+//! A busy machine must not hold this thread up, because that is when space is used fastest. So it has the usual
+//! priority, and waits on the standard library's channel: crossbeam's yields the processor several times for each wait.
 
 mod graveyard;
 mod keeper;
@@ -12,10 +15,10 @@ mod needed_files;
 mod space;
 
 use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use parking_lot::Mutex;
 
 pub use keeper::DeletedFiles;
@@ -173,20 +176,16 @@ impl Watched {
 
 /// The running thread.
 pub(crate) struct Janitor {
-    stop: Sender<()>,
+    stop: SyncSender<()>,
     thread: JoinHandle<()>,
 }
 
 impl Janitor {
     pub(crate) fn start(watched: Watched, probe: Probe) -> Result<Self, StorageError> {
-        let (stop, stopped) = crossbeam_channel::bounded(1);
+        let (stop, stopped) = mpsc::sync_channel(1);
         let thread = std::thread::Builder::new()
             .name("storage-janitor".into())
-            .spawn(move || {
-                // On Linux this is the thread's own priority. Without it the work is the same, only less polite.
-                let _ = rustix::process::nice(10);
-                watched.run(&probe, &stopped);
-            })
+            .spawn(move || watched.run(&probe, &stopped))
             .map_err(|error| StorageError::io("start the janitor thread", &error))?;
         Ok(Self { stop, thread })
     }
