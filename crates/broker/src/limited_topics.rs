@@ -67,10 +67,11 @@ impl LimitedTopics {
             limits.by_topic.clear();
             self.has_any.store(false, Ordering::Relaxed);
         }
-        limits
-            .by_topic
-            .get(topic)
-            .map(|limit| limit.until)
-            .filter(|end| now < *end)
+        let end = limits.by_topic.get(topic)?.until;
+        if end <= now {
+            limits.by_topic.remove(topic);
+            return None;
+        }
+        Some(end)
     }
 }

@@ -84,14 +84,12 @@ impl PipelinedPublisher {
     ) -> PublishTicket {
         let (answer, receiver) = oneshot::channel();
         let publish = broker.new_publish(given, messages, admitted, Some(&mut self.publisher), answer);
-        let limit_end = broker
-            .inner
-            .limited_topics
-            .end_of(&topic, broker.environment().clock.now());
+        let now = broker.environment().clock.now();
+        let limit_end = broker.inner.limited_topics.end_of(&topic, now);
         self.limited_until = self.limited_until.max(limit_end);
         self.has_several_topics |= *self.first_topic.get_or_insert_with(|| topic.clone()) != topic;
-        if self.held.is_empty() && self.has_room(broker) {
-            self.send(broker, topic, publish);
+        if self.held.is_empty() && self.has_room(now) {
+            self.send(broker, topic, publish, now);
         } else {
             let broker = broker.clone();
             self.held.push_back(HeldPublish { broker, topic, publish });
@@ -151,22 +149,21 @@ impl PipelinedPublisher {
         self.limited_until.is_some_and(|until| now < until)
     }
 
-    fn has_room(&self, broker: &Broker) -> bool {
-        !self.has_several_topics
-            || self.sent_bytes < self.window_bytes
-            || !self.is_limited(broker.environment().clock.now())
+    fn has_room(&self, now: Monotonic) -> bool {
+        !self.has_several_topics || self.sent_bytes < self.window_bytes || !self.is_limited(now)
     }
 
     fn send_held(&mut self) {
-        while self.held.front().is_some_and(|held| self.has_room(&held.broker))
+        let Some(first) = self.held.front() else { return };
+        let now = first.broker.environment().clock.now();
+        while self.has_room(now)
             && let Some(held) = self.held.pop_front()
         {
-            let now = held.broker.environment().clock.now();
             let limit = held.publish.turn.as_ref().and_then(Turn::time_limit);
             if limit.is_some_and(|limit| limit.is_late(now)) {
                 held.publish.answer_client(Err(PublishError::Shed));
             } else {
-                self.send(&held.broker, held.topic, held.publish);
+                self.send(&held.broker, held.topic, held.publish, now);
             }
         }
         if self.held.is_empty() {
@@ -175,16 +172,12 @@ impl PipelinedPublisher {
         }
     }
 
-    fn send(&mut self, broker: &Broker, topic: TopicName, publish: Publish) {
+    fn send(&mut self, broker: &Broker, topic: TopicName, publish: Publish, now: Monotonic) {
         let body_bytes = publish.messages.iter().map(|message| message.body.len()).sum();
         let bytes = publish_bytes(body_bytes, publish.messages.len());
         self.sent_bytes += bytes;
         broker.send_publish(&topic, publish);
-        self.sent.push_back(SentPublish {
-            topic,
-            bytes,
-            at: broker.environment().clock.now(),
-        });
+        self.sent.push_back(SentPublish { topic, bytes, at: now });
     }
 }
 
