@@ -41,7 +41,12 @@ pub enum Change {
     /// Drains a node, and then removes it for good.
     RemoveNode(NodeId),
     /// Admits the forwarding nodes of the cluster with this id.
-    AdoptHosts(ClusterId),
+    AdoptHosts {
+        /// The other cluster.
+        cluster: ClusterId,
+        /// Whether they resend the copies of what it has taken.
+        resends: bool,
+    },
     /// Forgets the forwarding nodes with this name or id.
     ForgetHost(String),
 }
@@ -317,7 +322,7 @@ impl Change {
             Self::DrainNode(_)
             | Self::UndrainNode(_)
             | Self::RemoveNode(_)
-            | Self::AdoptHosts(_)
+            | Self::AdoptHosts { .. }
             | Self::ForgetHost(_) => None,
         }
     }

@@ -12,6 +12,7 @@
 //!   u64  number
 //!   u64  fingerprint
 //!   u64  only in a resend: three times the age in milliseconds, plus the number of its [`FirstVerdict`]
+//!   u64  only if the highest bit of the field before is set: the id of its original
 //!   u32  remaining delay in milliseconds
 //!   u32  CRC32C of the body
 //!   u8   bytes of the given dedup key, the key
@@ -22,7 +23,7 @@
 use std::collections::BTreeSet;
 
 use bytes::{BufMut, Bytes};
-use nsquorum_ids::{ClusterId, ClusterIdentity, Gap, Mark};
+use nsquorum_ids::{ClusterId, ClusterIdentity, Gap, Mark, Original, Witness};
 use nsquorum_reader::Reader;
 use serde::{Deserialize, Serialize};
 
@@ -32,17 +33,23 @@ use crate::query::invalid;
 /// POST with `topic`, the [`Expected`] parameters and a [`ForwardRequest`] answers a [`ForwardAnswer`].
 pub const FORWARD: &str = "/forward";
 
+/// The run and the number of [`Expected::witness`], with a space between them.
+pub const WITNESS_HEADER: &str = "nsquorum-witness";
+
 /// The most messages of one request.
 pub const MESSAGES_MAX: usize = 8192;
 
 /// What a request with one message has beside that message's body, at most.
-pub const OVERHEAD_BYTES_MAX: usize = HEADER_BYTES + MESSAGE_HEADER_BYTES + AGE_BYTES + 2 * u8::MAX as usize;
+pub const OVERHEAD_BYTES_MAX: usize =
+    HEADER_BYTES + MESSAGE_HEADER_BYTES + AGE_BYTES + ORIGINAL_BYTES + 2 * u8::MAX as usize;
 
 const MAGIC: &[u8] = b"NSQf";
 const RESEND_MAGIC: &[u8] = b"NSQr";
 const HEADER_BYTES: usize = 36;
 const MESSAGE_HEADER_BYTES: usize = 30;
 const AGE_BYTES: usize = 8;
+const ORIGINAL_BYTES: usize = 8;
+const HAS_ORIGINAL: u64 = 1 << 63;
 
 /// Messages of one run of a forwarding node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -66,6 +73,8 @@ pub struct Expected {
     pub cluster: Option<ClusterId>,
     /// The topic's last mark, if the node keeps copies. Before the first answer it is the default, which is in no gap.
     pub mark: Option<Mark>,
+    /// Of that mark. It travels in the header [`WITNESS_HEADER`], because proxies log queries, and a run is secret.
+    pub witness: Option<Witness>,
 }
 
 impl Expected {
@@ -81,11 +90,17 @@ impl Expected {
         query
     }
 
-    /// Reads the parameters out of a request's query.
+    /// The value of [`WITNESS_HEADER`].
+    pub fn witness_header(self) -> Option<String> {
+        let Witness { run, number } = self.witness?;
+        Some(format!("{run} {number}"))
+    }
+
+    /// Reads the parameters out of a request's query and its [`WITNESS_HEADER`].
     ///
     /// # Errors
     /// If one is malformed, or a part of the mark is missing.
-    pub fn parse(query: &str) -> Result<Self, Error> {
+    pub fn parse(query: &str, witness: Option<&[u8]>) -> Result<Self, Error> {
         #[derive(Deserialize)]
         struct Given {
             cluster: Option<ClusterId>,
@@ -99,9 +114,11 @@ impl Expected {
             (None, None, None) => None,
             _ => return Err(invalid("a mark has epoch, term and next_id")),
         };
+        let witness = witness.map(|value| parse_witness(value).ok_or_else(|| invalid("a witness has two numbers")));
         Ok(Self {
             cluster: given.cluster,
             mark,
+            witness: witness.transpose()?,
         })
     }
 
@@ -109,6 +126,14 @@ impl Expected {
     pub fn excludes(self, cluster: ClusterIdentity) -> bool {
         self.cluster.is_some_and(|expected| expected != cluster.id)
     }
+}
+
+fn parse_witness(value: &[u8]) -> Option<Witness> {
+    let (run, number) = str::from_utf8(value).ok()?.split_once(' ')?;
+    Some(Witness {
+        run: run.parse().ok()?,
+        number: number.parse().ok()?,
+    })
 }
 
 /// Tells a message from one to which a clone of the forwarding node has given the same run and number.
@@ -148,6 +173,9 @@ pub struct Resend {
     pub age_ms: u64,
     /// What became of it when it first arrived.
     pub first_verdict: FirstVerdict,
+    /// If it was dropped: the id of the message that had its key. Only for a node that
+    /// [reads it](ForwardAnswer::reads_originals).
+    pub original: Option<u64>,
 }
 
 /// What a cluster did with a forwarded message.
@@ -176,16 +204,29 @@ impl FirstVerdict {
 }
 
 impl Resend {
-    const fn encode(self) -> u64 {
+    fn write(self, out: &mut Vec<u8>) {
         let age = self.age_ms.saturating_mul(FirstVerdict::COUNT);
-        age.saturating_add(self.first_verdict as u64)
+        let value = age.saturating_add(self.first_verdict as u64).min(HAS_ORIGINAL - 1);
+        if let Some(id) = self.original {
+            out.put_u64_le(value | HAS_ORIGINAL);
+            out.put_u64_le(id);
+        } else {
+            out.put_u64_le(value);
+        }
     }
 
-    const fn decode(value: u64) -> Self {
-        Self {
+    fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        let mut value = reader.u64()?;
+        let mut original = None;
+        if value >= HAS_ORIGINAL {
+            value -= HAS_ORIGINAL;
+            original = Some(reader.u64()?);
+        }
+        Some(Self {
             age_ms: value / FirstVerdict::COUNT,
             first_verdict: FirstVerdict::of_number(value % FirstVerdict::COUNT),
-        }
+            original,
+        })
     }
 }
 
@@ -214,6 +255,12 @@ pub struct ForwardAnswer {
     /// Those of them that `dedup_conflict=ignore` has dropped, although their keys had other bodies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ignored: Vec<u64>,
+    /// Of the dropped messages, if the request has a mark.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub originals: Vec<Original>,
+    /// Whether the node that answers can read [`Resend::original`].
+    #[serde(default)]
+    pub reads_originals: bool,
     /// What the topic lacks, if the expected mark lies there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap: Option<Gap>,
@@ -252,11 +299,16 @@ pub enum InvalidRequest {
 }
 
 impl ForwardRequest {
+    /// Whether its sender says that it has forwarded the messages before.
+    pub fn is_resend(&self) -> bool {
+        self.messages.iter().any(|message| message.resend.is_some())
+    }
+
     /// The body of the HTTP request.
     pub fn encode(&self) -> Bytes {
         let bytes: usize = self.messages.iter().map(ForwardedMessage::encoded_len).sum();
         let mut out = Vec::with_capacity(HEADER_BYTES + bytes);
-        let is_resend = self.messages.iter().any(|message| message.resend.is_some());
+        let is_resend = self.is_resend();
         out.put_slice(if is_resend { RESEND_MAGIC } else { MAGIC });
         out.put_u64_le(self.run);
         out.put_u64_le(self.dead_letters);
@@ -266,7 +318,7 @@ impl ForwardRequest {
             out.put_u64_le(message.number);
             out.put_u64_le(message.fingerprint);
             if is_resend {
-                out.put_u64_le(message.resend.unwrap_or_default().encode());
+                message.resend.unwrap_or_default().write(&mut out);
             }
             out.put_u32_le(message.defer_ms);
             out.put_u32_le(message.crc32c);
@@ -350,18 +402,18 @@ impl RefusedMessage {
 impl ForwardedMessage {
     /// The bytes that it takes in a request.
     pub const fn encoded_len(&self) -> usize {
-        let age_bytes = if self.resend.is_some() { AGE_BYTES } else { 0 };
-        MESSAGE_HEADER_BYTES + age_bytes + self.dedup_key.len() + self.order_key.len() + self.body.len()
+        let resend_bytes = match self.resend {
+            None => 0,
+            Some(Resend { original: None, .. }) => AGE_BYTES,
+            Some(_) => AGE_BYTES + ORIGINAL_BYTES,
+        };
+        MESSAGE_HEADER_BYTES + resend_bytes + self.dedup_key.len() + self.order_key.len() + self.body.len()
     }
 
     fn read(reader: &mut Reader<'_>, whole: &Bytes, is_resent: bool) -> Option<Self> {
         let number = reader.u64()?;
         let fingerprint = reader.u64()?;
-        let resend = if is_resent {
-            Some(Resend::decode(reader.u64()?))
-        } else {
-            None
-        };
+        let resend = if is_resent { Some(Resend::read(reader)?) } else { None };
         let defer_ms = reader.u32()?;
         let crc32c = reader.u32()?;
         let dedup_bytes = reader.u8()?.into();
@@ -423,17 +475,24 @@ mod tests {
     }
 
     #[test]
-    fn a_resend_carries_the_age_and_the_first_verdict_of_each_message() {
-        let resent = |number, age_ms, first_verdict| ForwardedMessage {
-            resend: Some(Resend { age_ms, first_verdict }),
+    fn a_resend_carries_the_age_the_first_verdict_and_the_original_of_each_message() {
+        let resent = |number, age_ms, first_verdict, original| ForwardedMessage {
+            resend: Some(Resend {
+                age_ms,
+                first_verdict,
+                original,
+            }),
             ..message(number, "a")
         };
         let messages = vec![
-            resent(3, 60_000, FirstVerdict::Stored),
-            resent(4, 0, FirstVerdict::Ignored),
+            resent(3, 60_000, FirstVerdict::Stored, None),
+            resent(4, 0, FirstVerdict::Ignored, Some(17)),
         ];
         let body = encoded(messages.clone());
-        assert_eq!(body.len(), HEADER_BYTES + 2 * messages[0].encoded_len());
+        assert_eq!(
+            body.len(),
+            HEADER_BYTES + messages[0].encoded_len() + messages[1].encoded_len()
+        );
         assert_eq!(ForwardRequest::parse(&body).unwrap().messages, messages);
     }
 

@@ -33,6 +33,16 @@ pub struct HostReport {
     pub keeps: bool,
     /// The restores for which it has resent all that it can.
     pub resent_for: Option<Restores>,
+    /// The processes of the cluster's nodes for which `resent_for` holds. Another one may run on an old copy of its
+    /// directory. Empty if the node has heard of none.
+    #[serde(default)]
+    pub cluster_processes: Vec<u64>,
+    /// Its own processes since its last report, the present one last. They may have had other names.
+    #[serde(default)]
+    pub processes: Vec<u64>,
+    /// Another cluster of its cluster's lineage, while both answer.
+    #[serde(default)]
+    pub rival: Option<ClusterId>,
     /// Channels that its clients have asked for.
     #[serde(default)]
     pub refused_channels: Vec<ChannelOfTopic>,
@@ -50,9 +60,12 @@ pub struct Holdings {
     pub is_behind: bool,
     /// Messages that the cluster has refused.
     pub dead_letters: u64,
-    /// Topics of which a restore has lost messages whose copies were released.
+    /// Topics of which the cluster lacks forwarded messages that the node does not resend.
     #[serde(default)]
     pub incomplete_topics: Vec<String>,
+    /// Other clusters that have taken such messages.
+    #[serde(default)]
+    pub stranded_at: Vec<ClusterId>,
 }
 
 /// Changes with every restore after which hosts may have to resend.
@@ -80,6 +93,12 @@ pub struct ReportAnswer {
     pub cluster: ClusterIdentity,
     /// If an operator has admitted the hosts of the report's cluster: how long ago that was.
     pub adopted_ms_ago: Option<u64>,
+    /// The clusters that `hosts adopt --resend` has named.
+    #[serde(default)]
+    pub recalled: Vec<ClusterId>,
+    /// Changes with each start of the node that answers.
+    #[serde(default)]
+    pub process: Option<u64>,
     /// `None` from a node that may not know of all restores.
     pub restores: Option<Restores>,
     /// Those of the refused channels that the cluster has.
@@ -112,7 +131,11 @@ impl HostReport {
             .holdings
             .as_ref()
             .map_or(&[][..], |holdings| &holdings.incomplete_topics);
-        if report.refused_channels.len().max(incomplete.len()) > LISTED_MAX {
+        let stranded = report
+            .holdings
+            .as_ref()
+            .map_or(0, |holdings| holdings.stranded_at.len());
+        if report.refused_channels.len().max(incomplete.len()).max(stranded) > LISTED_MAX {
             return Err(invalid(format!("each list of a report has at most {LISTED_MAX} names")));
         }
         let is_topic = |name: &String| name.parse::<TopicName>().is_ok();

@@ -120,7 +120,7 @@ pub enum ProblemCode {
     HostSilent,
     /// A forwarding node without a known backlog has stopped reporting.
     BacklogUnknown,
-    /// A restore has lost messages of which a forwarding node had released its copies.
+    /// The cluster lacks messages that a forwarding node has forwarded, and does not resend.
     ResendIncomplete,
     /// A forwarding node has refused a channel that the cluster lacks.
     ChannelRefused,
@@ -132,7 +132,7 @@ pub enum ProblemCode {
     CopiesReleased,
     /// A node without `--forward-to` has topics of a forwarding node.
     WasForwarding,
-    /// The cluster from which this one was restored or recovered still runs.
+    /// Two clusters of one origin run.
     SecondCluster,
     /// A channel has given-up messages that can be redriven.
     GivenUp,

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use nsquorum_api::Timestamp;
 use nsquorum_api::forward::{FirstVerdict, ForwardRequest, MessageMark, RefusedMessage};
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{ClusterId, Gap, Mark};
+use nsquorum_ids::{ClusterId, Gap, Mark, Original, Witness};
 use nsquorum_protocol::{ChannelName, GivenKeys};
-use nsquorum_topic::{Acknowledgement, CopyLimits, NewestAccepted, RunId, Seq};
+use nsquorum_topic::{Acknowledgement, CopyLimits, NewestAccepted, RunId, Seq, Taker};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -38,6 +38,7 @@ pub(crate) struct Forwarded {
     pub(crate) newest: NewestAccepted,
     /// If the forwarding node keeps copies: the last one that it was given, or the default.
     pub(crate) mark: Option<Mark>,
+    pub(crate) witness: Option<Witness>,
     /// One for each message, ascending by number.
     pub(crate) sources: Vec<ForwardedSource>,
 }
@@ -47,10 +48,11 @@ pub(crate) struct Forwarded {
 pub(crate) struct ForwardedSource {
     pub(crate) number: Seq,
     pub(crate) fingerprint: u64,
-    /// Whether it comes in a resend, whose messages have the timestamps of their first publish.
+    /// Whether it comes in a resend that the cluster expects. It then has the timestamp of its first publish.
     pub(crate) is_resent: bool,
-    /// Counts only in a resend.
+    /// Without `is_resent`, these two can only keep the message from being stored or ignored.
     pub(crate) first_verdict: FirstVerdict,
+    pub(crate) original: Option<u64>,
     pub(crate) given: GivenKeys,
 }
 
@@ -64,13 +66,15 @@ pub(crate) struct Backlog {
 }
 
 /// What a topic of a forwarding node has, as of its last applied entry.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct OutboxFigures {
     /// All messages that it has ever had.
     pub(crate) published: u64,
     pub(crate) waiting: u64,
     pub(crate) dead_letters: u64,
     pub(crate) copy_bytes: u64,
+    pub(crate) deferred_copies: u64,
+    pub(crate) takers: Vec<Taker>,
     /// Whether some of the waiting messages are copies that a restore has reopened.
     pub(crate) is_resending: bool,
     /// When the cluster last lacked messages whose copies were released.
@@ -90,7 +94,7 @@ pub(crate) enum OutboxRequest {
         /// The request expects the last mark that this lineage has given.
         lineage: Option<ClusterId>,
         /// The copies that these lineages have taken are reopened first.
-        stand_ins: Vec<ClusterId>,
+        takers: Vec<ClusterId>,
         answer: oneshot::Sender<ForwardRequest>,
     },
     /// The cluster has answered for the messages of this request.
@@ -98,10 +102,16 @@ pub(crate) enum OutboxRequest {
         request: ForwardRequest,
         refused: Vec<RefusedMessage>,
         /// If the accepted ones stay as copies.
-        keep: Option<Keeping>,
+        keep: Option<Box<Keeping>>,
     },
     /// The copies whose marks lie in the gap are forwarded again, before anything else.
     Resend {
+        lineage: ClusterId,
+        gap: Gap,
+    },
+    /// Another cluster has taken the copies whose marks lie in the gap.
+    Strand {
+        taker: ClusterId,
         lineage: ClusterId,
         gap: Gap,
     },
@@ -125,6 +135,7 @@ pub(crate) struct Keeping {
     pub(crate) skipped: BTreeSet<u64>,
     /// Those of them that it has ignored as conflicts.
     pub(crate) ignored: BTreeSet<u64>,
+    pub(crate) originals: Vec<Original>,
 }
 
 /// Answered as soon as there are messages, and at `until` in any case.

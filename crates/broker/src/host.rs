@@ -1,8 +1,8 @@
 //! What the tasks of a forwarding node share: the figures of its topics, and what it has heard of its cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use nsquorum_api::host_report::{ChannelOfTopic, LISTED_MAX, Restores};
@@ -22,6 +22,8 @@ const SHOWN_FOR: Duration = Duration::from_secs(86_400);
 const INCOMPLETE_SHOWN_FOR: Duration = Duration::from_secs(7 * 86_400);
 /// Reports fail for a moment whenever the cluster restarts.
 const FAILURE_SHOWN_AFTER: Duration = Duration::from_secs(10);
+/// Copies may take this much even on a full disk: releasing less frees no file.
+const BYTES_ON_FULL_DISK: u64 = 4 << 20;
 /// Callers that wait for a report. Further ones wait for room.
 const REPORT_REQUESTS_MAX: usize = 64;
 
@@ -41,14 +43,24 @@ pub struct HostSettings {
 /// What a forwarding node warns of.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostWarnings {
-    /// The unrelated cluster that it has begun to forward to.
+    /// The cluster that it has begun to forward to, although that is no restore of its own.
     pub changed_to: Option<ClusterId>,
     /// Why its reports fail.
     pub report_failure: Option<String>,
     /// Channels that it has refused, and that the cluster is not known to have.
     pub refused_channels: Vec<ChannelOfTopic>,
-    /// Topics of which a restore has lost messages whose copies were released.
-    pub incomplete_topics: Vec<String>,
+    /// Topics of which the cluster lacks messages whose copies were released.
+    pub incomplete_topics: BTreeSet<String>,
+    /// Topics of which another cluster has taken messages.
+    pub stranded_topics: BTreeSet<String>,
+    /// Those clusters.
+    pub stranded_at: BTreeSet<ClusterId>,
+    /// Whether it has copies of messages that only one of two clusters has taken.
+    pub has_stranded_copies: bool,
+    /// Topics whose copies the cluster cannot confirm, because the node has no right to them.
+    pub forbidden_topics: Vec<String>,
+    /// A second cluster of its lineage that answers.
+    pub rival: Option<ClusterId>,
     /// Whether it has released copies before their time, for lack of room.
     pub lacks_room: bool,
 }
@@ -59,6 +71,8 @@ pub(crate) struct TopicProgress {
     pub(crate) posted: PostedFigures,
     /// After these restores the cluster has confirmed the topic's last mark.
     pub(crate) checked_for: Mutex<Option<Restores>>,
+    /// Whether that check fails for lack of the right to the topic.
+    pub(crate) is_forbidden: AtomicBool,
 }
 
 /// Asks for a report now.
@@ -75,6 +89,7 @@ struct Dated<T> {
 
 #[derive(Default)]
 struct Findings {
+    rival: Option<ClusterId>,
     early_release_at: Option<Monotonic>,
     changed_to: Option<Dated<ClusterId>>,
     report_failure: Option<Dated<String>>,
@@ -98,7 +113,7 @@ pub struct Host {
 impl TopicProgress {
     /// `None` until the topic has had a leader.
     pub(crate) fn figures(&self) -> Option<OutboxFigures> {
-        *self.posted.lock()
+        self.posted.lock().clone()
     }
 
     pub(crate) fn is_checked_for(&self, restores: Restores) -> bool {
@@ -127,7 +142,7 @@ impl Host {
         self.settings.keep_for.is_some()
     }
 
-    /// Says how much may be written before the disk refuses publishes. Copies never take more than that.
+    /// Says how much may be written before the disk refuses publishes. Copies give way beyond that.
     pub fn set_spare_bytes(&self, bytes: u64) {
         self.spare_bytes.store(bytes, Ordering::Relaxed);
     }
@@ -137,7 +152,8 @@ impl Host {
         if !self.keeps() {
             return 0;
         }
-        self.settings.keep_bytes.min(self.spare_bytes.load(Ordering::Relaxed))
+        let spare_bytes = self.spare_bytes.load(Ordering::Relaxed);
+        self.settings.keep_bytes.min(spare_bytes.max(BYTES_ON_FULL_DISK))
     }
 
     pub(crate) fn progress_of(&self, topic: &TopicName) -> Arc<TopicProgress> {
@@ -157,7 +173,6 @@ impl Host {
             .send_if_modified(|known| known.replace(restores) != Some(restores));
     }
 
-    /// Has all topics check their marks again. A cluster that runs on an old copy of its data names no restore.
     pub(crate) fn begin_confirmation(&self) {
         let now = self.clock.now();
         let mut since = self.confirming_since.lock();
@@ -165,6 +180,13 @@ impl Host {
             return;
         }
         *since = Some(now);
+        self.check_marks_again();
+    }
+
+    /// A cluster that runs on an old copy of its data names no restore.
+    pub(crate) fn check_marks_again(&self) {
+        // Voids the answers that are under way.
+        self.restores.send_modify(|_| {});
         for topic in self.topics().values() {
             *topic.checked_for.lock() = None;
         }
@@ -192,6 +214,14 @@ impl Host {
         let failure = &mut self.findings.lock().report_failure;
         let since = failure.as_ref().map_or(self.clock.now(), |earlier| earlier.since);
         *failure = cause.map(|what| Dated { since, what });
+    }
+
+    pub(crate) fn is_reporting(&self) -> bool {
+        self.findings.lock().report_failure.is_none()
+    }
+
+    pub(crate) fn note_rival(&self, rival: Option<ClusterId>) {
+        self.findings.lock().rival = rival;
     }
 
     pub(crate) fn note_changed_cluster(&self, cluster: ClusterId) {
@@ -228,10 +258,10 @@ impl Host {
             .retain(|name, _| !existing.contains(name));
     }
 
-    /// What its operator should know now.
-    pub fn warnings(&self) -> HostWarnings {
+    /// `stranded_at` names the cluster at which the messages of a taker are stranded, if they are.
+    pub(crate) fn warnings(&self, stranded_at: impl Fn(ClusterId) -> Option<ClusterId>) -> HostWarnings {
         let now = self.clock.now();
-        let incomplete_topics = self.incomplete_topics();
+        let of_topics = self.warnings_of_topics(stranded_at);
         let mut findings = self.findings.lock();
         findings
             .changed_to
@@ -245,21 +275,61 @@ impl Host {
             changed_to: findings.changed_to.as_ref().map(|change| change.what),
             report_failure: lasting_failure.map(|failure| failure.what.clone()),
             refused_channels: findings.refused_channels.keys().cloned().collect(),
-            incomplete_topics,
+            rival: findings.rival,
             lacks_room: self.keeps() && findings.early_release_at.is_some_and(|at| now.since(at) < SHOWN_FOR),
+            ..of_topics
         }
     }
 
-    fn incomplete_topics(&self) -> Vec<String> {
+    fn warnings_of_topics(&self, stranded_at: impl Fn(ClusterId) -> Option<ClusterId>) -> HostWarnings {
         let now = self.clock.wall().as_nanos();
-        let mut names = Vec::new();
+        let mut warnings = HostWarnings::default();
         for (topic, progress) in self.topics() {
-            let found_at = progress.figures().and_then(|figures| figures.incomplete_at);
-            if found_at.is_some_and(|at| Duration::from_nanos(now.saturating_sub(at.0)) < INCOMPLETE_SHOWN_FOR) {
-                names.push(topic.to_string());
+            let Some(figures) = progress.figures() else { continue };
+            let found_ago = figures
+                .incomplete_at
+                .map(|at| Duration::from_nanos(now.saturating_sub(at.0)));
+            if found_ago.is_some_and(|ago| ago < INCOMPLETE_SHOWN_FOR) {
+                warnings.incomplete_topics.insert(topic.to_string());
+            }
+            if figures.copy_bytes > 0 && progress.is_forbidden.load(Ordering::Relaxed) {
+                warnings.forbidden_topics.push(topic.to_string());
+            }
+            for taker in figures.takers {
+                let Some(cluster) = stranded_at(taker.lineage).filter(|_| self.keeps()) else {
+                    continue;
+                };
+                if taker.has_copies {
+                    warnings.stranded_topics.insert(topic.to_string());
+                    warnings.stranded_at.insert(cluster);
+                    warnings.has_stranded_copies = true;
+                } else {
+                    warnings.incomplete_topics.insert(topic.to_string());
+                }
             }
         }
-        names.truncate(LISTED_MAX);
-        names
+        warnings
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nsquorum_environment::Environment;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_full_disk_leaves_room_for_some_copies_within_the_flag() {
+        for (keep_bytes, room) in [(1 << 30, 4 << 20), (1 << 10, 1 << 10)] {
+            let settings = HostSettings {
+                directory: ClusterId::new([1; 16]),
+                name: "web1".to_owned(),
+                keep_for: Some(Duration::MAX),
+                keep_bytes,
+            };
+            let host = Host::new(settings, Environment::system().clock);
+            host.set_spare_bytes(0);
+            assert_eq!(host.copy_bytes_max(), room);
+        }
     }
 }

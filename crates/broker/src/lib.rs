@@ -13,6 +13,7 @@
 //! [`LeaseEvent`]s back to the leader -> finished ranges of a later batch.
 
 mod admission;
+mod allegiance;
 mod allowances;
 mod broker;
 mod client_description;

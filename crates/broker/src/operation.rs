@@ -4,7 +4,7 @@ use nsquorum_api::export::{Page, PageStart};
 use nsquorum_api::{
     ChangeOptions, Effect, Error, ErrorCode, Id, Message, Read, Selection, SettingValues, TopicChange, TopicSettings,
 };
-use nsquorum_ids::FeatureLevel;
+use nsquorum_ids::{FeatureLevel, Gap, Mark, Witness};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_topic::{ChannelSetUp, SetUp, Setting, TopicState};
 
@@ -25,6 +25,11 @@ pub(crate) enum Operation {
     Export(PageStart),
     /// One step of reading a message's history.
     Trace(TraceRequest),
+    /// See [`TopicState::check_witness`].
+    CheckWitness {
+        witness: Witness,
+        mark: Mark,
+    },
 }
 
 /// What a consumer says over HTTP. It is answered by [`Answer::Settled`].
@@ -45,6 +50,7 @@ pub(crate) enum Answer {
     Sifted(Sifted),
     Page(Page),
     Traced(Traced),
+    Gap(Option<Gap>),
 }
 
 pub(crate) type OperationResult = Result<Answer, Error>;
@@ -74,6 +80,7 @@ impl Operation {
             Self::Find(..) => FeatureLevel::KEYS,
             Self::Export(_) => FeatureLevel::BACKUPS,
             Self::Trace(_) => FeatureLevel::HEALTH,
+            Self::CheckWitness { .. } => FeatureLevel::APPLICATIONS,
         }
     }
 

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 
 use nsquorum_api::Id;
 use nsquorum_api::forward::{ForwardAnswer, MessageMark, RefusedMessage};
-use nsquorum_ids::{Gap, Mark};
+use nsquorum_ids::{Gap, Mark, Original};
 use nsquorum_topic::{KeyError, NewestAccepted};
 use tokio::sync::oneshot;
 
@@ -151,6 +151,8 @@ pub enum Receipt {
         skipped: Vec<u64>,
         /// Those of them that it has ignored as conflicts.
         ignored: Vec<u64>,
+        /// Of those that it has dropped for their keys, if the sender keeps copies.
+        originals: Vec<Original>,
     },
     /// The mark of a forwarded request lies in this gap, so nothing of it was stored.
     InGap(Gap),
@@ -169,6 +171,7 @@ impl Receipt {
                 mark,
                 skipped,
                 ignored,
+                originals,
             } => {
                 answer.accepted = count.saturating_sub(refused.len()) as u64;
                 answer.refused.extend(refused.iter().map(|refusal| RefusedMessage {
@@ -178,6 +181,7 @@ impl Receipt {
                 answer.mark = mark;
                 answer.skipped = skipped;
                 answer.ignored = ignored;
+                answer.originals = originals;
             }
             Self::InGap(gap) => answer.gap = Some(gap),
             Self::OtherNewest(newest) => {

@@ -24,7 +24,7 @@ pub(crate) const RUNS_MAX: usize = 8;
 
 /// A topic's state takes so many deferred messages, and as many that came back, whatever memory the node has. Encoded
 /// they take 16 and 27 bytes each, and a checkpoint holds 1 GiB.
-const SET_ASIDE_MAX: u64 = 10_000_000;
+pub(crate) const SET_ASIDE_MAX: u64 = 10_000_000;
 
 /// Bounds of a topic at its leader.
 #[derive(Clone, Copy, Debug)]

@@ -102,7 +102,7 @@ pub trait Cluster: Send + Sync {
         request: Option<u64>,
     ) -> BoxFuture<'static, Result<(), ConsensusError>>;
 
-    /// Changes what is known of forwarding nodes. It needs feature level 14.
+    /// Changes what is known of forwarding nodes.
     fn change_hosts(&self, change: HostsChange) -> BoxFuture<'static, Result<(), ConsensusError>>;
 
     /// Resolves when everything that was in the metadata before this was called is applied here.

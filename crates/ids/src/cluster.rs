@@ -5,7 +5,13 @@ use std::fmt;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A cluster's number: 16 random bytes, written as 32 hex digits. Directories of different clusters are never mixed up.
+const RESTORED: [u8; 4] = [0xba, 0xc4, 0x0f, 0x01];
+const DRILL: [u8; 4] = [0xba, 0xc4, 0xd1, 0x11];
+
+/// A cluster's number: 16 bytes, written as 32 hex digits. Directories of different clusters are never mixed up.
+///
+/// A founded cluster's bytes are random. One that `restore` or `recover` has made has 4 random bytes, its
+/// [generation](ClusterIdentity::generation), and 4 bytes that say whether it is a drill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId([u8; 16]);
 
@@ -18,7 +24,42 @@ pub struct ClusterIdentity {
     pub lineage: ClusterId,
 }
 
+impl ClusterIdentity {
+    /// Of all restores by releases below feature level 15.
+    pub const UNKNOWN_GENERATION: u64 = 1;
+
+    /// Orders the clusters of one lineage. The founded one has 0, and a restored one the last id that its restore has
+    /// left out.
+    pub fn generation(self) -> u64 {
+        if self.id == self.lineage {
+            0
+        } else if self.id.0.ends_with(&RESTORED) {
+            self.id.stamp()
+        } else {
+            Self::UNKNOWN_GENERATION
+        }
+    }
+}
+
 impl ClusterId {
+    /// Makes this random id that of a restored cluster.
+    #[must_use]
+    pub fn restored(mut self, generation: u64, is_drill: bool) -> Self {
+        self.0[4..12].copy_from_slice(&generation.to_be_bytes());
+        self.0[12..].copy_from_slice(if is_drill { &DRILL } else { &RESTORED });
+        self
+    }
+
+    /// Of a [`restored`](Self::restored) id: its generation, which is the time of the restore in microseconds.
+    pub const fn stamp(self) -> u64 {
+        (u128::from_be_bytes(self.0) >> 32) as u64
+    }
+
+    /// Whether `restore --drill` has made the cluster.
+    pub fn is_drill(self) -> bool {
+        self.0.ends_with(&DRILL)
+    }
+
     /// The cluster of these bytes.
     pub const fn new(bytes: [u8; 16]) -> Self {
         Self(bytes)

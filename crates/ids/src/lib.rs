@@ -9,7 +9,7 @@ mod raft;
 mod versions;
 
 pub use cluster::{ClusterId, ClusterIdentity};
-pub use marks::{Gap, Mark};
+pub use marks::{Gap, Mark, Original, Witness};
 pub use node::{NodeId, NodeIncarnation};
 pub use raft::{FeatureLevel, GroupId, LogIndex, Term};
 pub use versions::{FEATURE_LEVEL, PROTOCOL_VERSIONS};

@@ -13,6 +13,25 @@ pub struct Mark {
     pub next_id: u64,
 }
 
+/// The last forwarded message for which a [`Mark`] was given. An old copy of a data directory gives the same marks
+/// again, but lacks their witnesses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Witness {
+    /// Its run.
+    pub run: u64,
+    /// Its number at the forwarding node.
+    pub number: u64,
+}
+
+/// The stored message because of which a forwarded one was dropped as a duplicate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Original {
+    /// The duplicate's number at the forwarding node.
+    pub number: u64,
+    /// The stored message's id at the cluster.
+    pub id: u64,
+}
+
 /// The marks whose messages a topic may lack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
@@ -59,6 +78,11 @@ impl Gap {
         after: Mark::without_log(0),
         last_id: u64::MAX,
     };
+
+    /// Whether `restore` or `recover` has left it. Any other gap is inferred from one mark, and has no end.
+    pub const fn is_recorded(&self) -> bool {
+        self.last_id != u64::MAX
+    }
 
     /// A restored log may end with entries that were never committed, and whose ids a later leader has given to other
     /// messages. So the marks of later terms are lost whatever their ids.

@@ -15,7 +15,7 @@
 //! | 10 | the steps of a backup's cut, and pages of an export; said only from feature level 12 on |
 //! | 11 | set-ups of topics, and forwarded requests; said only from feature level 13 on |
 //! | 12 | echoes that measure links, and turns to stop |
-//! | 13 | a node tells a topic's leader which publishes are overdue |
+//! | 13 | a node tells a topic's leader which publishes are overdue; from feature level 15 on, checks of witnesses |
 
 use std::ops::RangeInclusive;
 
@@ -58,6 +58,9 @@ impl FeatureLevel {
     /// which topics `apply` has created, lost commits, gaps and hosts; the events of a host's copies; version 9 of the
     /// state.
     pub const HEALTH: Self = Self::new(14);
+    /// The drop cause `Handled`; stranded copies and the originals of duplicates; a host's moves and processes, and
+    /// adoptions with a resend; version 10 of the state.
+    pub const APPLICATIONS: Self = Self::new(15);
 }
 
 /// The highest feature level that this release can apply: what a node announces. Leaders write at the cluster's level,
@@ -66,4 +69,4 @@ impl FeatureLevel {
 /// A new kind of entry, event or metadata command needs a new level, and so do a new field of a metadata command and
 /// another meaning of anything old. So does another encoding of a topic's state: releases with the same level compare
 /// digests of it.
-pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::HEALTH;
+pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::APPLICATIONS;

@@ -9,7 +9,7 @@ use nsquorum_broker::HostRecord;
 use nsquorum_environment::Monotonic;
 
 use crate::table::Now;
-use crate::wire::Contact;
+use crate::wire::{Contact, Rival};
 
 /// Six missed reports.
 const SILENT_AFTER: Duration = Duration::from_secs(60);
@@ -20,6 +20,10 @@ const FORGOTTEN_AFTER_MAX: Duration = Duration::from_secs(7 * 86_400);
 const CONTACTS_MAX: usize = 8192;
 /// In one report to the other nodes. The rest goes with the next one.
 const RELAYED_MAX: usize = 1024;
+/// A host of the rival has no record here, so all hosts' news of rivals share one contact.
+const RIVAL_KEY: &str = "rival";
+/// Two missed reports.
+const RIVAL_SHOWN_FOR: Duration = Duration::from_secs(35);
 
 #[derive(Debug)]
 struct Heard {
@@ -60,6 +64,23 @@ impl Contacts {
             self.unrelayed.insert(contact.key.clone());
         }
         self.hear(contact, now);
+    }
+
+    pub(crate) fn hear_of_rival(&mut self, rival: Rival, now: Now) {
+        let contact = Contact {
+            key: RIVAL_KEY.to_owned(),
+            rival: Some(rival),
+            ..Contact::default()
+        };
+        self.hear_directly(contact, now);
+    }
+
+    pub(crate) fn rival(&self, now: Monotonic) -> Option<Rival> {
+        let heard = self
+            .by_key
+            .get(RIVAL_KEY)
+            .filter(|heard| now.since(heard.at.at) < RIVAL_SHOWN_FOR)?;
+        heard.contact.as_ref()?.rival.clone()
     }
 
     pub(crate) fn take_unrelayed(&mut self) -> Vec<Contact> {
@@ -115,7 +136,7 @@ fn known_host(record: &HostRecord, heard: Option<&Heard>, topic_restores: u64, n
         _ if is_silent => HostState::Unknown,
         None => HostState::Unknown,
         Some(contact) if contact.keeps && contact.resent_for != Some(topic_restores) => HostState::Resending,
-        Some(_) if has_backlog => HostState::Backlog,
+        Some(contact) if has_backlog || !contact.holdings.incomplete_topics.is_empty() => HostState::Backlog,
         Some(_) => HostState::Ok,
     };
     let row = Host {
@@ -161,6 +182,7 @@ mod tests {
                 name: name.to_owned(),
                 has_backlog,
                 is_incomplete: false,
+                process: None,
             };
             records.insert(name.to_owned(), record);
         }

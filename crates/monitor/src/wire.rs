@@ -6,6 +6,7 @@ use nsquorum_api::host_report::{ChannelOfTopic, Holdings};
 use nsquorum_api::v1::{Client, Finding, GetClients};
 use nsquorum_api::{LimitUse, RefusedAccount, Timestamp};
 use nsquorum_broker::{RefusedPublishes, TimedOutPublishes, TopicFigures};
+use nsquorum_ids::ClusterId;
 use serde::{Deserialize, Serialize};
 
 /// What a node says of itself.
@@ -101,6 +102,17 @@ pub(crate) struct Contact {
     /// It has resent for the restore of this cluster, if any, and for so many restores of topics.
     pub(crate) resent_for: Option<u64>,
     pub(crate) missing_channels: Vec<ChannelOfTopic>,
+    /// Only in the one contact that stands for no host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) rival: Option<Rival>,
+}
+
+/// A second cluster of this one's lineage.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Rival {
+    pub(crate) cluster: ClusterId,
+    /// The host that reaches both. Untrusted.
+    pub(crate) host: String,
 }
 
 /// What was seen of a channel over time. It travels with the figures, so that the next leader goes on with it.

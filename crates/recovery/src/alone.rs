@@ -33,9 +33,17 @@ pub struct GroupsLeft {
     pub resends: bool,
 }
 
-/// Makes a stopped node the only replica of all groups in its store. Returns the node's last incarnation that the logs
-/// know of. This is the part of [`begin_anew`](crate::begin_anew) that needs no files, so simulated clusters run it
-/// too.
+/// What the old cluster may have used.
+#[derive(Clone, Copy, Debug)]
+pub struct LastUsed {
+    /// The node's last incarnation that the logs know of.
+    pub incarnation: NodeIncarnation,
+    /// New messages get higher ids.
+    pub id: u64,
+}
+
+/// Makes a stopped node the only replica of all groups in its store. This is the part of
+/// [`begin_anew`](crate::begin_anew) that needs no files, so simulated clusters run it too.
 ///
 /// # Errors
 /// See [`RecoveryError`].
@@ -44,7 +52,7 @@ pub fn go_on_alone(
     node: NodeId,
     groups: GroupsLeft,
     now: WallTime,
-) -> Result<NodeIncarnation, RecoveryError> {
+) -> Result<LastUsed, RecoveryError> {
     let GroupsLeft {
         with_log,
         left_out,
@@ -89,7 +97,10 @@ pub fn go_on_alone(
     let at = lead(&log, node, |at| vec![beginning.metadata_entry(at)]);
     log.save_committed(at);
     durably(|done| store.flush(done))?;
-    Ok(last_known)
+    Ok(LastUsed {
+        incarnation: last_known,
+        id: beginning.ids_used,
+    })
 }
 
 /// Every id up to here may have been used. Ids count messages, and clocks microseconds: no topic has had more than a

@@ -31,6 +31,8 @@ pub enum Occasion {
         address: Option<String>,
         /// Whether forwarding nodes should resend what came after the backup.
         resends: bool,
+        /// Whether forwarding nodes must not take it for their cluster.
+        is_drill: bool,
     },
 }
 
@@ -84,6 +86,10 @@ pub fn begin_anew(
         take_over(&store, survivor, &keys, groups.collect())?;
     }
     let resends = !matches!(occasion, Occasion::Restore { resends: false, .. });
+    let is_drill = match occasion {
+        Occasion::LostMajority => old_cluster.is_drill(),
+        Occasion::Restore { is_drill, .. } => is_drill,
+    };
     let address = match occasion {
         Occasion::LostMajority => own_address(&store, &identity)?,
         Occasion::Restore { address, .. } => address,
@@ -95,14 +101,15 @@ pub fn begin_anew(
         cluster: old_cluster,
         resends,
     };
-    let last_known = go_on_alone(&store, node, groups, environment.clock.wall())?.max(identity.incarnation);
+    let last_used = go_on_alone(&store, node, groups, environment.clock.wall())?;
+    let last_known = last_used.incarnation.max(identity.incarnation);
 
     let member = |address: &String| Member {
         node: node.get(),
         address: address.clone(),
     };
     let members: Vec<Member> = address.iter().map(member).collect();
-    let cluster = new_cluster(environment.random.as_ref());
+    let cluster = new_cluster(environment.random.as_ref()).restored(last_used.id, is_drill);
     nsquorum_storage::begin_anew(&path, cluster, members, last_known)?;
     store.close()?;
     Ok(NewCluster {

@@ -27,7 +27,7 @@ mod survey_text;
 mod topic_copy;
 mod verdict;
 
-pub use alone::{GroupsLeft, go_on_alone};
+pub use alone::{GroupsLeft, LastUsed, go_on_alone};
 pub use beginning::{NewCluster, Occasion, RESTORE, begin_anew};
 pub use error::RecoveryError;
 pub use survey::{Remains, Survey, TopicRemains};

@@ -7,9 +7,11 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::BufMut;
-use nsquorum_ids::{ClusterId, Gap, Mark};
+use nsquorum_ids::{ClusterId, Gap, Mark, Original, Witness};
 
-use crate::format::{FormatError, Reader};
+use crate::deferral::Deferrals;
+use crate::format::{FormatError, Reader, read_cluster};
+use crate::originals::Originals;
 use crate::{FirstVerdicts, LogTime, RunId, Seq, SeqSet};
 
 const LOTS_MAX: usize = 256;
@@ -21,6 +23,15 @@ pub struct Acknowledgement {
     pub lineage: ClusterId,
     /// From the cluster's answer.
     pub mark: Mark,
+}
+
+/// A lineage that has taken messages of the topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Taker {
+    /// The lineage, or the cluster that a [`Strand`](crate::CopyEvent::Strand) has named.
+    pub lineage: ClusterId,
+    /// False if all their copies are released.
+    pub has_copies: bool,
 }
 
 /// Which copies may stay.
@@ -36,8 +47,10 @@ pub struct CopyLimits {
 pub(crate) struct Lot {
     pub(crate) numbers: SeqSet,
     pub(crate) bytes: u64,
-    /// These three are of its last request.
+    /// These four are of its last request.
     pub(crate) run: RunId,
+    /// `None` before version 10 of the state.
+    pub(crate) witness: Option<Witness>,
     pub(crate) acknowledgement: Acknowledgement,
     pub(crate) time: LogTime,
 }
@@ -51,6 +64,7 @@ pub struct Copies {
     numbers: SeqSet,
     /// Of the last lot that was released.
     released: Option<Acknowledgement>,
+    released_witness: Option<Witness>,
     incomplete_at: Option<LogTime>,
     /// One past the last copy that was ever reopened.
     resend_end: Seq,
@@ -59,6 +73,20 @@ pub struct Copies {
     /// Reopened, and not taken again since.
     reopened: SeqSet,
     pub(crate) verdicts: FirstVerdicts,
+    originals: Originals,
+    /// Apart from the topic's, so that they do not count towards its limit.
+    pub(crate) deferrals: Deferrals,
+}
+
+fn encode_witness(witness: Option<Witness>, out: &mut Vec<u8>) {
+    out.put_u64_le(witness.map_or(0, |witness| witness.run));
+    out.put_u64_le(witness.map_or(0, |witness| witness.number));
+}
+
+fn decode_witness(reader: &mut Reader<'_>) -> Result<Option<Witness>, FormatError> {
+    let run = reader.u64("a witness")?;
+    let number = reader.u64("a witness")?;
+    Ok((number > 0).then_some(Witness { run, number }))
 }
 
 impl Acknowledgement {
@@ -78,10 +106,8 @@ impl Acknowledgement {
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
         let what = "the cluster's mark";
-        let mut lineage = [0; 16];
-        lineage.copy_from_slice(reader.take(16, what)?);
         Ok(Self {
-            lineage: ClusterId::new(lineage),
+            lineage: read_cluster(reader)?,
             mark: Mark {
                 epoch: reader.u64(what)?,
                 term: reader.u64(what)?,
@@ -120,6 +146,69 @@ impl Copies {
             .map(|lot| lot.acknowledgement)
             .chain(self.released);
         Some(newest_first.find(|found| found.lineage == lineage)?.mark)
+    }
+
+    /// Of the [`latest_mark`](Self::latest_mark).
+    pub fn latest_witness(&self, lineage: ClusterId) -> Option<Witness> {
+        match self.lots.iter().rfind(|lot| lot.acknowledgement.lineage == lineage) {
+            Some(lot) => lot.witness,
+            None if self.released?.lineage == lineage => self.released_witness,
+            None => None,
+        }
+    }
+
+    /// Of the copies, and of the last released ones. A resend of all that a lineage has taken removes it.
+    pub fn takers(&self) -> Vec<Taker> {
+        let mut takers: Vec<Taker> = Vec::new();
+        let mut note = |lineage: ClusterId, has_copies: bool| {
+            if takers.iter().all(|taker| taker.lineage != lineage) {
+                takers.push(Taker { lineage, has_copies });
+            }
+        };
+        for lot in &self.lots {
+            note(lot.acknowledgement.lineage, true);
+        }
+        if let Some(released) = self.released.filter(|released| Gap::EVERYTHING.contains(released.mark)) {
+            note(released.lineage, false);
+        }
+        takers
+    }
+
+    /// If a cluster of this lineage has dropped the copy: the id of the message that had its key.
+    pub fn original_of(&self, seq: Seq, lineage: ClusterId) -> Option<u64> {
+        self.originals.of(seq, lineage)
+    }
+
+    /// When a deferred copy is due, also after it was reopened.
+    pub fn due_of(&self, seq: Seq) -> Option<LogTime> {
+        self.deferrals.due_of(seq)
+    }
+
+    /// The copies that are not due yet. Each takes memory.
+    pub fn deferred_count(&self) -> u64 {
+        self.deferrals.len() as u64
+    }
+
+    pub(crate) fn add_originals(&mut self, lineage: ClusterId, originals: &[Original]) {
+        for original in originals {
+            let seq = Seq::new(original.number);
+            if self.numbers.contains(seq) {
+                self.originals.add(seq, lineage, original.id);
+            }
+        }
+    }
+
+    pub(crate) fn strand(&mut self, taker: ClusterId, lineage: ClusterId, gap: &Gap) {
+        let of_lots = self.lots.iter_mut().map(|lot| &mut lot.acknowledgement);
+        for acknowledgement in of_lots.chain(&mut self.released) {
+            if acknowledgement.is_in(lineage, gap) {
+                acknowledgement.lineage = taker;
+            }
+        }
+    }
+
+    pub(crate) const fn note_incomplete(&mut self, wall_time: LogTime) {
+        self.incomplete_at = Some(wall_time);
     }
 
     /// What the wall clock showed when the cluster last lacked messages whose copies were released.
@@ -173,22 +262,28 @@ impl Copies {
         while let Some(oldest) = self.lots.front() {
             let age = Duration::from_nanos(now.get().saturating_sub(oldest.time.get()));
             if age < limits.age_max && self.bytes() <= limits.bytes_max {
-                return;
+                break;
             }
             self.release_oldest();
         }
+        self.originals
+            .retain(|seq, _| self.numbers.contains(seq) || self.reopened.contains(seq));
     }
 
     fn release_oldest(&mut self) {
         if let Some(oldest) = self.lots.pop_front() {
             self.numbers = self.numbers.split_off_missing(&oldest.numbers);
             self.verdicts.forget(&oldest.numbers);
+            for range in oldest.numbers.ranges() {
+                self.deferrals.forget(range);
+            }
             self.released = Some(oldest.acknowledgement);
+            self.released_witness = oldest.witness;
         }
     }
 
-    /// Takes out the copies that the cluster may lack. Afterwards no mark lies in the gap.
-    pub(crate) fn take_lost(&mut self, lineage: ClusterId, gap: &Gap, wall_time: LogTime) -> SeqSet {
+    /// Takes out the copies that the cluster may lack.
+    pub(crate) fn take_lost(&mut self, lineage: ClusterId, gap: &Gap) -> SeqSet {
         let mut lost = SeqSet::default();
         for lot in std::mem::take(&mut self.lots) {
             if !lot.acknowledgement.is_in(lineage, gap) {
@@ -205,15 +300,27 @@ impl Copies {
         if let Some(last) = lost.last() {
             self.resend_end = self.resend_end.max(last.next());
         }
+        if !gap.is_recorded() && self.originals.is_of(lineage) {
+            // The cluster may have given the ids behind the last mark that it has to other messages.
+            let kept_mark = self.latest_mark(lineage).filter(|mark| !gap.contains(*mark));
+            let end = kept_mark.map_or(0, |mark| mark.next_id);
+            self.originals
+                .retain(|seq, id| id < end || !self.reopened.contains(seq));
+        }
+        lost
+    }
+
+    /// Notes a loss if the mark of the released copies lies in the gap, and moves that mark out of it.
+    pub(crate) fn lose_released(&mut self, lineage: ClusterId, gap: &Gap, wall_time: LogTime) {
         if self.released.is_some_and(|released| released.is_in(lineage, gap)) {
-            self.incomplete_at = Some(wall_time);
+            self.note_incomplete(wall_time);
+            self.released_witness = None;
             // Earlier copies were released too, which a restore of an older backup would need.
             self.released = Some(Acknowledgement {
                 lineage,
                 mark: gap.after,
             });
         }
-        lost
     }
 
     /// The copies of a lost lot that were first judged by a topic which may have lacked a part of the restored log.
@@ -238,10 +345,11 @@ impl Copies {
     }
 
     pub(crate) fn encoded_bytes_max(&self) -> u64 {
-        const FIXED: u64 = 80;
-        const LOT: u64 = 128;
+        const FIXED: u64 = 104;
+        const LOT: u64 = 144;
+        let of_single_copies = self.originals.encoded_bytes_max() + 16 * self.deferred_count();
         let of_resends = self.reopened.size_estimate() + self.verdicts.size_estimate();
-        FIXED + LOT * self.lots.len() as u64 + self.numbers.encoded_bytes_max() + of_resends
+        FIXED + LOT * self.lots.len() as u64 + self.numbers.encoded_bytes_max() + of_resends + of_single_copies
     }
 
     /// `u16 lots, each the number set, u64 bytes, u64 run, its mark, u64 log time; u8 1 if a released mark follows;
@@ -275,6 +383,7 @@ impl Copies {
                 numbers: SeqSet::decode(reader)?,
                 bytes: reader.u64(what)?,
                 run: RunId::new(reader.u64(what)?),
+                witness: None,
                 acknowledgement: Acknowledgement::decode(reader)?,
                 time: LogTime::new(reader.u64(what)?),
             });
@@ -289,5 +398,26 @@ impl Copies {
         copies.reopened = SeqSet::decode(reader)?;
         copies.verdicts = FirstVerdicts::decode(reader)?;
         Ok(copies)
+    }
+
+    /// What version 10 adds: `the witness of each lot and of the released mark, each u64 run, u64 number or 0; the
+    /// originals; the deferrals`.
+    pub(crate) fn encode_additions(&self, out: &mut Vec<u8>) {
+        for lot in &self.lots {
+            encode_witness(lot.witness, out);
+        }
+        encode_witness(self.released_witness, out);
+        self.originals.encode(out);
+        self.deferrals.encode(out);
+    }
+
+    pub(crate) fn decode_additions(&mut self, reader: &mut Reader<'_>) -> Result<(), FormatError> {
+        for lot in &mut self.lots {
+            lot.witness = decode_witness(reader)?;
+        }
+        self.released_witness = decode_witness(reader)?;
+        self.originals = Originals::decode(reader)?;
+        self.deferrals = Deferrals::decode(reader)?;
+        Ok(())
     }
 }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::BufMut;
 
 use crate::format::{FormatError, Reader};
-use crate::{LogTime, Seq};
+use crate::{LogTime, Seq, SeqRange};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Deferrals {
@@ -59,6 +59,23 @@ impl Deferrals {
             .filter(|(seq, _)| *seq < floor)
         {
             self.due.remove(&seq);
+            self.by_due.remove(&(due, seq));
+        }
+    }
+
+    /// Takes the released messages of a range out of `other`.
+    pub(crate) fn take_from(&mut self, other: &mut Self, range: SeqRange) {
+        for (seq, due) in other.due.extract_if(range.first()..=range.last(), |_, _| true) {
+            other.by_due.remove(&(due, seq));
+            if let Some(earlier) = self.due.insert(seq, due) {
+                self.by_due.remove(&(earlier, seq));
+            }
+            self.by_due.insert((due, seq));
+        }
+    }
+
+    pub(crate) fn forget(&mut self, range: SeqRange) {
+        for (seq, due) in self.due.extract_if(range.first()..=range.last(), |_, _| true) {
             self.by_due.remove(&(due, seq));
         }
     }

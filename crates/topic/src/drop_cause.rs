@@ -1,4 +1,6 @@
-//! Why a channel is done with messages that no consumer has finished.
+//! Why a channel is done with messages, where a plain FIN would say the wrong thing.
+
+use nsquorum_ids::FeatureLevel;
 
 /// The cause of an [`Event::Drop`](crate::Event::Drop).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -15,17 +17,28 @@ pub enum DropCause {
     Unreadable = 5,
     /// The cluster has refused them, and the forwarding node keeps no dead letters.
     Refused = 6,
+    /// They have failed often, and a consumer that cannot have given them up has finished them. They count as consumed.
+    Handled = 7,
 }
 
 impl DropCause {
-    const ALL: [Self; 6] = [
+    const ALL: [Self; 7] = [
         Self::Emptied,
         Self::SampledOut,
         Self::Overflow,
         Self::OtherChannel,
         Self::Unreadable,
         Self::Refused,
+        Self::Handled,
     ];
+
+    /// Below this level the log has a FIN instead.
+    pub(crate) const fn feature_level(self) -> FeatureLevel {
+        match self {
+            Self::Handled => FeatureLevel::APPLICATIONS,
+            _ => FeatureLevel::HEALTH,
+        }
+    }
 
     /// Stands for it in the log and between nodes. Never 0.
     pub const fn number(self) -> u8 {

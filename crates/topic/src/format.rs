@@ -3,6 +3,7 @@
 //! Every length is checked before it is used, and no read allocates more than the input holds: the bytes may come from
 //! a damaged disk or a faulty peer.
 
+use nsquorum_ids::ClusterId;
 use nsquorum_protocol::ChannelName;
 use thiserror::Error;
 
@@ -109,4 +110,10 @@ impl<'a> Reader<'a> {
 /// Reads a channel name of `len` bytes.
 pub(crate) fn read_name(reader: &mut Reader<'_>, len: usize) -> Result<ChannelName, FormatError> {
     ChannelName::try_from(reader.take(len, "channel name")?).map_err(|_| FormatError::Value { what: "channel name" })
+}
+
+pub(crate) fn read_cluster(reader: &mut Reader<'_>) -> Result<ClusterId, FormatError> {
+    let mut bytes = [0; 16];
+    bytes.copy_from_slice(reader.take(16, "a cluster's id")?);
+    Ok(ClusterId::new(bytes))
 }

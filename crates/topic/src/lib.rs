@@ -37,6 +37,7 @@ mod log_clock;
 mod message_ids;
 mod milestones;
 mod numbers;
+mod originals;
 mod pacing;
 mod past_clocks;
 mod range;
@@ -58,7 +59,7 @@ pub use batch::{
     RetainedMessage, SeekTarget,
 };
 pub use channel::{CLIENTS_ATTEMPTS_MAX, Channel, Exception, LateFinishes};
-pub use copies::{Acknowledgement, Copies, CopyLimits};
+pub use copies::{Acknowledgement, Copies, CopyLimits, Taker};
 pub use dead_letters::{DeadLetters, Death};
 pub use digest::Digest;
 pub use drop_cause::DropCause;

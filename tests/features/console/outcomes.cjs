@@ -3,6 +3,7 @@ const assert = require("node:assert/strict");
 
 const { act } = require("./actions.cjs");
 const { until } = require("./cluster.cjs");
+const { consume } = require("./consumer.cjs");
 const { createTopic, fail, hostile, shown } = require("./workload.cjs");
 
 const topic = "receipts";
@@ -13,10 +14,12 @@ async function givenUp({ tab, cluster }) {
   await createTopic(cluster, topic, [PRINTER.channel, "archive"], { keep: "1h", http_receive: "on" });
   await cluster.publish({ topic }, "one");
   const retry = { action: "retry", delay: "0s", reason: hostile("why") };
-  for (let attempt = 1; attempt <= 5; attempt++) await fail(cluster, PRINTER, 1, retry);
-  const [id] = await fail(cluster, PRINTER, 1, { action: "finish" });
+  const [id] = await fail(cluster, PRINTER, 1, retry);
+  for (let attempt = 2; attempt <= 5; attempt++) await fail(cluster, PRINTER, 1, retry);
+  const library = consume(cluster.nodes[0], { ...PRINTER, name: "printer" });
   await cluster.act({ kind: "empty_channel", topic, channel: "archive" });
   await until("it is listed", async () => (await listed()) === 1);
+  library.destroy();
 
   await tab.go("dead");
   await tab.checkAll();

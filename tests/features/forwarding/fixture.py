@@ -5,6 +5,7 @@ import contextlib
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -17,7 +18,7 @@ from harness.http_client import call, get_json
 from harness.nodes import Node
 from harness.processes import PATIENCE_S
 from harness.repository import CERTIFICATE_FOLDER
-from harness.waiting import until
+from harness.waiting import until, wait_for
 
 from link import Link
 
@@ -127,6 +128,14 @@ class Queue(Node):
     def hosts(self):
         """At a cluster: the states of its hosts, by name."""
         return {host["name"]: host["state"] for host in self.rows("hosts", "list")}
+
+    def id_to_adopt(self, cause):
+        """What `status` names as the way out of this cause."""
+
+        def found():
+            return re.search(rf"{cause}.*?hosts adopt (\w+)", " ".join(self.ask("status").stdout.split()))
+
+        return wait_for("the way out", found)[1]
 
     def may_retire(self):
         [node] = get_json(self.http, "/api/v1/nodes")["items"]

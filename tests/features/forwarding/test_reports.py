@@ -1,6 +1,7 @@
 """What the cluster knows of its hosts."""
 
 import json
+import shutil
 import unittest
 import urllib.error
 import urllib.request
@@ -32,6 +33,21 @@ class Reports(SharedNodesTest):
         self.assertEqual(self.cluster.hosts()["stuck"], "backlog")
         self.cluster.ask("hosts", "forget", "stuck")
         self.assertNotIn("stuck", self.cluster.hosts())
+
+    def test_a_host_that_returns_under_another_name_is_listed_once_and_its_clone_beside_it(self):
+        def names():
+            return sorted(name for name in self.cluster.hosts() if name.startswith("box"))
+
+        host = self.site.host(self.link.url, "--node-name=box1", name="box")
+        until_equal(names, ["box1"])
+        host.kill()
+        clone = self.site.node("clone")
+        shutil.copytree(host.data, clone.data)
+        host.serve(f"--forward-to={self.link.url}", "--node-name=box2")
+        until_equal(names, ["box2"])
+        host.kill()
+        clone.serve(f"--forward-to={self.link.url}", "--node-name=box3")
+        until_equal(names, ["box2", "box3"])
 
     def test_a_refused_channel_is_reported_until_the_cluster_has_it(self):
         self.host.publish(self.topic, ["first"])
@@ -71,6 +87,25 @@ class Reports(SharedNodesTest):
 
 
 class Rights(unittest.TestCase):
+    def test_a_topic_without_a_right_holds_a_host_up_only_after_a_restore(self):
+        site = self.enterContext(Site())
+        cluster = site.cluster(*site.accounts(ops="--role=operator", old="--publish=drafts", new="--publish=invoices"))
+        cluster.access.append(f"--token-file={site.folder / 'ops.token'}")
+        cluster.create("drafts")
+        cluster.ask("backup", f"--to={site.folder / 'vault'}")
+        token = site.folder / "old.token"
+        host = site.host(f"http://{cluster.http}", KEEP, f"--forward-token-file={token}", "--node-name=web")
+        host.publish("drafts", ["draft"])
+        host.until_forwarded("drafts")
+        host.process.stop()
+        shutil.copy(site.folder / "new.token", token)
+        host.restart()
+        until_equal(cluster.hosts, {"web": "ok"})
+        self.assertFalse(host.may_retire())
+        cluster.restore(site.folder / "vault")
+        wait_for("the warning", lambda: "drafts" in host.advice().get("not_reporting", ""))
+        until_equal(cluster.hosts, {"web": "resending"})
+
     def test_a_report_needs_a_right_to_publish_and_changes_only_the_accounts_own_hosts(self):
         site = self.enterContext(Site())
         cluster = site.node("cluster")

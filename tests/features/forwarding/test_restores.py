@@ -1,11 +1,11 @@
 """What hosts do when their cluster is restored, recovered or replaced."""
 
 import json
-import re
 import shutil
 import time
 import unittest
 
+from harness.http_client import get_json
 from harness.nodes import seed_flags
 from harness.waiting import wait_for
 
@@ -80,6 +80,7 @@ class Restores(unittest.TestCase):
         self.assert_stored(EARLY + NEW)
         for node in (self.host, self.cluster):
             wait_for("the warning", lambda node=node: "invoices" in node.advice().get("resend_incomplete", ""))
+        until_equal(lambda: list(self.cluster.hosts().values()), ["backlog"])
 
     def test_a_host_with_copies_may_not_go_while_its_cluster_is_away(self):
         self.begin(KEEP, "--forward-drain=1s")
@@ -98,6 +99,35 @@ class Restores(unittest.TestCase):
         self.cluster.restart()
         self.assertEqual(self.host.process.stop(), 0)
         self.assertEqual(self.cluster.bodies("invoices"), EARLY + LATE + NEW)
+
+    def test_an_idle_host_finds_an_old_copy_that_has_given_its_ids_again_and_nothing_is_backdated(self):
+        self.begin(KEEP)
+        self.cluster.process.stop()
+        old = self.site.node("old")
+        shutil.copytree(self.cluster.data, old.data)
+        self.cluster.restart()
+        for body in NEW:
+            self.forward([body])
+        direct = numbered(9, "direct")
+        old.serve()
+        old.publish("invoices", direct)
+        old.process.stop()
+        self.start_cluster_on(old.data)
+        until_equal(lambda: self.cluster.bodies("invoices"), EARLY + LATE + direct + NEW)
+        timestamps = [message["timestamp"] for message in self.cluster.messages("invoices")]
+        self.assertEqual(timestamps, sorted(timestamps))
+
+    def test_a_deferred_copy_keeps_its_delay_and_a_restored_history_is_not_complete(self):
+        self.begin(KEEP)
+        self.host.post("/pub", "reminder", topic="invoices", defer=3_000_000)
+        self.host.until_forwarded("invoices")
+        self.cluster.restore(self.vault)
+        self.assert_stored([*EARLY, *LATE, "reminder"])
+        first, *_, last = self.cluster.messages("invoices")
+        self.assertEqual(last["state"], "deferred")
+        for message in (first, last):
+            place = get_json(self.cluster.http, f"/api/v1/message?topic=invoices&id={message['id']}")["channels"][0]
+            self.assertEqual(place["history_complete"], message is last)
 
     def test_the_preview_of_a_delete_counts_the_copies(self):
         self.begin(KEEP)
@@ -125,19 +155,20 @@ class Restores(unittest.TestCase):
 
     def adopt_at_stranger(self):
         self.replace_cluster()
-        waiting = self.id_to_adopt("unrelated cluster")
+        waiting = self.host.id_to_adopt("unrelated cluster")
         self.assertEqual((self.cluster.stats("invoices"), self.cluster.hosts()), (None, {}))
         self.cluster.create("invoices")
         self.cluster.ask("hosts", "adopt", waiting)
-        self.assert_stored(NEW)
+        self.host.until_forwarded("invoices")
+        self.assertEqual(self.cluster.bodies("invoices"), NEW)
+        self.assertFalse(self.host.may_retire())
 
-    def id_to_adopt(self, cause):
-        """What the host's status names when it waits for this cause."""
-
-        def found():
-            return re.search(rf"{cause}.*hosts adopt (\w+)", " ".join(self.host.ask("status").stdout.split()))
-
-        return wait_for("the way out", found)[1]
+    def test_an_adoption_with_a_resend_brings_the_copies_before_the_backlog(self):
+        self.begin(KEEP)
+        self.replace_cluster()
+        self.cluster.create("invoices")
+        self.cluster.ask("hosts", "adopt", self.host.id_to_adopt("unrelated cluster"), "--resend")
+        self.assert_stored(EARLY + LATE + NEW)
 
     def test_a_host_that_returns_resends_what_the_stranger_took_and_stays(self):
         self.begin(KEEP)
@@ -146,11 +177,11 @@ class Restores(unittest.TestCase):
         stranger = shutil.copytree(self.cluster.data, self.site.folder / "stranger")
         self.cluster.restore(self.vault)
         self.host.publish("invoices", ["last"])
-        self.cluster.ask("hosts", "adopt", self.id_to_adopt("earlier cluster"))
+        self.cluster.ask("hosts", "adopt", self.host.id_to_adopt("earlier cluster"))
         self.assert_stored([*EARLY, *LATE, *NEW, "last"])
         self.start_cluster_on(stranger)
         self.host.publish("invoices", ["later"])
-        self.id_to_adopt("earlier cluster")
+        self.host.id_to_adopt("earlier cluster")
         self.assertEqual(self.cluster.bodies("invoices"), NEW)
 
     def test_a_key_that_was_reused_after_its_window_is_resent_and_a_retry_is_not(self):
@@ -233,14 +264,14 @@ class Restores(unittest.TestCase):
         self.cluster.kill()
         second = shutil.copytree(self.cluster.data, self.site.folder / "second")
         self.start_cluster_on(first)
-        self.cluster.ask("hosts", "adopt", self.id_to_adopt("earlier cluster"))
+        self.cluster.ask("hosts", "adopt", self.host.id_to_adopt("earlier cluster"))
         self.assert_stored(EARLY + LATE + NEW)
         self.start_cluster_on(second)
         self.host.publish("invoices", ["last"])
-        self.id_to_adopt("earlier cluster")
+        self.host.id_to_adopt("earlier cluster")
         self.host.kill()
         self.host.restart()
-        waiting = self.id_to_adopt("earlier cluster")
+        waiting = self.host.id_to_adopt("earlier cluster")
         self.assertEqual(self.cluster.bodies("invoices"), NEW)
         self.cluster.ask("hosts", "adopt", waiting)
         wait_for("the last message", lambda: "last" in self.cluster.bodies("invoices"))

@@ -61,7 +61,11 @@ fn ending(event: &Event, level: FeatureLevel, old: Standing, new: Standing) -> E
     match event {
         Event::Finish { .. } if level < FeatureLevel::HEALTH => Ending::Unknown,
         Event::Finish { .. } if new.is_listed => Ending::GivenUp,
-        Event::Finish { .. } => Ending::Consumed,
+        Event::Finish { .. }
+        | Event::Drop {
+            cause: DropCause::Handled,
+            ..
+        } => Ending::Consumed,
         Event::Drop { cause, .. } => Ending::Dropped(*cause),
         Event::Seek { .. } => Ending::SkippedBySeek,
         _ if old.is_dead => Ending::Discarded,

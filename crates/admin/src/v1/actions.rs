@@ -35,6 +35,7 @@ fn refuse_rest(rest: &Action) -> Result<(), Error> {
         ("ids", rest.ids.is_some()),
         ("with_withdrawn", rest.with_withdrawn),
         ("given_up", rest.given_up),
+        ("resend", rest.resend),
         ("count", rest.count.is_some()),
         ("to", rest.to.is_some()),
         ("settings", !rest.settings.is_empty()),
@@ -282,7 +283,10 @@ impl Admin {
             },
             Kind::DisconnectClient => return Err(invalid("that changes neither a topic nor a node")),
             Kind::AdoptHosts => match ClusterId::parse(&take(&mut action.cluster, "cluster")?) {
-                Some(cluster) => Change::AdoptHosts(cluster),
+                Some(cluster) => Change::AdoptHosts {
+                    cluster,
+                    resends: std::mem::take(&mut action.resend),
+                },
                 None => {
                     return Err(invalid(
                         "a cluster's id has 32 hex digits; `nsquorum status` at a host names it",

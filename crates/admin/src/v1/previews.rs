@@ -15,17 +15,9 @@ pub(super) fn described(action: &Action, effect: &Effect) -> (String, String, Op
     };
     let (label, words) = words(action, effect);
     let estimate = " Until all nodes are upgraded this may count too little, and the action may still be refused.";
-    let words = words + caution(action) + &losses(action, effect) + if effect.estimated { estimate } else { "" };
+    let caution = action.caution().map(|text| format!(" {text}")).unwrap_or_default();
+    let words = words + &caution + &losses(action, effect) + if effect.estimated { estimate } else { "" };
     (label, words, confirm.map(text))
-}
-
-fn caution(action: &Action) -> &'static str {
-    if action.kind == Kind::Redrive && action.given_up {
-        " Some may have succeeded at their last attempt, and later messages may have overtaken them. Set \
-         max_attempts first: a message that crashes its consumer comes back too."
-    } else {
-        ""
-    }
 }
 
 fn text(field: &Option<String>) -> String {
@@ -98,8 +90,13 @@ fn settings(action: &Action, effect: &Effect) -> String {
 
 fn of_hosts(action: &Action, effect: &Effect) -> (String, String) {
     if action.kind == Kind::AdoptHosts {
-        let words = "They forward their backlogs here unless their own cluster answers. Hosts that have forwarded \
-                     here before also resend what they have forwarded elsewhere since.";
+        let words = if action.resend {
+            "They resend here what that cluster has taken, also what was finished or deleted since, but not what \
+             `restore --no-resend` has left out. Then they forward their backlogs, unless their own cluster answers."
+        } else {
+            "They forward their backlogs here unless their own cluster answers. Hosts that have forwarded here before \
+             also resend what unrelated clusters have taken since."
+        };
         return (
             format!("Adopt the hosts of {}", text(&action.cluster)),
             words.to_owned(),

@@ -116,6 +116,9 @@ pub struct Action {
     /// Lets a redrive or a discard act on the given-up messages, instead of the dead letters.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub given_up: bool,
+    /// Lets adopted hosts resend what the other cluster has taken.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub resend: bool,
     /// For the audit trail.
     pub reason: Option<String>,
     /// Only answers what would happen.
@@ -164,6 +167,14 @@ pub struct ActionQuery {
 }
 
 impl Action {
+    /// What its preview warns of, whatever it changes.
+    pub fn caution(&self) -> Option<&'static str> {
+        (self.kind == ActionKind::Redrive && self.given_up).then_some(
+            "Some may have succeeded at their last attempt, and later messages may have overtaken them. Set \
+             max_attempts first: a message that crashes its consumer comes back too.",
+        )
+    }
+
     /// An action without any field.
     pub const fn new(kind: ActionKind) -> Self {
         Self {
@@ -183,6 +194,7 @@ impl Action {
             ids: None,
             with_withdrawn: false,
             given_up: false,
+            resend: false,
             reason: None,
             dry_run: false,
             as_of: None,
@@ -250,6 +262,7 @@ impl Action {
                 .map(|id| format!("--id={id}")),
         );
         flags.extend(self.given_up.then(|| "--given-up".to_owned()));
+        flags.extend(self.resend.then(|| "--resend".to_owned()));
         flags.extend(self.with_withdrawn.then(|| "--with-withdrawn".to_owned()));
         flags.extend(self.unaudited.then(|| "--unaudited".to_owned()));
         flags.extend(self.to.iter().map(|to| format!("--to={}", shell_word(to))));

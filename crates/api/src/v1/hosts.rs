@@ -21,7 +21,7 @@ pub enum HostState {
     Unknown,
     /// It has not yet resent all that a restore may have lost.
     Resending,
-    /// It has dead letters, or messages that have waited for over 10 s.
+    /// The cluster lacks some of its messages: they are dead letters, have waited for over 10 s, or are not resent.
     Backlog,
     /// It forwards, and keeps up.
     Ok,

@@ -73,7 +73,7 @@ impl Broker {
             Change::DrainNode(node) => self.change_node(NodeChange::Drain(node), options).await,
             Change::UndrainNode(node) => self.change_node(NodeChange::Undrain(node), options).await,
             Change::RemoveNode(node) => self.change_node(NodeChange::Remove(node), options).await,
-            Change::AdoptHosts(cluster) => self.adopt_hosts(cluster, options).await,
+            Change::AdoptHosts { cluster, resends } => self.adopt_hosts(cluster, resends, options).await,
             Change::ForgetHost(host) => self.forget_host(&host, options).await,
         }
     }
@@ -294,7 +294,7 @@ impl Broker {
     }
 
     /// Whether every node knows this feature level.
-    pub(super) fn has_level(&self, level: FeatureLevel) -> bool {
+    pub(crate) fn has_level(&self, level: FeatureLevel) -> bool {
         self.feature_level() >= level
     }
 

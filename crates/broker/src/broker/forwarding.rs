@@ -1,9 +1,11 @@
 //! A forwarding node: what it refuses, and the outboxes of its topics.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_api::forward::{ForwardRequest, MessageMark, RefusedMessage};
+use nsquorum_api::host_report::Restores;
 use nsquorum_api::{Error, ErrorCode, TopicChange};
 use nsquorum_ids::{ClusterId, ClusterIdentity, Gap};
 use nsquorum_protocol::{ChannelName, TopicName};
@@ -11,15 +13,18 @@ use nsquorum_topic::{CopyLimits, RunId};
 use tokio::sync::oneshot;
 
 use super::Broker;
+use crate::allegiance::Allegiance;
 use crate::forward_requests::{
     Backlog, Comparison, FORWARD_CHANNEL, Keeping, OutboxRequest, OutboxWait, PostedFigures,
 };
-use crate::host::{Host, HostSettings};
+use crate::host::{Host, HostSettings, HostWarnings, TopicProgress};
 use crate::topic_input::{ClientRequest, TopicInput};
 
 /// Enough to get past one address that hangs.
 const CONFIRMATION_TIME_MAX: Duration = Duration::from_secs(4);
 const CONFIRMATION_CHECKED_EVERY: Duration = Duration::from_millis(20);
+/// For the topics without copies.
+const OTHER_TOPICS_AWAITED_MAX: Duration = Duration::from_millis(500);
 
 pub(super) const ONLY_FORWARDS: &str =
     "this node only forwards (--forward-to); consumers, channels and settings belong to the cluster";
@@ -33,6 +38,8 @@ pub struct Unforwarded {
     pub dead: u64,
     /// Whether it has copies, and the cluster has not just confirmed that it has their messages.
     pub has_unconfirmed_copies: bool,
+    /// Whether it has copies of messages that only one of two clusters has taken.
+    pub has_stranded_copies: bool,
 }
 
 /// The messages of one topic of a forwarding node. They are read without leases, so an outage costs no attempts.
@@ -55,6 +62,22 @@ impl Broker {
     /// This node, if it is a forwarding node.
     pub fn host(&self) -> Option<&Arc<Host>> {
         self.inner.host.get()
+    }
+
+    /// What the operator of a forwarding node should know now. Empty at any other node.
+    pub fn host_warnings(&self) -> HostWarnings {
+        let Some((host, metadata)) = self.host().zip(self.metadata()) else {
+            return HostWarnings::default();
+        };
+        let hosts = metadata.hosts();
+        let mut warnings = host.warnings(|taker| Allegiance::stranded_at(hosts, taker));
+        // The cluster that the host has left runs on, and lacks what the host has forwarded since.
+        warnings.has_stranded_copies |= host.keeps() && hosts.left().iter().any(|left| Some(left.id) == warnings.rival);
+        warnings
+    }
+
+    pub(crate) fn set_aside_max(&self) -> u64 {
+        self.inner.config.set_aside_max
     }
 
     /// Whether this is a forwarding node.
@@ -127,8 +150,10 @@ impl Broker {
             return Some(counted);
         };
         let is_confirmed = tokio::time::timeout(CONFIRMATION_TIME_MAX, confirm_copies(host)).await;
+        let warnings = self.host_warnings();
         Some(Unforwarded {
-            has_unconfirmed_copies: is_confirmed != Ok(true),
+            has_unconfirmed_copies: is_confirmed != Ok(true) || !warnings.forbidden_topics.is_empty(),
+            has_stranded_copies: warnings.has_stranded_copies,
             ..self.unforwarded().await?
         })
     }
@@ -149,11 +174,17 @@ async fn confirm_copies(host: &Host) -> bool {
         return false;
     };
     host.begin_confirmation();
+    until_checked(&topics, restores).await;
+    host.end_confirmation();
+    // The host's last report may follow, and would say that it still resends.
+    drop(tokio::time::timeout(OTHER_TOPICS_AWAITED_MAX, until_checked(&host.topics(), restores)).await);
+    true
+}
+
+async fn until_checked(topics: &BTreeMap<TopicName, Arc<TopicProgress>>, restores: Restores) {
     while !topics.values().all(|topic| topic.is_checked_for(restores)) {
         tokio::time::sleep(CONFIRMATION_CHECKED_EVERY).await;
     }
-    host.end_confirmation();
-    true
 }
 
 impl Outbox {
@@ -171,18 +202,18 @@ impl Outbox {
     }
 
     /// The oldest messages of one run: up to `count_max` and 1 MiB, or one larger message. They stay in the outbox.
-    /// The request expects the last mark of `lineage`. The copies that `stand_ins` have taken are reopened first.
+    /// The request expects the last mark of `lineage`. The copies that `takers` have taken are reopened first.
     pub(crate) async fn read(
         &self,
         count_max: usize,
         lineage: Option<ClusterId>,
-        stand_ins: Vec<ClusterId>,
+        takers: Vec<ClusterId>,
     ) -> Option<ForwardRequest> {
         let (answer, answered) = oneshot::channel();
         self.send(OutboxRequest::Read {
             count_max,
             lineage,
-            stand_ins,
+            takers,
             answer,
         });
         answered.await.ok()
@@ -190,12 +221,18 @@ impl Outbox {
 
     /// Finishes the messages of a request that was read. The refused ones among them become dead letters.
     pub(crate) fn settle(&self, request: ForwardRequest, refused: Vec<RefusedMessage>, keep: Option<Keeping>) {
+        let keep = keep.map(Box::new);
         self.send(OutboxRequest::Settle { request, refused, keep });
     }
 
     /// Reopens the copies whose marks lie in the gap. Nothing is read before that is done.
     pub(crate) fn resend(&self, lineage: ClusterId, gap: Gap) {
         self.send(OutboxRequest::Resend { lineage, gap });
+    }
+
+    /// Notes that `taker` has the copies whose marks lie in the gap. Nothing is read before that is done.
+    pub(crate) fn strand(&self, taker: ClusterId, lineage: ClusterId, gap: Gap) {
+        self.send(OutboxRequest::Strand { taker, lineage, gap });
     }
 
     /// Releases the oldest copies beyond the limits. The receiver fails if the topic has no leader.

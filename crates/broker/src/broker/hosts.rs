@@ -1,13 +1,14 @@
 //! The cluster's side of forwarding: the requests and reports of its hosts.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use nsquorum_api::forward::ForwardRequest;
 use nsquorum_api::host_report::{HostReport, ReportAnswer, Restores};
 use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode, TopicChange};
 use nsquorum_consensus::{Adoption, HostsChange, MetadataState};
-use nsquorum_ids::{ClusterId, ClusterIdentity, FeatureLevel, Gap, Mark};
+use nsquorum_ids::{ClusterId, ClusterIdentity, FeatureLevel, Gap, Mark, Witness};
 use nsquorum_protocol::{GivenKeys, TopicName};
 use nsquorum_topic::{LogTime, NewMessage, RunId, Seq};
 use tokio::sync::oneshot;
@@ -15,11 +16,37 @@ use tokio::sync::oneshot;
 use super::Broker;
 use crate::admission::Admitted;
 use crate::forward_requests::{Forwarded, ForwardedSource, Forwarding, as_stored};
+use crate::operation::{Answer, Operation};
 use crate::publish::{PublishError, PublishTicket};
 use crate::refusals::unavailable;
 use crate::topic_input::Publish;
 
+/// For so long after a restore or `hosts adopt --resend`, resent messages keep their timestamps.
+const RESENDS_EXPECTED_FOR: Duration = Duration::from_secs(30 * 86_400);
+
 impl Broker {
+    /// Changes with each start of this node.
+    pub(crate) fn process(&self) -> Option<u64> {
+        Some(self.inner.cluster.get()?.identity().incarnation.get())
+    }
+
+    /// A drill answers only its own hosts, and those that it has adopted. Hosts of earlier releases know no drills.
+    pub fn refuse_host_in_drill(&self, id: ClusterId, hosts_cluster: Option<ClusterId>) -> Result<(), Error> {
+        if !id.is_drill() || hosts_cluster == Some(id) {
+            return Ok(());
+        }
+        let named = hosts_cluster.unwrap_or(id);
+        if self
+            .metadata()
+            .is_some_and(|metadata| metadata.hosts().adoption_of(named, id).is_some())
+        {
+            return Ok(());
+        }
+        let why =
+            format!("this cluster is a drill, and takes this node only after `nsquorum hosts adopt {named}` there");
+        Err(ErrorCode::InvalidRequest.because(why))
+    }
+
     /// The metadata as applied here; `None` while the node starts.
     pub fn metadata(&self) -> Option<Arc<MetadataState>> {
         let metadata = self.inner.cluster.get()?.metadata();
@@ -50,16 +77,20 @@ impl Broker {
                 ErrorCode::UpgradeNotFinished.because("the cluster takes reports once all its nodes are upgraded")
             );
         }
+        self.refuse_host_in_drill(id, report.cluster.map(|own| own.id))?;
         let is_up_to_date = cluster.verdict(cluster.identity().node).why_not_ready().is_none();
         let restores = Restores {
             cluster: id,
             of_topics: metadata.topic_restores(),
         };
         let now_ns = self.environment().clock.wall().as_nanos();
-        let adoption = report.cluster.and_then(|own| metadata.hosts().adoption_of(own.id));
+        let adoption = report.cluster.and_then(|own| metadata.hosts().adoption_of(own.id, id));
         // After the clock has gone back, an adoption in the future has no known age.
         let adopted_ns_ago = adoption.and_then(|adoption| now_ns.checked_sub(adoption.at));
+        let recalls = metadata.hosts().adoptions().iter().filter(|adoption| adoption.resends);
         Ok(ReportAnswer {
+            recalled: recalls.map(|adoption| adoption.cluster).collect(),
+            process: self.process(),
             cluster: self.cluster_identity(id),
             adopted_ms_ago: adopted_ns_ago.map(|nanoseconds| nanoseconds / 1_000_000),
             restores: is_up_to_date.then_some(restores),
@@ -68,7 +99,7 @@ impl Broker {
     }
 
     /// The gap in which a host's mark lies. It does not create the topic.
-    pub async fn gap_at(&self, topic: &TopicName, mark: Mark) -> Result<Option<Gap>, Error> {
+    pub async fn gap_at(&self, topic: &TopicName, mark: Mark, witness: Option<Witness>) -> Result<Option<Gap>, Error> {
         self.catch_up().await?;
         let metadata = Arc::clone(&self.started_cluster()?.metadata().borrow());
         let epoch = metadata.epoch_of(topic);
@@ -81,7 +112,21 @@ impl Broker {
         if mark.epoch == epoch && metadata.topic(topic).is_some() {
             end.next_id = self.next_id_of(topic).await?;
         }
-        Ok(mark.gap_at(end, &metadata.gaps_of(topic)))
+        if let Some(gap) = mark.gap_at(end, &metadata.gaps_of(topic)) {
+            return Ok(Some(gap));
+        }
+        let can_check = metadata.topic(topic).is_some() && self.has_level(FeatureLevel::APPLICATIONS);
+        let Some(witness) = witness.filter(|_| can_check) else {
+            return Ok(None);
+        };
+        match self
+            .ask(topic, Operation::CheckWitness { witness, mark })
+            .await
+            .map_err(unavailable)?
+        {
+            Answer::Gap(gap) => Ok(gap),
+            _ => Err(unavailable("the topic's leader has not checked the witness")),
+        }
     }
 
     /// Only the topic's leader knows it, and names it in a preview.
@@ -105,12 +150,23 @@ impl Broker {
         self.started_cluster()?.change_hosts(change).await.map_err(unavailable)
     }
 
-    pub(super) async fn adopt_hosts(&self, cluster: ClusterId, options: ChangeOptions) -> Result<Effect, Error> {
+    pub(super) async fn adopt_hosts(
+        &self,
+        cluster: ClusterId,
+        resends: bool,
+        options: ChangeOptions,
+    ) -> Result<Effect, Error> {
         self.refuse_if_forwarding()?;
-        self.await_level(FeatureLevel::HEALTH).await?;
+        let level = if resends {
+            FeatureLevel::APPLICATIONS
+        } else {
+            FeatureLevel::HEALTH
+        };
+        self.await_level(level).await?;
         if !options.dry_run {
             let at = self.environment().clock.wall().as_nanos();
-            self.change_hosts(HostsChange::Adopt(Adoption { cluster, at })).await?;
+            self.change_hosts(HostsChange::Adopt(Adoption { cluster, at, resends }))
+                .await?;
         }
         Ok(Effect::default())
     }
@@ -137,6 +193,25 @@ impl Broker {
         })
     }
 
+    /// Any publisher can claim a resend, and a timestamp in the past gets around a dedup key. So the claim counts only
+    /// after an operator has restored the topic or asked for a resend.
+    fn expects_resends(&self, topic: &TopicName, now_ns: u64) -> bool {
+        let Some(metadata) = self.metadata().filter(|_| self.has_level(FeatureLevel::HEALTH)) else {
+            return false;
+        };
+        let is_recent = |at_ns: u64| Duration::from_nanos(now_ns.saturating_sub(at_ns)) < RESENDS_EXPECTED_FOR;
+        // A restore leaves out the ids up to its time in microseconds.
+        metadata
+            .gaps_of(topic)
+            .iter()
+            .any(|gap| is_recent(gap.last_id.saturating_mul(1000)))
+            || metadata
+                .hosts()
+                .adoptions()
+                .iter()
+                .any(|adoption| adoption.resends && is_recent(adoption.at))
+    }
+
     /// Stores the messages of a forwarding node that the topic has not accepted before, in their order. The receipt
     /// names those that it refuses. `account` stands for the sender, whose runs share a part of the topic's memory.
     pub fn accept_forwarded(
@@ -146,8 +221,8 @@ impl Broker {
         account: u64,
         admitted: Option<Admitted>,
     ) -> PublishTicket {
-        let knows_resends = self.has_level(FeatureLevel::HEALTH);
         let now_ns = self.environment().clock.wall().as_nanos();
+        let is_resent = request.is_resend() && self.expects_resends(topic, now_ns);
         let mut messages = Vec::with_capacity(request.messages.len());
         let mut sources = Vec::with_capacity(request.messages.len());
         for message in request.messages {
@@ -155,7 +230,8 @@ impl Broker {
             sources.push(ForwardedSource {
                 number: Seq::new(message.number),
                 fingerprint: message.fingerprint,
-                is_resent: message.resend.is_some() && knows_resends,
+                is_resent,
+                original: resend.original,
                 first_verdict: resend.first_verdict,
                 given: GivenKeys {
                     dedup: given_key(&message.dedup_key),
@@ -163,7 +239,11 @@ impl Broker {
                     header: None,
                 },
             });
-            let age_ns = resend.age_ms.saturating_mul(1_000_000);
+            let age_ns = if is_resent {
+                resend.age_ms.saturating_mul(1_000_000)
+            } else {
+                0
+            };
             messages.push(NewMessage {
                 body: message.body,
                 crc32c: message.crc32c,
@@ -177,6 +257,7 @@ impl Broker {
             account,
             newest: as_stored(request.newest),
             mark: request.expected.mark,
+            witness: request.expected.witness,
             sources,
         };
         let (answer, receiver) = oneshot::channel();

@@ -11,7 +11,9 @@ use nsquorum_topic::CopyLimits;
 use super::destination::Destination;
 use super::uplink::Uplink;
 use crate::broker::Broker;
+use crate::forward_requests::OutboxFigures;
 use crate::host::Host;
+use crate::topic_context::SET_ASIDE_MAX;
 
 const RELEASES_PER_KEEP_TIME: u32 = 8;
 /// A release also saves the copies' age, which a restart would lose.
@@ -54,7 +56,7 @@ impl Expiry {
     }
 }
 
-/// The most bytes that one topic may keep, so that all fit into `total_max` and the largest give way first.
+/// The most that one topic may keep, so that all fit into `total_max` and the largest give way first.
 fn largest_share(mut sizes: Vec<u64>, total_max: u64) -> u64 {
     sizes.sort_unstable();
     let mut left = total_max;
@@ -74,17 +76,26 @@ pub(super) async fn keep_within_room(broker: &Broker, host: &Host) {
     loop {
         tokio::time::sleep(ROOM_CHECKED_EVERY).await;
         let topics = host.topics().into_iter();
-        let sizes: BTreeMap<TopicName, u64> = topics
-            .filter_map(|(name, topic)| Some((name, topic.figures()?.copy_bytes)))
+        let all: Vec<(TopicName, OutboxFigures)> = topics
+            .filter_map(|(name, topic)| Some((name, topic.figures()?)))
             .collect();
         let bytes_max = host.copy_bytes_max();
-        let share = largest_share(sizes.values().copied().collect(), bytes_max);
-        for (topic, _) in sizes.into_iter().filter(|(_, size)| *size > share) {
+        let byte_share = largest_share(all.iter().map(|(_, figures)| figures.copy_bytes).collect(), bytes_max);
+        let deferred = all.iter().map(|(_, figures)| figures.deferred_copies).collect();
+        let deferred_share = largest_share(deferred, broker.set_aside_max()).min(SET_ASIDE_MAX);
+        for (topic, figures) in all {
+            let mut share = byte_share;
+            if figures.deferred_copies > deferred_share {
+                share = share.min(figures.copy_bytes / figures.deferred_copies * deferred_share);
+            }
+            if figures.copy_bytes <= share {
+                continue;
+            }
             if !std::mem::replace(&mut has_warned, true) {
                 tracing::warn!(
                     %topic,
                     bytes_max,
-                    "releasing copies before their time; see --forward-keep, --forward-keep-bytes and the free space"
+                    "releasing copies before their time; see --forward-keep-bytes, --memory-budget and the free space"
                 );
             }
             host.note_early_release();

@@ -9,8 +9,18 @@ use nsquorum_protocol::TopicName;
 pub enum ForwardFailure {
     /// The request was refused for its size.
     TooLarge(String),
+    /// The host may not publish to the topic.
+    Forbidden(String),
     /// Any other cause, in words.
     Other(String),
+}
+
+impl ForwardFailure {
+    pub(super) fn into_cause(self) -> String {
+        match self {
+            Self::TooLarge(cause) | Self::Forbidden(cause) | Self::Other(cause) => cause,
+        }
+    }
 }
 
 /// Where a request goes, and how its forwarder has fared.

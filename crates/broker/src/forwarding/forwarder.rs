@@ -1,16 +1,19 @@
 //! The task that hands one topic's messages to the cluster, one request at a time.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use nsquorum_api::forward::{ForwardAnswer, ForwardRequest, RefusedMessage};
 use nsquorum_environment::Monotonic;
+use nsquorum_ids::{ClusterId, Gap, Mark};
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::Acknowledgement;
 
 use super::destination::{Destination, ForwardAttempt, ForwardFailure};
 use super::retry::Retry;
 use super::uplink::Uplink;
+use crate::allegiance::Allegiance;
 use crate::broker::Outbox;
 use crate::forward_requests::Keeping;
 use crate::host::TopicProgress;
@@ -36,6 +39,8 @@ const NAMELESS_CLUSTER: &str = "a node of an earlier release answers in place of
 enum Outcome {
     /// The cluster has answered for its messages, and has confirmed its mark.
     Done,
+    /// The host may not publish to the topic any more, and knows of no restore that needs it.
+    Retired,
     TryAgainAfter(Duration),
 }
 
@@ -91,9 +96,19 @@ impl<D: Destination> Forwarder<D> {
             if backlog.dead_letters > 0 && is_report_due {
                 dead_letters = backlog.dead_letters;
             }
+            // The right to a retired topic may return.
+            let must_check = must_check || self.progress.is_forbidden.load(Ordering::Relaxed);
             if backlog.has_messages || dead_letters > 0 || must_check {
                 match self.forward_once(dead_letters, must_check).await {
-                    Outcome::Done => *self.progress.checked_for.lock() = restores,
+                    outcome @ (Outcome::Done | Outcome::Retired) => {
+                        let is_forbidden = matches!(outcome, Outcome::Retired) && self.has_copies();
+                        self.progress.is_forbidden.store(is_forbidden, Ordering::Relaxed);
+                        let mut checked_for = self.progress.checked_for.lock();
+                        // An answer from before the latest news confirms nothing.
+                        if matches!(known_restores.has_changed(), Ok(false)) {
+                            *checked_for = restores;
+                        }
+                    }
                     Outcome::TryAgainAfter(Duration::ZERO) => {}
                     Outcome::TryAgainAfter(pause) => tokio::time::sleep(pause).await,
                 }
@@ -111,13 +126,13 @@ impl<D: Destination> Forwarder<D> {
         };
         let cluster = metadata.hosts().followed();
         let mut lineage = None;
-        let mut stand_ins = Vec::new();
+        let mut takers = Vec::new();
         if self.keeps {
             lineage = cluster.map(|cluster| cluster.lineage);
-            stand_ins = metadata.hosts().stand_ins().to_vec();
+            takers = Allegiance::takers_to_resend(metadata.hosts());
         }
         drop(metadata);
-        let Some(mut request) = self.outbox.read(self.retry.count_max(), lineage, stand_ins).await else {
+        let Some(mut request) = self.outbox.read(self.retry.count_max(), lineage, takers).await else {
             return Outcome::TryAgainAfter(FIRST_LEADER_PAUSE);
         };
         request.dead_letters = dead_letters;
@@ -147,9 +162,18 @@ impl<D: Destination> Forwarder<D> {
                 let number = message.number;
                 self.settle(request, vec![RefusedMessage { number, reason }], None);
             }
-            Err(ForwardFailure::TooLarge(cause) | ForwardFailure::Other(cause)) => {
+            Err(ForwardFailure::Forbidden(_)) if self.is_retired(&request) => {
+                self.retry.succeeded();
+                return Outcome::Retired;
+            }
+            Err(failure) => {
+                let is_forbidden = matches!(failure, ForwardFailure::Forbidden(_)) && request.messages.is_empty();
+                self.progress
+                    .is_forbidden
+                    .fetch_or(is_forbidden && must_check, Ordering::Relaxed);
+                let cause = failure.into_cause();
                 pause = self.retry.failed();
-                if self.retry.failures() == FAILURES_LOGGED_FROM {
+                if self.retry.failures() == FAILURES_LOGGED_FROM && !is_forbidden {
                     tracing::warn!(topic = %self.topic, cause, "the cluster takes no messages; they wait on this disk");
                 }
                 self.outbox.fail(cause);
@@ -159,6 +183,42 @@ impl<D: Destination> Forwarder<D> {
         Outcome::TryAgainAfter(pause)
     }
 
+    fn has_copies(&self) -> bool {
+        self.progress.figures().is_none_or(|figures| figures.copy_bytes > 0)
+    }
+
+    /// For a topic to which the host has lost its right: whether the cluster needs nothing of it.
+    fn is_retired(&self, request: &ForwardRequest) -> bool {
+        let has_tried_all = self.retry.failures() >= self.uplink.destination.address_count();
+        if !has_tried_all || !request.messages.is_empty() || request.dead_letters > 0 {
+            return false;
+        }
+        let has_copies = self.has_copies();
+        let restores = *self.uplink.host.restores.borrow();
+        match (self.uplink.broker.metadata(), request.expected.mark, restores) {
+            (Some(metadata), Some(mark), Some(restores)) if has_copies => {
+                !Allegiance::may_be_restored_since(metadata.hosts(), mark, restores)
+            }
+            _ => !has_copies,
+        }
+    }
+
+    fn take_gap(&mut self, lineage: ClusterId, mark: Mark, gap: Gap) -> Outcome {
+        let topic = &self.topic;
+        *self.progress.checked_for.lock() = None;
+        let metadata = self.uplink.broker.metadata();
+        if let Some(taker) = metadata.and_then(|metadata| Allegiance::taker_of(metadata.hosts(), mark, &gap)) {
+            tracing::warn!(%topic, %taker, "the cluster lacks messages that another one has taken");
+            self.outbox.strand(taker, lineage, gap);
+        } else {
+            if !self.retry.has_met_gap() {
+                tracing::warn!(%topic, "the cluster has gone back, and lacks messages; resending the copies");
+            }
+            self.outbox.resend(lineage, gap);
+        }
+        Outcome::TryAgainAfter(self.retry.met_gap(gap))
+    }
+
     async fn take_answer(&mut self, request: ForwardRequest, answer: ForwardAnswer) -> Outcome {
         if let Some(cluster) = answer.cluster {
             // The host has just begun to follow that cluster.
@@ -166,10 +226,7 @@ impl<D: Destination> Forwarder<D> {
                 return Outcome::TryAgainAfter(self.retry.was_corrected());
             }
             if let Some(gap) = answer.gap {
-                tracing::warn!(topic = %self.topic, "the cluster was restored, and lacks messages; resending the copies");
-                *self.progress.checked_for.lock() = None;
-                self.outbox.resend(cluster.lineage, gap);
-                return Outcome::TryAgainAfter(self.retry.was_corrected());
+                return self.take_gap(cluster.lineage, request.expected.mark.unwrap_or_default(), gap);
             }
         }
         if let Some(newest) = answer.newest {
@@ -187,6 +244,7 @@ impl<D: Destination> Forwarder<D> {
                 },
                 skipped: answer.skipped.into_iter().collect(),
                 ignored: answer.ignored.into_iter().collect(),
+                originals: answer.originals,
             }),
             _ => None,
         };
@@ -194,12 +252,17 @@ impl<D: Destination> Forwarder<D> {
         Outcome::Done
     }
 
-    /// A host without copies may forward to a cluster of an earlier release by now, which cannot read a resend.
+    /// Leaves out what a cluster of an earlier release cannot read.
     async fn suit_to_cluster(&self, request: &mut ForwardRequest) -> Result<(), ForwardFailure> {
-        let is_resend = request.messages.iter().any(|message| message.resend.is_some());
-        if is_resend && !self.keeps && self.probe(request).await?.cluster.is_none() {
-            for message in &mut request.messages {
-                message.resend = None;
+        let mut resends = request.messages.iter().filter_map(|message| message.resend);
+        if !resends.any(|resend| !self.keeps || resend.original.is_some()) {
+            return Ok(());
+        }
+        let answer = self.probe(request).await?;
+        for message in &mut request.messages {
+            message.resend.take_if(|_| answer.cluster.is_none());
+            if let Some(resend) = &mut message.resend {
+                resend.original.take_if(|_| !answer.reads_originals);
             }
         }
         Ok(())
@@ -233,7 +296,11 @@ impl<D: Destination> Forwarder<D> {
         };
         let answer = self.uplink.destination.send(attempt, &self.topic, request).await?;
         match answer.cluster {
-            Some(cluster) => self.uplink.recognise(cluster).await.map_err(ForwardFailure::Other)?,
+            Some(cluster) => self
+                .uplink
+                .recognise(attempt.address, cluster)
+                .await
+                .map_err(ForwardFailure::Other)?,
             None if self.uplink.host.keeps() && self.uplink.broker.followed_cluster().is_some() => {
                 return Err(ForwardFailure::Other(NAMELESS_CLUSTER.to_owned()));
             }

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use nsquorum_api::host_report::{Holdings, HostReport, Restores};
+use nsquorum_api::host_report::{Holdings, HostReport, LISTED_MAX, Restores};
+use nsquorum_consensus::HostsChange;
 use nsquorum_environment::Monotonic;
+use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::TopicName;
 
 use super::copy_limits::Expiry;
@@ -19,6 +21,11 @@ const PAUSE_MIN: Duration = Duration::from_millis(50);
 /// How long the first report waits for the topics' figures.
 const FIGURES_AWAITED_MAX: Duration = Duration::from_secs(5);
 
+/// Of the cluster's processes, and of the host's own. The oldest are forgotten.
+const PROCESSES_MAX: usize = 32;
+/// A full disk must not hold up the reports.
+const STORING_TIME_MAX: Duration = Duration::from_secs(1);
+
 /// How many messages each topic had ever had at some time.
 type PublishCounts = BTreeMap<TopicName, u64>;
 
@@ -29,6 +36,17 @@ pub(super) struct Reporter<'a, D> {
     older_counts: PublishCounts,
     newer_counts: PublishCounts,
     counted_at: Monotonic,
+    /// See [`HostReport::cluster_processes`].
+    cluster_processes: Vec<u64>,
+    /// See [`HostReport::processes`].
+    processes: Vec<u64>,
+    /// Whether the last answer has made the topics check their marks.
+    has_news: bool,
+}
+
+fn push_process(processes: &mut Vec<u64>, process: u64) {
+    processes.push(process);
+    processes.drain(..processes.len().saturating_sub(PROCESSES_MAX));
 }
 
 impl<'a, D: Destination> Reporter<'a, D> {
@@ -39,6 +57,9 @@ impl<'a, D: Destination> Reporter<'a, D> {
             older_counts: PublishCounts::new(),
             newer_counts: PublishCounts::new(),
             counted_at: uplink.now(),
+            cluster_processes: Vec::new(),
+            processes: Vec::new(),
+            has_news: false,
         }
     }
 
@@ -46,6 +67,7 @@ impl<'a, D: Destination> Reporter<'a, D> {
     pub(super) async fn run(mut self) {
         let uplink = self.uplink;
         let mut requests = uplink.host.report_requests.lock().await;
+        self.note_start().await;
         self.await_figures().await;
         self.newer_counts = self.publish_counts();
         self.count_publishes();
@@ -74,14 +96,43 @@ impl<'a, D: Destination> Reporter<'a, D> {
             match outcome {
                 Ok(restores) => {
                     expiry.release_confirmed(uplink, restores);
-                    if last_heard.replace(restores) != Some(restores) {
+                    if last_heard.replace(restores) != Some(restores) || self.has_news {
                         pause = FOLLOW_UP_AFTER;
                     }
+                    self.forget_earlier_processes().await;
                 }
                 Err(_) => uplink.destination.renew_credentials().await,
             }
             tokio::time::sleep(PAUSE_MIN).await;
             waiting.extend(tokio::time::timeout(pause, requests.recv()).await.ok().flatten());
+        }
+    }
+
+    async fn note_start(&mut self) {
+        let broker = &self.uplink.broker;
+        if let Some(metadata) = broker.metadata()
+            && let Some(process) = broker.process()
+        {
+            self.processes = metadata.hosts().processes().to_vec();
+            push_process(&mut self.processes, process);
+            self.store_processes().await;
+        }
+    }
+
+    /// They are named only once, because this host may be the clone of one that still runs.
+    async fn forget_earlier_processes(&mut self) {
+        if self.processes.len() > 1 {
+            self.processes.drain(..self.processes.len() - 1);
+            self.store_processes().await;
+        }
+    }
+
+    /// After a failure the cluster may list this host under two names.
+    async fn store_processes(&self) {
+        let broker = &self.uplink.broker;
+        if broker.has_level(FeatureLevel::APPLICATIONS) {
+            let storing = broker.change_hosts(HostsChange::Processes(self.processes.clone()));
+            drop(tokio::time::timeout(STORING_TIME_MAX, storing).await);
         }
     }
 
@@ -126,32 +177,39 @@ impl<'a, D: Destination> Reporter<'a, D> {
         Err(Vec::from_iter(causes).join("; "))
     }
 
-    async fn report_to_address(&self, is_last: bool) -> Result<Restores, String> {
+    async fn report_to_address(&mut self, is_last: bool) -> Result<Restores, String> {
         let uplink = self.uplink;
         let report = self.present_report(is_last);
         let mut answer = uplink.destination.report(self.address, &report).await?;
-        uplink.recognise(answer.cluster).await?;
+        uplink.recognise(self.address, answer.cluster).await?;
         // A cluster does not record the report of another cluster's host.
         if report.cluster.is_some_and(|earlier| earlier != answer.cluster) {
             answer = uplink
                 .destination
                 .report(self.address, &self.present_report(is_last))
                 .await?;
-            uplink.recognise(answer.cluster).await?;
+            uplink.recognise(self.address, answer.cluster).await?;
         }
         uplink.host.forget_refused_channels(&answer.existing_channels);
         let restores = answer.restores.ok_or("the cluster's node is not ready")?;
+        self.has_news = uplink.note_recalled(answer.cluster, answer.recalled).await?;
+        if let Some(process) = answer
+            .process
+            .filter(|process| !self.cluster_processes.contains(process))
+        {
+            push_process(&mut self.cluster_processes, process);
+            self.has_news = true;
+        }
+        if self.has_news {
+            uplink.host.check_marks_again();
+        }
         uplink.host.note_restores(restores);
         Ok(restores)
     }
 
     fn present_report(&self, is_last: bool) -> HostReport {
         let host = &self.uplink.host;
-        let warnings = host.warnings();
-        let mut holdings = Holdings {
-            incomplete_topics: warnings.incomplete_topics,
-            ..Holdings::default()
-        };
+        let mut holdings = Holdings::default();
         let mut resent_for = *host.restores.borrow();
         for (name, topic) in host.topics() {
             // Before the figures: a topic is checked only when they show what it has reopened.
@@ -171,8 +229,15 @@ impl<'a, D: Destination> Reporter<'a, D> {
             holdings.waiting += figures.waiting;
             holdings.dead_letters += figures.dead_letters;
         }
+        // After the checks too, which may have found a loss.
+        let warnings = self.uplink.broker.host_warnings();
+        let incomplete = warnings.incomplete_topics.union(&warnings.stranded_topics);
+        holdings.incomplete_topics = incomplete.take(LISTED_MAX).cloned().collect();
+        holdings.stranded_at = warnings.stranded_at.into_iter().take(LISTED_MAX).collect();
         HostReport {
             resent_for,
+            cluster_processes: self.cluster_processes.clone(),
+            processes: self.processes.clone(),
             refused_channels: warnings.refused_channels,
             stops: is_last,
             ..self.uplink.report_of(Some(holdings))

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use nsquorum_api::forward::MESSAGES_MAX;
+use nsquorum_ids::Gap;
 
 /// After all addresses have failed once. It doubles with each further round.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
@@ -18,6 +19,8 @@ pub(super) struct Retry {
     failures: usize,
     /// Whether the cluster has corrected what a request expected, since the last success.
     is_corrected: bool,
+    /// The last one since the last success.
+    gap: Option<Gap>,
 }
 
 impl Retry {
@@ -28,6 +31,7 @@ impl Retry {
             count_max: MESSAGES_MAX,
             failures: 0,
             is_corrected: false,
+            gap: None,
         }
     }
 
@@ -49,6 +53,7 @@ impl Retry {
     pub(super) fn succeeded(&mut self) {
         self.failures = 0;
         self.is_corrected = false;
+        self.gap = None;
         self.count_max = (2 * self.count_max).min(MESSAGES_MAX);
     }
 
@@ -64,6 +69,23 @@ impl Retry {
         }
         self.is_corrected = true;
         Duration::ZERO
+    }
+
+    pub(super) const fn has_met_gap(&self) -> bool {
+        self.gap.is_some()
+    }
+
+    /// Returns how long to wait before the next request. An old copy of a directory names one gap after the other, so
+    /// requests stay small until it has named all.
+    pub(super) fn met_gap(&mut self, gap: Gap) -> Duration {
+        if !gap.is_recorded() {
+            self.count_max = 1;
+        }
+        if self.gap.replace(gap) == Some(gap) {
+            FIRST_PAUSE
+        } else {
+            Duration::ZERO
+        }
     }
 
     /// Returns how long to wait before the next request.

@@ -20,6 +20,7 @@ pub async fn forward_topics(broker: Broker, host: Arc<Host>, destination: impl D
     tokio::join!(
         supervise(&uplink),
         Reporter::new(&uplink).run(),
+        uplink.watch_for_rivals(),
         keep_within_room(&uplink.broker, &uplink.host)
     );
 }

@@ -347,7 +347,10 @@ impl LeaderProxy {
             .filter(|(_, holder)| *holder == Some(subscription));
         for (event, holder) in of_consumer {
             *holder = None;
-            if matches!(event.outcome, LeaseOutcome::Finished | LeaseOutcome::Requeued { .. }) {
+            if matches!(
+                event.outcome,
+                LeaseOutcome::Finished | LeaseOutcome::HANDLED | LeaseOutcome::Requeued { .. }
+            ) {
                 drop(consumer.deliveries.send(SubscriptionEvent::TooLate(*event)));
             }
         }

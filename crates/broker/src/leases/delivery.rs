@@ -82,6 +82,9 @@ pub enum LeaseOutcome {
 }
 
 impl LeaseOutcome {
+    /// A FIN that gives nothing up, however often the message has failed.
+    pub const HANDLED: Self = Self::Dropped(DropCause::Handled);
+
     /// Whether the channel is done with the message.
     pub const fn is_final(self) -> bool {
         matches!(self, Self::Finished | Self::Dropped(_))

@@ -23,6 +23,8 @@ struct Lease {
     deadline: Monotonic,
     /// TOUCH cannot push the deadline beyond this: delivery time + `max_msg_timeout`.
     deadline_max: Monotonic,
+    /// Whether the client was shown fewer attempts than were made, so that it does not give up.
+    hides_attempts: bool,
 }
 
 /// Messages that one consumer holds. Bounded by the ready count, which the topic leader enforces.
@@ -48,6 +50,11 @@ impl LeaseTable {
     /// The message is being written to the socket: its lease begins.
     pub fn delivered(&mut self, delivery: &Delivery, now: Monotonic) {
         self.begin(delivery.token, now, now + self.msg_timeout, now + self.max_msg_timeout);
+        if delivery.shown_attempts() < delivery.token.attempts
+            && let Some(lease) = self.leases.get_mut(&delivery.token.seq)
+        {
+            lease.hides_attempts = true;
+        }
     }
 
     pub(crate) fn begin(
@@ -63,6 +70,7 @@ impl LeaseTable {
             began,
             deadline,
             deadline_max,
+            hides_attempts: false,
         };
         // A redelivery to the same consumer replaces the lease of the earlier one: nsqd accepts the late FIN then, too.
         if let Some(earlier) = self.leases.insert(seq, lease) {
@@ -73,7 +81,16 @@ impl LeaseTable {
 
     /// FIN.
     pub fn finish(&mut self, seq: Seq) -> Result<LeaseEvent, NotHeld> {
-        self.end(seq, LeaseOutcome::Finished)
+        let lease = self.remove(seq).ok_or(NotHeld)?;
+        let outcome = if lease.hides_attempts {
+            LeaseOutcome::HANDLED
+        } else {
+            LeaseOutcome::Finished
+        };
+        Ok(LeaseEvent {
+            token: lease.token,
+            outcome,
+        })
     }
 
     /// REQ with a delay that has been clamped to the node's `max_req_timeout`.
@@ -334,5 +351,23 @@ mod tests {
         assert!(table.is_empty());
         assert_eq!(table.finish(Seq::new(1)), Err(NotHeld));
         assert!(table.expire(at(10_000)).is_empty());
+    }
+
+    #[test]
+    fn a_fin_says_whether_the_client_was_shown_fewer_attempts() {
+        for (attempts_max, outcome) in [
+            (None, LeaseOutcome::Finished),
+            (Some(Attempts::new(5)), LeaseOutcome::HANDLED),
+        ] {
+            let mut table = table();
+            table.delivered(
+                &Delivery {
+                    attempts_max,
+                    ..delivery(1, 6)
+                },
+                at(0),
+            );
+            assert_eq!(table.finish(Seq::new(1)).unwrap().outcome, outcome);
+        }
     }
 }

@@ -65,7 +65,11 @@ impl Question {
     /// `UPGRADE_NOT_FINISHED` if there is no such form: most changes have neither a dry run nor a bound.
     pub(crate) fn of(operation: &Operation, topic: &TopicName, group: GroupId) -> Result<Self, Error> {
         let asked = match operation {
-            Operation::Find(..) | Operation::Export(_) | Operation::Trace(_) | Operation::Consume(..) => None,
+            Operation::Find(..)
+            | Operation::Export(_)
+            | Operation::Trace(_)
+            | Operation::CheckWitness { .. }
+            | Operation::Consume(..) => None,
             Operation::Barrier => Some(Asked::Operation(Read::Settings.path(topic))),
             Operation::Read(read) => Some(Asked::Operation(read.path(topic))),
             Operation::Change(change, options) => {
@@ -109,9 +113,17 @@ impl Question {
         }
         Reply::Answer(match (result, self.operation()) {
             (Err(error), _) => return Reply::Refusal(json(&error)),
-            (Ok(Answer::Barrier | Answer::Settled(_) | Answer::Sifted(_) | Answer::Page(_) | Answer::Traced(_)), _) => {
-                Bytes::new()
-            }
+            (
+                Ok(
+                    Answer::Barrier
+                    | Answer::Settled(_)
+                    | Answer::Sifted(_)
+                    | Answer::Page(_)
+                    | Answer::Traced(_)
+                    | Answer::Gap(_),
+                ),
+                _,
+            ) => Bytes::new(),
             (Ok(Answer::Settings(settings)), _) => json(&settings),
             (Ok(Answer::Messages(messages)), _) => Message::lines(&messages).into(),
             (Ok(Answer::Effect(effect)), Ok(Operation::Change(change, options))) if !options.dry_run => {
@@ -234,6 +246,7 @@ fn answer_of(body: &[u8], operation: &Operation, group: GroupId) -> serde_json::
         | Operation::Find(..)
         | Operation::Export(_)
         | Operation::Trace(_)
+        | Operation::CheckWitness { .. }
         | Operation::Consume(..) => {
             return Ok(Answer::Barrier);
         }

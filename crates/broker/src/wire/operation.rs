@@ -16,7 +16,9 @@ use super::messages::position::Place;
 use super::messages::question::Asked;
 use super::messages::reply::Reply;
 use super::messages::{self, Nothing};
-use super::parts::{channel_name, event_from_wire, event_to_wire};
+use super::parts::{
+    channel_name, event_from_wire, event_to_wire, gap_from_wire, gap_to_wire, mark_to_wire, witness_to_wire,
+};
 use crate::leases::{LeaseEvent, LeaseOutcome, LeaseStep, Settled, Settlement};
 use crate::message_history::TraceRequest;
 use crate::operation::{Answer, Consumption, Operation, OperationResult};
@@ -49,6 +51,10 @@ pub(super) fn operation_to_wire(operation: &Operation) -> Asked {
             id: request.id.0,
             channels: request.channels.iter().map(ToString::to_string).collect(),
             after: request.after.clone().map(Into::into),
+        }),
+        Operation::CheckWitness { witness, mark } => Asked::CheckWitness(messages::CheckWitness {
+            witness: Some(witness_to_wire(*witness)),
+            mark: Some(mark_to_wire(*mark)),
         }),
         Operation::Read(Read::Settings) => Asked::Settings(Nothing {}),
         Operation::Read(Read::Messages(peek)) => Asked::Peek(messages::Peek {
@@ -310,6 +316,9 @@ pub(super) fn result_to_wire(result: OperationResult) -> Reply {
             next: sifted.next.map(search_place_to_wire),
         }),
         Ok(Answer::Traced(traced)) => Reply::Traced(serde_json::to_vec(&traced).expect("it is plain data").into()),
+        Ok(Answer::Gap(gap)) => Reply::Checked(messages::Checked {
+            gap: gap.map(gap_to_wire),
+        }),
         Ok(Answer::Page(page)) => Reply::Page(page_to_wire(page)),
         Ok(Answer::Barrier) => Reply::Barrier(Nothing {}),
         Ok(Answer::Settings(settings)) => Reply::Settings(settings_to_wire(settings)),
@@ -356,6 +365,7 @@ pub(super) fn result_from_wire(reply: Reply) -> Result<OperationResult, WireErro
         Reply::Traced(json) => Ok(Answer::Traced(
             serde_json::from_slice(&json).map_err(|_| WireError::Value("history"))?,
         )),
+        Reply::Checked(checked) => Ok(Answer::Gap(checked.gap.map(gap_from_wire))),
         Reply::Page(page) => Ok(Answer::Page(page_from_wire(page))),
         Reply::Barrier(_) => Ok(Answer::Barrier),
         Reply::Settings(settings) => Ok(Answer::Settings(settings_from_wire(settings))),

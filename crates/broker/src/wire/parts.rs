@@ -7,7 +7,7 @@ use bytes::Bytes;
 use nsquorum_api::Id;
 use nsquorum_environment::WallTime;
 use nsquorum_ids::Term;
-use nsquorum_ids::{Gap, Mark};
+use nsquorum_ids::{Gap, Mark, Original, Witness};
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Attempts, ChannelIncarnation, DropCause, KeyError, NewestAccepted, Seq};
 
@@ -66,7 +66,9 @@ pub(super) const fn event_to_wire(event: &LeaseEvent) -> messages::LeaseEvent {
     messages::LeaseEvent {
         token: Some(token_to_wire(&event.token)),
         outcome: outcome as i32,
+        is_handled: matches!(event.outcome, LeaseOutcome::HANDLED),
         drop_cause: match event.outcome {
+            LeaseOutcome::HANDLED => 0,
             LeaseOutcome::Dropped(cause) => cause.number() as u32,
             _ => 0,
         },
@@ -76,6 +78,7 @@ pub(super) const fn event_to_wire(event: &LeaseEvent) -> messages::LeaseEvent {
 
 pub(super) fn event_from_wire(event: messages::LeaseEvent) -> Result<LeaseEvent, WireError> {
     let outcome = match messages::Outcome::try_from(event.outcome) {
+        Ok(messages::Outcome::Finished) if event.is_handled => LeaseOutcome::HANDLED,
         Ok(messages::Outcome::Finished) if event.drop_cause == 0 => LeaseOutcome::Finished,
         Ok(messages::Outcome::Finished) => {
             let cause = u8::try_from(event.drop_cause).ok().and_then(DropCause::from_number);
@@ -255,10 +258,7 @@ pub(super) fn publish_answer_to_wire(number: u64, result: &PublishResult) -> mes
             messages::PublishResult::Stored
         }
         Ok(Receipt::InGap(gap)) => {
-            answer.gap = Some(messages::Gap {
-                after: Some(mark_to_wire(gap.after)),
-                last_id: gap.last_id,
-            });
+            answer.gap = Some(gap_to_wire(*gap));
             messages::PublishResult::Forwarded
         }
         Ok(Receipt::Forwarded {
@@ -266,7 +266,12 @@ pub(super) fn publish_answer_to_wire(number: u64, result: &PublishResult) -> mes
             mark,
             skipped,
             ignored,
+            originals,
         }) => {
+            answer.originals = originals
+                .iter()
+                .map(|&Original { number, id }| messages::Original { number, id })
+                .collect();
             answer.skipped.clone_from(skipped);
             answer.ignored.clone_from(ignored);
             answer.mark = mark.map(mark_to_wire);
@@ -296,9 +301,8 @@ pub(super) fn publish_result_from_wire(answer: messages::PublishAnswer) -> Resul
     if let Some(newest) = answer.newest {
         return Ok(Ok(Receipt::OtherNewest(newest_from_wire(newest))));
     }
-    if let Some(messages::Gap { after, last_id }) = answer.gap {
-        let after = mark_from_wire(after.unwrap_or_default());
-        return Ok(Ok(Receipt::InGap(Gap { after, last_id })));
+    if let Some(gap) = answer.gap {
+        return Ok(Ok(Receipt::InGap(gap_from_wire(gap))));
     }
     let duplicates = answer.duplicates;
     Ok(match (answer.result(), answer.id.map(Id)) {
@@ -320,6 +324,11 @@ pub(super) fn publish_result_from_wire(answer: messages::PublishAnswer) -> Resul
                 mark,
                 skipped,
                 ignored,
+                originals: answer
+                    .originals
+                    .into_iter()
+                    .map(|messages::Original { number, id }| Original { number, id })
+                    .collect(),
             })
         }
         _ if answer.place == 0 => Err(publish_error_from_wire(&answer)?),
@@ -329,6 +338,28 @@ pub(super) fn publish_result_from_wire(answer: messages::PublishAnswer) -> Resul
             key_part: answer.key_part,
         }))),
     })
+}
+
+pub(super) const fn gap_to_wire(gap: Gap) -> messages::Gap {
+    messages::Gap {
+        after: Some(mark_to_wire(gap.after)),
+        last_id: gap.last_id,
+    }
+}
+
+pub(super) fn gap_from_wire(gap: messages::Gap) -> Gap {
+    Gap {
+        after: mark_from_wire(gap.after.unwrap_or_default()),
+        last_id: gap.last_id,
+    }
+}
+
+pub(super) const fn witness_to_wire(Witness { run, number }: Witness) -> messages::Witness {
+    messages::Witness { run, number }
+}
+
+pub(super) const fn witness_from_wire(messages::Witness { run, number }: messages::Witness) -> Witness {
+    Witness { run, number }
 }
 
 pub(super) const fn mark_to_wire(Mark { epoch, term, next_id }: Mark) -> messages::Mark {

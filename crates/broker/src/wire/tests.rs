@@ -82,6 +82,7 @@ fn subscriber(incarnation: Option<u64>) -> Subscriber {
 fn events() -> Vec<LeaseEvent> {
     [
         LeaseOutcome::Finished,
+        LeaseOutcome::HANDLED,
         LeaseOutcome::Dropped(nsquorum_topic::DropCause::SampledOut),
         LeaseOutcome::Requeued { delay_ms: 5 },
         LeaseOutcome::TimedOut,
@@ -254,6 +255,7 @@ fn forwarded_publish() -> PublishFrame {
         fingerprint: 11,
         is_resent: true,
         first_verdict: nsquorum_api::forward::FirstVerdict::Ignored,
+        original: Some(5),
         given: nsquorum_protocol::GivenKeys {
             dedup: Some(Box::from(*b"RE-17")),
             order: Some(Box::from(*b"acme")),
@@ -262,6 +264,7 @@ fn forwarded_publish() -> PublishFrame {
     };
     let forwarded = crate::forward_requests::Forwarded {
         mark: Some(MARK),
+        witness: Some(nsquorum_ids::Witness { run: 8, number: 3 }),
         run: nsquorum_topic::RunId::new(u64::MAX),
         account: 3,
         newest: NEWEST,
@@ -369,6 +372,7 @@ fn every_publish_result() -> Vec<Result<crate::Receipt, PublishError>> {
             mark: None,
             skipped: Vec::new(),
             ignored: Vec::new(),
+            originals: Vec::new(),
         }),
         Ok(crate::Receipt::InGap(nsquorum_ids::Gap {
             after: MARK,
@@ -378,6 +382,7 @@ fn every_publish_result() -> Vec<Result<crate::Receipt, PublishError>> {
             mark: Some(MARK),
             skipped: vec![2, 3],
             ignored: vec![3],
+            originals: vec![nsquorum_ids::Original { number: 3, id: 7 }],
             refused: vec![crate::ForwardRefusal {
                 number: 4,
                 why: PublishError::KeyReused(Id(7)),

@@ -18,7 +18,7 @@ use super::operation::{
 };
 use super::parts::{
     channel_name, event_from_wire, event_to_wire, mark_from_wire, mark_to_wire, newest_from_wire, newest_to_wire,
-    options_from_wire, options_to_wire, split_body, token_from_wire, token_to_wire,
+    options_from_wire, options_to_wire, split_body, token_from_wire, token_to_wire, witness_from_wire, witness_to_wire,
 };
 use super::{Asked, Claim, Framed, OverduePublish, PublishFrame, Question, Subscriber, ToLeader, WireError, earlier};
 use crate::forward_requests::{Forwarded, ForwardedSource};
@@ -149,6 +149,7 @@ fn forwarded_to_wire(forwarded: &Forwarded) -> messages::Forwarded {
         fingerprint: source.fingerprint,
         is_resent: source.is_resent,
         first_verdict: source.first_verdict as u32,
+        original: source.original,
         dedup_key: source.given.dedup.as_deref().map(Bytes::copy_from_slice),
         order_key: source.given.order.as_deref().map(Bytes::copy_from_slice),
     });
@@ -156,6 +157,7 @@ fn forwarded_to_wire(forwarded: &Forwarded) -> messages::Forwarded {
         run: forwarded.run.get(),
         newest: Some(newest_to_wire(forwarded.newest)),
         mark: forwarded.mark.map(mark_to_wire),
+        witness: forwarded.witness.map(witness_to_wire),
         account: forwarded.account,
         sources: sources.collect(),
     }
@@ -170,6 +172,7 @@ fn forwarded_from_wire(forwarded: messages::Forwarded, message_count: usize) -> 
         fingerprint: source.fingerprint,
         is_resent: source.is_resent,
         first_verdict: FirstVerdict::of_number(source.first_verdict.into()),
+        original: source.original,
         given: GivenKeys {
             dedup: source.dedup_key.as_deref().map(Box::from),
             order: source.order_key.as_deref().map(Box::from),
@@ -180,6 +183,7 @@ fn forwarded_from_wire(forwarded: messages::Forwarded, message_count: usize) -> 
         run: RunId::new(forwarded.run),
         newest: newest_from_wire(forwarded.newest.unwrap_or_default()),
         mark: forwarded.mark.map(mark_from_wire),
+        witness: forwarded.witness.map(witness_from_wire),
         account: forwarded.account,
         sources: sources.collect(),
     }))
@@ -308,6 +312,10 @@ fn question_from_wire(question: messages::Question) -> Result<Question, WireErro
             search_place_from_wire(find.place).ok_or(WireError::Missing("place"))?,
         )),
         question::Asked::Trace(trace) => Asked::Operation(Operation::Trace(trace_from_wire(trace)?)),
+        question::Asked::CheckWitness(check) => Asked::Operation(Operation::CheckWitness {
+            witness: witness_from_wire(check.witness.unwrap_or_default()),
+            mark: mark_from_wire(check.mark.unwrap_or_default()),
+        }),
         question::Asked::Barrier(_) => Asked::Operation(Operation::Barrier),
         question::Asked::Channels(_) => Asked::Channels,
         question::Asked::Stats(request) => Asked::Stats(request.channel.as_deref().map(channel_name).transpose()?),

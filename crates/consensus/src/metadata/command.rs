@@ -243,7 +243,8 @@ impl MetadataCommand {
             | Self::ForgetReplica { .. }
             | Self::ReplaceDamaged { .. } => FeatureLevel::MOVING_REPLICAS,
             Self::NoteDamage { .. } | Self::ForgetDamage { .. } => FeatureLevel::DAMAGE_NOTES,
-            Self::NoteLostCommits { .. } | Self::ChangeHosts(_) => FeatureLevel::HEALTH,
+            Self::NoteLostCommits { .. } => FeatureLevel::HEALTH,
+            Self::ChangeHosts(change) => change.feature_level(),
         }
     }
 

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use nsquorum_ids::{ClusterId, ClusterIdentity};
+use nsquorum_ids::{ClusterId, ClusterIdentity, FeatureLevel};
 use serde::{Deserialize, Serialize};
 
 const HOSTS_MAX: usize = 4096;
 const ADOPTIONS_MAX: usize = 16;
 const EARLIER_LINEAGES_MAX: usize = 16;
+const LEFT_MAX: usize = 16;
 
 /// What the metadata keep of a forwarding node. It changes rarely.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,8 +21,11 @@ pub struct HostRecord {
     pub name: String,
     /// Whether it has old messages or dead letters that the cluster lacks.
     pub has_backlog: bool,
-    /// Whether a restore has lost messages of which it had no copies.
+    /// Whether the cluster lacks forwarded messages that it does not resend.
     pub is_incomplete: bool,
+    /// The incarnation that has reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub process: Option<u64>,
 }
 
 /// An operator's permission for the hosts of another cluster to forward here.
@@ -31,6 +35,9 @@ pub struct Adoption {
     pub cluster: ClusterId,
     /// When it was given, in nanoseconds since 1970.
     pub at: u64,
+    /// Whether they resend their copies of what the other cluster has taken.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub resends: bool,
 }
 
 /// A change of [`Hosts`].
@@ -45,6 +52,27 @@ pub enum HostsChange {
     Adopt(Adoption),
     /// At a forwarding node: this is its cluster from now on.
     Follow(ClusterIdentity),
+    /// Like `Follow`, and the node remembers the cluster that it leaves.
+    Move {
+        /// May be the present cluster.
+        to: ClusterIdentity,
+        /// See [`Hosts::recalled`].
+        recalled: Vec<ClusterId>,
+    },
+    /// Replaces [`Hosts::processes`].
+    Processes(Vec<u64>),
+}
+
+impl HostsChange {
+    pub(super) const fn feature_level(&self) -> FeatureLevel {
+        match self {
+            Self::Note(HostRecord { process: Some(_), .. })
+            | Self::Adopt(Adoption { resends: true, .. })
+            | Self::Move { .. }
+            | Self::Processes(_) => FeatureLevel::APPLICATIONS,
+            Self::Note(_) | Self::Forget(_) | Self::Adopt(_) | Self::Follow(_) => FeatureLevel::HEALTH,
+        }
+    }
 }
 
 /// What the metadata know of forwarding.
@@ -60,6 +88,12 @@ pub struct Hosts {
     /// Whether it had followed its present lineage before one of those.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_returned: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    left: Vec<ClusterIdentity>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    recalled: Vec<ClusterId>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    processes: Vec<u64>,
 }
 
 impl HostRecord {
@@ -82,8 +116,30 @@ impl Hosts {
     }
 
     /// The latest adoption of the hosts of the cluster with this id. It leaves out the hosts of its restores.
-    pub fn adoption_of(&self, cluster: ClusterId) -> Option<&Adoption> {
-        self.adoptions.iter().find(|adoption| adoption.cluster == cluster)
+    /// If this cluster's `own` id is that of a drill, the adoptions of its backup do not count.
+    pub fn adoption_of(&self, cluster: ClusterId, own: ClusterId) -> Option<&Adoption> {
+        let adoption = self.adoptions.iter().find(|adoption| adoption.cluster == cluster)?;
+        (!own.is_drill() || adoption.at / 1000 >= own.stamp()).then_some(adoption)
+    }
+
+    /// Oldest first.
+    pub const fn adoptions(&self) -> &VecDeque<Adoption> {
+        &self.adoptions
+    }
+
+    /// At a forwarding node: the clusters that it has left, the last one last.
+    pub fn left(&self) -> &[ClusterIdentity] {
+        &self.left
+    }
+
+    /// At a forwarding node: the clusters that `hosts adopt --resend` has named at its cluster.
+    pub fn recalled(&self) -> &[ClusterId] {
+        &self.recalled
+    }
+
+    /// At a forwarding node: its incarnations since the last one that has reported, oldest first.
+    pub fn processes(&self) -> &[u64] {
+        &self.processes
     }
 
     /// At a forwarding node: its cluster, once that has named itself.
@@ -106,7 +162,8 @@ impl Hosts {
         *self == Self::default()
     }
 
-    pub(super) fn apply(&mut self, change: &HostsChange) {
+    /// Makes the change.
+    pub fn apply(&mut self, change: &HostsChange) {
         match change {
             HostsChange::Note(record) => {
                 self.records.insert(record.key(), record.clone());
@@ -126,6 +183,14 @@ impl Hosts {
                     .drain(..self.adoptions.len().saturating_sub(ADOPTIONS_MAX));
             }
             HostsChange::Follow(cluster) => self.follow(*cluster),
+            HostsChange::Move { to, recalled } => {
+                self.left.extend(self.followed);
+                self.left.retain(|cluster| cluster != to);
+                self.left.drain(..self.left.len().saturating_sub(LEFT_MAX));
+                self.recalled.clone_from(recalled);
+                self.follow(*to);
+            }
+            HostsChange::Processes(processes) => self.processes.clone_from(processes),
         }
     }
 
@@ -171,6 +236,7 @@ mod tests {
             name: format!("web{number}"),
             has_backlog,
             is_incomplete: false,
+            process: None,
         }
     }
 

@@ -2,7 +2,9 @@
 //! POST /forward/report: how that node is.
 
 use nsquorum_api::ErrorCode;
-use nsquorum_api::forward::{Expected, ForwardAnswer, ForwardRequest, OVERHEAD_BYTES_MAX, RefusedMessage};
+use nsquorum_api::forward::{
+    Expected, ForwardAnswer, ForwardRequest, OVERHEAD_BYTES_MAX, RefusedMessage, WITNESS_HEADER,
+};
 use nsquorum_api::host_report::{HostReport, REPORT_BYTES_MAX};
 use nsquorum_broker::publish_bytes;
 use nsquorum_environment::run_long;
@@ -26,12 +28,20 @@ impl HttpFrontend {
         let limits = &self.config.limits;
         let bytes_max = limits.max_body_size.max(limits.max_msg_size + OVERHEAD_BYTES_MAX);
         let body = self.body(request, bytes_max).await;
-        let expected = match Expected::parse(request.uri().query().unwrap_or_default()) {
+        let witness = request.headers().get(WITNESS_HEADER).map(|value| value.as_bytes());
+        let expected = match Expected::parse(request.uri().query().unwrap_or_default(), witness) {
             Ok(expected) => expected,
             Err(error) => return Ok(refusal(&error)),
         };
         if let Err(error) = self.broker.learn_identity().await {
             return Ok(refusal(&error));
+        }
+        if let Err(error) = self.broker.refuse_host_in_drill(self.admin.cluster, expected.cluster) {
+            return Ok(refusal(&error));
+        }
+        if self.admin.cluster.is_drill() && expected.cluster.is_none() {
+            let why = "this cluster is a drill, and takes a new host only if all its addresses lead here";
+            return Ok(refusal(&ErrorCode::InvalidRequest.because(why)));
         }
         // Before the body is judged: the limits of another cluster must make no dead letter.
         if expected.excludes(self.broker.cluster_identity(self.admin.cluster)) {
@@ -54,6 +64,12 @@ impl HttpFrontend {
             Err(why) => return Ok(refusal(&ErrorCode::InvalidRequest.because(why))),
         };
         forwarded.expected = expected;
+        // This node must know of the restore that the host has heard of.
+        if forwarded.is_resend()
+            && let Err(error) = self.broker.catch_up().await
+        {
+            return Ok(refusal(&error));
+        }
         let dead_letters = forwarded.dead_letters;
         let beyond_limits = self.take_beyond_limits(&topic, &mut forwarded).await?;
         let count = forwarded.messages.len();
@@ -72,7 +88,7 @@ impl HttpFrontend {
                 Err(error) => return publish_error(error),
             };
         } else if let Some(mark) = expected.mark {
-            answer.gap = match self.broker.gap_at(&topic, mark).await {
+            answer.gap = match self.broker.gap_at(&topic, mark, expected.witness).await {
                 Ok(gap) => gap,
                 Err(error) => return Ok(refusal(&error)),
             };
@@ -91,6 +107,7 @@ impl HttpFrontend {
 
     fn forward_reply(&self, mut answer: ForwardAnswer, expected: Expected) -> HttpResult {
         answer.max_msg_size = self.config.limits.max_msg_size as u64;
+        answer.reads_originals = true;
         // A host that has learned the cluster's id expects it in the answers of all nodes.
         if expected.cluster.is_some() || self.broker.feature_level() >= FeatureLevel::HEALTH {
             answer.cluster = Some(self.broker.cluster_identity(self.admin.cluster));

@@ -21,6 +21,7 @@ use std::task::{Context, Poll};
 
 use bytes::BytesMut;
 use hyper::header::HeaderName;
+use nsquorum_api::forward::WITNESS_HEADER;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::Place;
@@ -31,7 +32,7 @@ use arrival::{Arrival, Departure};
 /// Further requests that are read while a long poll waits.
 const PIPELINED_BYTES_MAX: usize = 8 << 10;
 /// The headers that hyper or an endpoint looks at.
-const KEPT: [&str; 11] = [
+const KEPT: [&str; 12] = [
     "authorization",
     "connection",
     "content-encoding",
@@ -39,6 +40,7 @@ const KEPT: [&str; 11] = [
     "expect",
     "host",
     "idempotency-key",
+    WITNESS_HEADER,
     "origin",
     "sec-fetch-site",
     "transfer-encoding",

@@ -6,15 +6,25 @@ use nsquorum_access::{Account, Need};
 use nsquorum_api::Error;
 use nsquorum_api::host_report::{ChannelOfTopic, HostReport, ReportAnswer};
 use nsquorum_broker::{HostRecord, HostsChange};
-use nsquorum_ids::ClusterId;
+use nsquorum_ids::{ClusterId, FeatureLevel};
 
 use super::Monitor;
 use crate::hosts::KnownHost;
 use crate::table::Now;
-use crate::wire::Contact;
+use crate::wire::{Contact, Rival};
 
 /// A change that takes longer is repeated with the host's next report.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// The other of the two clusters that a host reaches, if `cluster` is one of them.
+fn rival_in(report: &HostReport, cluster: ClusterId) -> Option<Rival> {
+    let both = [report.cluster?.id, report.rival?];
+    let other = both.into_iter().find(|id| *id != cluster)?;
+    both.contains(&cluster).then(|| Rival {
+        cluster: other,
+        host: report.name.clone(),
+    })
+}
 
 impl Monitor {
     /// `cluster` is the id of this node's directory. With an `account`, only the topics count to which it may publish.
@@ -26,6 +36,9 @@ impl Monitor {
     ) -> Result<ReportAnswer, Error> {
         let broker = &self.0.broker;
         let mut answer = broker.answer_report(cluster, &report)?;
+        if let Some(rival) = rival_in(&report, cluster) {
+            self.0.contacts.lock().hear_of_rival(rival, self.now());
+        }
         let Some(mut holdings) = report.holdings else {
             return Ok(answer);
         };
@@ -46,14 +59,24 @@ impl Monitor {
             name: report.name,
             has_backlog: holdings.is_backlog(),
             is_incomplete: !holdings.incomplete_topics.is_empty(),
+            process: report
+                .processes
+                .last()
+                .copied()
+                .filter(|_| broker.feature_level() >= FeatureLevel::APPLICATIONS),
         };
-        let resent_for = report.resent_for.filter(|restores| restores.cluster == cluster);
+        let known = report.cluster_processes;
+        let has_checked_here = known.is_empty() || answer.process.is_none_or(|own| known.contains(&own));
+        let resent_for = report
+            .resent_for
+            .filter(|restores| restores.cluster == cluster && has_checked_here);
         let contact = Contact {
             key: record.key(),
             holdings,
             keeps: report.keeps,
             resent_for: resent_for.map(|restores| restores.of_topics),
             missing_channels,
+            rival: None,
         };
         let may_have_to_resend = report.keeps && report.resent_for != answer.restores;
         let signs_off = report.stops && !record.needs_attention() && !may_have_to_resend;
@@ -61,12 +84,36 @@ impl Monitor {
             .metadata()
             .and_then(|metadata| metadata.hosts().records().get(&contact.key).cloned());
         self.0.contacts.lock().hear_directly(contact, self.now());
+        let earlier_names = self.earlier_names_of(&record, &report.processes);
         if signs_off {
             self.change_hosts(HostsChange::Forget(vec![record.key()])).await;
         } else if stored.as_ref() != Some(&record) {
             self.change_hosts(HostsChange::Note(record)).await;
         }
+        if !earlier_names.is_empty() {
+            self.change_hosts(HostsChange::Forget(earlier_names)).await;
+        }
         Ok(answer)
+    }
+
+    /// The keys under which a host's earlier processes have reported, as those of a container that was made anew.
+    fn earlier_names_of(&self, host: &HostRecord, processes: &[u64]) -> Vec<String> {
+        let Some(metadata) = self.0.broker.metadata().filter(|_| processes.len() > 1) else {
+            return Vec::new();
+        };
+        let is_earlier = |record: &&HostRecord| {
+            record.account == host.account
+                && record.directory == host.directory
+                && record.name != host.name
+                && record.process.is_some_and(|process| processes.contains(&process))
+        };
+        metadata
+            .hosts()
+            .records()
+            .values()
+            .filter(is_earlier)
+            .map(HostRecord::key)
+            .collect()
     }
 
     fn has_channel(&self, name: &ChannelOfTopic) -> bool {

@@ -249,12 +249,14 @@ impl Monitor {
                 .filter_map(|node| Some((node.node, this.disk_use(node.node, now)?)));
             let disk_use = disk_use.collect();
             let table = shared.table.lock().clone();
+            let rival = shared.contacts.lock().rival(now.at);
             let sources = Sources {
                 health: shared.broker.health(),
                 table,
                 late: shared.broker.late_channels(),
                 hosts: this.known_hosts(),
-                host_warnings: shared.broker.host().map(|host| host.warnings()).unwrap_or_default(),
+                host_warnings: shared.broker.host_warnings(),
+                rival,
                 has_second_cluster: shared
                     .second_cluster_at
                     .lock()

@@ -8,12 +8,40 @@ use nsquorum_api::v1::HostState;
 use nsquorum_api::{Problem, ProblemCode as Code};
 use nsquorum_broker::HostWarnings;
 use nsquorum_display::{counted, visible};
+use nsquorum_ids::ClusterId;
 
 use super::{listed, problem};
 use crate::hosts::KnownHost;
 use crate::rows::Known;
+use crate::wire::Rival;
 
 const INCOMPLETE_ADVICE: &str = "Their producers must send again what they published after the backup. Raise --forward-keep or --forward-keep-bytes.";
+
+const RIVAL_ADVICE: &str = "Stop the one that should not run. Hosts move to a restored cluster when their own is \
+                            silent for a minute, unless `restore --drill` has made it.";
+
+fn stranded_advice(cluster: ClusterId) -> String {
+    if cluster.is_drill() {
+        return format!(
+            "That was a drill ({cluster}). If they were tests, delete the topics on the host while no message waits \
+             there. Otherwise see `nsquorum hosts adopt --help`."
+        );
+    }
+    format!(
+        "To have their copies resent, run `nsquorum hosts adopt {cluster} --resend` at the cluster that is in use. If \
+         nobody needs them, delete the topics on the host while no message waits there."
+    )
+}
+
+/// At both clusters.
+pub(crate) fn of_rival(rival: &Rival) -> Problem {
+    let host = visible(&rival.host);
+    let text = format!(
+        "the host {host} also reaches a second cluster of this one's origin ({})",
+        rival.cluster
+    );
+    problem(Code::SecondCluster, Warning, text, RIVAL_ADVICE)
+}
 
 /// Such as `2 hosts (web1, web2)`; `None` for none.
 fn hosts_where(hosts: &[KnownHost], is_meant: impl Fn(&KnownHost) -> bool) -> Option<String> {
@@ -62,11 +90,18 @@ pub(crate) fn of_hosts(hosts: &[KnownHost]) -> Vec<Problem> {
             .clone()
             .flat_map(|contact| &contact.holdings.incomplete_topics)
             .collect();
-        let mut text = format!("{named} could not resend all messages that a restore has lost");
+        let mut text = format!("this cluster may lack messages that {named} forwarded");
         if !topics.is_empty() {
-            text += &format!(" of {}", listed(&Vec::from_iter(topics)));
+            text += &format!(" to {}", listed(&Vec::from_iter(topics)));
         }
-        all.push(problem(Code::ResendIncomplete, Warning, text, INCOMPLETE_ADVICE));
+        let advice = match contacts
+            .clone()
+            .find_map(|contact| contact.holdings.stranded_at.first())
+        {
+            Some(cluster) => format!("Another cluster has taken some. {}", stranded_advice(*cluster)),
+            None => INCOMPLETE_ADVICE.to_owned(),
+        };
+        all.push(problem(Code::ResendIncomplete, Warning, text, advice));
     }
     all.extend(refused_channels(
         "forwarding nodes",
@@ -79,12 +114,32 @@ pub(crate) fn of_hosts(hosts: &[KnownHost]) -> Vec<Problem> {
 pub(crate) fn of_this_host(warnings: &HostWarnings, keeps: bool) -> Vec<Problem> {
     let mut all = Vec::new();
     if !warnings.incomplete_topics.is_empty() {
-        let topics = listed(&warnings.incomplete_topics);
-        let text = format!("a restore has lost messages of {topics} whose copies were already released");
+        let topics = listed(&Vec::from_iter(&warnings.incomplete_topics));
+        let text = format!("the cluster may lack messages of {topics} whose copies were already released");
         all.push(problem(Code::ResendIncomplete, Warning, text, INCOMPLETE_ADVICE));
     }
+    if let Some(cluster) = warnings.stranded_at.first() {
+        let topics = listed(&Vec::from_iter(&warnings.stranded_topics));
+        let text = format!("the cluster may lack messages of {topics} that another cluster has taken");
+        all.push(problem(
+            Code::ResendIncomplete,
+            Warning,
+            text,
+            stranded_advice(*cluster),
+        ));
+    }
+    if let Some(cluster) = warnings.rival {
+        let text = format!("a second cluster of this node's cluster's origin ({cluster}) answers at --forward-to");
+        all.push(problem(Code::SecondCluster, Warning, text, RIVAL_ADVICE));
+    }
+    if !warnings.forbidden_topics.is_empty() {
+        let topics = listed(&warnings.forbidden_topics);
+        let text = format!("this node may not publish to {topics}, so the cluster cannot confirm the copies");
+        let advice = "Give its account the right again, or delete each retired topic on this node.";
+        all.push(problem(Code::NotReporting, Warning, text, advice));
+    }
     if let Some(cluster) = warnings.changed_to {
-        let text = format!("this node now forwards to a cluster ({cluster}) that is unrelated to its earlier one");
+        let text = format!("this node now forwards to a cluster ({cluster}) that is no restore of its earlier one");
         let advice =
             "If that is a mistake, keep that cluster's disks. With --forward-keep this node would wait instead.";
         all.push(problem(Code::ClusterChanged, Warning, text, advice));
@@ -99,7 +154,8 @@ pub(crate) fn of_this_host(warnings: &HostWarnings, keeps: bool) -> Vec<Problem>
     }
     if warnings.lacks_room {
         let text = "copies were released before the end of --forward-keep".to_owned();
-        let advice = "They may not reach back to the last backup. Raise --forward-keep-bytes, or free disk space.";
+        let advice = "They may not reach back to the last backup. Raise --forward-keep-bytes, free disk space, or \
+                      for deferred messages raise --memory-budget.";
         all.push(problem(Code::CopiesReleased, Warning, text, advice));
     }
     all.extend(refused_channels("this node", warnings.refused_channels.iter()));

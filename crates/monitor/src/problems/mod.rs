@@ -11,7 +11,7 @@ mod slips;
 mod timeouts;
 
 pub(crate) use cluster::{of_cluster, of_replacement};
-pub(crate) use forwarding::{of_hosts, of_this_host, was_forwarding};
+pub(crate) use forwarding::{of_hosts, of_rival, of_this_host, was_forwarding};
 pub(crate) use health::{blocked_topics, of_health, slow_disks};
 pub(crate) use placement::{of_drains, placement_advice};
 pub(crate) use queues::{of_late_finishes, of_refusals, of_topic};

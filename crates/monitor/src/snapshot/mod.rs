@@ -20,12 +20,14 @@ pub use self::nodes::why_forwarding_node_must_stay;
 use crate::hosts::KnownHost;
 use crate::problems::{
     access_advice, blocked_topics, deleted_files, given_up, joined_key_rule, line, near_limits, of_cluster, of_drains,
-    of_health, of_hosts, of_late_finishes, of_refusals, of_replacement, of_set_up, of_this_host, of_timeouts, of_topic,
-    placement_advice, problem, refused_accounts, second_cluster, slow_disks, timeouts_by_topic, was_forwarding,
+    of_health, of_hosts, of_late_finishes, of_refusals, of_replacement, of_rival, of_set_up, of_this_host, of_timeouts,
+    of_topic, placement_advice, problem, refused_accounts, second_cluster, slow_disks, timeouts_by_topic,
+    was_forwarding,
 };
 use crate::rows::Known;
 use crate::settings::Settings;
 use crate::table::{Now, Table};
+use crate::wire::Rival;
 use crate::wire::Vitals;
 
 /// Problems of topics and channels that `/cluster/status` names.
@@ -44,6 +46,7 @@ pub(crate) struct Sources {
     pub(crate) hosts: Vec<KnownHost>,
     /// Empty unless this is a forwarding node.
     pub(crate) host_warnings: HostWarnings,
+    pub(crate) rival: Option<Rival>,
     pub(crate) has_second_cluster: bool,
     /// What only this node knows: what is wrong, and what to do.
     pub(crate) own_warnings: Vec<(String, String)>,
@@ -193,6 +196,7 @@ impl Snapshot {
         advice.extend(deleted_files(table, *now, name));
         advice.extend(access_advice(table, *now, name));
         advice.extend(of_hosts(&self.sources.hosts));
+        advice.extend(self.sources.rival.as_ref().map(of_rival));
         advice.extend(of_this_host(&self.sources.host_warnings, self.settings().keeps_copies));
         advice.extend(self.sources.has_second_cluster.then(second_cluster));
         advice
@@ -214,6 +218,7 @@ impl Snapshot {
             .retain(|few| team.sees(few.topic.as_str()));
         sources.late.retain(|late| team.sees(late.topic.as_str()));
         sources.hosts.clear();
+        sources.rival = None;
         sources.host_warnings = HostWarnings::default();
         let mut own = Self {
             is_narrowed: true,

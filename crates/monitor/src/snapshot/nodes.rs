@@ -96,6 +96,7 @@ fn unforwarded_of(snapshot: &Snapshot) -> Option<Unforwarded> {
     let mut sum = Unforwarded::default();
     sum.has_unconfirmed_copies |=
         snapshot.settings().keeps_copies && snapshot.sources.host_warnings.report_failure.is_some();
+    sum.has_stranded_copies |= snapshot.sources.host_warnings.has_stranded_copies;
     for topic in &snapshot.topics {
         if !topic.current {
             return None;
@@ -114,10 +115,14 @@ pub fn why_forwarding_node_must_stay(unforwarded: Option<Unforwarded>) -> Option
         waiting,
         dead,
         has_unconfirmed_copies,
+        has_stranded_copies,
     }) = unforwarded
     else {
         return Some("it cannot tell whether the cluster has all its messages".to_owned());
     };
+    if waiting + dead == 0 && has_stranded_copies {
+        return Some("one cluster may lack messages that another has taken; see `nsquorum status`".to_owned());
+    }
     if waiting + dead == 0 && has_unconfirmed_copies {
         return Some(
             "its cluster does not confirm that it has the forwarded messages, and a restore may need the copies"

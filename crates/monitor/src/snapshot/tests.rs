@@ -89,6 +89,7 @@ fn snapshot(status: ClusterStatus, table: Table, settings: Settings, seconds: u6
         late: Vec::new(),
         hosts: Vec::new(),
         host_warnings: nsquorum_broker::HostWarnings::default(),
+        rival: None,
         has_second_cluster: false,
         own_warnings: Vec::new(),
         disk_use: BTreeMap::new(),

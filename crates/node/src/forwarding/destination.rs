@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
-use nsquorum_api::forward::{FORWARD, ForwardAnswer, ForwardRequest};
+use nsquorum_api::forward::{FORWARD, ForwardAnswer, ForwardRequest, WITNESS_HEADER};
 use nsquorum_api::host_report::{HostReport, REPORT, ReportAnswer};
 use nsquorum_broker::{Destination, ForwardAttempt, ForwardFailure};
 use nsquorum_display::shortened;
@@ -124,6 +124,7 @@ impl HttpDestination {
             in_query(topic.as_str())
         );
         let with_expected = url.clone() + &request.expected.query();
+        let witness = request.expected.witness_header();
         let body = request.encode();
         let tries = attempt.failures.saturating_add(1);
         let has_failed_elsewhere = tries >= self.urls.len();
@@ -131,7 +132,7 @@ impl HttpDestination {
         let turn = self.line.turn(body.len(), has_failed_elsewhere).await;
         let began = Instant::now();
         let posted = tokio::select! {
-            posted = timeout(turn.time_max, self.post(&with_expected, body)) => posted,
+            posted = timeout(turn.time_max, self.post(&with_expected, witness, body)) => posted,
             () = self.until_silent(&url, turn.usual_time), if turn.is_patient() => bail!(TIMED_OUT),
             () = self.until_next_address_is_due(), if !ends_round => bail!("no answer in time, while this node stops"),
         };
@@ -150,7 +151,7 @@ impl HttpDestination {
     async fn until_silent(&self, url: &str, quiet_for: Duration) {
         sleep(quiet_for).await;
         let until_answered = async || {
-            while self.post(url, ForwardRequest::default().encode()).await.is_err() {
+            while self.post(url, None, ForwardRequest::default().encode()).await.is_err() {
                 sleep(PROBE_AGAIN_AFTER).await;
             }
         };
@@ -176,8 +177,11 @@ impl HttpDestination {
     async fn post_report(&self, address: usize, report: &HostReport) -> anyhow::Result<ReportAnswer> {
         let url = format!("{}{REPORT}", self.urls[address]);
         let time_max = *self.report_time.lock();
-        let Ok(posted) = timeout(time_max, self.post(&url, serde_json::to_vec(report)?.into())).await else {
-            *self.report_time.lock() = (2 * time_max).min(SILENT_AFTER);
+        let Ok(posted) = timeout(time_max, self.post(&url, None, serde_json::to_vec(report)?.into())).await else {
+            // A survey also asks addresses that are down.
+            if report.holdings.is_some() {
+                *self.report_time.lock() = (2 * time_max).min(SILENT_AFTER);
+            }
             bail!(TIMED_OUT);
         };
         *self.report_time.lock() = REPORT_TIME;
@@ -188,9 +192,13 @@ impl HttpDestination {
         serde_json::from_slice(&body).ok().context(FOREIGN_ANSWER)
     }
 
-    async fn post(&self, url: &str, body: Bytes) -> anyhow::Result<Response> {
+    async fn post(&self, url: &str, witness: Option<String>, body: Bytes) -> anyhow::Result<Response> {
         let client = self.loaded.lock().client.clone();
-        let mut response = client.post(url).body(body).send().await?;
+        let mut request = client.post(url).body(body);
+        if let Some(witness) = witness {
+            request = request.header(WITNESS_HEADER, witness);
+        }
+        let mut response = request.send().await?;
         let mut answer = Vec::new();
         while let Some(chunk) = response.chunk().await? {
             anyhow::ensure!(answer.len() + chunk.len() <= ANSWER_BYTES_MAX, "the answer is too long");
@@ -243,6 +251,9 @@ impl Destination for HttpDestination {
             StatusCode::OK => answer_for(request, &body).ok_or_else(|| ForwardFailure::Other(at_url(FOREIGN_ANSWER))),
             StatusCode::PAYLOAD_TOO_LARGE => {
                 Err(ForwardFailure::TooLarge(at_url(&refusal_text(FORWARD, status, &body))))
+            }
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
+                Err(ForwardFailure::Forbidden(at_url(&refusal_text(FORWARD, status, &body))))
             }
             _ => Err(ForwardFailure::Other(at_url(&refusal_text(FORWARD, status, &body)))),
         }

@@ -112,12 +112,16 @@ impl Forwarding {
             waiting,
             dead,
             has_unconfirmed_copies,
+            has_stranded_copies,
         }) = left
         else {
             bail!("--forward-drain: a topic does not answer, so the cluster may lack messages; keep this disk");
         };
         if waiting + dead > 0 {
             bail!("--forward-drain: messages are left ({waiting} waiting, {dead} dead); keep this disk");
+        }
+        if has_stranded_copies {
+            bail!("--forward-drain: one cluster may lack messages that another has taken; keep this disk");
         }
         if has_unconfirmed_copies {
             bail!(

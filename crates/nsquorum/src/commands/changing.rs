@@ -103,11 +103,16 @@ impl Changing {
 
     /// Carries the action out, and says how many messages it has changed.
     pub(super) async fn count(&self, action: Action, words: impl FnOnce(u64) -> String) -> anyhow::Result<()> {
-        let count = self
-            .change(action)
-            .await?
-            .map(|outcome| outcome.count.unwrap_or_default());
-        count.map_or(Ok(()), |count| self.common.say(&words(count), &Count { count }))
+        let caution = action.caution();
+        let Some(outcome) = self.change(action).await? else {
+            return Ok(());
+        };
+        let count = outcome.count.unwrap_or_default();
+        self.common.say(&words(count), &Count { count })?;
+        if let Some(caution) = caution.filter(|_| count > 0) {
+            complain(caution);
+        }
+        Ok(())
     }
 
     /// Carries the action out, and says so.

@@ -26,6 +26,9 @@ enum HostCommand {
     Adopt {
         /// The other cluster's id, as `status` shows it on a waiting host.
         cluster: String,
+        /// The hosts first resend their copies of what that cluster has taken. Works also after an adoption.
+        #[arg(long)]
+        resend: bool,
         #[command(flatten)]
         changing: Changing,
     },
@@ -45,9 +48,14 @@ pub(crate) async fn run(commands: HostCommands) -> anyhow::Result<()> {
             let hosts = common.nodes()?.get(&GetHosts {}).await?.items;
             common.list(&hosts, "no forwarding node has reported", as_table)
         }
-        HostCommand::Adopt { cluster, changing } => {
+        HostCommand::Adopt {
+            cluster,
+            resend,
+            changing,
+        } => {
             let action = Action {
                 cluster: Some(cluster),
+                resend,
                 ..Action::new(ActionKind::AdoptHosts)
             };
             changing.act(action).await

@@ -371,6 +371,7 @@ fn a_restored_node_is_alone() {
         Occasion::Restore {
             address: None,
             resends: true,
+            is_drill: false,
         },
         &environment(4),
     )

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use bytes::BufMut;
-use nsquorum_ids::{ClusterId, Gap};
+use nsquorum_ids::{ClusterId, Gap, Original};
 
 use super::ranges::{RANGE_BYTES, read_ranges, write_ranges};
 use crate::copies::{Acknowledgement, CopyLimits};
-use crate::format::{FormatError, Reader};
+use crate::format::{FormatError, Reader, read_cluster};
 use crate::{ChannelIncarnation, SeqRange};
 
 const KEEP: u8 = 1;
@@ -15,6 +15,8 @@ const RELEASE: u8 = 2;
 const RESEND: u8 = 3;
 const STORED: u8 = 4;
 const IGNORED: u8 = 5;
+const STRAND: u8 = 6;
+const DUPLICATES: u8 = 7;
 
 /// A change of a topic's [`Copies`](crate::Copies).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +47,28 @@ pub enum CopyEvent {
         /// What that cluster lacks.
         gap: Gap,
     },
+    /// Another cluster of the lineage has taken the copies in a gap. Its id stands for their lineage from now on.
+    Strand {
+        /// The other cluster.
+        taker: ClusterId,
+        /// Of the cluster that has named the gap.
+        lineage: ClusterId,
+        /// What that cluster lacks.
+        gap: Gap,
+    },
+    /// The cluster has dropped these copies, because other messages had their keys.
+    Duplicates {
+        /// The ids mean nothing to other lineages.
+        lineage: ClusterId,
+        /// One for each.
+        originals: Vec<Original>,
+    },
+}
+
+fn write_gap(lineage: ClusterId, gap: &Gap, out: &mut Vec<u8>) {
+    let mark = gap.after;
+    Acknowledgement { lineage, mark }.encode(out);
+    out.put_u64_le(gap.last_id);
 }
 
 impl CopyEvent {
@@ -54,6 +78,8 @@ impl CopyEvent {
             Self::Stored(ranges) | Self::Ignored(ranges) => 1 + ranges.len() * RANGE_BYTES,
             Self::Release(_) => 17,
             Self::Resend { .. } => 17 + Acknowledgement::ENCODED_BYTES,
+            Self::Strand { .. } => 25 + Acknowledgement::ENCODED_BYTES,
+            Self::Duplicates { originals, .. } => 21 + 16 * originals.len(),
         }
     }
 
@@ -87,12 +113,21 @@ impl CopyEvent {
             Self::Resend { channel, lineage, gap } => {
                 out.put_u8(RESEND);
                 out.put_u64_le(channel.get());
-                let after = Acknowledgement {
-                    lineage: *lineage,
-                    mark: gap.after,
-                };
-                after.encode(out);
-                out.put_u64_le(gap.last_id);
+                write_gap(*lineage, gap, out);
+            }
+            Self::Strand { taker, lineage, gap } => {
+                out.put_u8(STRAND);
+                out.put_slice(taker.as_bytes());
+                write_gap(*lineage, gap, out);
+            }
+            Self::Duplicates { lineage, originals } => {
+                out.put_u8(DUPLICATES);
+                out.put_slice(lineage.as_bytes());
+                out.put_u32_le(originals.len() as u32);
+                for original in originals {
+                    out.put_u64_le(original.number);
+                    out.put_u64_le(original.id);
+                }
             }
         }
     }
@@ -120,6 +155,26 @@ impl CopyEvent {
                     last_id: content.u64(what)?,
                 };
                 Ok(Self::Resend { channel, lineage, gap })
+            }
+            STRAND => {
+                let taker = read_cluster(content)?;
+                let Acknowledgement { lineage, mark } = Acknowledgement::decode(content)?;
+                let gap = Gap {
+                    after: mark,
+                    last_id: content.u64(what)?,
+                };
+                Ok(Self::Strand { taker, lineage, gap })
+            }
+            DUPLICATES => {
+                let lineage = read_cluster(content)?;
+                let mut originals = Vec::new();
+                for _ in 0..content.u32(what)? {
+                    originals.push(Original {
+                        number: content.u64(what)?,
+                        id: content.u64(what)?,
+                    });
+                }
+                Ok(Self::Duplicates { lineage, originals })
             }
             _ => Err(FormatError::Value { what }),
         }

@@ -345,9 +345,9 @@ mod kind {
 }
 
 impl Event {
-    /// The event that drops messages in a batch of this level. Before level 14 the log cannot say why.
+    /// The event that drops messages in a batch of this level. Early levels cannot say why.
     pub fn dropping(channel: ChannelIncarnation, cause: DropCause, ranges: Vec<SeqRange>, level: FeatureLevel) -> Self {
-        if level >= FeatureLevel::HEALTH {
+        if level >= cause.feature_level() {
             Self::Drop { channel, cause, ranges }
         } else {
             Self::Finish { channel, ranges }
@@ -394,8 +394,9 @@ impl Event {
             | Self::Requeue { .. }
             | Self::EndSession { .. }
             | Self::SetClocks { .. } => FeatureLevel::FIRST,
+            Self::Copies(CopyEvent::Strand { .. } | CopyEvent::Duplicates { .. }) => FeatureLevel::APPLICATIONS,
+            Self::Drop { cause, .. } => cause.feature_level(),
             Self::Copies(_)
-            | Self::Drop { .. }
             | Self::Revive { .. }
             | Self::DiscardGivenUp { .. }
             | Self::Resent { .. }

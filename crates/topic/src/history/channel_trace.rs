@@ -217,7 +217,12 @@ impl ChannelTrace {
             }
             Event::Copies(CopyEvent::Keep { channel, .. }) if is_own(channel) => self.end(Ending::Consumed, time),
             Event::Drop { channel, cause, .. } if is_own(channel) || is_view(channel) && phase == Phase::Dead => {
-                self.end(Ending::Dropped(*cause), time)
+                let ending = if *cause == DropCause::Handled {
+                    Ending::Consumed
+                } else {
+                    Ending::Dropped(*cause)
+                };
+                self.end(ending, time)
             }
             Event::Withdraw { channel, .. } if is_own(channel) && phase == Phase::Open => {
                 // Cancelling a dead letter discards it, and the event is the same.

@@ -120,6 +120,7 @@ impl TopicState {
             _ if self.version < VERSION_FAILURES && event.feature_level() >= FeatureLevel::FAILURES => false,
             _ if self.version < VERSION_MOVING_IN && event.feature_level() >= FeatureLevel::MOVING_IN => false,
             _ if self.version < VERSION_TERM_STARTS && event.feature_level() >= FeatureLevel::HEALTH => false,
+            _ if !self.has_witnesses() && event.feature_level() >= FeatureLevel::APPLICATIONS => false,
             Event::Finish { ranges, .. } | Event::Drop { ranges, .. } | Event::Withdraw { ranges, .. } => {
                 ranges.iter().all(|range| exists(range.first()) && exists(range.last()))
             }
@@ -145,6 +146,9 @@ impl TopicState {
         if header.feature_level >= FeatureLevel::HEALTH {
             self.move_to_stored_order_keys(&mut effects);
         }
+        if header.feature_level >= FeatureLevel::APPLICATIONS {
+            self.move_to_witnesses();
+        }
         self.note_applied(at);
         if self.has_histories() && !had_histories {
             self.note_milestones(|channel| Happening::Upgraded { floor: channel.floor() });
@@ -163,7 +167,7 @@ impl TopicState {
                 {
                     self.requests.record(mark, self.clock.time, impact);
                 }
-                self.apply_event(event, &mut effects);
+                self.apply_event(event, header, &mut effects);
             } else {
                 contradictions += 1;
             }
@@ -222,12 +226,14 @@ impl TopicState {
     /// Drops what time and floors have passed.
     fn settle(&mut self) {
         self.requests.expire(self.clock.time);
-        self.deferrals.settle(self.clock.time, self.log_floor());
+        let floor = self.log_floor();
+        self.deferrals.settle(self.clock.time, floor);
+        self.copies.deferrals.settle(self.clock.time, floor);
         self.retained.prune(self.stored_floor());
         self.points.prune(self.original_from(), self.next_seq());
     }
 
-    fn apply_event(&mut self, event: Event, effects: &mut Vec<Effect>) {
+    fn apply_event(&mut self, event: Event, header: &BatchHeader, effects: &mut Vec<Effect>) {
         match event {
             Event::CreateChannel { name } => self.create_channel(name, effects),
             Event::OpenChannel { name } => self.open_channel(name, effects),
@@ -309,7 +315,9 @@ impl TopicState {
                 account,
                 newest,
                 ranges,
-            } => self.forwarded.add(run, account, newest, &ranges),
+            } => self
+                .forwarded
+                .add(run, account, newest, &ranges, self.end_of_use(header)),
             Event::Redrive { channel, ranges } => {
                 let decision = self.redrive(channel, &ranges, effects);
                 effects.push(Effect::Decided(decision));
@@ -344,7 +352,7 @@ impl TopicState {
         if cause == DropCause::Unreadable {
             self.given_up.take(channel, &ranges);
         }
-        self.finish(channel, ranges, effects);
+        self.finish_counting(channel, ranges, cause != DropCause::Handled, effects);
     }
 
     fn requeue(
@@ -405,13 +413,23 @@ impl TopicState {
 
     /// Numbers that have not reached the channel stay unfinished: skipping them would lose them at the release.
     pub(super) fn finish(&mut self, channel: ChannelIncarnation, ranges: Vec<SeqRange>, effects: &mut Vec<Effect>) {
+        self.finish_counting(channel, ranges, true, effects);
+    }
+
+    fn finish_counting(
+        &mut self,
+        channel: ChannelIncarnation,
+        ranges: Vec<SeqRange>,
+        may_be_late: bool,
+        effects: &mut Vec<Effect>,
+    ) {
         if let Some(dead) = self.channel(channel).and_then(Channel::as_view) {
             return self.finish_dead(dead.source(), &ranges, effects);
         }
         // The consumer of the last attempt may have succeeded after its timeout.
         self.take_dead(channel, &ranges);
         let end = self.readable_end();
-        let counts_late_finishes = !self.leader.is_some_and(|leader| leader.is_of_first_format());
+        let counts_late_finishes = may_be_late && !self.leader.is_some_and(|leader| leader.is_of_first_format());
         let time = counts_late_finishes.then_some(self.clock.time);
         let reached = |range: &SeqRange| SeqRange::until(range.first(), range.last().next().min(end));
         let finish = |found: &mut Channel| -> u64 {

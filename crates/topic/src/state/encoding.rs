@@ -5,7 +5,8 @@
 //!
 //! ```text
 //! u32  magic "NSQt"
-//! u16  version = 9 from the first batch of feature level 14 on; else 8 from the first batch of feature level 13 on;
+//! u16  version = 10 from the first batch of feature level 15 on;
+//!      else 9 from the first batch of feature level 14 on; else 8 from the first batch of feature level 13 on;
 //!      else 7 from the first released key on; else 6 from the first batch of feature level 10 on;
 //!      else 5 from the first request on; else 4 from the first settings on;
 //!      else 3 as soon as a batch of feature level 3 was accepted; else 2
@@ -33,6 +34,7 @@
 //!      key faults (`key_faults`), its own runs (`runs`), and the runs that were forwarded to it (`forwarded`)
 //!      version 9: all of version 8, milestones behind each channel, given-up messages (`given_up`), earlier
 //!      comparisons of the clocks (`past_clocks`), and u64 end of the resent messages
+//!      version 10: all of version 9, the additions to the copies (`copies`), and the uses of runs (`forwarded`)
 //! ```
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
@@ -88,6 +90,8 @@ pub(super) const VERSION_STORED_ORDER_KEYS: u16 = 9;
 pub(super) const VERSION_TERM_STARTS: u16 = VERSION_STORED_ORDER_KEYS;
 /// With milestones and given-up messages.
 pub(super) const VERSION_HISTORIES: u16 = VERSION_STORED_ORDER_KEYS;
+/// With the witnesses, originals and deferrals of copies, and the uses of forwarded runs.
+pub(super) const VERSION_WITNESSES: u16 = 10;
 /// Of releases with directory format 1.
 const VERSION_FIRST: u16 = 1;
 
@@ -247,6 +251,10 @@ impl TopicState {
             self.past_clocks.encode(&mut out);
             out.put_u64_le(self.resent_end.get());
         }
+        if version >= VERSION_WITNESSES {
+            self.copies.encode_additions(&mut out);
+            self.forwarded.encode_uses(&mut out);
+        }
         out
     }
 
@@ -286,6 +294,13 @@ impl TopicState {
         Ok(())
     }
 
+    fn read_histories(&mut self, reader: &mut Reader<'_>) -> Result<(), FormatError> {
+        self.given_up = GivenUp::decode(reader)?;
+        self.past_clocks = PastClocks::decode(reader)?;
+        self.resent_end = Seq::new(reader.u64("resent messages")?);
+        Ok(())
+    }
+
     /// Reads an encoded state. Never panics.
     ///
     /// # Errors
@@ -311,7 +326,7 @@ impl TopicState {
             return Err(FormatError::Value { what: "state magic" });
         }
         let version = reader.u16("state version")?;
-        if !(VERSION_FIRST..=VERSION_STORED_ORDER_KEYS).contains(&version) {
+        if !(VERSION_FIRST..=VERSION_WITNESSES).contains(&version) {
             return Err(FormatError::Version { what: "state", version });
         }
         let mut state = Self::new(Seq::default());
@@ -389,9 +404,11 @@ impl TopicState {
             state.read_moving_in(reader)?;
         }
         if version >= VERSION_HISTORIES {
-            state.given_up = GivenUp::decode(reader)?;
-            state.past_clocks = PastClocks::decode(reader)?;
-            state.resent_end = Seq::new(reader.u64("resent messages")?);
+            state.read_histories(reader)?;
+        }
+        if version >= VERSION_WITNESSES {
+            state.copies.decode_additions(reader)?;
+            state.forwarded.decode_uses(reader)?;
         }
         Ok((Layout { version, last_term }, state))
     }

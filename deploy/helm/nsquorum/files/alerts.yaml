@@ -135,7 +135,7 @@ groups:
         expr: max by (job) (nsquorum_advice{code="resend_incomplete"}) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "A restore has lost messages that a forwarding node of {{ $labels.job }} could not resend"
+          summary: "The cluster lacks messages that a forwarding node of {{ $labels.job }} does not resend"
           manual: docs/operating/monitoring.md#nsquorumresendincomplete
 
       # Only a topic's leader reports it. The range bridges a change of leader.

@@ -119,7 +119,7 @@ spec:
           expr: max by (job) (nsquorum_advice{code="resend_incomplete"}) > 0
           labels: {severity: ticket}
           annotations:
-            summary: "A restore has lost messages that a forwarding node of {{ $labels.job }} could not resend"
+            summary: "The cluster lacks messages that a forwarding node of {{ $labels.job }} does not resend"
             manual: docs/operating/monitoring.md#nsquorumresendincomplete
         - alert: NsquorumDeadLetters
           expr: max by (job, topic, channel) (max_over_time(nsquorum_channel_dead[2m])) > 0

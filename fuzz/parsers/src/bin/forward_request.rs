@@ -28,6 +28,7 @@ fn seed(message_count: u64, age_ms: Option<u64>) -> Bytes {
         resend: age_ms.map(|age_ms| Resend {
             age_ms,
             first_verdict: FirstVerdict::Stored,
+            original: (number > 1).then_some(17),
         }),
         defer_ms: 500,
         crc32c: stored.crc32c,

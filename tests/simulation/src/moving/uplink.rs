@@ -82,6 +82,9 @@ async fn serve(broker: Broker, id: ClusterId, request: ForwardRequest, account: 
     if request.expected.excludes(cluster) {
         trace::line(format_args!("moving: host {account} expects another cluster"));
     } else if count > 0 {
+        if request.is_resend() {
+            broker.catch_up().await?;
+        }
         let receipt = broker
             .accept_forwarded(&topic(), request, account, None)
             .receipt()
@@ -90,9 +93,10 @@ async fn serve(broker: Broker, id: ClusterId, request: ForwardRequest, account: 
             .into_forward_answer(count)
             .expect("the receipt of a forwarded request");
     } else if let Some(mark) = request.expected.mark {
-        answer.gap = broker.gap_at(&topic(), mark).await?;
+        answer.gap = broker.gap_at(&topic(), mark, request.expected.witness).await?;
     }
     answer.cluster = Some(cluster);
+    answer.reads_originals = true;
     Ok(answer)
 }
 

@@ -168,7 +168,7 @@ fn take_step(
             let deadline = served.polled.table.extend(seq, now + lease).ok()?;
             Some(Settled::granting(deadline.since(now)))
         }
-        LeaseStep::End(outcome @ LeaseOutcome::Finished) => {
+        LeaseStep::End(LeaseOutcome::Finished) => {
             let is_stale = held.is_none() && state.predates_revival(id, seq, leased.attempts);
             if is_stale || !(channel.begin()..state.readable_end()).contains(&seq) {
                 return None;
@@ -176,6 +176,8 @@ fn take_step(
             if !served.in_flight.contains_key(&seq) {
                 served.queue.take_away(seq, state);
             }
+            // Only NSQ's libraries give messages up, and they use TCP.
+            let outcome = LeaseOutcome::HANDLED;
             lease_event(&LeaseEvent { token: leased, outcome }, dispatcher, shared, now);
             Some(Settled::DONE)
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_topic::{Channel, Event, LogTime, RequeueCause, TopicState};
+use nsquorum_topic::{CLIENTS_ATTEMPTS_MAX, Channel, DropCause, Event, LogTime, RequeueCause, TopicState};
 
 use crate::latency::LatencyWindow;
 use crate::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
@@ -70,7 +70,7 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
                 .channel(token.channel)
                 .filter(|found| !found.is_finished(token.seq))
             {
-                if let LeaseOutcome::Dropped(cause) = event.outcome {
+                if let Some(cause) = drop_cause(&event, channel) {
                     shared.pipeline.drop_message(token.channel, token.seq, cause, now);
                 } else {
                     shared.pipeline.finish(token.channel, token.seq, now);
@@ -108,6 +108,19 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
         dispatcher,
         shared,
     );
+}
+
+/// `None` for a plain FIN. The log takes that for giving up if the message has failed five times.
+fn drop_cause(event: &LeaseEvent, channel: &Channel) -> Option<DropCause> {
+    let is_handled = match event.outcome {
+        LeaseOutcome::HANDLED => true,
+        LeaseOutcome::Dropped(cause) => return Some(cause),
+        // A FIN that an earlier leader has passed on names attempt 0.
+        _ => (1..=CLIENTS_ATTEMPTS_MAX.get()).contains(&event.token.attempts.get()),
+    };
+    // One more failure may be on its way into the log.
+    let failures = channel.exception(event.token.seq)?.attempts.next();
+    (is_handled && failures >= CLIENTS_ATTEMPTS_MAX).then_some(DropCause::Handled)
 }
 
 /// A message goes back into its channel by way of the log. If the state has no room to remember more of them, only

@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use nsquorum_api::{Error, ErrorCode, Read};
 use nsquorum_environment::Monotonic;
+use nsquorum_ids::{Mark, Witness};
 use nsquorum_storage::{KeyRow, StorageError};
 use nsquorum_topic::{Requests, TopicState};
 use tokio::sync::oneshot;
@@ -57,6 +58,10 @@ enum Work {
     /// A text search, with the result of each attempt.
     Find(String, SearchPlace, Vec<Result<Sifted, ReadError>>),
     Export(Export),
+    CheckWitness {
+        witness: Witness,
+        mark: Mark,
+    },
     History {
         request: TraceRequest,
         read: Option<Result<Traced, ReadError>>,
@@ -70,7 +75,7 @@ impl Work {
         match self {
             Self::Search(search) => Some(search),
             Self::Change(change) => change.search(),
-            Self::Read(_) | Self::Find(..) | Self::Export(_) | Self::History { .. } => None,
+            Self::Read(_) | Self::Find(..) | Self::Export(_) | Self::History { .. } | Self::CheckWitness { .. } => None,
         }
     }
 }
@@ -122,12 +127,13 @@ impl Operations {
             Operation::Consume(..) => unreachable!("consumers do not wait behind administrators"),
             Operation::Read(read) => Work::Read(read),
             Operation::Trace(request) => Work::History { request, read: None },
+            Operation::CheckWitness { witness, mark } => Work::CheckWitness { witness, mark },
             Operation::Export(from) => Work::Export(Export::new(from)),
             Operation::Find(text, place) => Work::Find(text, place, Vec::new()),
             Operation::Change(change, options) => Work::Change(Box::new(RunningChange::new(change, options, node))),
         };
         let (queue, waiting_max) = match work {
-            Work::Read(_) | Work::Search(_) => (&mut self.reads, READS_WAITING_MAX),
+            Work::Read(_) | Work::Search(_) | Work::CheckWitness { .. } => (&mut self.reads, READS_WAITING_MAX),
             Work::Change(_) => (&mut self.changes, CHANGES_WAITING_MAX),
             Work::Find(..) | Work::Export(_) | Work::History { .. } => (&mut self.searches, SEARCHES_WAITING_MAX),
         };
@@ -310,11 +316,14 @@ impl Asked {
             )),
             (Work::Change(change), None) => change.begin(operation, leader),
             // A leader that was replaced would miss the newest messages and settings.
-            (Work::Find(..) | Work::Export(_) | Work::History { .. } | Work::Read(Read::Settings), _)
-                if !leader.topic.is_confirmed =>
-            {
-                Ok(Next::Wait)
-            }
+            (
+                Work::Find(..)
+                | Work::Export(_)
+                | Work::History { .. }
+                | Work::CheckWitness { .. }
+                | Work::Read(Read::Settings),
+                _,
+            ) if !leader.topic.is_confirmed => Ok(Next::Wait),
             (Work::History { request, read }, _) => match read.take() {
                 Some(Ok(traced)) => Ok(Next::Answer(Answer::Traced(traced))),
                 Some(Err(error)) => Err(unavailable(format!("the log cannot be read: {error}"))),
@@ -324,6 +333,10 @@ impl Asked {
                     read: Box::new(HistoryRead::new(request, &leader.topic.state, leader.context)?),
                 })),
             },
+            (Work::CheckWitness { witness, mark }, _) => {
+                let gap = leader.topic.state.check_witness(*witness, *mark, &leader.context.ids);
+                Ok(Next::Answer(Answer::Gap(gap)))
+            }
             (Work::Export(export), _) => export.step(operation, leader),
             (Work::Find(text, place, attempts), _) => match attempts.last() {
                 Some(Ok(sifted)) => Ok(Next::Answer(Answer::Sifted(sifted.clone()))),

@@ -1,9 +1,11 @@
 //! Puts what becomes of copies into the log.
 
-use nsquorum_api::forward::{FirstVerdict, ForwardedMessage};
+use nsquorum_api::forward::{Expected, FirstVerdict, ForwardedMessage};
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{ClusterId, Mark};
-use nsquorum_topic::{Acknowledgement, ChannelIncarnation, CopyEvent, Event, FirstVerdicts, Seq, SeqSet, TopicState};
+use nsquorum_ids::{ClusterId, Witness};
+use nsquorum_topic::{
+    Acknowledgement, ChannelIncarnation, CopyEvent, Event, FirstVerdicts, RunId, Seq, SeqSet, TopicState,
+};
 use tokio::sync::oneshot;
 
 use crate::forward_requests::Keeping;
@@ -19,19 +21,19 @@ pub(super) struct CopyLog {
     due: Option<Monotonic>,
     /// The cluster's last answer, which the state may not show yet.
     latest: Option<Acknowledgement>,
+    latest_witness: Option<Witness>,
 }
 
 impl CopyLog {
     pub(super) fn keep(
         &mut self,
         channel: ChannelIncarnation,
+        run: RunId,
         accepted: &[&ForwardedMessage],
         keeping: &Keeping,
         now: Monotonic,
     ) {
-        if accepted.is_empty() {
-            return;
-        }
+        let Some(last) = accepted.last() else { return };
         let acknowledgement = keeping.acknowledgement;
         let mut numbers = SeqSet::default();
         let mut stored = SeqSet::default();
@@ -66,6 +68,10 @@ impl CopyLog {
             self.linger(Event::Copies(CopyEvent::Ignored(ignored.ranges().collect())), now);
         }
         self.latest = Some(acknowledgement);
+        self.latest_witness = Some(Witness {
+            run: run.get(),
+            number: last.number,
+        });
     }
 
     pub(super) fn linger(&mut self, event: Event, now: Monotonic) {
@@ -84,15 +90,25 @@ impl CopyLog {
         }
     }
 
-    pub(super) fn latest_mark(&self, lineage: ClusterId, state: &TopicState) -> Option<Mark> {
-        match self.latest {
-            Some(latest) if latest.lineage == lineage => Some(latest.mark),
-            _ => state.copies().latest_mark(lineage),
+    /// The last mark that this lineage has given, with its witness.
+    pub(super) fn expected_of(&self, lineage: ClusterId, state: &TopicState) -> Expected {
+        let mut expected = Expected::default();
+        if let Some(latest) = self.latest.filter(|latest| latest.lineage == lineage) {
+            expected.mark = Some(latest.mark);
+            expected.witness = self.latest_witness;
+        } else {
+            expected.mark = state.copies().latest_mark(lineage);
+            expected.witness = state.copies().latest_witness(lineage);
         }
+        expected
     }
 
-    /// Proposes a [`CopyEvent::Resend`] behind all earlier answers. No mark may be read before it is applied.
-    pub(super) fn resend(&mut self, event: CopyEvent, pipeline: &mut Pipeline) -> oneshot::Receiver<CommandResult> {
+    /// Proposes a resend or a stranding behind all earlier answers. No mark may be read before it is applied.
+    pub(super) fn change_marks(
+        &mut self,
+        event: CopyEvent,
+        pipeline: &mut Pipeline,
+    ) -> oneshot::Receiver<CommandResult> {
         self.flush(pipeline);
         self.latest = None;
         let (answer, applied) = oneshot::channel();

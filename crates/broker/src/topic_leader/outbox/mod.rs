@@ -13,7 +13,7 @@ mod requests;
 use nsquorum_api::Timestamp;
 use nsquorum_api::forward::{ForwardRequest, MessageMark};
 use nsquorum_environment::{Monotonic, WallTime};
-use nsquorum_ids::{LogIndex, Mark};
+use nsquorum_ids::{ClusterId, LogIndex};
 use nsquorum_topic::{Channel, RunId, Seq};
 use tokio::sync::oneshot;
 
@@ -27,7 +27,7 @@ use crate::forward_requests::{Comparison, OutboxFigures, OutboxWait, PostedFigur
 #[derive(Debug)]
 enum Reading {
     Request {
-        mark: Option<Mark>,
+        lineage: Option<ClusterId>,
         answer: oneshot::Sender<ForwardRequest>,
     },
     Comparison(Comparison),
@@ -123,6 +123,8 @@ impl Outbox {
             waiting: state.held_count() + waiting_below(state.readable_end()),
             dead_letters: dead_below(state.readable_end()),
             copy_bytes: state.copies().bytes(),
+            deferred_copies: state.copies().deferred_count(),
+            takers: state.copies().takers(),
             is_resending: last_reopened.is_some_and(|last| waiting_below(last.next()) > 0),
             incomplete_at: state.copies().incomplete_at().map(|time| Timestamp(time.get())),
         });

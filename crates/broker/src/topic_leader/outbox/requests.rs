@@ -8,7 +8,7 @@ use nsquorum_api::forward::{
     ForwardRequest, ForwardedMessage, MESSAGES_MAX, OVERHEAD_BYTES_MAX, RefusedMessage, Resend,
 };
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{ClusterId, Gap, Mark};
+use nsquorum_ids::{ClusterId, FeatureLevel, Gap};
 use nsquorum_topic::{
     Attempts, Channel, ChannelSetUp, CopyEvent, DropCause, Event, Failure, Key, MessageView, RequeueCause, RunId, Seq,
     SeqRange, SetUp, Setting,
@@ -49,26 +49,29 @@ impl Outbox {
             OutboxRequest::Read {
                 count_max,
                 lineage,
-                stand_ins,
+                takers,
                 answer,
             } => {
-                // A resend leaves a stand-in no mark, or one before its first message.
-                let has_taken_copies = |stand_in: &ClusterId| {
-                    let mark = self.copy_log.latest_mark(*stand_in, &shared.topic.state);
+                // A resend leaves a taker no mark, or one before its first message.
+                let has_taken_copies = |taker: &ClusterId| {
+                    let mark = self.copy_log.expected_of(*taker, &shared.topic.state).mark;
                     mark.is_some_and(|mark| mark != Gap::EVERYTHING.after)
                 };
-                if let Some(stand_in) = stand_ins.into_iter().find(has_taken_copies) {
+                if let Some(taker) = takers.into_iter().find(has_taken_copies) {
                     let topic = &shared.context.settings.name;
-                    tracing::warn!(%topic, %stand_in, "resending the copies that another cluster has taken");
-                    return self.resend(stand_in, Gap::EVERYTHING, shared);
+                    tracing::warn!(%topic, %taker, "resending the copies that another cluster has taken");
+                    return self.resend(taker, Gap::EVERYTHING, shared);
                 }
-                let mark = lineage.and_then(|lineage| self.copy_log.latest_mark(lineage, &shared.topic.state));
-                self.read(count_max, mark, answer, dispatcher, shared);
+                self.read(count_max, lineage, answer, dispatcher, shared);
             }
             OutboxRequest::Settle { request, refused, keep } => {
                 self.settle(&request, &refused, keep, dispatcher, shared, now)
             }
             OutboxRequest::Resend { lineage, gap } => self.resend(lineage, gap, shared),
+            OutboxRequest::Strand { taker, lineage, gap } => {
+                let event = CopyEvent::Strand { taker, lineage, gap };
+                self.preparing = Some(self.copy_log.change_marks(event, shared.pipeline));
+            }
             OutboxRequest::ReleaseCopies { limits, answer } => {
                 if !shared.topic.state.copies().numbers().is_empty() {
                     shared.pipeline.command(Event::Copies(CopyEvent::Release(limits)), None);
@@ -193,7 +196,7 @@ impl Outbox {
     fn read(
         &mut self,
         count_max: usize,
-        mark: Option<Mark>,
+        lineage: Option<ClusterId>,
         answer: oneshot::Sender<ForwardRequest>,
         dispatcher: &mut Dispatcher,
         shared: &mut Shared<'_>,
@@ -201,10 +204,10 @@ impl Outbox {
         let seqs = self.next_to_forward(count_max.min(MESSAGES_MAX), shared);
         let recent: Vec<MessageView> = seqs.iter().map_while(|seq| shared.topic.window.message(*seq)).collect();
         if seqs.is_empty() || !recent.is_empty() {
-            _ = answer.send(self.request_of(recent, mark, dispatcher, shared));
+            _ = answer.send(self.request_of(recent, lineage, dispatcher, shared));
             return;
         }
-        self.fetch(&seqs, Reading::Request { mark, answer }, shared);
+        self.fetch(&seqs, Reading::Request { lineage, answer }, shared);
     }
 
     pub(super) fn fetch(&mut self, seqs: &[Seq], reading: Reading, shared: &mut Shared<'_>) {
@@ -239,8 +242,8 @@ impl Outbox {
             }
         }
         match self.reading.take() {
-            Some(Reading::Request { mark, answer }) => {
-                _ = answer.send(self.request_of(messages, mark, dispatcher, shared))
+            Some(Reading::Request { lineage, answer }) => {
+                _ = answer.send(self.request_of(messages, lineage, dispatcher, shared))
             }
             Some(Reading::Comparison(comparison)) if !messages.is_empty() || damage.is_some() => {
                 self.compare_with(comparison, messages.first(), shared);
@@ -258,12 +261,14 @@ impl Outbox {
     fn request_of(
         &mut self,
         messages: Vec<MessageView>,
-        mark: Option<Mark>,
+        lineage: Option<ClusterId>,
         dispatcher: &mut Dispatcher,
         shared: &mut Shared<'_>,
     ) -> ForwardRequest {
         let mut request = ForwardRequest::default();
-        request.expected.mark = mark;
+        if let Some(lineage) = lineage {
+            request.expected = self.copy_log.expected_of(lineage, &shared.topic.state);
+        }
         let Some(run) = messages.first().and_then(|first| shared.topic.state.run_of(first.seq)) else {
             return request;
         };
@@ -280,12 +285,13 @@ impl Outbox {
                 }
                 break;
             }
-            let due = shared.topic.state.due_of(message.seq);
-            let delay_ns = due.map_or(0, |due| due.get().saturating_sub(clock.get()));
             let copies = shared.topic.state.copies();
+            let due = shared.topic.state.due_of(message.seq).or(copies.due_of(message.seq));
+            let delay_ns = due.map_or(0, |due| due.get().saturating_sub(clock.get()));
             let resend = Resend {
                 age_ms: wall_time.get().saturating_sub(message.published_at.get()) / 1_000_000,
                 first_verdict: first_verdict_of(message.seq, copies.first_verdicts()),
+                original: lineage.and_then(|lineage| copies.original_of(message.seq, lineage)),
             };
             let message = ForwardedMessage {
                 number: message.seq.get(),
@@ -316,7 +322,7 @@ impl Outbox {
         &mut self,
         request: &ForwardRequest,
         refused: &[RefusedMessage],
-        keep: Option<Keeping>,
+        keep: Option<Box<Keeping>>,
         dispatcher: &mut Dispatcher,
         shared: &mut Shared<'_>,
         now: Monotonic,
@@ -341,7 +347,14 @@ impl Outbox {
         let accepted: Vec<&ForwardedMessage> = request.messages.iter().filter(is_newly_accepted).collect();
         let note_of_newest = self.remember_newest(run, request.newest_after(&refused_numbers));
         if let Some(keeping) = keep {
-            self.copy_log.keep(channel.incarnation(), &accepted, &keeping, now);
+            self.copy_log.keep(channel.incarnation(), run, &accepted, &keeping, now);
+            if !keeping.originals.is_empty() && shared.context.feature_level >= FeatureLevel::APPLICATIONS {
+                let event = CopyEvent::Duplicates {
+                    lineage: keeping.acknowledgement.lineage,
+                    originals: keeping.originals,
+                };
+                self.copy_log.linger(Event::Copies(event), now);
+            }
             if let Some(note) = note_of_newest {
                 self.copy_log.linger(note, now);
             }
@@ -364,7 +377,7 @@ impl Outbox {
     fn resend(&mut self, lineage: ClusterId, gap: Gap, shared: &mut Shared<'_>) {
         if let Some(channel) = channel_of(shared.topic).map(Channel::incarnation) {
             let event = CopyEvent::Resend { channel, lineage, gap };
-            self.preparing = Some(self.copy_log.resend(event, shared.pipeline));
+            self.preparing = Some(self.copy_log.change_marks(event, shared.pipeline));
         }
     }
 

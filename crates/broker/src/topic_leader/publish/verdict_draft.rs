@@ -1,6 +1,6 @@
 //! The verdict on one publish while it is made, message by message. Nothing of it counts before it is finished.
 //!
-//! A resend drops a message only if the topic has the same one, or if the cluster had ignored it the first time.
+//! A resend drops a message only if the topic has had the same one, or if the cluster had ignored it the first time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use nsquorum_api::forward::FirstVerdict;
 use nsquorum_api::{Id, Timestamp};
-use nsquorum_ids::{Gap, Mark};
+use nsquorum_ids::{Gap, Mark, Original};
 use nsquorum_keys::Caution;
 use nsquorum_storage::KeyRow;
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
@@ -19,7 +19,7 @@ use nsquorum_topic::{
 
 use super::admitted_keys::{AdmittedKeys, Holder};
 use crate::figures::Incident;
-use crate::forward_requests::Forwarded;
+use crate::forward_requests::{Forwarded, ForwardedSource};
 use crate::publish::{BadMessage, ForwardRefusal, PublishError, PublishResult, Receipt};
 use crate::stats::KeyCounts;
 use crate::topic_leader::delivery::Channels;
@@ -67,6 +67,13 @@ impl PublishInputs<'_> {
     fn is_within_window(&self, distance: Duration) -> bool {
         distance < self.state.settings().dedup_window()
     }
+}
+
+/// For a message whose first answer was lost: the stored message that it was a duplicate of.
+fn original_of_repeat(looked_up: &KeysOfMessage) -> Option<Seq> {
+    let lookup = looked_up.first.as_ref()?;
+    let row = lookup.row?;
+    (matches!(lookup.is_same, Ok(true)) && !lookup.is_first_arrival).then_some(Seq::new(row.seq))
 }
 
 /// The earlier message that has a key.
@@ -195,10 +202,7 @@ impl<'a> VerdictDraft<'a> {
         self.is_forwarded = true;
         self.is_from_keeping_host = forwarded.mark.is_some();
         // The sender must resend first, or these messages would overtake the lost ones.
-        if let Some(gap) = forwarded
-            .mark
-            .and_then(|mark| mark.gap_at(self.mark(), self.known.gaps))
-        {
+        if let Some(gap) = self.gap_of(forwarded) {
             self.keys.resize(messages.len(), None);
             return Ok(Ok(Receipt::InGap(gap)));
         }
@@ -216,23 +220,36 @@ impl<'a> VerdictDraft<'a> {
         let mut refused = Vec::new();
         let mut skipped = Vec::new();
         let mut ignored = Vec::new();
+        let mut originals = Vec::new();
         for ((message, looked_up), source) in messages.iter().zip(looked_up).zip(&forwarded.sources) {
+            let number = source.number.get();
+            let known = self.known;
+            let original = |seq: Seq| Original {
+                number,
+                id: known.id(seq).0,
+            };
             if accepted_before.is_some_and(|numbers| numbers.contains(source.number)) {
                 self.keys.push(None);
-                skipped.push(source.number.get());
+                skipped.push(number);
+                originals.extend(looked_up.ok().as_ref().and_then(original_of_repeat).map(original));
+                // It may be the witness of this answer's mark, so its run must count as used until now.
+                accepted.add(source.number);
                 continue;
             }
             let fate = match looked_up {
-                Ok(looked_up) => self.judge_message(message, looked_up)?,
+                Ok(looked_up) => self.judge_forwarded(message, looked_up, source)?,
                 Err(unkeyed) => Fate::Refused(unkeyed.why.error.into()),
             };
-            let number = source.number.get();
             match fate {
                 Fate::Stored(_) => {}
-                Fate::Duplicate(_) => skipped.push(number),
-                Fate::Ignored(_) => {
+                Fate::Duplicate(seq) => {
+                    skipped.push(number);
+                    originals.push(original(seq));
+                }
+                Fate::Ignored(seq) => {
                     skipped.push(number);
                     ignored.push(number);
+                    originals.push(original(seq));
                 }
                 Fate::Refused(why) if why.is_of_message() => {
                     refused.push(ForwardRefusal { number, why });
@@ -262,13 +279,38 @@ impl<'a> VerdictDraft<'a> {
         {
             self.events.push(Event::Resent { range });
         }
+        if !self.is_from_keeping_host {
+            originals.clear();
+        }
         let mark = Some(self.mark());
         Ok(Ok(Receipt::Forwarded {
             refused,
             mark,
             skipped,
             ignored,
+            originals,
         }))
+    }
+
+    fn gap_of(&self, forwarded: &Forwarded) -> Option<Gap> {
+        let mark = forwarded.mark?;
+        mark.gap_at(self.mark(), self.known.gaps)
+            .or_else(|| self.known.state.check_witness(forwarded.witness?, mark, self.known.ids))
+    }
+
+    fn judge_forwarded(
+        &mut self,
+        message: &NewMessage,
+        looked_up: KeysOfMessage,
+        source: &ForwardedSource,
+    ) -> Result<Fate, Arc<ReadError>> {
+        // A duplicate stays one. While its original is kept, their keys and bodies decide.
+        let state = self.known.state;
+        let original = source.original.and_then(|id| state.seq_in_log(id, self.known.ids));
+        if let Some(seq) = original.filter(|seq| *seq < state.kept_from()) {
+            return Ok(self.duplicate(message, seq));
+        }
+        self.judge_message(message, looked_up)
     }
 
     /// How far the topic has come with the messages that were judged so far.
@@ -308,6 +350,11 @@ impl<'a> VerdictDraft<'a> {
             let fault = looked_up.fault.map(KeyFault::NoKey);
             return Ok(self.store(message, looked_up, fault));
         };
+        // Without timestamps, nothing tells a retry from the key's next use. The host keeps it as a dead letter.
+        let is_resent_without_timestamp = !looked_up.is_resent && looked_up.first_verdict == FirstVerdict::Stored;
+        if is_resent_without_timestamp && matches!(earlier.is_same, Ok(true)) {
+            return Ok(Fate::Refused(PublishError::KeyReused(self.known.id(earlier.seq))));
+        }
         let mut on_conflict = self.known.state.settings().dedup_conflict();
         if on_conflict == DedupConflict::Ignore && !self.may_ignore(&looked_up, &earlier) {
             // It waits at its host as a dead letter.
@@ -336,7 +383,7 @@ impl<'a> VerdictDraft<'a> {
 
     /// Whether the cluster would have ignored this conflict also if it had not been restored.
     fn may_ignore(&self, looked_up: &KeysOfMessage, earlier: &Earlier) -> bool {
-        if looked_up.is_resent {
+        if looked_up.is_resent || looked_up.first_verdict != FirstVerdict::Other {
             return looked_up.first_verdict == FirstVerdict::Ignored;
         }
         // The restore may have undone the release of such a key.
@@ -391,25 +438,17 @@ impl<'a> VerdictDraft<'a> {
             },
         };
         let is_older = timestamp.is_some_and(|timestamp| timestamp <= message.published_at);
-        let is_other_use = is_older && !lookup.is_first_arrival;
+        let is_other_use = looked_up.is_resent && is_older && !lookup.is_first_arrival;
         if looked_up.first_verdict == FirstVerdict::Stored && is_other_use && self.had_both(&earlier) {
             return None;
         }
         Some(earlier)
     }
 
-    /// For a resent message that the cluster had stored, and an older message with its key: whether the cluster had
-    /// both. The key was then released between them, or had expired.
+    /// For a resent message that the cluster had stored: whether it had this equal, older one too. The key was then
+    /// released between them, or had expired. Any message that is not from the backup may be a retry that seems older.
     fn had_both(&self, older: &Earlier) -> bool {
-        let conflict = self.known.state.settings().dedup_conflict();
-        match older.is_same {
-            Err(_) => false,
-            Ok(false) if conflict == DedupConflict::Refuse => true,
-            // The message goes under its second key again.
-            Ok(false) if conflict == DedupConflict::Store => false,
-            // Any other message may be a retry that only seems older.
-            Ok(_) => self.known.is_from_backup(older.seq) && !older.is_resent,
-        }
+        matches!(older.is_same, Ok(true)) && self.known.is_from_backup(older.seq) && !older.is_resent
     }
 
     /// Whether this is a resent message whose key belongs to a use after its window. That later use keeps the key.

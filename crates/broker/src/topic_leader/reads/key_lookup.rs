@@ -28,7 +28,7 @@ const LOOKUP_BYTES: usize = 512;
 pub(crate) struct KeysOfMessage {
     pub(in crate::topic_leader) keys: Keys,
     pub(in crate::topic_leader) is_resent: bool,
-    /// `Other` unless it is resent.
+    /// `Other` unless its sender calls it resent.
     pub(in crate::topic_leader) first_verdict: FirstVerdict,
     pub(in crate::topic_leader) is_doubtful: bool,
     pub(in crate::topic_leader) cautions: Vec<Caution>,
@@ -159,8 +159,7 @@ impl KeyLookup {
         sent: &GivenKeys,
         source: Option<&ForwardedSource>,
     ) -> Result<KeysOfMessage, NoKey> {
-        let resent = source.filter(|source| source.is_resent);
-        let is_resent = resent.is_some();
+        let is_resent = source.is_some_and(|source| source.is_resent);
         let found = self.settings.keys_of(&message.body, given, self.level);
         let MessageKeys {
             keys,
@@ -182,7 +181,7 @@ impl KeyLookup {
             second: second.map(IndexAnswer::of),
             keys,
             is_resent,
-            first_verdict: resent.map(|source| source.first_verdict).unwrap_or_default(),
+            first_verdict: source.map(|source| source.first_verdict).unwrap_or_default(),
             is_doubtful: doubt.is_some(),
             cautions,
             fault: fault.map(|fault| fault.error),
@@ -205,7 +204,8 @@ impl KeyLookup {
                             stored: Seq::new(row.seq),
                             body: &message.body,
                             keys: &looked_up.keys,
-                            resent: publish.resent_at(index),
+                            forwarded: publish.forwarded_at(index),
+                            is_resent,
                             lookup,
                         });
                     }
@@ -222,8 +222,8 @@ impl KeyLookup {
                         .filter(MessageView::is_intact)
                         .ok_or_else(|| missing(seq, index.next()))?;
                     lookup.is_resent = seq < self.resent_end && is_resent_in(batch, seq);
-                    lookup.is_first_arrival = comparison.resent.is_some_and(|resent| has_accepted(batch, resent));
-                    if comparison.resent.is_some() || lookup.is_resent {
+                    lookup.is_first_arrival = comparison.forwarded.is_some_and(|message| has_accepted(batch, message));
+                    if comparison.is_resent || lookup.is_resent {
                         lookup.deciding_timestamp = Some(stored.published_at);
                     }
                     let own = (comparison.body, comparison.keys);
@@ -253,30 +253,31 @@ struct Comparison<'a> {
     stored: Seq,
     body: &'a Bytes,
     keys: &'a Keys,
-    resent: Option<ResentMessage>,
+    forwarded: Option<NumberInRun>,
+    is_resent: bool,
     lookup: &'a mut IndexAnswer,
 }
 
 #[derive(Clone, Copy)]
-struct ResentMessage {
+struct NumberInRun {
     run: RunId,
     number: Seq,
 }
 
 impl PublishToLookUp {
-    fn resent_at(&self, index: usize) -> Option<ResentMessage> {
+    fn forwarded_at(&self, index: usize) -> Option<NumberInRun> {
         let Some(Forwarding::Inbound(from)) = &self.forwarding else {
             return None;
         };
         let source = &from.sources[index];
-        source.is_resent.then_some(ResentMessage {
+        Some(NumberInRun {
             run: from.run,
             number: source.number,
         })
     }
 }
 
-fn has_accepted(batch: &BatchView, message: ResentMessage) -> bool {
+fn has_accepted(batch: &BatchView, message: NumberInRun) -> bool {
     batch.events().any(|event| match event {
         Event::Forwarded { run, ranges, .. } => {
             run == message.run && ranges.iter().any(|range| range.contains(message.number))

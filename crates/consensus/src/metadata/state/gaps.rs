@@ -38,8 +38,11 @@ fn end_of_log(ids: &MessageIds, seq_base: u64, next_seq: u64, term: u64) -> Mark
 }
 
 impl MetadataState {
-    /// The first id of the cluster that has the id `present` now.
+    /// The first id of the cluster that has the id `present` now. A drill is a lineage of its own.
     pub fn lineage(&self, present: ClusterId) -> ClusterId {
+        if present.is_drill() {
+            return present;
+        }
         self.lineage.unwrap_or(present)
     }
 

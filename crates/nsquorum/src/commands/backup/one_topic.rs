@@ -165,7 +165,8 @@ impl Restore<'_> {
             warnings.push(warning);
         }
         self.output.say(if begun.hosts_resend {
-            "Forwarding nodes with --forward-keep resend what came after the backup; `nsquorum hosts list` shows them."
+            "Forwarding nodes with --forward-keep resend what came after the backup; `nsquorum hosts list` shows them. \
+             A restore with --no-resend prevents that."
         } else {
             "Forwarding nodes resend nothing for this restore."
         });

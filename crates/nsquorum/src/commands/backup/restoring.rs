@@ -36,6 +36,9 @@ pub(crate) struct RestoreArgs {
     /// Give up this topic, whose data in the backup are damaged; may be repeated.
     #[arg(long, value_name = "TOPIC", conflicts_with = "topic")]
     without: Vec<String>,
+    /// Make a cluster for a test, which no forwarding node takes for its own.
+    #[arg(long, conflicts_with = "topic")]
+    drill: bool,
     #[command(flatten)]
     keys: KeyFile,
     #[command(flatten)]
@@ -128,8 +131,13 @@ fn restored_from(
     let topics = survey.topics().to_vec();
     let count = counted(topics.len() as u64, "topic");
     let address = args.peer_broadcast_address.clone();
-    let resends = !args.point.no_resend;
-    let new = begin_anew(survey, Occasion::Restore { address, resends }, &Environment::system())?;
+    let occasion = Occasion::Restore {
+        address,
+        resends: !args.point.no_resend,
+        is_drill: args.drill,
+    };
+    let new = begin_anew(survey, occasion, &Environment::system())?;
+    args.output.say(what_hosts_do(args));
     let path = data_path.display();
     let owner = if is_root() {
         format!("\nThe files belong to root. If the node runs as another user, first: chown -R USER {path}")
@@ -151,6 +159,18 @@ fn restored_from(
     });
     args.output.report(&new, &topics, fields);
     Ok(())
+}
+
+const fn what_hosts_do(args: &RestoreArgs) -> &'static str {
+    if args.drill {
+        "This is a drill: forwarding nodes neither forward nor resend to this cluster."
+    } else if args.point.no_resend {
+        "Forwarding nodes take this cluster for their own, and resend nothing. For a test, use --drill."
+    } else {
+        "Forwarding nodes take this cluster for their own. Those with --forward-keep resend all that came after the \
+         backup, mistakes too.\nTo prevent that, empty the directory before its node starts, and restore again with \
+         --no-resend, or for a test with --drill."
+    }
 }
 
 /// Copies the directory of a node.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use nsquorum_ids::{ClusterId, FeatureLevel, Gap, Mark};
-use nsquorum_topic::{Acknowledgement, CopyEvent, CopyLimits, Event, RunId, Seq};
+use nsquorum_ids::{ClusterId, FeatureLevel, Gap, Mark, Original};
+use nsquorum_topic::{Acknowledgement, CopyEvent, CopyLimits, Event, NewMessage, RunId, Seq};
 
-use super::topic::{Topic, create, range};
+use super::topic::{Topic, batch, create, message, range};
 
 const LINEAGE: ClusterId = ClusterId::new([1; 16]);
 const HOUR: u64 = 3_600_000_000_000;
@@ -160,4 +160,46 @@ fn a_copy_counts_as_stored_only_for_the_topic_that_first_judged_it() {
     keep(&mut topic, 4, mark(2_000, 2_001));
     resend(&mut topic, mark(1, 2));
     assert_eq!(stored(&topic), [2]);
+}
+
+#[test]
+fn a_deferred_copy_keeps_its_time_and_takes_no_room_from_deferred_messages() {
+    let mut topic = host(0);
+    topic.level = FeatureLevel::APPLICATIONS;
+    let mut deferred = batch(&[], 0);
+    deferred.push_message(&NewMessage {
+        defer_ms: 60_000,
+        ..message()
+    });
+    topic.apply(deferred);
+    let due = topic.state.due_of(Seq::new(1)).unwrap();
+    keep(&mut topic, 1, mark(1, 2));
+    assert_eq!(topic.state.usage().deferred, 0);
+    assert_eq!(topic.state.copies().due_of(Seq::new(1)), Some(due));
+    release(&mut topic, 0);
+    assert_eq!(topic.state.copies().deferred_count(), 0);
+}
+
+#[test]
+fn an_original_counts_only_in_its_lineage_and_only_while_its_id_cannot_be_another_messages() {
+    let mut topic = host(3);
+    topic.level = FeatureLevel::APPLICATIONS;
+    for number in 1..=3 {
+        keep(&mut topic, number, mark(1, 10 * number));
+    }
+    let originals = vec![Original { number: 2, id: 9 }, Original { number: 3, id: 10 }];
+    let lineage = LINEAGE;
+    topic.events(&[Event::Copies(CopyEvent::Duplicates { lineage, originals })]);
+    let gap = Gap {
+        after: mark(1, 19),
+        ..Gap::EVERYTHING
+    };
+    let channel = topic.id("forward");
+    topic.events(&[Event::Copies(CopyEvent::Resend { channel, lineage, gap })]);
+    let copies = topic.state.copies();
+    assert_eq!(
+        [2, 3].map(|number| copies.original_of(Seq::new(number), lineage)),
+        [Some(9), None]
+    );
+    assert_eq!(copies.original_of(Seq::new(2), ClusterId::new([2; 16])), None);
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use nsquorum_api::Id;
 use nsquorum_api::forward::FirstVerdict;
-use nsquorum_ids::Mark;
+use nsquorum_ids::{Mark, Original, Witness};
 use nsquorum_protocol::GivenKeys;
 use nsquorum_topic::{MessageIds, NewestAccepted, RunId, Seq};
 use tokio::sync::oneshot;
@@ -18,6 +18,7 @@ const ALL_ACCEPTED: PublishResult = Ok(Receipt::Forwarded {
     mark: None,
     skipped: Vec::new(),
     ignored: Vec::new(),
+    originals: Vec::new(),
 });
 
 fn without_mark(mut result: PublishResult) -> PublishResult {
@@ -52,11 +53,13 @@ fn start_naming(
     let given = std::mem::take(&mut rig.given);
     let is_resent = rig.promises.are_resent;
     let first_verdict = std::mem::take(&mut rig.promises.first_verdict);
+    let original = rig.promises.original.take();
     let source = |number| ForwardedSource {
         number: Seq::new(number),
         fingerprint: newest(number).fingerprint,
         is_resent,
         first_verdict,
+        original,
         given: given.clone(),
     };
     let forwarded = Forwarded {
@@ -64,6 +67,7 @@ fn start_naming(
         account: 0,
         newest: named,
         mark: rig.promises.mark,
+        witness: rig.promises.witness,
         sources: (first..).take(words.split(' ').count()).map(source).collect(),
     };
     rig.forwarding = Some(Forwarding::Inbound(Arc::new(forwarded)));
@@ -128,6 +132,7 @@ fn a_refusal_is_named_again_after_a_lost_answer_and_can_be_redriven() {
                 mark: None,
                 skipped: Vec::new(),
                 ignored: Vec::new(),
+                originals: Vec::new(),
             })
         );
         assert_eq!(rig.stored(), "a b");
@@ -283,15 +288,16 @@ fn the_answer_names_the_accepted_messages_that_it_has_not_stored() {
 }
 
 #[test]
-fn a_stored_message_is_stored_again_although_the_backup_has_an_older_use_of_its_key() {
+fn a_stored_message_is_stored_beside_an_older_use_of_its_key_unless_that_has_another_body() {
     for conflict in ["refuse", "ignore", "store"] {
         for again in ["a", "a//2"] {
             let mut rig = with_conflicts(conflict);
             rig.publish("a");
             restore_here(&mut rig);
-            assert!(resend_after(&mut rig, FirstVerdict::Stored, 10_005, again));
-            assert!(resend_after(&mut rig, FirstVerdict::Other, 10_006, again));
-            assert_eq!(rig.stored(), "a a");
+            let is_taken = again == "a" || conflict == "store";
+            assert_eq!(resend_after(&mut rig, FirstVerdict::Stored, 10_005, again), is_taken);
+            assert_eq!(resend_after(&mut rig, FirstVerdict::Other, 10_006, again), is_taken);
+            assert_eq!(rig.stored(), if is_taken { "a a" } else { "a" });
         }
     }
 }
@@ -369,4 +375,58 @@ fn a_resent_message_is_no_second_use_of_its_own_key_when_the_topic_has_forgotten
     rig.timestamp += 1;
     assert_eq!(forward(&mut rig, 7, 1, "a"), ALL_ACCEPTED);
     assert_eq!(rig.stored(), "a");
+}
+
+#[test]
+fn a_duplicate_stays_one_after_its_key_has_expired_unless_its_original_is_lost() {
+    let mut rig = with_conflicts("refuse");
+    rig.publish("a");
+    rig.promises.mark = Some(Mark::default());
+    // The first answer is lost.
+    for _ in 0..2 {
+        let Ok(Receipt::Forwarded { originals, .. }) = forward(&mut rig, 7, 1, "b a") else {
+            panic!("no verdict");
+        };
+        assert_eq!(originals, [Original { number: 2, id: 1 }]);
+    }
+    restore_here(&mut rig);
+    rig.pass_ms(3 * 3_600_000);
+    assert!(rig.group.state.kept_from() > Seq::new(1));
+    for (original, stored) in [(1, "a b"), (3, "a b a")] {
+        rig.promises.original = Some(original);
+        assert!(resend_after(&mut rig, FirstVerdict::Other, 10_000 + original, "a"));
+        assert_eq!(rig.stored(), stored);
+    }
+}
+
+#[test]
+fn an_unexpected_resend_neither_stores_a_key_twice_nor_drops_a_stored_message() {
+    for word in ["a", "a//2"] {
+        let mut rig = with_conflicts("ignore");
+        rig.publish("a");
+        rig.promises.first_verdict = FirstVerdict::Stored;
+        let answer = forward(&mut rig, 7, 1, word);
+        assert!(matches!(answer, Ok(Receipt::Forwarded { refused, .. }) if refused.len() == 1));
+        assert_eq!(rig.stored(), "a");
+    }
+}
+
+#[test]
+fn a_missing_witness_is_a_gap_unless_its_run_may_be_forgotten() {
+    let mut rig = with_conflicts("refuse");
+    assert_eq!(forward(&mut rig, 7, 1, "a"), ALL_ACCEPTED);
+    for run in 100..4_300 {
+        drop(start_forward(&mut rig, run, 1, "a"));
+    }
+    rig.publish("b");
+    assert!(rig.group.state.accepted_of(RunId::new(7)).is_none());
+    for (number, is_lost) in [(2, true), (1, false)] {
+        rig.promises.mark = Some(Mark {
+            epoch: 1,
+            term: 1,
+            next_id: number + 1,
+        });
+        rig.promises.witness = Some(Witness { run: 7, number });
+        assert_eq!(matches!(forward(&mut rig, 8, 1, "c"), Ok(Receipt::InGap(_))), is_lost);
+    }
 }

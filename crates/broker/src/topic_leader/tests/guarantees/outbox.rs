@@ -30,7 +30,7 @@ fn read(rig: &mut Rig, new_run: u64) -> ForwardRequest {
     rig.request(ClientRequest::Outbox(OutboxRequest::Read {
         count_max: 100,
         lineage: None,
-        stand_ins: Vec::new(),
+        takers: Vec::new(),
         answer,
     }));
     rig.settle();

@@ -136,3 +136,20 @@ fn a_release_says_that_it_discards_a_given_up_message() {
     assert_eq!(rig.change(release, ChangeOptions::default()).unwrap().given_up, 1);
     assert!(words(&mut rig, 1).ends_with("probably given up, discarded"));
 }
+
+#[test]
+fn a_fin_gives_up_only_a_delivery_that_showed_a_sixth_attempt() {
+    let mut rig = Rig::new("keep=1h");
+    rig.publish("a b");
+    let worker = rig.subscribe("billing", 2);
+    for _ in 0..5 {
+        rig.end(worker, 1, REQ);
+        rig.end(worker, 2, REQ);
+    }
+    rig.start_end(worker, 1, LeaseOutcome::HANDLED);
+    rig.start_end(worker, 2, LeaseOutcome::Finished);
+    rig.lead_again();
+    rig.rest();
+    assert_eq!(rig.peek_ids("channel=billing&state=given_up"), [2]);
+    assert_eq!(history(&mut rig, 1).outcome, Some(MessageOutcome::Consumed));
+}

@@ -6,7 +6,7 @@ use std::time::Duration;
 use nsquorum_api::TopicChange;
 use nsquorum_api::forward::FirstVerdict;
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::Mark;
+use nsquorum_ids::{Mark, Witness};
 use nsquorum_topic::{Channel, ChannelIncarnation, DedupConflict, Seq, TopicState};
 
 use crate::leases::{Delivery, DeliveryToken, LeaseOutcome, LeaseStep};
@@ -36,8 +36,10 @@ pub(super) struct Promises {
     pub(super) are_resent: bool,
     /// Of the next resent message.
     pub(super) first_verdict: FirstVerdict,
+    pub(super) original: Option<u64>,
     /// Of forwarded requests.
     pub(super) mark: Option<Mark>,
+    pub(super) witness: Option<Witness>,
     /// Deliveries on ordered channels that had to wait for an earlier message of their key.
     pub(super) successors: u64,
     pub(super) deaths: u64,

@@ -223,3 +223,14 @@ fn a_returned_message_keeps_its_place_and_its_attempts_and_is_lost_after_its_lea
     rig.pass_ms(11_000);
     assert!(!rig.is_done(token, End(Returned)));
 }
+
+#[test]
+fn a_finish_over_http_gives_nothing_up() {
+    let mut rig = receiving(ORDER);
+    for outcome in [REQ, REQ, REQ, REQ, REQ, Finished] {
+        let token = rig.receive();
+        assert!(rig.is_done(token, End(outcome)));
+    }
+    assert_eq!(rig.unfinished("billing"), [2]);
+    assert_eq!(rig.peek_ids("channel=billing&state=given_up"), NOTHING);
+}
