@@ -6,12 +6,14 @@ use std::collections::BTreeSet;
 use anyhow::anyhow;
 use nsquorum_api::Timestamp;
 use nsquorum_display::counted;
+use nsquorum_ids::ClusterId;
 
 use crate::catalog::{Catalog, POINTS, Point, name_at, read_manifest};
 use crate::manifest::{MANIFEST_FILE, StoredBackup};
 use crate::target::Target;
 
 const CLOCK_ERROR_NANOS_MAX: u64 = 60_000_000_000;
+const NO_LIMIT: Timestamp = Timestamp(u64::MAX);
 
 /// What is restored.
 #[derive(Debug)]
@@ -60,6 +62,14 @@ impl<'a> Candidates<'a> {
     }
 }
 
+fn is_of_drill(backup: &StoredBackup) -> bool {
+    backup
+        .manifest
+        .cluster()
+        .and_then(ClusterId::parse)
+        .is_some_and(ClusterId::is_drill)
+}
+
 /// Where the name of a manifest begins, if the address is one.
 fn manifest_in(address: &str) -> Option<usize> {
     if let Some(folder) = address.strip_suffix(&format!("/{MANIFEST_FILE}")) {
@@ -71,7 +81,7 @@ fn manifest_in(address: &str) -> Option<usize> {
 impl Choice {
     /// `address` names a target with backups, one backup, or one manifest. `now` is this machine's time.
     pub async fn find(address: &str, until: Option<Timestamp>, now: Timestamp) -> anyhow::Result<Self> {
-        let until = until.unwrap_or(Timestamp(u64::MAX));
+        let until = until.unwrap_or(NO_LIMIT);
         let file = std::fs::canonicalize(address).ok().filter(|path| path.is_file());
         let address = file.as_ref().and_then(|file| file.to_str()).unwrap_or(address);
         if let Some(at) = manifest_in(address) {
@@ -83,9 +93,18 @@ impl Choice {
             });
             return Self::among(target, catalog, Vec::new(), until, now).await;
         }
-        let (target, catalog) = Catalog::at(address).await?;
+        let (target, mut catalog) = Catalog::at(address).await?;
         let mut points = Vec::new();
         let mut notes = Vec::new();
+        if !catalog.readable.iter().all(is_of_drill)
+            && let Some(drill) = catalog.readable.iter().find(|backup| is_of_drill(backup))
+        {
+            let path = target.path_of(&drill.name);
+            notes.push(format!(
+                "this place also has backups of a drill; to use those, name {path}"
+            ));
+            catalog.readable.retain(|backup| !is_of_drill(backup));
+        }
         for backup in catalog.readable.iter().filter(|backup| !backup.manifest.damaged) {
             match Point::all(&target, &backup.name).await {
                 Ok(all) => points.extend(all.into_iter().map(|point| ListedPoint {
@@ -161,6 +180,17 @@ impl Choice {
         if newest > until && is_future(newest) {
             let text = format!("passed over what is dated in the future, up to {newest}: a clock is wrong");
             self.passed_over.push(text);
+        }
+        if until > newest && until != NO_LIMIT {
+            let when = if until > now {
+                "in the future"
+            } else {
+                "later than the newest backup or restore point"
+            };
+            self.notes.push(format!(
+                "--until {until} is {when}, so it leaves nothing out. A time without a zone is UTC; give a local \
+                 time with its offset, as in 2027-01-12T09:41:00+01:00"
+            ));
         }
         let as_of = self.backup.manifest.as_of();
         if is_future(as_of) {
