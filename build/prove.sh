@@ -153,8 +153,8 @@ line_upgrade() { # two releases in one cluster
         level_13=$(release_program tests/releases/format-3-level-13) &&
         NSQUORUM_OTHER_BINARY=$previous cluster_test upgrade &&
         NSQUORUM_OTHER_BINARY=$previous tests/run tests/features/teams prove_upgrade &&
-        NSQUORUM_OTHER_BINARY=$previous tests/run tests/features/forwarding prove_releases -k earlier_host &&
-        NSQUORUM_OTHER_BINARY=$level_13 tests/run tests/features/forwarding prove_releases &&
+        NSQUORUM_OTHER_BINARY=$previous tests/run tests/features/forwarding prove_releases.Resends &&
+        NSQUORUM_OTHER_BINARY=$level_13 tests/run tests/features/forwarding prove_releases.Releases &&
         NSQUORUM_OTHER_BINARY=$level_12 tests/run tests/features/teams prove_upgrade &&
         NSQUORUM_OTHER_BINARY=$level_12 tests/run tests/features/forwarding prove_upgrade
 }

@@ -34,7 +34,7 @@ pub(super) struct Ledger {
     pub(super) is_draining: bool,
     /// Whether the host has had no message left since then.
     pub(super) is_drained: bool,
-    /// Whether every invoice is a new and correct one.
+    /// Whether every invoice is correct, and is repeated only under a dedup key.
     pub(super) is_careful: bool,
 }
 
@@ -94,15 +94,18 @@ impl Producer {
             customer: self.dice.below(CUSTOMERS),
             number: Some(serial),
         };
-        if ledger.is_careful {
+        if ledger.is_careful && !ledger.has_keys {
             return new;
         }
-        let mut acknowledged = published.iter().rev().filter(|earlier| earlier.is_acknowledged);
+        let may_repeat =
+            |earlier: &&Published| earlier.is_acknowledged && (earlier.is_after_switch || !ledger.is_careful);
+        let mut acknowledged = published.iter().rev().filter(may_repeat);
         let Some(earlier) = acknowledged.nth(self.dice.below(5) as usize) else {
             return new;
         };
         match self.dice.below(100) {
             0..15 => earlier.invoice,
+            _ if ledger.is_careful => new,
             15..25 => Invoice {
                 number: earlier.invoice.number,
                 ..new

@@ -1,7 +1,7 @@
 //! Hosts with copies publish while their cluster is lost, restored and recovered, again and again.
 //!
-//! The topic has no channel and no dedup key. In the end it must have each acknowledged invoice once, in the order of
-//! its host.
+//! The topic has no channel. In half of the runs it has a dedup key, and producers repeat invoices. In the end it must
+//! have each acknowledged invoice once, in the order of its host.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -55,6 +55,7 @@ struct Drill {
     hosts: Vec<Host>,
     faults: Option<Vec<Fault>>,
     resends: bool,
+    has_keys: bool,
     site_backups: Vec<SiteBackup>,
     /// Of the present cluster.
     topic_backups: Vec<Arc<Backup>>,
@@ -76,6 +77,7 @@ pub(crate) fn run(seed: u64, length: Duration, faults: Option<Vec<Fault>>, resen
         dice,
         faults,
         resends,
+        has_keys: seed.is_multiple_of(2),
         site_backups: Vec::new(),
         topic_backups: Vec::new(),
         tally: Tally::default(),
@@ -85,6 +87,9 @@ pub(crate) fn run(seed: u64, length: Duration, faults: Option<Vec<Fault>>, resen
     drill.until("the hosts know their cluster", |drill| {
         drill.hosts.iter().all(|host| host.uplink.knows_cluster)
     });
+    if drill.has_keys {
+        drill.set_up_keys();
+    }
     let end = drill.world.now() + 2 * length;
     while drill.world.now() < end && !trace::has_failed() {
         drill.round();
@@ -171,6 +176,20 @@ impl Drill {
         }
     }
 
+    fn set_up_keys(&mut self) {
+        self.insist("the topic has a dedup key", |broker| async move {
+            let change = TopicChange::Configure {
+                channel: None,
+                settings: vec![("dedup_key".to_owned(), "json:/host,json:/number".to_owned())],
+                force: true,
+            };
+            broker.administer(&topic(), change).await.ok()
+        });
+        for host in &self.hosts {
+            host.ledger.lock().has_keys = true;
+        }
+    }
+
     /// Faults and backups, and then a disaster.
     fn round(&mut self) {
         let kinds = self.faults.clone().unwrap_or(FAULTS.to_vec());
@@ -215,7 +234,12 @@ impl Drill {
             let Some(backup) = Backup::take(&self.world, node, &topic(), record.group) else {
                 return false;
             };
+            if self.has_keys && backup.state.settings().dedup_key().is_none() {
+                return false;
+            }
             self.topic_backups.push(Arc::new(backup));
+        } else if self.has_keys {
+            return false;
         }
         let mut disk = Disk::new(Dice::new(0, "backup"));
         disk.exchange(self.world.machine(node).disk.copy());
