@@ -191,7 +191,7 @@ class Cluster(VaultTest):
         for node in self.nodes:
             shutil.rmtree(node.data)
         drill = (ROOT / "docs/operating/backups.md").read_text().partition("## A drill")[2]
-        [command] = re.findall(r"\$ nsquorum (restore .*)", drill)
+        [command] = re.findall(r"\$ nsquorum (restore .*)", drill.replace("\\\n", ""))
         values = {"s3://vault/queue": self.s3, "DIR": "node0", "SEED": self.nodes[0].peer, "KEYS": "key"}
         self.assertIn("as of", self.nsquorum(" ".join(values.get(word, word) for word in command.split())).stdout)
         self.start_cluster(key)
