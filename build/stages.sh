@@ -11,11 +11,11 @@ static_stages=(format lint nsq-table clippy)
 # These compile, so they end before any test of real processes begins.
 compiling_stages=(doc-tests dependencies)
 # These load the machine or have tight deadlines, so each runs alone.
-heavy_stages=(nodes-rest clusters-rest)
+heavy_stages=(nodes-rest clusters-rest nsqjs-suite)
 # These mostly wait, and run in parallel. Each takes its ports from tests/harness, and stage_install_rest must install
 # what it uses.
 script_stages=(console interop-rest stock-nsqd interop-nodes stock-tools ledger snippets backups-rest interop-kills
-    forwarding refusals access move migration outcomes nsqjs-suite stock-lookup s3 invoices monitoring openapi
+    forwarding refusals access move migration outcomes stock-lookup s3 invoices monitoring openapi
     script-tests)
 # These need a build of their own, so `./dev test rest` leaves them out.
 fuzz_stages=(fuzz-parsers fuzz-node)
@@ -27,7 +27,7 @@ declare -A stage_loads=(
     [fast-tests]=130 [clusters-quick]=70 [releases-data]=175 [nodes-quick]=70 [interop-quick]=70 [releases-interface]=70
     [tutorial]=50 [console]=70 [interop-rest]=80 [stock-nsqd]=30 [interop-nodes]=90 [stock-tools]=50 [ledger]=70
     [snippets]=60 [backups-rest]=60 [interop-kills]=75 [forwarding]=60 [refusals]=50 [access]=160 [migration]=70
-    [outcomes]=40 [nsqjs-suite]=60 [stock-lookup]=20 [s3]=40 [monitoring]=50 [openapi]=50
+    [outcomes]=40 [stock-lookup]=20 [s3]=40 [monitoring]=50 [openapi]=50
 )
 
 deploy_process_stages=(package docker kubernetes)
