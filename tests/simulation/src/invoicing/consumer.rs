@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_broker::{ClientDescription, Delivery, LeaseOutcome, SubscriptionEvent, SubscriptionOptions};
+use nsquorum_broker::{ClientDescription, Delivery, SubscriptionEvent, SubscriptionOptions};
 use nsquorum_protocol::ChannelName;
 
 use super::invoice::Invoice;
@@ -70,7 +70,7 @@ async fn subscribe(connection: &Connection, channel: &ChannelName, decide: impl 
     let mut held = ConsumerMessages::default();
     while connection.lasts() {
         let events = held.settle(connection.now());
-        for event in events.iter().filter(|event| event.outcome == LeaseOutcome::Finished) {
+        for event in events.iter().filter(|event| event.outcome.is_final()) {
             trace::line(format_args!("{topic}/{channel} finishes {:?}", event.token));
             let mut record = connection.record.lock();
             let at = record.next_moment();
