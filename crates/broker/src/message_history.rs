@@ -27,7 +27,7 @@ impl TraceRequest {
 /// What one step has found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traced {
-    /// By channel. Reasons are separate steps, and the caller adds the publish.
+    /// By channel. Reasons are separate steps, and the caller adds the publish and a restore.
     pub histories: BTreeMap<String, MessageHistory>,
     /// How much log it has read.
     pub bytes: u64,
@@ -54,6 +54,7 @@ pub(crate) fn shown_history(history: History, is_outbox: bool) -> MessageHistory
             .map(|step| shown_step(step, is_outbox))
             .collect(),
         is_complete: history.is_complete,
+        is_restored: false,
     }
 }
 

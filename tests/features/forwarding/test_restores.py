@@ -117,7 +117,7 @@ class Restores(unittest.TestCase):
         timestamps = [message["timestamp"] for message in self.cluster.messages("invoices")]
         self.assertEqual(timestamps, sorted(timestamps))
 
-    def test_a_deferred_copy_keeps_its_delay_and_a_restored_history_is_not_complete(self):
+    def test_a_deferred_copy_keeps_its_delay_and_a_history_shows_the_restore(self):
         self.begin(KEEP)
         self.host.post("/pub", "reminder", topic="invoices", defer=3_000_000)
         self.host.until_forwarded("invoices")
@@ -127,7 +127,7 @@ class Restores(unittest.TestCase):
         self.assertEqual(last["state"], "deferred")
         for message in (first, last):
             place = get_json(self.cluster.http, f"/api/v1/message?topic=invoices&id={message['id']}")["channels"][0]
-            self.assertEqual(place["history_complete"], message is last)
+            self.assertEqual(place["history_restored"], message is first)
 
     def test_the_preview_of_a_delete_counts_the_copies(self):
         self.begin(KEEP)

@@ -48,13 +48,12 @@ impl Admin {
             return Err(error);
         }
         detail.history_next = request.after.map(|next| URL_SAFE_NO_PAD.encode(next));
-        // The log lacks what happened between a backup and its restore.
         let metadata = self.broker.metadata();
         let predates_restore = metadata.is_some_and(|metadata| detail.message.id.0 < metadata.epoch_of(topic));
         for place in &mut detail.channels {
             place.history.tidy();
             agree_with_state(place);
-            place.history.is_complete &= !predates_restore;
+            place.history.is_restored = predates_restore;
         }
         Ok(())
     }

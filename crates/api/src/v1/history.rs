@@ -143,6 +143,9 @@ pub struct MessageHistory {
     /// Whether this page and those before it have all steps that the log has recorded.
     #[serde(rename = "history_complete")]
     pub is_complete: bool,
+    /// Whether the topic was restored or recovered since the publish. The log then lacks what came after the backup.
+    #[serde(rename = "history_restored")]
+    pub is_restored: bool,
 }
 
 impl MessageHistory {
@@ -214,6 +217,7 @@ mod tests {
             }
         };
         MessageHistory {
+            is_restored: false,
             outcome: None,
             steps: words.split(' ').map(step).collect(),
             is_complete: true,

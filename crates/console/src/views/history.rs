@@ -39,7 +39,9 @@ fn timeline(context: &Context<'_>, place: &Whereabouts) -> Block {
     } else {
         rows.extend(place.history.steps.iter().map(|step| step_row(context, step)));
     }
-    if !place.history.is_complete {
+    if place.history.is_restored {
+        rows.push(Block::Row("", small("The topic was restored. Steps may be missing.")));
+    } else if !place.history.is_complete {
         rows.push(Block::Row("", small("Steps may be missing.")));
     }
     Block::Group("timeline", rows)

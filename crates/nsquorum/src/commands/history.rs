@@ -74,7 +74,9 @@ pub(super) fn paragraph(detail: &MessageDetail) -> String {
 
 fn verdict(place: &Whereabouts) -> String {
     let words = place.history.outcome.map_or("not finished", MessageOutcome::words);
-    if place.history.is_complete || place.history.outcome == Some(MessageOutcome::BeforeChannel) {
+    if place.history.is_restored {
+        format!("{words}; the topic was restored, so steps may be missing")
+    } else if place.history.is_complete || place.history.outcome == Some(MessageOutcome::BeforeChannel) {
         words.to_owned()
     } else {
         format!("{words}; steps may be missing")
