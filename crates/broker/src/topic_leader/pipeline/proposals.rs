@@ -43,6 +43,7 @@ const PROPOSALS_PER_ROUND_TRIP: u32 = 6;
 pub(in crate::topic_leader) const SLOW_COMMIT: Duration = Duration::from_millis(10);
 /// This many messages are worth an entry, which costs about six times a message.
 pub(in crate::topic_leader) const GATHERED_MAX: usize = 8;
+const GATHERING_TIME_MAX: Duration = Duration::from_millis(20);
 
 /// Finished numbers plus requeues of one batch. Its publishes plus commands have the same bound.
 const EVENTS_PER_BATCH_MAX: usize = 65_536;
@@ -66,6 +67,22 @@ struct Proposed {
 struct AcceptedBatch {
     proposed_at: Monotonic,
     bytes: usize,
+    /// `None` if it had enough messages to be worth its entry.
+    few_publishes: Option<usize>,
+}
+
+/// After a slow commit of few messages: the next batch waits for the publishers that were just answered.
+#[derive(Clone, Copy, Debug)]
+struct Gathering {
+    expected_requests: usize,
+    until: Monotonic,
+}
+
+/// Whether there are requests, and too few to be worth an entry. One that stores nothing counts as one message.
+fn has_few_messages<'a>(requests: impl IntoIterator<Item = &'a Request>) -> bool {
+    let first_requests = requests.into_iter().take(GATHERED_MAX);
+    let messages: u64 = first_requests.map(|request| request.message_count().max(1)).sum();
+    (1..GATHERED_MAX as u64).contains(&messages)
 }
 
 /// A batch that is ready to be proposed.
@@ -96,6 +113,7 @@ pub(in crate::topic_leader) struct Pipeline {
     /// From proposal to acceptance, of the last batch.
     took: Duration,
     is_node_busy: bool,
+    gathering: Option<Gathering>,
     /// Set while the topic is overloaded.
     throttle: Option<Throttle>,
     requeues: VecDeque<Event>,
@@ -545,6 +563,12 @@ impl Pipeline {
         if self.under_way.len() >= under_way_max || self.is_gathering() {
             return self.fills_link_at().map(|at| at.max(self.not_before));
         }
+        if let Some(gathering) = self.gathering
+            && self.requests.len() < gathering.expected_requests
+            && has_few_messages(&self.requests)
+        {
+            return Some(gathering.until.max(self.not_before));
+        }
         if self.has_urgent() {
             return Some(self.not_before);
         }
@@ -574,11 +598,11 @@ impl Pipeline {
         if let Some(throttle) = &self.throttle {
             return throttle.holds_back_behind(last.content.stored_bytes());
         }
-        let are_commits_slow = self.is_node_busy && self.round_trip.is_none() && self.took > SLOW_COMMIT;
-        let first_requests = self.requests.iter().take(GATHERED_MAX);
-        let messages: u64 = first_requests.map(|request| request.message_count().max(1)).sum();
-        let has_few_messages = (1..GATHERED_MAX as u64).contains(&messages);
-        self.requests.len() < last.content.requests.len() || are_commits_slow && has_few_messages
+        self.requests.len() < last.content.requests.len() || self.are_commits_slow() && has_few_messages(&self.requests)
+    }
+
+    fn are_commits_slow(&self) -> bool {
+        self.is_node_busy && self.round_trip.is_none() && self.took > SLOW_COMMIT
     }
 
     /// Whether the last proposal may drop messages and has none itself. If it were refused, a batch behind it would
@@ -633,8 +657,14 @@ impl Pipeline {
 
     fn note_commit(&mut self, accepted: AcceptedBatch, now: Monotonic) {
         self.took = now.since(accepted.proposed_at);
+        self.gathering = None;
         if let Some(throttle) = &mut self.throttle {
             throttle.note_commit(accepted.bytes, accepted.proposed_at, now);
+        } else if self.are_commits_slow() {
+            self.gathering = accepted.few_publishes.map(|publishes| Gathering {
+                expected_requests: publishes + self.requests.len(),
+                until: now + self.took.min(GATHERING_TIME_MAX),
+            });
         }
     }
 
@@ -732,7 +762,12 @@ impl Pipeline {
     pub(in crate::topic_leader) fn accepted(&mut self, first_seq: Seq) -> Vec<Stored> {
         let index = self.index_under_way(first_seq);
         let proposed = self.under_way.remove(index).expect("the index was just looked up");
+        let requests = &proposed.content.requests;
+        let publishes = requests
+            .iter()
+            .filter(|request| matches!(request, Request::Publish { .. }));
         self.just_accepted = Some(AcceptedBatch {
+            few_publishes: has_few_messages(requests).then(|| publishes.count()),
             proposed_at: proposed.at,
             bytes: proposed.content.stored_bytes(),
         });

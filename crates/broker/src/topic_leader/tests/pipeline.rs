@@ -570,20 +570,38 @@ fn after_commit(is_node_busy: bool, waiting: usize) -> Pipeline {
 
 const SLOW: Duration = SLOW_COMMIT.saturating_add(Duration::from_millis(1));
 
-/// Whether so many messages go beside a batch of one, after a commit that took so long.
-fn goes_beside_another(is_node_busy: bool, took: Duration, messages: usize) -> bool {
-    let mut pipeline = after_commit(is_node_busy, 1);
-    assert!(next_at(&mut pipeline, NOW + took).is_some(), "nothing is under way");
-    drop(publish(&mut pipeline, &vec!["c"; messages]));
-    next_at(&mut pipeline, NOW + took).is_some()
+#[test]
+fn an_overloaded_node_waits_for_the_publisher_that_it_has_just_answered() {
+    let mut pipeline = after_commit(true, 1);
+    assert!(next_at(&mut pipeline, NOW + SLOW).is_none());
+    assert_eq!(pipeline.ready_at(8), Some(NOW + 2 * SLOW));
+    let _again = publish(&mut pipeline, &["c"]);
+    assert_eq!(bodies(next_at(&mut pipeline, NOW + SLOW).unwrap()), ["b", "c"]);
+    let _behind = ["d", "e"].map(|body| publish(&mut pipeline, &[body]));
+    assert_eq!(pipeline.ready_at(8), None);
 }
 
 #[test]
-fn a_few_messages_wait_for_the_batch_under_way_only_if_a_busy_node_commits_slowly() {
-    assert!(!goes_beside_another(true, SLOW, GATHERED_MAX - 1));
-    assert!(goes_beside_another(true, SLOW, GATHERED_MAX));
-    assert!(goes_beside_another(true, SLOW_COMMIT, 1));
-    assert!(goes_beside_another(false, SLOW, 1));
+fn nothing_waits_on_a_node_with_few_topics_or_quick_commits_nor_for_a_single_publisher_or_a_large_batch() {
+    assert!(next_at(&mut after_commit(false, 1), NOW + SLOW).is_some());
+    assert!(next_at(&mut after_commit(true, 1), NOW + SLOW_COMMIT).is_some());
+    assert!(next_at(&mut after_commit(true, GATHERED_MAX), NOW + SLOW).is_some());
+    let mut single = after_commit(true, 0);
+    assert!(next_at(&mut single, NOW + SLOW).is_none());
+    let _answer = publish(&mut single, &["b"]);
+    assert!(next_at(&mut single, NOW + SLOW).is_some());
+}
+
+#[test]
+fn a_single_publisher_does_not_wait_after_a_publish_of_several_messages() {
+    let mut pipeline = started();
+    pipeline.set_node_busy(true);
+    let _three = publish(&mut pipeline, &["a", "b", "c"]);
+    let first = next(&mut pipeline).first_seq;
+    pipeline.accepted(first);
+    assert!(next_at(&mut pipeline, NOW + SLOW).is_none());
+    let _one = publish(&mut pipeline, &["d"]);
+    assert!(next_at(&mut pipeline, NOW + SLOW).is_some());
 }
 
 #[test]
