@@ -1,12 +1,9 @@
 //! Which topics a client may create by using them.
 
-use std::time::Duration;
-
 use nsquorum_access::{Need, Refusal, Target};
 use nsquorum_api::{ErrorCode, Peek, Position};
 use nsquorum_consensus::MetadataState;
 use nsquorum_protocol::{ChannelName, TopicName};
-use tokio::sync::mpsc;
 
 use super::Broker;
 use super::routes::{RouteTable, TaskSender};
@@ -29,11 +26,8 @@ impl Broker {
     /// Puts a request into the topic's inbox. Creates the topic if it is missing, and the client may.
     pub(super) fn send(&self, topic: &TopicName, input: ClientRequest) -> TaskSender {
         let may_create = |routes: &RouteTable| self.may_create(topic, routes);
-        self.inner.routes.send(topic, input, may_create).unwrap_or_else(|why| {
-            self.report_refusal(topic, &why);
-            // Whoever asked has been told; nothing more will be sent there.
-            mpsc::unbounded_channel().0
-        })
+        let report_refusal = |why: &PublishError| self.report_refusal(topic, why);
+        self.inner.routes.send(topic, input, may_create, report_refusal)
     }
 
     /// Creates the topic because a client uses it, if that is allowed; nothing if it exists.
@@ -133,30 +127,5 @@ impl Broker {
         metrics::counter!("nsquorum_topics_refused_total", "why" => why).increment(1);
         let client = self.client;
         tracing::warn!(%topic, ?client, %error, "a client uses a topic that does not exist, and it is not created");
-    }
-
-    /// To be called before the node serves: the topics that exist by then hold no publish.
-    pub fn note_old_topics(&self) {
-        let first_new = self.cluster().metadata().map(|metadata| metadata.groups.next_group());
-        self.inner.new_groups.write().begin_at(first_new);
-    }
-
-    /// How long a publish has to wait, because the topic is new and another account may still be setting it up.
-    pub fn set_up_time_left(&self, topic: &TopicName) -> Option<Duration> {
-        self.account.as_ref()?;
-        let group = self
-            .inner
-            .routes
-            .routed_group(topic)
-            .or_else(|| self.cluster().group_of(topic))?;
-        let now = self.environment().clock.now();
-        let time_left = self.inner.new_groups.read().time_left(group, now)?;
-        let is_complete = self.inner.cluster.get()?.metadata().borrow().was_created_whole(topic);
-        let may_create = self.missing_right(topic, None).is_none();
-        if is_complete || may_create {
-            None
-        } else {
-            Some(time_left)
-        }
     }
 }

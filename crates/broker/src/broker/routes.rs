@@ -134,11 +134,12 @@ impl Routes {
         topic: &TopicName,
         input: ClientRequest,
         may_create: impl FnOnce(&RouteTable) -> Result<(), PublishError>,
-    ) -> Result<TaskSender, PublishError> {
+        report_refusal: impl FnOnce(&PublishError),
+    ) -> TaskSender {
         let input = TopicInput::Client(input);
         let input = match self.task(topic) {
             Some(task) => match task.send(input) {
-                Ok(()) => return Ok(task),
+                Ok(()) => return task,
                 Err(unsent) => unsent.0,
             },
             None => input,
@@ -150,20 +151,22 @@ impl Routes {
         {
             let task = route.task.clone();
             drop(task.send(input));
-            return Ok(task);
+            return task;
         }
         if let Err(why) = may_create(&routes) {
             drop(routes);
+            report_refusal(&why);
             if let TopicInput::Client(request) = input {
-                request.refuse(why.clone());
+                request.refuse(why);
             }
-            return Err(why);
+            // Whoever asked has been told; nothing more will be sent there.
+            return mpsc::unbounded_channel().0;
         }
         let task = routes.add_unclaimed(topic);
         drop(task.send(input));
         drop(routes);
         self.create_in_background(topic.clone());
-        Ok(task)
+        task
     }
 
     /// Counts the topic as being created while the result lives; `None` if it is counted already.
