@@ -80,7 +80,8 @@ impl Backups {
             environment: broker.environment().clone(),
             running: Arc::default(),
         };
-        if let (Some(cuts), backups) = (broker.cluster().cuts(), backups.clone()) {
+        if let Some(cuts) = broker.cluster().cuts() {
+            let backups = backups.clone();
             cuts.freeze_with(Box::new(move |id, cut| {
                 Box::pin(backups.clone().freeze_for_cut(id, cut))
             }));

@@ -34,7 +34,8 @@ impl Broker {
                 ..Effect::default()
             });
         }
-        let (group, mut metadata) = (self.cluster().group_of(topic).ok_or_else(no_topic)?, cluster.metadata());
+        let group = self.cluster().group_of(topic).ok_or_else(no_topic)?;
+        let mut metadata = cluster.metadata();
         self.inner.deletions.begin(group);
         let stopping = |_| unavailable("the node is stopping");
         let deletion = async {

@@ -214,7 +214,8 @@ impl Leaders {
     /// Asks one leader after the other, until one answers.
     async fn ask_leaders(&self, topic: &TopicName, operation: &Operation) -> OperationResult {
         // After a lost answer only the same topic is asked again: a later one of its name does not know the request.
-        let (mut unanswered, mut has_caught_up) = (None, false);
+        let mut unanswered = None;
+        let mut has_caught_up = false;
         loop {
             let task = unanswered.clone().or_else(|| self.routes.task_of_latest(topic));
             let (answer, answered) = oneshot::channel();
@@ -228,7 +229,7 @@ impl Leaders {
                 Ok(answer) => return answer,
                 Err(_) if !is_sent => {}
                 Err(_) if operation.may_be_repeated() => {
-                    unanswered = task.filter(|_| operation.has_effect());
+                    unanswered = if operation.has_effect() { task } else { None };
                     continue;
                 }
                 Err(_) => return Err(unavailable("the leader's answer was lost; it may have happened")),

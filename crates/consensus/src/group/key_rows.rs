@@ -23,7 +23,10 @@ pub fn apply_for_key_rows(state: &mut TopicState, entry: &Entry) -> Result<Vec<(
 
 /// The rows for the batch of this entry, which `state` has just accepted.
 pub fn key_rows(state: &TopicState, index: LogIndex, batch: &BatchView) -> Vec<(Bytes, KeyRow)> {
-    let Some(kept) = state.queue.kept().filter(|_| state.settings().dedup_key().is_some()) else {
+    if state.settings().dedup_key().is_none() {
+        return Vec::new();
+    }
+    let Some(kept) = state.queue.kept() else {
         return Vec::new();
     };
     let age = kept.age_at(state.time());

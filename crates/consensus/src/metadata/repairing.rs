@@ -51,9 +51,11 @@ impl MetadataState {
 
     /// The replicas that the topic should have, if it still is this group.
     fn wanted_replicas(&self, name: &str, group: u64) -> BTreeSet<u64> {
-        let first = self.first_replicas(name, group);
-        let placement = self.replicas.placement(group).filter(|_| first.is_some());
-        placement.map_or_else(|| first.unwrap_or_default(), |placement| placement.wanted.clone())
+        let Some(first) = self.first_replicas(name, group) else {
+            return BTreeSet::new();
+        };
+        let placement = self.replicas.placement(group);
+        placement.map_or(first, |placement| placement.wanted.clone())
     }
 
     /// Where the topic was kept before a replica was to leave it, if too few of the others are intact.

@@ -142,7 +142,8 @@ impl Comparing {
             let record = metadata.topic(name).filter(|now| now.group == record.group)?;
             metadata.replicas.replica_to_run(&record, self.me)
         };
-        let (replica, nodes) = (own_replica()?, self.metadata().replicas.wanted_nodes(record));
+        let replica = own_replica()?;
+        let nodes = self.metadata().replicas.wanted_nodes(record);
         if nodes.len() == 1 || !nodes.contains(&self.me) {
             return None;
         }

@@ -37,7 +37,8 @@ impl HttpFrontend {
             Ok(settings) => settings,
             Err(error) => return nsqd_refusal(&error),
         };
-        let (body, level) = (self.one_body(request).await?, self.broker.cluster().feature_level());
+        let body = self.one_body(request).await?;
+        let level = self.broker.cluster().feature_level();
         let extract = move || settings.keys_of(&body.bytes, &given, level);
         match self.broker.environment().run_blocking(extract).await {
             Ok(MessageKeys {

@@ -172,7 +172,9 @@ impl Monitor {
     pub(crate) fn post(&self, topic: &TopicName, group: GroupId, figures: TopicFigures) -> Option<TopicRow> {
         // A node of 0.2.0 can store a late reply over a newer row, and needs the next scrape to correct that.
         let is_being_upgraded = self.0.broker.cluster().feature_level() < FeatureLevel::MOVING_IN;
-        let (me, now, mut table) = (self.0.broker.cluster().node_id()?, self.now(), self.0.table.lock());
+        let me = self.0.broker.cluster().node_id()?;
+        let now = self.now();
+        let mut table = self.0.table.lock();
         let row = table.own_row(topic.to_string(), group.get(), figures, now);
         if table.take_own_row(me, row.clone(), now) || is_being_upgraded {
             self.0.news.lock().insert(row.topic.clone());

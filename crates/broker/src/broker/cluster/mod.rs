@@ -82,9 +82,11 @@ impl ClusterHandle {
         self.catch_up().await?;
         let why = "some node runs an earlier release, or has not started since: upgrade or remove it. To finish an \
                    upgrade, restart all nodes without --hold-feature-level";
-        self.has_level(level)
-            .then_some(())
-            .ok_or_else(|| ErrorCode::UpgradeNotFinished.because(why))
+        if self.has_level(level) {
+            Ok(())
+        } else {
+            Err(ErrorCode::UpgradeNotFinished.because(why))
+        }
     }
 
     /// Whether every leader can make a dry run of every change.

@@ -145,7 +145,8 @@ impl ClusterHandle {
         check: impl Fn(&MetadataState) -> Result<(Note<'a>, Effect), Error>,
     ) -> Result<Effect, Error> {
         self.catch_up().await?;
-        let (cluster, request) = (self.started()?, options.request);
+        let cluster = self.started()?;
+        let request = options.request;
         let metadata = || Arc::clone(&cluster.metadata().borrow());
         let has_executed = || request.map(|request| metadata().has_executed(request));
         if has_executed() == Some(true) {

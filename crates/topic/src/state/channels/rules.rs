@@ -28,10 +28,11 @@ impl Channels {
     /// dead letters, `x.dead` comes with `x`: as an ordinary channel it would get every message.
     pub(crate) fn channel_to_create(&self, name: &ChannelName) -> Result<ChannelName, Refusal> {
         let rules = self.rules_for(name);
-        let stem = name
-            .as_str()
-            .strip_suffix(VIEW_SUFFIX)
-            .filter(|_| rules.max_attempts.is_some());
+        let stem = if rules.max_attempts.is_some() {
+            name.as_str().strip_suffix(VIEW_SUFFIX)
+        } else {
+            None
+        };
         let source = match stem.map(str::parse::<ChannelName>) {
             None => name.clone(),
             Some(Ok(source)) if self.named(&source).is_none() && !source.as_str().ends_with(VIEW_SUFFIX) => source,
@@ -102,7 +103,8 @@ impl Channels {
         let Some(channel) = self.get(id).filter(|channel| channel.takes_settings()) else {
             return;
         };
-        let (rules, mut view) = (channel.settings.over(self.defaults), channel.view());
+        let rules = channel.settings.over(self.defaults);
+        let mut view = channel.view();
         let changes_limit = rules.max_attempts != channel.rules().max_attempts;
         if rules.is_ordered != channel.rules().is_ordered {
             step.effects.push(Effect::OrderSwitched(id));

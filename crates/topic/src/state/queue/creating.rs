@@ -11,7 +11,8 @@ use crate::{Channel, ChannelIncarnation, ChannelSettings, Decision, Effect, Refu
 impl Queue {
     pub(crate) fn create_channel(&mut self, name: ChannelName, step: &mut Step<'_>) {
         if let Some(found) = self.channels.named(&name) {
-            let (channel, begin) = (found.incarnation(), found.begin());
+            let channel = found.incarnation();
+            let begin = found.begin();
             return step.effects.push(Effect::ChannelCreated {
                 name,
                 channel,

@@ -88,7 +88,8 @@ impl Queue {
         (cause, consumer): (RequeueCause, Box<str>),
         step: &mut Step<'_>,
     ) {
-        let (behind, end) = (self.next_seq(), self.readable_end());
+        let behind = self.next_seq();
+        let end = self.readable_end();
         let Some(found) = self.channels.get(channel).filter(|found| found.as_view().is_none()) else {
             return;
         };

@@ -23,7 +23,8 @@ impl Queue {
         let (source, mut numbers) = match channel.as_view().map(|dead| dead.source()) {
             Some(source) => (source, self.channels.take_dead(source, ranges)),
             None => {
-                let (mut numbers, end) = (SeqSet::default(), self.readable_end());
+                let mut numbers = SeqSet::default();
+                let end = self.readable_end();
                 let reached = ranges
                     .iter()
                     .filter_map(|range| SeqRange::until(range.first(), range.last().next().min(end)));
