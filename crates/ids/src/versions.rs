@@ -59,7 +59,7 @@ impl FeatureLevel {
     /// state.
     pub const HEALTH: Self = Self::new(14);
     /// The drop cause `Handled`; stranded copies and the originals of duplicates; a host's moves and processes, and
-    /// adoptions with a resend; messages' headers; version 10 of the state.
+    /// adoptions with a resend; messages' headers; the event `ForChannel`; version 10 of the state.
     pub const APPLICATIONS: Self = Self::new(15);
 }
 

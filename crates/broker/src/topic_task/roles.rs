@@ -574,4 +574,8 @@ impl TopicRoles {
     pub(crate) fn settings(&mut self) -> &mut TopicSettings {
         &mut self.context_mut().expect("not ended").settings
     }
+
+    pub(crate) fn hold_feature_level(&mut self, level: FeatureLevel) {
+        self.context_mut().expect("not ended").feature_level = level;
+    }
 }

@@ -103,6 +103,13 @@ pub enum Event {
         /// Their numbers.
         range: SeqRange,
     },
+    /// Messages of this batch are for one channel alone. All other channels drop them as they are stored.
+    ForChannel {
+        /// Their numbers.
+        range: SeqRange,
+        /// The channel that gets them.
+        name: ChannelName,
+    },
     /// A delivered message comes back.
     Requeue {
         /// The channel.
@@ -348,6 +355,7 @@ mod kind {
     pub(super) const FORGET_GIVEN_UP: u8 = 38;
     pub(super) const RESENT: u8 = 39;
     pub(super) const SWEEP: u8 = 40;
+    pub(super) const FOR_CHANNEL: u8 = 41;
 }
 
 impl Event {
@@ -400,9 +408,9 @@ impl Event {
             | Self::Requeue { .. }
             | Self::EndSession { .. }
             | Self::SetClocks { .. } => FeatureLevel::FIRST,
-            Self::Copies(CopyEvent::Strand { .. } | CopyEvent::Duplicates { .. }) | Self::Sweep { .. } => {
-                FeatureLevel::APPLICATIONS
-            }
+            Self::Copies(CopyEvent::Strand { .. } | CopyEvent::Duplicates { .. })
+            | Self::Sweep { .. }
+            | Self::ForChannel { .. } => FeatureLevel::APPLICATIONS,
             Self::Drop { cause, .. } => cause.feature_level(),
             Self::Copies(_)
             | Self::Revive { .. }
@@ -459,6 +467,7 @@ impl Event {
             Self::ForgetGivenUp { .. } => kind::FORGET_GIVEN_UP,
             Self::Sweep { .. } => kind::SWEEP,
             Self::Resent { .. } => kind::RESENT,
+            Self::ForChannel { .. } => kind::FOR_CHANNEL,
         }
     }
 
@@ -478,6 +487,7 @@ impl Event {
             Self::Drop { ranges, .. } => 9 + ranges.len() * RANGE_BYTES,
             Self::KeyFault { .. } => 9,
             Self::Resent { .. } => RANGE_BYTES,
+            Self::ForChannel { name, .. } => RANGE_BYTES + name.as_str().len(),
             Self::Copies(event) => event.encoded_len(),
             Self::Forwarded { ranges, .. } => 32 + ranges.len() * RANGE_BYTES,
             Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic | Self::ForgetSessions => 0,
@@ -599,6 +609,10 @@ impl Event {
             Self::Sweep { ended } => out.put_u64_le(*ended),
             Self::ForgetGivenUp { below } => out.put_u64_le(*below),
             Self::Resent { range } => write_ranges(&[*range], out),
+            Self::ForChannel { range, name } => {
+                write_ranges(&[*range], out);
+                out.put_slice(name.as_str().as_bytes());
+            }
             Self::Request(mark) => mark.encode(out),
             Self::Copies(event) => event.write(out),
             Self::SetUp(set_up) => set_up.encode(out),
@@ -765,6 +779,10 @@ fn read_ending(kind: u8, content: &mut Reader<'_>) -> Result<Event, FormatError>
         },
         kind::RESENT => Event::Resent {
             range: read_range(content)?,
+        },
+        kind::FOR_CHANNEL => Event::ForChannel {
+            range: read_range(content)?,
+            name: read_name(content, content.remaining())?,
         },
         unknown => return Err(FormatError::EventKind(unknown)),
     })

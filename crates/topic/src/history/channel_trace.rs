@@ -224,6 +224,9 @@ impl ChannelTrace {
                 };
                 self.end(ending, time)
             }
+            Event::ForChannel { name, .. } if *name != self.name => {
+                self.end(Ending::Dropped(DropCause::OtherChannel), time)
+            }
             Event::Withdraw { channel, .. } if is_own(channel) && phase == Phase::Open => {
                 // Cancelling a dead letter discards it, and the event is the same.
                 let may_have_died = milestone.view.is_some() && self.progress.may_have_missed_death();

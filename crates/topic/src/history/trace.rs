@@ -130,6 +130,7 @@ impl Trace {
             Event::Requeue { seq, .. } | Event::NoteFailure { seq, .. } => *seq == self.seq,
             // Apply may have refused it.
             Event::ReleaseKey { seq, .. } => *seq == self.seq && self.is_released,
+            Event::ForChannel { range, .. } => range.contains(self.seq),
             Event::EmptyChannel { .. } => true,
             _ => false,
         }

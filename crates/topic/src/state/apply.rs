@@ -19,8 +19,8 @@ use crate::{
 impl TopicState {
     /// Applies a batch entry.
     ///
-    /// An accepted batch takes effect whole: its events in order, then its messages. A void one changes nothing but the
-    /// count of void batches.
+    /// An accepted batch takes effect whole: its events in order, then its messages, then [`Event::ForChannel`]. A void
+    /// one changes nothing but the count of void batches.
     ///
     /// # Errors
     /// If entries are applied out of order, or the batch is of a later feature level. Nothing has changed then.
@@ -129,7 +129,7 @@ impl TopicState {
     }
 
     /// Whether an event does not contradict the state: it is only about messages that exist, and loses none.
-    fn is_possible(&self, event: &Event) -> bool {
+    fn is_possible(&self, event: &Event, header: &BatchHeader) -> bool {
         let exists = |seq: Seq| seq.get() > 0 && seq < self.next_seq();
         match event {
             _ if self.version < VERSION_FAILURES && event.feature_level() >= FeatureLevel::FAILURES => false,
@@ -140,6 +140,7 @@ impl TopicState {
                 ranges.iter().all(|range| exists(range.first()) && exists(range.last()))
             }
             Event::Requeue { seq, .. } => exists(*seq),
+            Event::ForChannel { range, .. } => range.first() >= header.first_seq && range.last() < header.end_seq(),
             Event::Retain { range, messages } => self.may_retain(*range, messages),
             _ => true,
         }
@@ -158,16 +159,21 @@ impl TopicState {
         }
         let mut contradictions = 0;
         let mut next_mark = None;
+        let mut after_messages = Vec::new();
         for (number, event) in (1..).zip(batch.events()) {
             let mark = next_mark.take();
             if let Event::Request(mark) = &event {
                 next_mark = Some(mark.clone());
             }
-            if self.is_possible(&event) {
+            if self.is_possible(&event, header) {
                 if let Some(mark) = mark
                     && let Ok(impact) = self.impact_of(&event, self.clock.time)
                 {
                     self.requests.record(mark, self.clock.time, impact);
+                }
+                if let Event::ForChannel { .. } = event {
+                    after_messages.push(event);
+                    continue;
                 }
                 let mut step = self.step(number, &mut effects);
                 self.apply_event(event, header, &mut step);
@@ -204,6 +210,9 @@ impl TopicState {
         let mut step = self.step(0, &mut effects);
         self.queue
             .take_messages(batch, self.config.settings().span(), &mut step);
+        for event in after_messages {
+            self.apply_event(event, header, &mut step);
+        }
         self.settle();
         Accepted {
             first_seq: header.first_seq,
@@ -293,6 +302,7 @@ impl TopicState {
                 self.queue.finish(channel, ranges, step);
             }
             Event::Drop { channel, cause, ranges } => self.queue.drop_messages(channel, cause, ranges, step),
+            Event::ForChannel { range, name } => self.queue.drop_on_others(range, &name, step),
             Event::Revive { channel, ranges } => self.queue.revive(channel, &ranges, step),
             Event::DiscardGivenUp { channel, ranges } => self.queue.discard_given_up(channel, &ranges, step),
             Event::Sweep { ended } => self.begin_sweep(ended),

@@ -98,6 +98,7 @@ impl TopicState {
             | Event::BeginRun { .. }
             | Event::Copies(_)
             | Event::Resent { .. }
+            | Event::ForChannel { .. }
             | Event::ForgetGivenUp { .. }
             | Event::Sweep { .. }
             | Event::RenameRun { .. }

@@ -238,7 +238,7 @@ def interrupted(options, folder):
 
 
 def leader_dies(options, folder):
-    """The node that leads the topic is killed during the import: nothing is lost, and what comes on channels that had not had it is of few requests."""
+    """The node that leads the topic is killed during the import: nothing is lost, and no channel gets what it had not had."""
     source, data_path, consumer, expected = write_data_path(options, folder, "leaderless")
     source.stop()
     consumer.close()
@@ -260,8 +260,10 @@ def leader_dies(options, folder):
         seen = take_all(nodes, topic, channel)
         if lost := counter - seen:
             raise Failed(f"{topic}:{channel}: lost {list(lost)[:3]} ({sum(lost.values())})")
+        if astray := seen.keys() - counter.keys():
+            raise Failed(f"{topic}:{channel}: got {len(astray)} messages of other channels")
         surplus += sum((seen - counter).values())
-    # Of one request that was under way each channel may get everything, and its own may come twice.
+    # A request whose answer was lost may be stored twice.
     if surplus > 5 * 1000:
         raise Failed(f"{surplus} messages too many")
     nodes.stop()

@@ -9,8 +9,8 @@ use super::Dispatcher;
 use crate::topic_leader::shared::Shared;
 
 impl Dispatcher {
-    /// Messages for one channel have reached all channels. Finishes them on the others, which stop before them until
-    /// that is in the log.
+    /// Messages for one channel are stored. Below feature level 15 their batch has not finished them on the others, so
+    /// the next one does, and those channels stop before them until then.
     pub(in crate::topic_leader) fn finish_on_others(
         &mut self,
         range: SeqRange,
@@ -31,6 +31,13 @@ impl Dispatcher {
             .iter_mut()
             .filter(|(id, served)| served.name != *only && !is_view(*id))
         {
+            if state
+                .channel(channel)
+                .is_some_and(|other| other.is_finished(range.first()))
+            {
+                served.queue.raise_horizon(state.next_seq());
+                continue;
+            }
             served.queue.pass_over(range, state);
             for seq in range.first().get()..=range.last().get() {
                 shared

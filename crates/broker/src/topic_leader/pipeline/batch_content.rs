@@ -2,6 +2,7 @@
 
 use nsquorum_api::Error;
 use nsquorum_ids::{FeatureLevel, Term};
+use nsquorum_protocol::ChannelName;
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
 use nsquorum_topic::{
     Attempts, BatchBuilder, Decision, Event, Keys, LogTime, RequestMark, RequeueCause, Seq, SeqRange, SessionId,
@@ -210,8 +211,24 @@ impl BatchContent {
         finished.chain(requeued).collect()
     }
 
+    /// The numbers which are for one channel only, if the batch begins at `first_seq`.
+    pub(super) fn for_one_channel(&self, first_seq: Seq) -> Vec<(SeqRange, ChannelName)> {
+        let mut next = first_seq;
+        let mut found = Vec::new();
+        for request in &self.requests {
+            let Request::Publish { publish, .. } = request else {
+                continue;
+            };
+            let first = next;
+            next = first.plus(request.message_count());
+            let only = publish.only.clone();
+            found.extend(SeqRange::until(first, next).zip(only));
+        }
+        found
+    }
+
     /// `level` is that of the batch. It may have risen since a drop was decided.
-    pub(super) fn build(&self, header_room: usize, level: FeatureLevel) -> BatchBuilder {
+    pub(super) fn build(&self, first_seq: Seq, header_room: usize, level: FeatureLevel) -> BatchBuilder {
         let mut builder = BatchBuilder::with_header_room(header_room);
         for request in &self.requests {
             match request {
@@ -254,6 +271,11 @@ impl BatchContent {
         }
         for event in &self.requeues {
             builder.push_event(event);
+        }
+        if level >= FeatureLevel::APPLICATIONS {
+            for (range, name) in self.for_one_channel(first_seq) {
+                builder.push_event(&Event::ForChannel { range, name });
+            }
         }
         builder
     }

@@ -638,7 +638,7 @@ impl Pipeline {
         }
         self.ready_at(under_way_max).filter(|at| *at <= now)?;
         let content = self.take(bytes_max.min(self.throttled_bytes_max()));
-        let builder = content.build(header_room, self.level);
+        let builder = content.build(self.next_seq, header_room, self.level);
         let ticket = self.next_ticket;
         self.next_ticket += 1;
         let first_seq = self.next_seq;
@@ -819,18 +819,8 @@ impl Pipeline {
 
     /// The numbers in a batch that is about to be [`accepted`](Self::accepted) which are for one channel only.
     pub(in crate::topic_leader) fn for_one_channel(&self, first_seq: Seq) -> Vec<(SeqRange, ChannelName)> {
-        let mut next = first_seq;
-        let mut found = Vec::new();
-        for request in &self.under_way[self.index_under_way(first_seq)].content.requests {
-            let Request::Publish { publish, .. } = request else {
-                continue;
-            };
-            let first = next;
-            next = first.plus(request.message_count());
-            let only = publish.only.clone();
-            found.extend(SeqRange::until(first, next).zip(only));
-        }
-        found
+        let proposed = &self.under_way[self.index_under_way(first_seq)];
+        proposed.content.for_one_channel(first_seq)
     }
 
     /// A batch of this leader was void: nothing of it happened.

@@ -172,15 +172,23 @@ impl History {
         assert!(self.jobs.is_empty(), "a job is left");
     }
 
-    /// Each message that a channel should have got was delivered on it, or emptied out of it.
+    /// Each message that a channel should have got was delivered on it, or emptied out of it. None was
+    /// delivered that was published for another channel.
     fn check_nothing_is_lost(&self) {
         let state = &self.group.state;
         for channel in state.channels().filter(|channel| !channel.name().is_ephemeral()) {
             for seq in (channel.begin().get()..state.next_seq().get()).map(Seq::new) {
                 let key = (channel.incarnation(), seq);
-                let excused = self.model.delivered.contains(&key)
-                    || self.group.excused.contains(&key)
-                    || self.model.passed_over.contains(&key);
+                let only = self.publishers.only.get(&self.group.stored[&seq].body);
+                if only.is_some_and(|only| only != channel.name()) {
+                    assert!(
+                        !self.model.delivered.contains(&key),
+                        "message {seq} went astray to {}",
+                        channel.name()
+                    );
+                    continue;
+                }
+                let excused = self.model.delivered.contains(&key) || self.group.excused.contains(&key);
                 assert!(excused, "message {seq} was never delivered on {}", channel.name());
             }
         }

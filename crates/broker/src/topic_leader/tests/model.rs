@@ -126,8 +126,6 @@ pub(super) struct Model {
     /// Deliveries ever made and not returned, over all leaderships.
     deliveries: BTreeMap<(ChannelIncarnation, Seq), u64>,
     pub(super) delivered: BTreeSet<(ChannelIncarnation, Seq)>,
-    /// What was published for another channel.
-    pub(super) passed_over: BTreeSet<(ChannelIncarnation, Seq)>,
     /// FINs that have come since the last leadership: the next leader knows of them when it begins.
     finished_between: Vec<(ChannelIncarnation, Seq)>,
     pub(super) seen: Seen,
@@ -142,7 +140,6 @@ impl Model {
             ephemeral_depth_max: limits.ephemeral_depth_max,
             deliveries: BTreeMap::new(),
             delivered: BTreeSet::new(),
-            passed_over: BTreeSet::new(),
             finished_between: Vec::new(),
             seen: Seen::default(),
         }
@@ -252,7 +249,9 @@ impl Model {
             let others = leadership.state.channels().filter(|channel| channel.name() != only);
             for channel in others.map(Channel::incarnation) {
                 self.seen.passed_over += 1;
-                self.passed_over.insert((channel, message.seq));
+                if leadership.state.channel(channel).unwrap().is_finished(message.seq) {
+                    continue;
+                }
                 let model = leadership
                     .channels
                     .get_mut(&channel)

@@ -7,7 +7,7 @@ use nsquorum_api::TopicChange;
 use nsquorum_consensus::{Refusal, TopicEvent};
 use nsquorum_dice::Dice;
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{NodeIncarnation, Term};
+use nsquorum_ids::{FeatureLevel, NodeIncarnation, Term};
 use nsquorum_protocol::ChannelName;
 use nsquorum_storage::SpaceState;
 use nsquorum_topic::{LogTime, MedianTime, Seq};
@@ -768,7 +768,7 @@ fn a_leader_that_nobody_confirms_does_not_say_that_a_channel_is_missing() {
 }
 
 #[test]
-fn what_is_for_one_channel_comes_on_all_if_the_leader_changes_before_that_is_in_the_log() {
+fn what_is_for_one_channel_reaches_no_other_if_the_leader_dies_right_after_its_answer() {
     let (mut history, id) = leading(LeaderLimits::default(), WINDOW, 0);
     subscribe(&mut history, "other", 0);
     publish_to(&mut history, "ledger", 1);
@@ -779,16 +779,18 @@ fn what_is_for_one_channel_comes_on_all_if_the_leader_changes_before_that_is_in_
     history.restart_leader();
     history.elect(ME);
     history.settle();
-    for name in ["ledger", "other"] {
-        let id = subscribe(&mut history, name, 9);
-        assert_eq!(take(&mut history, id), [1], "on {name}");
-    }
+    let ledger = subscribe(&mut history, "ledger", 9);
+    let other = subscribe(&mut history, "other", 9);
+    publish(&mut history, 1);
+    assert_eq!(take(&mut history, ledger), [1, 2]);
+    assert_eq!(take(&mut history, other), [2]);
     assert!(history.consumers.contains_key(&id));
 }
 
 #[test]
 fn what_is_for_other_channels_takes_no_room_in_one_that_nobody_serves() {
     let (mut history, _) = leading(LeaderLimits::default(), WINDOW, 0);
+    history.leader.hold_feature_level(FeatureLevel::HEALTH);
     subscribe(&mut history, "other", 0);
     for _ in 0..20 {
         publish(&mut history, 1);
@@ -801,7 +803,7 @@ fn what_is_for_other_channels_takes_no_room_in_one_that_nobody_serves() {
         .channels()
         .iter()
         .map(|(_, served)| served.queue.passed_over_ranges());
-    assert!(ranges.max() <= Some(1), "all but the last are in the log");
+    assert!(ranges.max() == Some(1), "all but the last are in the log");
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! How messages are finished on a channel, or come back.
 
+use nsquorum_protocol::ChannelName;
+
 use super::Queue;
 use crate::channel::milestones::Happening;
 use crate::state::step::Step;
@@ -58,6 +60,20 @@ impl Queue {
             self.given_up.take(channel, &ranges);
         }
         self.finish_counting(channel, ranges, cause != DropCause::Handled, step);
+    }
+
+    /// Drops messages that are for the channel `only` on all others.
+    pub(crate) fn drop_on_others(&mut self, range: SeqRange, only: &ChannelName, step: &mut Step<'_>) {
+        let is_other = |channel: &&Channel| channel.name() != only && channel.as_view().is_none();
+        let others: Vec<_> = self
+            .channels
+            .iter()
+            .filter(is_other)
+            .map(Channel::incarnation)
+            .collect();
+        for channel in others {
+            self.drop_messages(channel, DropCause::OtherChannel, vec![range], step);
+        }
     }
 
     /// Emptying a channel keeps its dead letters. Emptying their view withdraws them.

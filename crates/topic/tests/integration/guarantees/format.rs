@@ -147,6 +147,13 @@ fn events() -> Vec<(Event, String)> {
             },
             "u8:24 u8:0 u16:0 u32:10  u64:0 u8:0 b",
         ),
+        (
+            Event::ForChannel {
+                range: range(2, 3),
+                name: "b".parse().unwrap(),
+            },
+            "u8:41 u8:0 u16:0 u32:17  u64:2 u64:3 b",
+        ),
         (request(), "u8:20 u8:0 u16:0 u32:20  u64:77 u64:2 u8:1 u8:2 eb"),
         (Event::Release { below: Seq::new(3) }, "u8:19 u8:0 u16:0 u32:8  u64:3"),
     ];

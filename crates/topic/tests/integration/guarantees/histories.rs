@@ -1,9 +1,9 @@
 //! What a history says where the log proves little.
 
 use nsquorum_ids::{FeatureLevel, Term};
-use nsquorum_topic::{Ending, Event, Seq, Trace};
+use nsquorum_topic::{DropCause, Ending, Event, Seq, Trace};
 
-use super::topic::{Topic, create, range};
+use super::topic::{Topic, batch, create, range};
 
 fn ending(topic: &Topic, name: &str, seq: u64) -> Option<Ending> {
     let mut trace = Trace::new(Seq::new(seq), &[name.parse().unwrap()], None, &topic.state).unwrap();
@@ -29,4 +29,24 @@ fn a_withdrawal_after_a_gap_is_a_cancellation_only_if_the_message_was_provably_a
     }]);
     assert_eq!(ending(&topic, "billing", 1), Some(Ending::Unknown));
     assert_eq!(ending(&topic, "billing", 2), Some(Ending::Cancelled));
+}
+
+#[test]
+fn a_batch_drops_its_messages_for_one_channel_on_the_others() {
+    let mut topic = Topic::with("");
+    topic.level = FeatureLevel::APPLICATIONS;
+    topic.events(&[create("archive")]);
+    let for_billing = |first, last| Event::ForChannel {
+        range: range(first, last),
+        name: "billing".parse().unwrap(),
+    };
+    topic.apply(batch(&[for_billing(2, 2), create("late")], 3));
+    let beyond_batch = topic.apply(batch(&[for_billing(3, 4), for_billing(4, 5)], 1));
+    assert_eq!(beyond_batch.contradictions, 2);
+
+    let endings = |name| [1, 2, 3, 4].map(|seq| ending(&topic, name, seq));
+    let dropped = Some(Ending::Dropped(DropCause::OtherChannel));
+    assert_eq!(endings("billing"), [None; 4]);
+    assert_eq!(endings("archive"), [None, dropped, None, None]);
+    assert_eq!(endings("late"), [None, dropped, None, None]);
 }
