@@ -95,7 +95,8 @@ pub(super) async fn keep_within_room(broker: &Broker, host: &Host) {
                 tracing::warn!(
                     %topic,
                     bytes_max,
-                    "releasing copies before their time; see --forward-keep-bytes, --memory-budget and the free space"
+                    "releasing copies before their time; see --forward-keep, --forward-keep-bytes, --memory-budget \
+                     and the free space"
                 );
             }
             host.note_early_release();
