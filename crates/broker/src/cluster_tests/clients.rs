@@ -98,7 +98,7 @@ impl Ledger {
         let seq = delivery.token.seq;
         let way = (delivery.token.channel, seq);
         if let Some(only) = self.only.get(&delivery.body).filter(|only| **only != on) {
-            // A later leader cannot know whom it was for, if the one that stored it has not put that into the log.
+            // These nodes are below feature level 15, where a later leader may not know whom it was for.
             assert_ne!(
                 delivery.token.term, stored_in,
                 "message {seq} is for {only} alone, and comes on {on}"
