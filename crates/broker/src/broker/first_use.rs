@@ -1,4 +1,6 @@
-//! Which topics a client may create by using them.
+//! A topic's first use: whether the client may create it, or must wait while another sets it up.
+
+use std::time::Duration;
 
 use nsquorum_access::{Need, Refusal, Target};
 use nsquorum_api::{ErrorCode, Peek, Position};
@@ -127,5 +129,30 @@ impl Broker {
         metrics::counter!("nsquorum_topics_refused_total", "why" => why).increment(1);
         let client = self.client;
         tracing::warn!(%topic, ?client, %error, "a client uses a topic that does not exist, and it is not created");
+    }
+
+    /// To be called before the node serves: the topics that exist by then hold no publish.
+    pub fn note_old_topics(&self) {
+        let first_new = self.cluster().metadata().map(|metadata| metadata.groups.next_group());
+        self.inner.new_groups.write().begin_at(first_new);
+    }
+
+    /// How long a publish has to wait, because the topic is new and another account may still be setting it up.
+    pub fn set_up_time_left(&self, topic: &TopicName) -> Option<Duration> {
+        self.account.as_ref()?;
+        let group = self
+            .inner
+            .routes
+            .routed_group(topic)
+            .or_else(|| self.cluster().group_of(topic))?;
+        let now = self.environment().clock.now();
+        let time_left = self.inner.new_groups.read().time_left(group, now)?;
+        let is_complete = self.inner.cluster.get()?.metadata().borrow().was_created_whole(topic);
+        let may_create = self.missing_right(topic, None).is_none();
+        if is_complete || may_create {
+            None
+        } else {
+            Some(time_left)
+        }
     }
 }

@@ -8,9 +8,6 @@ use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::GroupId;
-use nsquorum_protocol::TopicName;
-
-use super::Broker;
 
 /// How long the creator of a topic has for its settings and channels.
 const SET_UP_TIME: Duration = Duration::from_secs(2);
@@ -37,11 +34,11 @@ impl NewGroups {
         self.held_until.range(group..).next().is_none()
     }
 
-    const fn begin_at(&mut self, first_new: Option<GroupId>) {
+    pub(super) const fn begin_at(&mut self, first_new: Option<GroupId>) {
         self.first_new = first_new;
     }
 
-    fn time_left(&self, group: GroupId, now: Monotonic) -> Option<Duration> {
+    pub(super) fn time_left(&self, group: GroupId, now: Monotonic) -> Option<Duration> {
         if self.first_new.is_some_and(|first| group < first) {
             return None;
         }
@@ -50,33 +47,6 @@ impl NewGroups {
         }
         let until = *self.held_until.get(&group)?;
         (until > now).then(|| until.since(now))
-    }
-}
-
-impl Broker {
-    /// To be called before the node serves: the topics that exist by then hold no publish.
-    pub fn note_old_topics(&self) {
-        let first_new = self.cluster().metadata().map(|metadata| metadata.groups.next_group());
-        self.inner.new_groups.write().begin_at(first_new);
-    }
-
-    /// How long a publish has to wait, because the topic is new and another account may still be setting it up.
-    pub fn set_up_time_left(&self, topic: &TopicName) -> Option<Duration> {
-        self.account.as_ref()?;
-        let group = self
-            .inner
-            .routes
-            .routed_group(topic)
-            .or_else(|| self.cluster().group_of(topic))?;
-        let now = self.environment().clock.now();
-        let time_left = self.inner.new_groups.read().time_left(group, now)?;
-        let is_complete = self.inner.cluster.get()?.metadata().borrow().was_created_whole(topic);
-        let may_create = self.missing_right(topic, None).is_none();
-        if is_complete || may_create {
-            None
-        } else {
-            Some(time_left)
-        }
     }
 }
 

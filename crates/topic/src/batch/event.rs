@@ -571,14 +571,7 @@ impl Event {
                 out.put_u64_le(last.incarnation.get());
             }
             Self::SetClocks { median } => out.put_u64_le(median.get()),
-            Self::Retain { range, messages } => {
-                out.put_u64_le(range.first().get());
-                out.put_u64_le(range.last().get());
-                let with_keys = RetainedMessage::have_keys(messages);
-                for message in messages {
-                    message.write(with_keys, out);
-                }
-            }
+            Self::Retain { range, messages } => write_retained(*range, messages, out),
             Self::Configure {
                 channel,
                 changes,
@@ -751,6 +744,14 @@ impl Event {
             kind::COPIES => Self::Copies(CopyEvent::read(content)?),
             other => read_ending(other, content)?,
         })
+    }
+}
+
+fn write_retained(range: SeqRange, messages: &[RetainedMessage], out: &mut Vec<u8>) {
+    write_ranges(&[range], out);
+    let with_keys = RetainedMessage::have_keys(messages);
+    for message in messages {
+        message.write(with_keys, out);
     }
 }
 
