@@ -80,7 +80,10 @@ pub use wire::hostile;
 pub use administration::message_history::{TraceRequest, Traced};
 pub use administration::sifting::{SearchPlace, Sifted};
 pub use broker::subscription_handle::{Subscription, SubscriptionHandle};
-pub use broker::{Broker, BrokerConfig, CreateError, Health, OtherNode, PipelinedPublisher, Poll, Polled, Unforwarded};
+pub use broker::{
+    Broker, BrokerConfig, ClusterHandle, CreateError, Health, Leaders, OtherNode, PipelinedPublisher, Poll, Polled,
+    Unforwarded,
+};
 pub use consuming::client_description::ClientDescription;
 pub use consuming::nearness::{DeliveriesByNearness, Nearness, Topology};
 pub use consuming::subscription::{

@@ -68,5 +68,7 @@ pub use settings::pacing::{Rate, RetrySchedule};
 pub use settings::set_up::{ChannelSetUp, SetUp};
 pub use settings::{ChannelRules, ChannelSettings, InvalidSetting, SETTINGS, Setting, SettingSpec, Settings};
 pub use state::digest::Digest;
-pub use state::{Accepted, Applied, Decision, Effect, Impossible, Refusal, RefusedPart, TopicState, Usage};
+pub use state::{
+    Accepted, Applied, Channels, Config, Decision, Effect, Impossible, Queue, Refusal, RefusedPart, TopicState, Usage,
+};
 pub use time::log_clock::LogClock;

@@ -64,15 +64,14 @@ use crate::statistics::latency::LatencySettings;
 use crate::topic_shared::topic_context::RUNS_MAX;
 use crate::topic_shared::topic_input::{ClientRequest, Publish};
 use crate::topic_task::WindowBudget;
-use cluster::ClusterHandle;
-use leaders::Leaders;
 use new_topics::NewGroups;
 use routes::Routes;
 
-pub use cluster::{Health, OtherNode};
+pub use cluster::{ClusterHandle, Health, OtherNode};
 pub use first_use::CreateError;
 pub(crate) use forwarding::Outbox;
 pub use forwarding::Unforwarded;
+pub use leaders::Leaders;
 pub use pipelining::PipelinedPublisher;
 pub use receiving::{Poll, Polled};
 

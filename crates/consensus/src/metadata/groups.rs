@@ -7,21 +7,20 @@ use serde::{Deserialize, Serialize};
 
 /// A group number under which a node stores an upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Reservation {
+pub(super) struct Reservation {
     node: u64,
     /// Random. By it the node knows which of its uploads this is.
     token: u64,
 }
 
-/// See the module documentation.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Which group numbers are given out, reserved for uploads, or deleted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Groups {
-    next_group: u64,
+    pub(super) next_group: u64,
     /// Deleted groups, and the nodes that may still have their data. A node keeps groups that are unknown here.
-    tombstones: BTreeMap<u64, BTreeSet<u64>>,
+    pub(super) tombstones: BTreeMap<u64, BTreeSet<u64>>,
     /// Groups that are no topics yet, because their logs are being uploaded.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    reserved: BTreeMap<u64, Reservation>,
+    pub(super) reserved: BTreeMap<u64, Reservation>,
 }
 
 impl Groups {

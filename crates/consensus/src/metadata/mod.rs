@@ -27,16 +27,15 @@ mod topic_record;
 pub(crate) use command::{MetadataBatch, MetadataCommand, Remains, UploadedTopic};
 pub use copies::FewCopies;
 pub use first_set_up::FirstSetUp;
+pub use groups::Groups;
 pub use hosts::{Adoption, HostRecord, Hosts, HostsChange};
+pub use ids::UsedIds;
 pub(crate) use machine::MetadataMachine;
-pub use nodes::NodeDescription;
+pub use nodes::{NodeDescription, Nodes};
 pub(crate) use pending::PendingCommand;
 pub use receipt_key::ReceiptKey;
 pub use replay::OfflineMetadata;
 pub(crate) use replicas::Moving;
+pub use replicas::Replicas;
 pub use state::MetadataState;
 pub use topic_record::TopicRecord;
-
-const fn is_zero(number: &u64) -> bool {
-    *number == 0
-}

@@ -53,7 +53,7 @@ impl Placement {
 
 /// All placements.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Placements {
+pub(super) struct Placements {
     /// How many replicas got a number of their own.
     new_replicas: u64,
     /// How often something has changed.
@@ -68,7 +68,7 @@ struct Placements {
 }
 
 impl Placements {
-    fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
@@ -81,15 +81,13 @@ impl Placements {
     }
 }
 
-/// See the module documentation.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Where the replicas of moved topics should be, and which replicas are damaged.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Replicas {
     /// Per group the nodes of the replicas that were built anew. All others have the numbers of their nodes.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    rebuilt: BTreeMap<u64, BTreeMap<u64, u64>>,
+    pub(super) rebuilt: BTreeMap<u64, BTreeMap<u64, u64>>,
     /// The replicas of topics that were moved at least once.
-    #[serde(default, skip_serializing_if = "Placements::is_empty")]
-    placements: Placements,
+    pub(super) placements: Placements,
 }
 
 impl Replicas {

@@ -36,44 +36,31 @@ struct Hidden {
 }
 
 /// The state of the metadata group: the topics, and four parts that have no public method to change them.
-/// Read it with [`decode`](Self::decode): plain `Deserialize` leaves the four parts empty.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetadataState {
     version: u32,
     topics: Topics,
     /// Per topic the replicas that discovery does not name for a while.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     hidden: BTreeMap<String, BTreeMap<u64, Hidden>>,
     /// The ids of the latest administrators' requests that took effect, oldest first.
-    #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
     requests: VecDeque<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     receipt_key: Option<ReceiptKey>,
     /// The names of restored topics that have not had all their replicas yet, by group.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     restoring: BTreeMap<u64, String>,
     /// Noted from [`FeatureLevel::HEALTH`] on.
-    #[serde(default, skip_serializing_if = "TermStarts::is_empty", with = "term_starts")]
     term_starts: TermStarts,
     /// The cluster's first id, if it was restored or recovered.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     lineage: Option<ClusterId>,
     /// Whether it was restored or recovered from a cluster of several nodes.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     had_peers: bool,
-    #[serde(default, skip_serializing_if = "Hosts::is_empty")]
     hosts: Hosts,
     /// Which nodes belong to the cluster.
-    #[serde(flatten, skip_deserializing)]
     pub nodes: Nodes,
     /// Which group numbers are used.
-    #[serde(flatten, skip_deserializing)]
     pub groups: Groups,
     /// Where replicas should be.
-    #[serde(flatten, skip_deserializing)]
     pub replicas: Replicas,
     /// Which message ids are used.
-    #[serde(flatten, skip_deserializing)]
     pub ids: UsedIds,
 }
 

@@ -243,7 +243,7 @@ fn the_metadata_name_the_leader_of_their_term() {
         let asked = cluster.cluster(node(1));
         loop {
             within(asked.ready()).await.unwrap();
-            let state = serde_json::to_value(&**asked.metadata().borrow()).unwrap();
+            let state: serde_json::Value = serde_json::from_slice(&asked.metadata().borrow().encode()).unwrap();
             let last_start = state["term_starts"].as_array().unwrap().last().unwrap().clone();
             // Another term may have begun meanwhile.
             if let Some(location) = cluster.location(node(1), GroupId::METADATA)

@@ -35,12 +35,12 @@ use crate::{
     Channel, ChannelIncarnation, Copies, DeadLetters, Digest, GivenUp, LeaderStart, LogClock, LogTime, Requests, Seq,
     Settings, Sweep, TermStarts,
 };
-use config::Config;
-use queue::Queue;
 use versions::{VERSION, VERSION_HISTORIES, VERSION_SETTINGS, VERSION_WITNESSES};
 
-pub use config::RefusedPart;
+pub use channels::Channels;
+pub use config::{Config, RefusedPart};
 pub use outcome::{Accepted, Applied, Decision, Effect, Impossible, Refusal, Usage};
+pub use queue::Queue;
 
 /// The state of one topic.
 ///

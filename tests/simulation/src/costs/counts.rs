@@ -37,9 +37,9 @@ pub(super) fn print_work(
 pub(super) struct Footprint([(&'static str, usize); 4]);
 
 impl Footprint {
-    pub(super) fn of(cluster: &SteadyCluster) -> Result<Self> {
+    pub(super) fn of(cluster: &SteadyCluster) -> Self {
         let (heap, metadata) = (ALLOCATOR.stats(), cluster.metadata());
-        Ok(Self([
+        Self([
             (
                 "replicas",
                 metadata.members().map(|node| metadata.topic_count_on(node)).sum(),
@@ -50,8 +50,8 @@ impl Footprint {
             ),
             ("heap bytes", heap.bytes_allocated - heap.bytes_deallocated),
             // As in a checkpoint.
-            ("metadata bytes at each node", serde_json::to_vec(&*metadata)?.len()),
-        ]))
+            ("metadata bytes at each node", metadata.encode().len()),
+        ])
     }
 
     pub(super) fn print_growth(&self, before: &Self, heading: &str, units: f64) {

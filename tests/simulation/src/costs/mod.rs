@@ -64,10 +64,10 @@ pub(crate) fn count(arguments: &Arguments) -> Result<()> {
     let links: usize = cluster.nodes.iter().map(|node| node.running.link_count()).sum();
     println!("cluster: links: {links}");
 
-    let empty = Footprint::of(cluster)?;
+    let empty = Footprint::of(cluster);
     let load = Load::create(cluster, arguments.seed, arguments.topics, arguments.billing)?;
     cluster.pass(SETTLING);
-    Footprint::of(cluster)?.print_growth(&empty, "per topic", f64::from(arguments.topics));
+    Footprint::of(cluster).print_growth(&empty, "per topic", f64::from(arguments.topics));
 
     load.subscribe(cluster);
     cluster.sync_every = Duration::from_millis(arguments.sync_every);

@@ -8,31 +8,26 @@ use std::collections::BTreeMap;
 use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::{MessageIds, Seq};
-use serde::{Deserialize, Serialize};
 
 use super::command::UploadedTopic;
 use super::topic_record::Topics;
-use stored_gaps::Gaps;
+pub(super) use stored_gaps::Gaps;
 
 /// Names of deleted topics that are kept. Any client can add more, with ephemeral topics.
 pub(super) const RETIRED_MAX: usize = 10_000;
 
-/// See the module documentation.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Which message ids each topic's name has used.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UsedIds {
     /// Names that were deleted, with the last number used: ids of one name never repeat.
-    retired: BTreeMap<String, u64>,
+    pub(super) retired: BTreeMap<String, u64>,
     /// Topics whose ids have gaps: for each gap the number and the id of the next message.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    id_steps: BTreeMap<String, Vec<(u64, u64)>>,
+    pub(super) id_steps: BTreeMap<String, Vec<(u64, u64)>>,
     /// Ids up to here may have been used. New topics begin above.
-    #[serde(default, skip_serializing_if = "super::is_zero")]
-    ids_used: u64,
+    pub(super) ids_used: u64,
     /// Any name may have used the ids up to here, whatever `retired` says of it. Never above `ids_used`.
-    #[serde(default, skip_serializing_if = "super::is_zero")]
-    ids_forgotten: u64,
-    #[serde(default, skip_serializing_if = "Gaps::is_empty")]
-    gaps: Gaps,
+    pub(super) ids_forgotten: u64,
+    pub(super) gaps: Gaps,
 }
 
 impl UsedIds {

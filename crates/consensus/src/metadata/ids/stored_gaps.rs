@@ -14,7 +14,7 @@ pub(super) struct StoredGap {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Gaps {
+pub(in crate::metadata) struct Gaps {
     pub(super) by_name: BTreeMap<String, Vec<StoredGap>>,
     /// Of the names that no restored backup had, and that were not deleted since.
     pub(super) of_other_names: Vec<StoredGap>,
@@ -23,7 +23,7 @@ pub(super) struct Gaps {
 }
 
 impl Gaps {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(in crate::metadata) fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 }

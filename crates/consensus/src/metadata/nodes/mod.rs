@@ -35,47 +35,36 @@ pub struct NodeDescription {
 }
 
 /// Which nodes belong to the cluster, and what each has said of itself.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Nodes {
     /// Voters of the metadata group, as its log says. Not all nodes: see `storage_nodes`.
-    members: BTreeSet<u64>,
+    pub(super) members: BTreeSet<u64>,
     /// Where peers reach each storage node; empty if it has not said so. Nodes that are here and do not vote belong to
     /// the cluster as well.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    addresses: BTreeMap<u64, String>,
+    pub(super) addresses: BTreeMap<u64, String>,
     /// How clients reach them, once they have said so.
-    #[serde(default)]
-    nodes: BTreeMap<u64, NodeDescription>,
+    pub(super) nodes: BTreeMap<u64, NodeDescription>,
     /// Up to which feature level they can apply entries, as each said when it last began with another release.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    levels: BTreeMap<u64, u16>,
+    pub(super) levels: BTreeMap<u64, u16>,
     /// How many topics clients may create by using them, as each node said last.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    topic_limits: BTreeMap<u64, u64>,
+    pub(super) topic_limits: BTreeMap<u64, u64>,
     /// The level at which leaders write: all members know it. Never falls.
-    #[serde(default = "first_level")]
-    feature_level: u16,
+    pub(super) feature_level: u16,
     /// Nodes that should have no replicas of topics.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    draining: BTreeSet<u64>,
+    pub(super) draining: BTreeSet<u64>,
     /// Nodes that are removed when nothing is kept there any more.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    leaving: BTreeSet<u64>,
+    pub(super) leaving: BTreeSet<u64>,
     /// Nodes that belonged to the cluster once. None of them ever comes back.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    removed: BTreeSet<u64>,
+    pub(super) removed: BTreeSet<u64>,
     /// How many replicas topics should have, as each node said last.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    replication_factors: BTreeMap<u64, u8>,
+    pub(super) replication_factors: BTreeMap<u64, u8>,
     /// The most storage nodes that the cluster has had at once since it reached [`FeatureLevel::HEALTH`].
-    #[serde(default, skip_serializing_if = "super::is_zero")]
-    nodes_peak: u64,
+    pub(super) nodes_peak: u64,
     /// By node, the groups in which it has committed entries that the leader lacks.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    lost_commits: BTreeMap<u64, BTreeSet<u64>>,
+    pub(super) lost_commits: BTreeMap<u64, BTreeSet<u64>>,
 }
 
-const fn first_level() -> u16 {
+pub(super) const fn first_level() -> u16 {
     FeatureLevel::FIRST.get()
 }
 

@@ -1,51 +1,188 @@
 //! The state as one JSON object, in which the fields of its parts stand side by side.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use nsquorum_ids::ClusterId;
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::refuse_later_version;
-use serde::Serializer as _;
-use serde_json::value::RawValue;
+use nsquorum_topic::TermStarts;
+use serde::{Deserialize, Serialize};
 
-use super::MetadataState;
+use super::{Hidden, MetadataState, term_starts};
+use crate::metadata::groups::{Groups, Reservation};
+use crate::metadata::hosts::Hosts;
+use crate::metadata::ids::{Gaps, UsedIds};
+use crate::metadata::nodes::{NodeDescription, Nodes, first_level};
+use crate::metadata::receipt_key::ReceiptKey;
+use crate::metadata::replicas::{Placements, Replicas};
+use crate::metadata::topic_record::Topics;
 
-/// All releases write these fields in this order, so that equal states have equal bytes. Other fields follow by name.
-const FIELD_ORDER: &str = "\
-    version members addresses nodes levels topic_limits feature_level next_group topics retired tombstones hidden \
-    rebuilt draining leaving removed replication_factors placements id_steps ids_used ids_forgotten requests \
-    receipt_key reserved restoring nodes_peak lost_commits term_starts lineage had_peers gaps hosts";
+/// All releases write these fields in this order, so that equal states have equal bytes. A new field goes last, and
+/// is left out while it is empty.
+#[derive(Serialize, Deserialize)]
+struct StoredState {
+    version: u32,
+    members: BTreeSet<u64>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    addresses: BTreeMap<u64, String>,
+    #[serde(default)]
+    nodes: BTreeMap<u64, NodeDescription>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    levels: BTreeMap<u64, u16>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    topic_limits: BTreeMap<u64, u64>,
+    #[serde(default = "first_level")]
+    feature_level: u16,
+    next_group: u64,
+    topics: Topics,
+    retired: BTreeMap<String, u64>,
+    tombstones: BTreeMap<u64, BTreeSet<u64>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    hidden: BTreeMap<String, BTreeMap<u64, Hidden>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    rebuilt: BTreeMap<u64, BTreeMap<u64, u64>>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    draining: BTreeSet<u64>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    leaving: BTreeSet<u64>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    removed: BTreeSet<u64>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    replication_factors: BTreeMap<u64, u8>,
+    #[serde(default, skip_serializing_if = "Placements::is_empty")]
+    placements: Placements,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    id_steps: BTreeMap<String, Vec<(u64, u64)>>,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    ids_used: u64,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    ids_forgotten: u64,
+    #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
+    requests: VecDeque<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    receipt_key: Option<ReceiptKey>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    reserved: BTreeMap<u64, Reservation>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    restoring: BTreeMap<u64, String>,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    nodes_peak: u64,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    lost_commits: BTreeMap<u64, BTreeSet<u64>>,
+    #[serde(default, skip_serializing_if = "TermStarts::is_empty", with = "term_starts")]
+    term_starts: TermStarts,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    lineage: Option<ClusterId>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    had_peers: bool,
+    #[serde(default, skip_serializing_if = "Gaps::is_empty")]
+    gaps: Gaps,
+    #[serde(default, skip_serializing_if = "Hosts::is_empty")]
+    hosts: Hosts,
+}
+
+const fn is_zero(number: &u64) -> bool {
+    *number == 0
+}
+
+impl From<MetadataState> for StoredState {
+    fn from(state: MetadataState) -> Self {
+        Self {
+            version: state.version,
+            members: state.nodes.members,
+            addresses: state.nodes.addresses,
+            nodes: state.nodes.nodes,
+            levels: state.nodes.levels,
+            topic_limits: state.nodes.topic_limits,
+            feature_level: state.nodes.feature_level,
+            next_group: state.groups.next_group,
+            topics: state.topics,
+            retired: state.ids.retired,
+            tombstones: state.groups.tombstones,
+            hidden: state.hidden,
+            rebuilt: state.replicas.rebuilt,
+            draining: state.nodes.draining,
+            leaving: state.nodes.leaving,
+            removed: state.nodes.removed,
+            replication_factors: state.nodes.replication_factors,
+            placements: state.replicas.placements,
+            id_steps: state.ids.id_steps,
+            ids_used: state.ids.ids_used,
+            ids_forgotten: state.ids.ids_forgotten,
+            requests: state.requests,
+            receipt_key: state.receipt_key,
+            reserved: state.groups.reserved,
+            restoring: state.restoring,
+            nodes_peak: state.nodes.nodes_peak,
+            lost_commits: state.nodes.lost_commits,
+            term_starts: state.term_starts,
+            lineage: state.lineage,
+            had_peers: state.had_peers,
+            gaps: state.ids.gaps,
+            hosts: state.hosts,
+        }
+    }
+}
+
+impl From<StoredState> for MetadataState {
+    fn from(stored: StoredState) -> Self {
+        Self {
+            version: stored.version,
+            topics: stored.topics,
+            hidden: stored.hidden,
+            requests: stored.requests,
+            receipt_key: stored.receipt_key,
+            restoring: stored.restoring,
+            term_starts: stored.term_starts,
+            lineage: stored.lineage,
+            had_peers: stored.had_peers,
+            hosts: stored.hosts,
+            nodes: Nodes {
+                members: stored.members,
+                addresses: stored.addresses,
+                nodes: stored.nodes,
+                levels: stored.levels,
+                topic_limits: stored.topic_limits,
+                feature_level: stored.feature_level,
+                draining: stored.draining,
+                leaving: stored.leaving,
+                removed: stored.removed,
+                replication_factors: stored.replication_factors,
+                nodes_peak: stored.nodes_peak,
+                lost_commits: stored.lost_commits,
+            },
+            groups: Groups {
+                next_group: stored.next_group,
+                tombstones: stored.tombstones,
+                reserved: stored.reserved,
+            },
+            replicas: Replicas {
+                rebuilt: stored.rebuilt,
+                placements: stored.placements,
+            },
+            ids: UsedIds {
+                retired: stored.retired,
+                id_steps: stored.id_steps,
+                ids_used: stored.ids_used,
+                ids_forgotten: stored.ids_forgotten,
+                gaps: stored.gaps,
+            },
+        }
+    }
+}
 
 impl MetadataState {
-    pub(crate) fn encode(&self) -> Vec<u8> {
-        self.ordered_json().expect("plain data always serializes")
-    }
-
-    fn ordered_json(&self) -> serde_json::Result<Vec<u8>> {
-        let unordered = serde_json::to_string(self)?;
-        let by_name: BTreeMap<&str, &RawValue> = serde_json::from_str(&unordered)?;
-        let mut fields = Vec::from_iter(by_name);
-        fields.sort_by_key(|(name, _)| FIELD_ORDER.split(' ').take_while(|listed| listed != name).count());
-        let mut json = serde_json::Serializer::new(Vec::with_capacity(unordered.len()));
-        json.collect_map(fields)?;
-        Ok(json.into_inner())
-    }
-
-    /// Each part reads its own fields, because serde's `flatten` cannot read maps whose keys are numbers.
-    fn from_json(bytes: &[u8]) -> serde_json::Result<Self> {
-        Ok(Self {
-            nodes: serde_json::from_slice(bytes)?,
-            groups: serde_json::from_slice(bytes)?,
-            replicas: serde_json::from_slice(bytes)?,
-            ids: serde_json::from_slice(bytes)?,
-            ..serde_json::from_slice(bytes)?
-        })
+    /// The bytes of a checkpoint of the metadata group.
+    pub fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(&StoredState::from(self.clone())).expect("plain data always serializes")
     }
 
     /// Reads an encoded state (a checkpoint of the metadata group). Offline tools use it to name groups.
     pub fn decode(bytes: &[u8]) -> Result<Self, String> {
         let later = refuse_later_version(bytes, Self::VERSION_WITH_ID_STEPS, "the metadata's checkpoint");
         later.map_err(|error| error.to_string())?;
-        let state = Self::from_json(bytes).map_err(|error| error.to_string())?;
+        let stored: StoredState = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+        let state = Self::from(stored);
         if ![Self::VERSION, Self::VERSION_WITH_ID_STEPS].contains(&state.version) {
             return Err(format!("metadata version {} is not known here", state.version));
         }

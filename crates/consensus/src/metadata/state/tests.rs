@@ -298,8 +298,7 @@ fn a_replica_has_the_number_of_its_node_until_it_is_built_anew() {
         ),
         (node, first)
     );
-    let stored = serde_json::json!({"rebuilt": {group.get().to_string(): {"17": 2}}});
-    state.replicas = serde_json::from_value(stored).unwrap();
+    state.replicas.rebuilt.insert(group.get(), BTreeMap::from([(17, 2)]));
     let state = MetadataState::decode(&state.encode()).expect("own encoding");
     assert_eq!(
         (
@@ -343,4 +342,29 @@ fn a_bad_name_is_impossible() {
             })
             .is_err()
     );
+}
+
+#[test]
+fn every_stored_field_keeps_its_name_place_and_value() {
+    let full = r#"{"version":3,"members":[1],"addresses":{"1":"a:4170"},
+        "nodes":{"1":{"hostname":"a","broadcast_address":"b","tcp_port":1,"http_port":2,"version":"1.3.0",
+        "topology_zone":"z","topology_region":"r","release":"0.5.0"}},
+        "levels":{"1":15},"topic_limits":{"1":100},"feature_level":14,"next_group":9,
+        "topics":{"t":{"group":2,"seq_base":0,"replicas":[1],"first_leader":1}},"retired":{"old":7},
+        "tombstones":{"3":[1]},"hidden":{"t":{"1":{"since_ns":1,"until_ns":2}}},"rebuilt":{"2":{"17":1}},
+        "draining":[2],"leaving":[3],"removed":[4],"replication_factors":{"1":5},
+        "placements":{"new_replicas":1,"changes":2,"groups":{}},"id_steps":{"t":[[5,50]]},"ids_used":60,
+        "ids_forgotten":40,"requests":[11],"receipt_key":{"bytes":[0,1,2,3,4,5,6,7,8,9,0,1,2,3,4,5,6,7,8,9,
+        0,1,2,3,4,5,6,7,8,9,0,1],"cluster":"c","used_from_ns":null},"reserved":{"8":{"node":1,"token":12}},
+        "restoring":{"2":"t"},"nodes_peak":6,"lost_commits":{"1":[2]},"term_starts":[{"term":2,"index":3,"leader":4}],
+        "lineage":"0123456789abcdef0123456789abcdef","had_peers":true,
+        "gaps":{"by_name":{},"of_other_names":[],"topic_restores":1},
+        "hosts":{"records":{},"adoptions":[],"followed":null,"processes":[13]}}"#;
+    let empty = r#"{"version":2,"members":[],"nodes":{},"feature_level":1,"next_group":1,"topics":{},"retired":{},
+        "tombstones":{}}"#;
+    for json in [full, empty] {
+        let stored: String = json.split_whitespace().collect();
+        let state = MetadataState::decode(stored.as_bytes()).unwrap();
+        assert_eq!(String::from_utf8(state.encode()).unwrap(), stored);
+    }
 }

@@ -34,7 +34,7 @@ pub(crate) struct Totals {
     pub(crate) milestone_bytes: u64,
 }
 
-/// See the module documentation. Names, floors and totals follow from the channels, and are not encoded.
+/// The channels of a topic. Names, floors and totals follow from the channels, and are not encoded.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Channels {
     /// In boxes, because a map has room for 11 values from the first on, and most topics have few channels.

@@ -13,7 +13,7 @@ use crate::{ChannelSettings, Decision, FormatError, KeyFaults, Refusal, Seq, Set
 
 pub use setting_up::RefusedPart;
 
-/// See the module documentation.
+/// A topic's settings, and the rules for changing them.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Config {
     settings: Settings,
