@@ -81,7 +81,11 @@ where
             }
         };
         let Some(place) = places.take(address) else {
-            tracing::warn!(port = port.name, "a connection is refused: the port is full");
+            tracing::warn!(
+                client = client_label(address),
+                port = port.name,
+                "a connection is refused: the port is full"
+            );
             continue;
         };
         if let Err(error) = socket.set_options() {
@@ -99,4 +103,9 @@ where
     drop(tokio::time::timeout(stop_time_max, ended).await);
     // What is left is aborted with the set.
     connections.len()
+}
+
+/// How the log names the other end of an accepted connection.
+pub(crate) fn client_label(address: Option<SocketAddr>) -> String {
+    address.map_or_else(|| "Unix socket".to_owned(), |address| address.to_string())
 }

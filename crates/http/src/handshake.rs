@@ -31,14 +31,15 @@ impl RenewableAcceptor {
 }
 
 /// Tells the operator why a client was refused: the client itself sees only an alert.
-pub fn log_failed_handshake(error: &io::Error) {
+pub fn log_failed_handshake(client: &str, error: &io::Error) {
     match error.get_ref().and_then(|cause| cause.downcast_ref()) {
         Some(Error::NoCertificatesPresented) => tracing::info!(
+            client,
             "a TLS handshake failed: the client sent no certificate. It has none, or none that this node accepts: \
              one of another authority, or with a P-521 key"
         ),
-        Some(_) => tracing::info!(%error, "a TLS handshake failed"),
+        Some(_) => tracing::info!(client, %error, "a TLS handshake failed"),
         // Health checks connect and leave.
-        None => tracing::debug!(%error, "a TLS handshake failed"),
+        None => tracing::debug!(client, %error, "a TLS handshake failed"),
     }
 }

@@ -1,7 +1,10 @@
 //! Serving HTTP/1 connections.
 
 use std::convert::Infallible;
+use std::error::Error as _;
 use std::future::{Future, poll_fn};
+use std::io;
+use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::Arc;
@@ -14,7 +17,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 
-use crate::accepting::accept;
+use crate::accepting::{accept, client_label};
 use crate::body::drain;
 use crate::expectations::{answered_by_go, still_waits};
 use crate::handshake::{RenewableAcceptor, log_failed_handshake};
@@ -68,11 +71,11 @@ pub fn abandoned(request: &Request) -> impl Future<Output = ()> + use<> {
 /// Serves connections until `stop`, then lets requests in progress end (up to 5 s).
 pub async fn serve<S: Service>(port: impl Into<Port>, service: Arc<S>, stop: StopSignal) {
     let connection_stop = stop.clone();
-    accept(port.into(), STOP_TIME_MAX, stop, move |socket, _, place| {
+    accept(port.into(), STOP_TIME_MAX, stop, move |socket, address, place| {
         let (service, stop) = (Arc::clone(&service), connection_stop.clone());
         async move {
             tokio::select! {
-                () = serve_connection(socket, Arc::clone(&place), service, stop) => {}
+                () = serve_connection(socket, address, Arc::clone(&place), service, stop) => {}
                 () = place.given_up() => {}
             }
         }
@@ -88,14 +91,14 @@ pub async fn serve_tls<S: Service>(
     stop: StopSignal,
 ) {
     let connection_stop = stop.clone();
-    accept(port.into(), STOP_TIME_MAX, stop, move |socket, _, place| {
+    accept(port.into(), STOP_TIME_MAX, stop, move |socket, address, place| {
         let (acceptor, service, stop) = (acceptor.clone(), Arc::clone(&service), connection_stop.clone());
         async move {
             let serving = async {
                 match tokio::time::timeout(HANDSHAKE_TIME_MAX, acceptor.accept(socket)).await {
-                    Ok(Ok(stream)) => serve_connection(stream, Arc::clone(&place), service, stop).await,
-                    Ok(Err(error)) => log_failed_handshake(&error),
-                    Err(_) => tracing::debug!("a TLS handshake took too long"),
+                    Ok(Ok(stream)) => serve_connection(stream, address, Arc::clone(&place), service, stop).await,
+                    Ok(Err(error)) => log_failed_handshake(&client_label(address), &error),
+                    Err(_) => tracing::debug!(client = client_label(address), "a TLS handshake took too long"),
                 }
             };
             tokio::select! {
@@ -124,6 +127,7 @@ async fn answer<S: Service>(service: &S, request: &mut Request) -> Response {
 
 async fn serve_connection<S: Service>(
     stream: impl Connection,
+    address: Option<SocketAddr>,
     place: Arc<Place>,
     service: Arc<S>,
     mut stop: StopSignal,
@@ -168,6 +172,22 @@ async fn serve_connection<S: Service>(
         }
     };
     if let Err(error) = result {
-        tracing::debug!(%error, "an HTTP connection ended");
+        log_broken(&client_label(address), &error);
+    }
+}
+
+/// hyper's errors quote nothing of a request.
+fn log_broken(client: &str, error: &hyper::Error) {
+    let cause = error.source().and_then(|cause| cause.downcast_ref::<io::Error>());
+    if error.is_parse() {
+        tracing::warn!(client, error = error.to_string(), "a client is disconnected");
+    } else if cause.is_some_and(|cause| cause.kind() == io::ErrorKind::TimedOut) {
+        tracing::warn!(
+            client,
+            error = "it sends or reads too slowly",
+            "a client is disconnected"
+        );
+    } else {
+        tracing::debug!(client, %error, "an HTTP connection ended");
     }
 }

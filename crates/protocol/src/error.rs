@@ -9,7 +9,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use crate::message_id::MessageId;
-use crate::name::{ChannelName, TopicName};
+use crate::name::{ChannelName, MAX_NAME_LENGTH, TopicName, is_name_byte};
 use crate::text::quote::go_quote;
 
 /// The first word of an error frame.
@@ -115,6 +115,8 @@ pub enum ProtocolError {
         code: ErrorCode,
         /// The whole payload of the error frame.
         payload: Bytes,
+        /// The text for the log, if `payload` echoes the client's bytes.
+        redacted: Option<Box<str>>,
     },
     /// A line of more than [`MAX_LINE_LENGTH`](crate::MAX_LINE_LENGTH) bytes. nsqd closes without a word, because
     /// what follows cannot be told from garbage.
@@ -139,6 +141,16 @@ impl ProtocolError {
         }
     }
 
+    /// The text for operators. It omits echoed bytes, which may be a key, or a body whose length was given wrongly.
+    pub fn redacted(&self) -> String {
+        match self {
+            Self::Answered {
+                redacted: Some(text), ..
+            } => text.to_string(),
+            _ => self.to_string(),
+        }
+    }
+
     /// What becomes of the connection.
     pub fn fatality(&self) -> Fatality {
         match self {
@@ -154,7 +166,11 @@ impl ProtocolError {
     pub fn bad_protocol() -> Self {
         let code = ErrorCode::BadProtocol;
         let payload = Bytes::from_static(code.as_str().as_bytes());
-        Self::Answered { code, payload }
+        Self::Answered {
+            code,
+            payload,
+            redacted: None,
+        }
     }
 
     /// A FIN for a message that this connection does not hold.
@@ -197,7 +213,7 @@ impl ProtocolError {
 
     /// Another error, for a client that understands this code only.
     pub fn bad_message(error: Self) -> Self {
-        Self::new(ErrorCode::BadMessage, error.to_string())
+        Self::new(ErrorCode::BadMessage, error.to_string()).redacted_as(&error.redacted())
     }
 
     /// A publish whose message the topic does not take. Sending it again cannot help.
@@ -264,7 +280,31 @@ impl ProtocolError {
 
     /// An error whose text ends with bytes that the client sent.
     pub(crate) fn echoing(code: ErrorCode, description: &str, echo: &[u8]) -> Self {
-        Self::with_parts(code, &[description.as_bytes(), echo])
+        Self::with_parts(code, &[description.as_bytes(), echo]).redacted_as(&format!("{description}…"))
+    }
+
+    /// An error about an invalid name. `describe` gets the name in quotes. Operators see the name only up to its
+    /// first forbidden byte, because keys and headers may follow.
+    pub(crate) fn bad_name(code: ErrorCode, name: &[u8], describe: impl Fn(&str) -> String) -> Self {
+        let allowed = name
+            .iter()
+            .take(MAX_NAME_LENGTH)
+            .take_while(|byte| is_name_byte(**byte));
+        let shown_bytes = allowed.count() + 1;
+        let error = Self::new(code, describe(&go_quote(name)));
+        if name.len() <= shown_bytes {
+            return error;
+        }
+        let beginning = format!("{}…", go_quote(&name[..shown_bytes]));
+        error.redacted_as(&describe(&beginning))
+    }
+
+    /// Gives the error another description for operators.
+    pub(crate) fn redacted_as(mut self, description: &str) -> Self {
+        if let Self::Answered { code, redacted, .. } = &mut self {
+            *redacted = Some(format!("{} {description}", code.as_str()).into());
+        }
+        self
     }
 
     fn not_held(code: ErrorCode, verb: &str, id: MessageId, cause: InFlightError) -> Self {
@@ -283,6 +323,7 @@ impl ProtocolError {
         Self::Answered {
             code,
             payload: payload.into(),
+            redacted: None,
         }
     }
 }

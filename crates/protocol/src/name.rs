@@ -42,6 +42,10 @@ pub fn is_valid_name(bytes: &[u8]) -> bool {
     validate(bytes).is_ok()
 }
 
+pub(crate) fn is_name_byte(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-')
+}
+
 fn validate(bytes: &[u8]) -> Result<&str, InvalidName> {
     if bytes.len() > MAX_NAME_LENGTH {
         return Err(InvalidName::TooLong { length: bytes.len() });
@@ -50,8 +54,7 @@ fn validate(bytes: &[u8]) -> Result<&str, InvalidName> {
     if stem.is_empty() {
         return Err(InvalidName::Empty);
     }
-    let allowed = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
-    if let Some(position) = stem.iter().position(|byte| !allowed(byte)) {
+    if let Some(position) = stem.iter().position(|byte| !is_name_byte(*byte)) {
         return Err(InvalidName::ForbiddenByte { position });
     }
     Ok(std::str::from_utf8(bytes).expect("every byte was checked to be ASCII"))

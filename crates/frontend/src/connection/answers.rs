@@ -259,11 +259,25 @@ impl Machine {
         if due.heartbeat && !due.client_silent && may_beat {
             self.output.append(|tail| frame::response(tail, frame::HEARTBEAT));
         }
-        let overdue = matches!(self.phase, Phase::Finishing { by, .. } if by <= now)
-            || self.command_by().is_some_and(|by| by <= now);
-        if due.client_silent || due.client_stuck || overdue {
+        if due.client_silent {
+            self.disconnect("it has sent nothing for two heartbeats");
+        } else if due.client_stuck {
+            self.disconnect("it has read nothing for one heartbeat");
+        } else if self.command_by().is_some_and(|by| by <= now) {
+            self.disconnect("its command arrives too slowly");
+        } else if matches!(self.phase, Phase::Finishing { by, .. } if by <= now) {
             self.phase = Phase::Ended(End::Close);
         }
+    }
+
+    fn disconnect(&mut self, error: &str) {
+        self.log_disconnect(error);
+        self.phase = Phase::Ended(End::Close);
+    }
+
+    fn log_disconnect(&self, error: &str) {
+        let client = self.record.client();
+        tracing::warn!(client = client.remote_address, error, "a client is disconnected");
     }
 
     /// Whether the shell is to read on, and to drop what it reads.
@@ -393,7 +407,7 @@ impl Machine {
                 }
                 self.metrics.protocol_errors.increment(1);
                 if error.fatality() != Fatality::KeepOpen {
-                    tracing::debug!(%error, "a connection ends with an error");
+                    self.log_disconnect(&error.redacted());
                     // The client takes the connection for broken: nothing else is answered or executed.
                     self.replies.clear();
                     self.finish(End::Linger, now);

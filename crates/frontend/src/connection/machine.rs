@@ -325,7 +325,7 @@ impl Machine {
             }
             Err(error) => {
                 if self.decoder.has_refused_publish() {
-                    self.note_refusal(self.decoder.refused_topic(), &error, now);
+                    self.note_refusal(self.decoder.refused_topic(), error.redacted(), now);
                 }
                 // Where TLS is required, the decoder refuses a command before it looks at its kind.
                 let may_be_publish = self.decoder.has_refused_publish() || context.tls_missing;

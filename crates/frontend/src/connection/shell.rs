@@ -129,12 +129,21 @@ pub(crate) async fn run(socket: Socket, parts: ConnectionParts) {
     match end {
         Ok(End::Close) => drop(tokio::time::timeout(LINGER_TIME, transport.shutdown()).await),
         Ok(End::Linger) => drop(linger(&mut transport, shell.machine.refused_bytes()).await),
-        Err(error) => tracing::debug!(%error, "a connection broke"),
+        Err(error) => log_broken(&shell.record.client().remote_address, &error),
     }
     drop(transport);
     if let Some(refused) = shell.machine.refused.take() {
         let access = shell.config.access.clone();
         Box::pin(access.note_refusal(refused.entry, &refused.refusal)).await;
+    }
+}
+
+fn log_broken(client: &str, error: &io::Error) {
+    // TLS and compression report bytes that they cannot decode in this way. Other errors mean that the client is gone.
+    if error.kind() == io::ErrorKind::InvalidData {
+        tracing::warn!(client, error = error.to_string(), "a client is disconnected");
+    } else {
+        tracing::debug!(client, %error, "a connection broke");
     }
 }
 
@@ -315,7 +324,7 @@ impl Shell {
                 Some(transport)
             }
             Err(failed) => {
-                nsquorum_http::log_failed_handshake(&failed.cause);
+                nsquorum_http::log_failed_handshake(&self.record.client().remote_address, &failed.cause);
                 self.upgraded(Upgrade::Tls, Err(failed.cause));
                 Some(failed.transport)
             }

@@ -3,6 +3,8 @@
 use std::io::IsTerminal as _;
 
 use clap::ValueEnum;
+use tracing::{Level, Metadata};
+use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 use tracing_subscriber::{EnvFilter, fmt, reload};
@@ -14,7 +16,7 @@ use crate::process::log_output::LogOutput;
 /// How much is logged. nsqd's names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogLevel {
-    /// Everything (a release build has nothing below info).
+    /// Also broken connections, retries, and the steps of elections.
     Debug,
     /// Starts, stops, and what changes.
     Info,
@@ -52,7 +54,10 @@ impl LogFilter {
 pub fn start(level: LogLevel, style: &LogStyle) -> LogFilter {
     let filter = EnvFilter::try_from_env("NSQUORUM_LOG").unwrap_or_else(|_| filter(level.into()));
     let (filter, handle) = reload::Layer::new(filter);
-    let registry = tracing_subscriber::registry().with(filter).with(Folding::default());
+    let registry = tracing_subscriber::registry()
+        .with(filter)
+        .with(filter_fn(may_be_logged))
+        .with(Folding::default());
     let output = LogOutput::standard_error();
     let lines = fmt::layer().with_writer(move || output.clone());
     // A second start (in tests) changes nothing.
@@ -72,10 +77,15 @@ pub fn start(level: LogLevel, style: &LogStyle) -> LogFilter {
     LogFilter(Box::new(move |filter| drop(handle.reload(filter))))
 }
 
+/// No filter enables the debug lines of other projects' crates, because those print entries, frames and requests.
+fn may_be_logged(line: &Metadata<'_>) -> bool {
+    *line.level() <= Level::INFO || line.target().starts_with("nsquorum")
+}
+
 fn filter(level: nsquorum_frontend::LogLevel) -> EnvFilter {
     use nsquorum_frontend::LogLevel;
     EnvFilter::new(match level {
-        LogLevel::Debug => "debug,openraft=info",
+        LogLevel::Debug => "debug",
         // What the Raft library logs is about its inside: a warning for every request that a frozen node does not
         // answer, an error for every call to a group that has just stopped. What follows from it is logged where it is
         // known: links, elections, and groups that end.

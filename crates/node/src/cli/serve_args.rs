@@ -249,7 +249,7 @@ pub struct ServeArgs {
     /// Write the real addresses to this file as JSON once the node serves.
     #[arg(long, value_name = "FILE", help_heading = heading::ADDRESSES)]
     pub ports_file: Option<PathBuf>,
-    /// How much is logged. A release build has no debug lines.
+    /// How much is logged.
     #[arg(long, value_name = "LEVEL", value_enum, default_value = "info", ignore_case = true,
         help_heading = heading::DATA)]
     pub log_level: LogLevel,

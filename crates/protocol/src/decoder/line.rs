@@ -7,7 +7,6 @@ use crate::given_keys::GivenKeys;
 use crate::limits::Limits;
 use crate::message_id::MessageId;
 use crate::name::{ChannelName, TopicName};
-use crate::text::quote::go_quote;
 
 /// What the topic argument of a publish says.
 #[derive(Clone, Debug)]
@@ -49,7 +48,8 @@ pub(crate) fn parse_line(
     let parsed = Verb::parse(word);
     if context.tls_missing && parsed != Some(Verb::Identify) {
         let text = [b"cannot ".as_slice(), word, b" in current state (TLS required)"].concat();
-        return Err(ProtocolError::new(ErrorCode::Invalid, text));
+        let verb = parsed.map_or("…", Verb::as_str);
+        return Err(invalid(text).redacted_as(&format!("cannot {verb} in current state (TLS required)")));
     }
     let Some(verb) = parsed else {
         return Err(ProtocolError::echoing(ErrorCode::Invalid, "invalid command ", word));
@@ -90,8 +90,9 @@ pub(crate) fn parse_line(
             let (topic, channel) = first.zip(second).ok_or_else(|| insufficient(verb))?;
             let topic = TopicName::try_from(topic).map_err(|_| bad_topic(verb, topic))?;
             let channel = ChannelName::try_from(channel).map_err(|_| {
-                let text = format!("SUB channel name {} is not valid", go_quote(channel));
-                ProtocolError::new(ErrorCode::BadChannel, text)
+                ProtocolError::bad_name(ErrorCode::BadChannel, channel, |name| {
+                    format!("SUB channel name {name} is not valid")
+                })
             })?;
             Command::Sub { topic, channel }
         }
@@ -125,7 +126,7 @@ fn insufficient(verb: Verb) -> ProtocolError {
     invalid(format!("{} insufficient number of {noun}", verb.as_str()))
 }
 
-/// What an error may quote of a topic argument. Errors are logged, and headers are as private as bodies, also if
+/// What an error may quote of a topic argument. Clients log errors, and headers are as private as bodies, also if
 /// their parameter is mistyped.
 fn before_headers(argument: &[u8]) -> &[u8] {
     let is_header = |bytes: &[u8]| b"?&;".contains(&bytes[0]) && bytes[1..].eq_ignore_ascii_case(b"header");
@@ -148,12 +149,9 @@ fn target(
     let keys = GivenKeys::in_topic_argument(&argument[mark + 1..]);
     let keys = keys.and_then(|keys| if verb == Verb::Mpub { keys.for_many() } else { Ok(keys) });
     let keys = keys.map_err(|why| {
-        let text = format!(
-            "{} topic name {} is not valid: {why}",
-            verb.as_str(),
-            go_quote(before_headers(argument))
-        );
-        ProtocolError::new(ErrorCode::BadTopic, text)
+        ProtocolError::bad_name(ErrorCode::BadTopic, before_headers(argument), |name| {
+            format!("{} topic name {name} is not valid: {why}", verb.as_str())
+        })
     })?;
     match surplus {
         None => Ok(Target { topic, keys }),
@@ -178,12 +176,9 @@ fn topic_name(verb: Verb, name: &[u8], last_topic: &mut Option<TopicName>) -> Re
 fn bad_topic(verb: Verb, name: &[u8]) -> ProtocolError {
     // nsqd says its code twice for MPUB.
     let prefix = if verb == Verb::Mpub { "E_BAD_TOPIC " } else { "" };
-    let text = format!(
-        "{prefix}{} topic name {} is not valid",
-        verb.as_str(),
-        go_quote(before_headers(name))
-    );
-    ProtocolError::new(ErrorCode::BadTopic, text)
+    ProtocolError::bad_name(ErrorCode::BadTopic, before_headers(name), |name| {
+        format!("{prefix}{} topic name {name} is not valid", verb.as_str())
+    })
 }
 
 fn message_id(word: &[u8]) -> Result<MessageId, ProtocolError> {

@@ -421,3 +421,47 @@ fn any_sixteen_bytes_are_an_id() {
         assert_eq!(decode(&context, format!("FIN {id}\n").as_bytes()), Ok(()));
     }
 }
+
+#[test]
+fn operators_see_no_echoed_bytes() {
+    let limits = Limits::default();
+    let plain = DecodeContext::new(Subscribed, &limits);
+    let without_tls = DecodeContext {
+        tls_missing: true,
+        ..DecodeContext::new(Init, &limits)
+    };
+    let cases = [
+        (&plain, "private\n", "E_INVALID invalid command …"),
+        (&plain, "RDY private\n", "E_INVALID RDY could not parse count …"),
+        (&plain, "RDY 99999\n", "E_INVALID RDY count 99999 out of range 0-2500"),
+        (&plain, "PUB t!\n", r#"E_BAD_TOPIC PUB topic name "t!" is not valid"#),
+        (
+            &plain,
+            "PUB t&dedup_key=private\n",
+            r#"E_BAD_TOPIC PUB topic name "t&"… is not valid"#,
+        ),
+        (
+            &plain,
+            "PUB t?dedup_key=private&order_key=\n",
+            r#"E_BAD_TOPIC PUB topic name "t?"… is not valid: a key is empty"#,
+        ),
+        (
+            &without_tls,
+            "PUB t\n",
+            "E_INVALID cannot PUB in current state (TLS required)",
+        ),
+        (
+            &without_tls,
+            "private\n",
+            "E_INVALID cannot … in current state (TLS required)",
+        ),
+    ];
+    for (context, input, expected) in cases {
+        let error = decode(context, input.as_bytes()).unwrap_err();
+        assert_eq!(error.redacted(), expected);
+        assert_eq!(
+            ProtocolError::bad_message(error).redacted(),
+            format!("E_BAD_MESSAGE {expected}")
+        );
+    }
+}
