@@ -219,9 +219,10 @@ build_dist() {
     build/strip.sh "$NSQUORUM_BIN"
 }
 
-quick_profile=(--locked --release --config build/quick.toml)
+quick_flags=(--release --config build/quick.toml)
 # An incremental build compiles a whole unit again if any of its functions has changed.
-[ "${CARGO_INCREMENTAL:-}" != 1 ] || quick_profile+=(--config profile.release.codegen-units=256)
+[ "${CARGO_INCREMENTAL:-}" != 1 ] || quick_flags+=(--config profile.release.codegen-units=256)
+quick_profile=(--locked "${quick_flags[@]}")
 # Always the whole workspace, so that the dependencies have the same features for every target and are built once.
 quick_build=("${quick_profile[@]}" --workspace)
 
@@ -233,4 +234,35 @@ build_release() {
 build_release_for_tests() {
     cargo build "${quick_build[@]}" --bins
     use_release
+}
+
+# names_profile FLAG ARGUMENT...: whether cargo's arguments choose a profile, with this flag or with --release.
+names_profile() {
+    local argument
+    for argument in "${@:2}"; do
+        case "$argument" in
+            --) break ;;
+            --release | -r | "$1" | "$1="*) return 0 ;;
+        esac
+    done
+    return 1
+}
+
+# cargo_in_quick_build ARGUMENT...: tests and checks share the build of `./dev up`, unless they name a profile.
+cargo_in_quick_build() {
+    case "${1:-} ${2:-}" in
+        "test "* | "check "* | "clippy "* | "doc "*)
+            names_profile --profile "$@" || set -- "$1" "${quick_flags[@]}" "${@:2}"
+            ;;
+        "nextest run" | "nextest list")
+            names_profile --cargo-profile "$@" || set -- "$1" "$2" "${quick_flags[@]}" "${@:3}"
+            ;;
+    esac
+    exec cargo "$@"
+}
+
+# What plain cargo and rust-analyzer need to find RocksDB and the other builds, as commands for a shell.
+print_environment() {
+    local name
+    for name in CARGO_TARGET_DIR ROCKSDB_LIB_DIR ROCKSDB_STATIC; do printf 'export %s=%q\n' "$name" "${!name}"; done
 }
