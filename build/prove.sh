@@ -54,6 +54,11 @@ previous_release() { release_program "$(printf '%s\n' tests/releases/format-* | 
 with_previous_release() {
     other=${NSQUORUM_OTHER_BINARY:-$(previous_release)} && NSQUORUM_OTHER_BINARY=$other "$@"
 }
+# with_level_14 COMMAND...: 0.4.0 is the last release without headers, and the oldest to which a hold leads back.
+with_level_14() {
+    local release=$PWD/tests/releases/format-3-level-14
+    other=$(release_program "$release") && NSQUORUM_OTHER_RELEASE=$release NSQUORUM_OTHER_BINARY=$other "$@"
+}
 
 # Where a line's log and result are: the name says what it ran on.
 place() {
@@ -103,13 +108,15 @@ line_kubernetes_production() { # also upgrades the last release's chart and mani
 }
 line_kubernetes_rollback() {
     with_previous_release tests/kubernetes/run --rollback
+    with_level_14 tests/kubernetes/run --rollback
 }
 line_fuzz() { build/fuzz.sh --runs 10000000; }
 line_invoices() { examples/invoices/run --count 5000; }
 line_ledger() { examples/ledger/tests/run --count 200000; }
 line_libraries() {
     tests/run tests/clients prove_manual
-    with_previous_release tests/run tests/clients prove_old_release
+    with_previous_release tests/run tests/clients prove_old_release.WithHeaders
+    with_level_14 tests/run tests/clients prove_old_release.WithoutHeaders
 }
 line_libraries_bench() { tests/run bench/libraries/main.py; }
 line_power_cut() { NSQUORUM_KILLS=50 node_test power_cut; }
@@ -169,12 +176,15 @@ line_upgrade() { # two releases in one cluster
         NSQUORUM_OTHER_BINARY=$previous cluster_test upgrade &&
         NSQUORUM_OTHER_BINARY=$previous tests/run tests/features/teams prove_upgrade &&
         NSQUORUM_OTHER_BINARY=$previous tests/run tests/features/forwarding prove_releases.Resends &&
+        with_level_14 cluster_test upgrade &&
+        with_level_14 tests/run tests/features/forwarding prove_releases.Resends &&
         NSQUORUM_OTHER_BINARY=$level_13 tests/run tests/features/forwarding prove_releases.Releases &&
         NSQUORUM_OTHER_BINARY=$level_12 tests/run tests/features/teams prove_upgrade &&
         NSQUORUM_OTHER_BINARY=$level_12 tests/run tests/features/forwarding prove_upgrade
 }
 line_way_back() {
     with_previous_release tests/run tests/features/forwarding prove_way_back
+    with_level_14 tests/run tests/features/forwarding prove_way_back
 }
 line_previous_suites() { tests/releases/previous-suites; }
 line_slips() { tests/run tests/features/teams prove_slips; }

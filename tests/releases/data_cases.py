@@ -21,7 +21,19 @@ LONG_DELAYS = ["--max-req-timeout", "1176h"]
 WITH_SETTINGS = "settings-"  # begins the names of the topics that no `TopicWriter` wrote, which `Stats` leaves out
 KEY_FILE = "keys"
 
-Holds = Literal["topics", "points", "export", "accounts", "forwarding", "resending", "moving", "outcomes"]
+Holds = Literal[
+    "topics",
+    "points",
+    "export",
+    "accounts",
+    "forwarding",
+    "resending",
+    "moving",
+    "outcomes",
+    "headers",
+    "erasing",
+    "held",
+]
 
 
 @dataclass(frozen=True)
@@ -37,6 +49,7 @@ class Case:
 
 # The slowest come first.
 CASES = {
+    "erasing": Case("serve", 1, "kill", 27870, holds="erasing"),
     "up-stopped": Case("up", 3, "stop", 27500, compared_at_start=2),
     "three-killed": Case("serve", 3, "kill", 27300),
     "three-stopped": Case("serve", 3, "stop", 27200),
@@ -50,8 +63,10 @@ CASES = {
     "encrypted-one-stopped": Case("serve", 1, "stop", 27140, compared_at_start=2, is_encrypted=True),
     "forwarding": Case("serve", 1, "kill", 27170, holds="forwarding"),
     "resending": Case("serve", 1, "kill", 27800, holds="resending"),
+    "headers": Case("serve", 1, "kill", 27840, holds="headers"),
     "moving": Case("serve", 1, "kill", 27190, holds="moving"),
     "outcomes": Case("serve", 1, "kill", 27820, holds="outcomes"),
+    "held": Case("serve", 1, "kill", 27880, holds="held"),
     "export": Case("serve", 1, "stop", 27150, holds="export"),
     "accounts": Case("serve", 1, "stop", 27160, holds="accounts"),
 }

@@ -13,9 +13,12 @@ from harness.ports import port_of
 
 import data_accounts
 import data_archive
+import data_erasing
 import data_export
 import data_failures
 import data_forwarding
+import data_headers
+import data_held
 import data_keys
 import data_moving
 import data_outcomes
@@ -117,6 +120,17 @@ def check_case(programs: Programs, release: Path, case: Case, folder: Path, expe
         case "outcomes":
             verify(programs, folder / "node-1")
             return data_outcomes.compare(programs, case, folder, expected)
+        case "headers":
+            verify(programs, folder / "node-1")
+            verify(programs, folder / "host" / "node-1")
+            verify(programs, folder / data_resending.BACKUP)
+            return data_headers.compare(programs, case, folder, expected)
+        case "erasing":
+            verify(programs, folder / "node-1")
+            return data_erasing.compare(programs, case, folder, expected)
+        case "held":
+            verify(programs, folder / "node-1")
+            return data_held.compare(programs, case, folder, expected)
 
 
 def report_case(release: Path, folder: Path, expected: Any, scratch: Path) -> bool:

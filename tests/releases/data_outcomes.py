@@ -115,17 +115,21 @@ def complete_histories(nodes: Nodes, topic: str) -> dict[str, object]:
     return found
 
 
-def record(programs: Programs, case: Case, folder: Path) -> Outcomes:
-    nodes = Nodes(programs, case, folder, *SMALL_BUDGET)
+def record_topics(nodes: Nodes) -> Outcomes:
     for topic in (KEPT_IN_LOG, KEPT_IN_CHECKPOINT):
         record_kept(nodes, topic)
     act(nodes, "configure_topic", UNKEPT, channels={"c": {}})
     record_given_up(nodes, UNKEPT)
     for topic in (KEPT_IN_CHECKPOINT, UNKEPT):
         cause_checkpoint(nodes, topic)
-    recorded = {topic: complete_histories(nodes, topic) for topic in TOPICS}
+    return Outcomes(histories={topic: complete_histories(nodes, topic) for topic in TOPICS})
+
+
+def record(programs: Programs, case: Case, folder: Path) -> Outcomes:
+    nodes = Nodes(programs, case, folder, *SMALL_BUDGET)
+    recorded = record_topics(nodes)
     nodes.end(signal.SIGKILL)
-    return Outcomes(histories=recorded)
+    return recorded
 
 
 def compare_redrive(nodes: Nodes, topic: str) -> None:
@@ -141,10 +145,15 @@ def compare_redrive(nodes: Nodes, topic: str) -> None:
     expect_equal(f"{topic}: the attempts and bodies after a redrive", delivered, expected)
 
 
-def compare(programs: Programs, case: Case, folder: Path, recorded: Outcomes) -> str:
-    nodes = Nodes(programs, case, folder)
+def compare_topics(nodes: Nodes, recorded: Outcomes) -> str:
     for topic, expected in recorded["histories"].items():
         wait_for_figures(f"the histories in {topic}", partial(histories, nodes, topic), expected)
         compare_redrive(nodes, topic)
-    nodes.end()
     return f"{len(recorded['histories'])} topics"
+
+
+def compare(programs: Programs, case: Case, folder: Path, recorded: Outcomes) -> str:
+    nodes = Nodes(programs, case, folder)
+    compared = compare_topics(nodes, recorded)
+    nodes.end()
+    return compared

@@ -11,9 +11,12 @@ from harness.waiting import wait_for
 
 import data_accounts
 import data_archive
+import data_erasing
 import data_export
 import data_failures
 import data_forwarding
+import data_headers
+import data_held
 import data_keys
 import data_moving
 import data_outcomes
@@ -26,7 +29,7 @@ from data_cases import CASES, Case, Nodes, add_key, key_flags
 from data_writer import LONG_DELAY_MS, SHORT_DELAY_MS, TopicWriter, mixed
 from programs import SMALL_BUDGET, Programs, side_by_side
 
-# Each case of each release lengthens the quick tier, and `up-stopped` already has the directories of stopped nodes.
+# Each case lengthens the quick tier, and `up-stopped` already has the directories of stopped nodes.
 RECORDED = [name for name in CASES if name not in ("one-stopped", "three-stopped")]
 
 
@@ -139,6 +142,9 @@ def record_case(name: str, data: Path, scratch: Path) -> object:
         "resending": data_resending.record,
         "moving": data_moving.record,
         "outcomes": data_outcomes.record,
+        "headers": data_headers.record,
+        "erasing": data_erasing.record,
+        "held": data_held.record,
     }
     folder.mkdir()
     if case.is_encrypted:

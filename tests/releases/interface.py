@@ -11,6 +11,7 @@ from harness.checks import Failed, print_repeat
 import fact_list
 import survey_accounts
 import survey_admin
+import survey_applications
 import survey_backups
 import survey_cluster
 import survey_commands
@@ -28,6 +29,11 @@ Part = Callable[[Survey], None]
 # The groups run side by side, each on its own ports. The slowest come first.
 GROUPS: dict[str, list[Part]] = {
     "node": [survey_node.running_node, survey_node.directory_commands, survey_node.nsq_names],
+    "applications": [
+        survey_applications.applications,
+        survey_applications.held_level,
+        survey_applications.plain_node_check,
+    ],
     "backups": [survey_backups.encrypted_points],
     "moving": [survey_moving.moving, survey_moving.forwarding],
     "resending": [survey_resending.resending],

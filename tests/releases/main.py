@@ -1,11 +1,14 @@
 """Usage: tests/run tests/releases/main.py COMMAND
 
 data [RELEASE [CASE]]    open the directories that each earlier release wrote, and compare their contents
+data newest|older        the same for only the newest release, or for all others
 interface [RELEASE]      check that all that each earlier release offered is still offered
+libraries                check that the libraries still have the names and signatures of each earlier release
 survey PART              print the facts that one part of the survey finds
-record DIR COMMIT        write the data and the interface of PROGRAM, built from COMMIT, into the new folder DIR
+record DIR COMMIT        record PROGRAM, built from COMMIT, and the libraries into the new folder DIR
 """
 
+import re
 import signal
 import subprocess
 import sys
@@ -19,6 +22,7 @@ from harness.checks import Failed
 import data_check
 import data_record
 import interface
+import libraries
 
 HERE = Path(__file__).resolve().parent
 
@@ -28,15 +32,23 @@ def record(release: Path, revision: str, scratch: Path) -> bool:
         raise Failed("recording needs a folder that does not exist yet, and a network namespace")
     earlier = releases()
     commit = subprocess.check_output(["git", "-C", str(HERE), "rev-parse", f"{revision}^{{commit}}"], text=True)
+    if subprocess.run(["git", "-C", str(HERE), "diff", "--quiet", revision, "--", ":/clients"]).returncode != 0:
+        raise Failed(f"clients/ differs from {revision}: record in a checkout that has the release's libraries")
     release.mkdir()
     (release / "commit").write_text(commit)
+    libraries.record(release)
     interface.record(release, earlier, scratch)
     data_record.record(release, scratch)
     return data_check.check([release], scratch)
 
 
+def numbers_in_name(release: Path) -> list[int]:
+    return [int(number) for number in re.findall(r"\d+", release.name)]
+
+
 def releases(name: str = "*") -> list[Path]:
-    found = sorted(path.parent for path in HERE.glob(f"{name}/commit"))
+    """The newest release comes last."""
+    found = sorted((path.parent for path in HERE.glob(f"{name}/commit")), key=numbers_in_name)
     if not found:
         raise Failed(f"{HERE / name} is no folder of a release")
     return found
@@ -46,6 +58,10 @@ def dispatch(arguments: list[str], scratch: Path) -> bool:
     match arguments:
         case ["data"]:
             return data_check.check(releases(), scratch)
+        case ["data", "newest"]:
+            return data_check.check(releases()[-1:], scratch)
+        case ["data", "older"]:
+            return data_check.check(releases()[:-1], scratch)
         case ["data", release]:
             return data_check.check(releases(release), scratch)
         case ["data", release, case]:
@@ -54,6 +70,8 @@ def dispatch(arguments: list[str], scratch: Path) -> bool:
             return interface.check(releases(), scratch)
         case ["interface", release]:
             return interface.check(releases(release), scratch)
+        case ["libraries"]:
+            return libraries.check(releases())
         case ["survey", part]:
             return interface.print_part(part, scratch)
         case ["record", folder, revision]:

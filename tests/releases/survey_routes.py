@@ -194,3 +194,28 @@ RESENDING_ACTIONS: dict[str, dict[str, object]] = {
     "adopt_hosts": {"cluster": OTHER_ID},
     "forget_host": {"host": "gone"},
 }
+
+# For survey_applications.py, after h/c has dead letters with headers.
+FORWARD_WITH_HEADER = b"".join(
+    [
+        b"NSQF",
+        struct.pack("<4Q", 7, 0, 0, 0),  # the run 7, of which the cluster has no message
+        struct.pack("<2Q", 1, 1),  # the message 1
+        struct.pack("<2I2B", 0, 0xE3069283, 0, 0),  # no delay, the body's CRC32C, and no keys
+        struct.pack("<HI", 10, 0x3C6087AC),  # the length and the CRC32C of the headers
+        b"\x01\x00a\x01\x00b",  # a=b
+        struct.pack("<I", 9),
+        b"123456789",
+    ]
+)
+HEADERS = [
+    *each("POST", "/mpub?topic=t&header.a=b /pub?topic=t&header.a!=b /pub?topic=t&header.a=1&header.A=2", b"x"),
+    *each("POST", "/forward?topic=sent", FORWARD_WITH_HEADER),
+    *each("GET", "/messages?topic=sent /api/v1/messages?topic=h&channel=c"),
+]
+DRILL = [
+    *each("POST", "/pub?topic=t", b"x"),
+    *each("POST", "/forward?topic=t", FORWARD_WITH_HEADER),
+]
+HELD = each("POST", "/pub?topic=t /pub?topic=t&header.a=b", b"x")
+PLAIN_PORT = each("GET", "/stats")

@@ -71,6 +71,6 @@ impl FeatureLevel {
 /// digests of it.
 pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::APPLICATIONS;
 
-/// The lowest level that `--hold-feature-level` takes: that of the previous release. At this level, nothing may be
-/// stored that the previous release cannot read or would forget to the user's harm, also not by `restore`.
+/// The lowest level that `--hold-feature-level` takes: that of 0.4.0. At a held level, nothing may be stored that
+/// the release of that level cannot read or would forget to the user's harm, also not by `restore`.
 pub const HELD_LEVEL_MIN: FeatureLevel = FeatureLevel::HEALTH;

@@ -47,7 +47,7 @@ class Releases(unittest.TestCase):
 
 
 class Resends(unittest.TestCase):
-    """For a release at feature level 14."""
+    """For a release at feature level 14 or above."""
 
     def test_hosts_of_either_release_resend_to_a_cluster_of_the_other(self):
         binaries = [BINARY, os.environ["NSQUORUM_OTHER_BINARY"]]

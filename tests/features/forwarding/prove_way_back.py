@@ -1,4 +1,4 @@
-"""Three members and a host leave the previous release under the hold, go back, and are upgraded for good.
+"""Three members and a host leave an earlier release under the hold, go back, and are upgraded for good.
 
 `./dev prove way-back` builds that release and runs this file. Its name keeps it out of unittest's discovery.
 """
@@ -22,6 +22,7 @@ from fixture import BINARY, ENVIRONMENT, KEEP, Site, invoice, nsquorum, until_eq
 
 EARLIER = os.environ["NSQUORUM_OTHER_BINARY"]
 HOLD_VARIABLE = "NSQUORUM_HOLD_FEATURE_LEVEL"
+HEADERS_LEVEL = 15
 BILLING = "topic=invoices&channel=billing"
 TOPICS = """
 [topics.invoices]
@@ -47,10 +48,20 @@ def post_at_any(nodes, path, body=None):
     return None
 
 
+def level_of(binary: str) -> int:
+    """The feature level that a new node of this program announces."""
+    with Site() as site:
+        node = site.node("node", binary)
+        node.serve()
+        return wait_for("the node's level", lambda: get_json(node.http, "/cluster/status")["nodes"][0]["feature_level"])
+
+
 class WayBack(unittest.TestCase):
     def setUp(self):
         self.site = self.enterContext(Site())
-        self.enterContext(unittest.mock.patch.dict(ENVIRONMENT, {HOLD_VARIABLE: "14"}))
+        self.earlier_level = level_of(EARLIER)
+        self.present_level = level_of(BINARY)
+        self.enterContext(unittest.mock.patch.dict(ENVIRONMENT, {HOLD_VARIABLE: str(self.earlier_level)}))
         self.key = f"--encryption-key-file={self.site.write('key', secrets.token_hex(32))}"
         self.members = [self.site.node(f"member{number}", EARLIER) for number in range(3)]
         self.first = self.members[0]
@@ -123,6 +134,8 @@ class WayBack(unittest.TestCase):
         self.host.publish("ends", [*map(invoice, [1, 1, 2, 3, 4]), '{"number": 1, "other": 1}', "no key"])
         self.host.until_forwarded("ends")
         ask("pub", "ends", invoice(9), "--defer=24h")
+        if self.earlier_level >= HEADERS_LEVEL:
+            ask("pub", "ends", invoice(10), "--header=type=invoice")
         for item in ({"action": "finish"}, {"action": "retry", "reason": "busy"}, {"action": "bury", "reason": "bad"}):
             [message] = json.loads(post_at_any(self.members, "/receive?topic=ends&channel=work&wait=5s"))["messages"]
             body = json.dumps({"items": [item | {"receipt": message["receipt"]}]})
@@ -149,7 +162,7 @@ class WayBack(unittest.TestCase):
             detail = get_json(self.first.http, f"/api/v1/message?topic=ends&id={message['id']}")
             facts = ("channel", "state", "outcome", "failure", "withdrawn")
             places = [[place.get(fact) for fact in facts] for place in detail["channels"]]
-            found.append([message["id"], message["body"], message.get("key_released"), places])
+            found.append([message["id"], message["body"], message.get("headers"), message.get("key_released"), places])
         return found
 
     def rebuild(self, command):
@@ -165,7 +178,7 @@ class WayBack(unittest.TestCase):
     def test_nothing_is_lost_doubled_or_reordered(self):
         vault = self.site.folder / "vault"
         with self.load(direct=self.members, forwarded=[self.host]):
-            self.roll(BINARY, 14)
+            self.roll(BINARY, self.earlier_level)
             self.end_messages_in_all_ways()
         ends = self.ends()
         # Only a host's messages outlast a restore to an earlier moment.
@@ -178,7 +191,7 @@ class WayBack(unittest.TestCase):
             self.first.kill()
             self.rebuild(["recover", "--yes"])
         with self.load(direct=self.members, forwarded=[self.host]):
-            self.roll(EARLIER, 14)
+            self.roll(EARLIER, self.earlier_level)
             self.assertEqual(self.ends(), ends)
         # The earlier program reads the backup that the later one has written.
         with unittest.mock.patch("fixture.BINARY", EARLIER):
@@ -189,6 +202,6 @@ class WayBack(unittest.TestCase):
         restored.kill()
         del ENVIRONMENT[HOLD_VARIABLE]
         with self.load(direct=self.members, forwarded=[self.host]):
-            self.roll(BINARY, 15)
+            self.roll(BINARY, self.present_level)
         self.assertEqual(self.ends(), ends)
         print(f"figure: {self.sent} invoices, each stored once and in order")

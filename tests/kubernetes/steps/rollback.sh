@@ -6,7 +6,12 @@
 # The cluster's level and those that the nodes have announced: one line if all are the same.
 feature_levels() { nsquorum status --json | grep -o '"feature_level":[0-9]*' | cut -d: -f2 | sort -nu; }
 has_old_level() { [ "$(feature_levels)" = "$(< "$work/old-level")" ]; }
-has_later_level() { [ "$(feature_levels | sed -n 1p)" -gt "$(< "$work/old-level")" ]; }
+
+# No node holds the level, and the cluster has the level of its nodes. Two releases may have the same level.
+is_upgrade_finished() {
+    local status
+    status=$(nsquorum status --json) && [[ $status != *level_held* ]] && [ "$(feature_levels | wc -l)" = 1 ]
+}
 
 # With --reuse-values, the values that the last release's chart lacks are missing.
 upgrade_reusing() { quietly h upgrade main "$chart" --reuse-values "$@"; }
@@ -89,7 +94,7 @@ step_rollback_finish() {
     event "the upgrade is finished"
     upgrade_reusing --set holdFeatureLevel=0
     all_run "$binary"
-    eventually has_later_level
+    eventually is_upgrade_finished
 }
 
 messages_of() { sed -n "s/^figure: $1: \([0-9]*\) messages.*/\1/p" "$work/inside.out"; }
