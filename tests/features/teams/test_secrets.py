@@ -31,6 +31,12 @@ class Secrets(NodesTest):
     def fingerprints(self):
         return {node.get("encryption_key") for node in self.rows("status", code=None)[0]["nodes"]}
 
+    def common_fingerprint(self):
+        # A node is healthy before its first report has reached the others.
+        self.until_equal(lambda: [found is not None for found in self.fingerprints()], [True])
+        (fingerprint,) = self.fingerprints()
+        return fingerprint
+
     def roll(self, load, flags, secret="secret", empty=False):
         for node in NODES:
             load.until_progress()
@@ -55,7 +61,7 @@ class Secrets(NodesTest):
         self.account("shop", rights)
         self.start_cluster(f"{ACCOUNTS} {KEY}")
         self.create()
-        (old_fingerprint,) = self.fingerprints()
+        old_fingerprint = self.common_fingerprint()
         with Load(self, self.tokens["shop"]) as load:
             load.until_progress()
             self.account("shop", rights, label="next")
@@ -73,8 +79,8 @@ class Secrets(NodesTest):
             self.roll(load, f"{ACCOUNTS} {KEY} --cluster-other-secret-file new-secret")
             self.roll(load, f"{ACCOUNTS} {BOTH_KEYS} --cluster-other-secret-file secret", "new-secret")
             self.roll(load, f"{ACCOUNTS} {NEW_KEY}", "new-secret")
-        (new_fingerprint,) = self.fingerprints()
-        self.assertNotIn(new_fingerprint, (None, old_fingerprint))
+        new_fingerprint = self.common_fingerprint()
+        self.assertNotEqual(new_fingerprint, old_fingerprint)
         self.assert_backup_hides_and_restores(NEW_KEY)
 
         before = self.files("node1")

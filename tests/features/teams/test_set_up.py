@@ -186,6 +186,8 @@ class Differences(SetUp):
             for node, (key, tokens) in enumerate(files)
         ]
         self.start_cluster("--require-accounts", own)
+        # A node is healthy before its first report has reached the others.
+        self.until_equal(lambda: ["encryption_key" in node for node in self.rows("status")[0]["nodes"]], [True] * 3)
         keys = collections.Counter(node["encryption_key"] for node in self.rows("status")[0]["nodes"])
         _usual_key, odd_key = (key for key, _ in keys.most_common())
         of_keys = rf"queue1\b.* encrypts with the key {odd_key}, which is missing at queue[02]\b.*queue[02]"
