@@ -204,6 +204,16 @@ leave_out() {
     done
 }
 
+# Tests name themselves in lines `SLOW: N s: TEST`. A busy machine is slow too, so they fail nothing.
+show_slow_quick_tests() {
+    local stage slow
+    # shellcheck disable=SC2154 # set by build/stages.sh
+    slow="$(for stage in "${quick_tier[@]}"; do
+        [ ! -f "$logs/$stage.log" ] || sed -n 's/^SLOW: /    /p' "$logs/$stage.log"
+    done | sort -rn)"
+    [ -z "$slow" ] || printf 'Above ten seconds, the budget of a quick test (see build/stages.sh):\n%s\n\n' "$slow"
+}
+
 # Fails if a stage has failed.
 summary() {
     local stage result time processor status=0 skips
@@ -215,6 +225,7 @@ summary() {
         [ "$result" != FAILED ] || status=1
     done
     printf '%-20s %6s\n\n' total "$(duration "$SECONDS")"
+    show_slow_quick_tests
     skips="$(skips_in "$logs"/*.log)"
     echo "${skips:-Nothing was skipped.}"
     [ -z "$(refused_skips_in "$logs"/*.log)" ] ||

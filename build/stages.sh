@@ -3,20 +3,18 @@
 
 # The quick tier is `./dev test`. A stage that has a part in each tier is two stages, NAME-quick and NAME-rest.
 # Stages that run in parallel stand in the order of their times, the longest first.
-quick_process_stages=(teams clusters-quick backups-quick releases-data nodes-quick interop-quick releases-interface
-    tutorial)
+quick_process_stages=(clusters-quick nodes-quick interop-quick releases-data-quick releases-interface tutorial)
 
 # The rest of `./dev test all`.
 static_stages=(format lint nsq-table clippy)
 # These compile, so they end before any test of real processes begins.
-compiling_stages=(doc-tests dependencies)
+compiling_stages=(doc-tests rustdoc dependencies)
 # These load the machine or have tight deadlines, so each runs alone.
 heavy_stages=(nodes-rest clusters-rest nsqjs-suite)
-# These mostly wait, and run in parallel. Each takes its ports from tests/harness, and stage_install_rest must install
-# what it uses.
-script_stages=(console interop-rest stock-nsqd interop-nodes stock-tools ledger libraries snippets backups-rest
-    interop-kills forwarding refusals access move migration outcomes stock-lookup s3 invoices monitoring openapi
-    erasing script-tests)
+# These run in parallel. Each takes its ports from tests/harness, and stage_install_rest must install what it uses.
+script_stages=(slow-tests console backups teams interop-rest stock-nsqd interop-nodes stock-tools ledger libraries
+    snippets releases-data-rest interop-kills forwarding refusals access move migration outcomes stock-lookup s3
+    invoices monitoring openapi erasing script-tests)
 # These need a build of their own, so `./dev test rest` leaves them out.
 fuzz_stages=(fuzz-parsers fuzz-node)
 
@@ -24,16 +22,17 @@ fuzz_stages=(fuzz-parsers fuzz-node)
 # them, with room for its peaks. A stage that is not named here counts as a whole core.
 # shellcheck disable=SC2034 # for build/runner.sh
 declare -A stage_loads=(
-    [fast-tests]=130 [clusters-quick]=70 [releases-data]=175 [nodes-quick]=70 [interop-quick]=70 [releases-interface]=70
+    [fast-tests]=130 [clusters-quick]=70 [nodes-quick]=70 [interop-quick]=70 [releases-interface]=70
     [tutorial]=50 [console]=70 [interop-rest]=80 [stock-nsqd]=30 [interop-nodes]=90 [stock-tools]=50 [ledger]=70
-    [snippets]=80 [backups-rest]=60 [interop-kills]=75 [forwarding]=60 [refusals]=50 [access]=160 [migration]=70
+    [snippets]=80 [backups]=80 [interop-kills]=75 [forwarding]=60 [refusals]=50 [access]=160 [migration]=70
     [outcomes]=40 [stock-lookup]=20 [s3]=40 [monitoring]=50 [openapi]=50 [libraries]=60 [erasing]=30
+    [slow-tests]=130 [releases-data-quick]=175 [releases-data-rest]=175
 )
 
 deploy_process_stages=(package docker kubernetes)
 # shellcheck disable=SC2034 # for ./dev
 deploy_stages=(helm "${deploy_process_stages[@]}")
-split_stages=(install nodes clusters interop backups simulation)
+split_stages=(install nodes clusters interop releases-data simulation)
 
 # shellcheck disable=SC2034 # for ./dev
 quick_tier=(release build install-quick fast-tests "${quick_process_stages[@]}" simulation-quick)
@@ -50,7 +49,8 @@ has_run() { is_among "$1" "${stages_started[@]}"; }
 
 run_check() {
     one_by_one "${static_stages[@]}" build
-    if has_failed build; then leave_out build fast-tests doc-tests; else one_by_one fast-tests doc-tests; fi
+    local tests=(fast-tests slow-tests doc-tests)
+    if has_failed build; then leave_out build "${tests[@]}"; else one_by_one "${tests[@]}"; fi
 }
 
 # After a failed installation each script installs for itself, and two scripts must not do that at once.
@@ -113,6 +113,11 @@ run_named() {
     done
 }
 
+# slow_tests_in REPORT: the tests of nextest's report that took ten seconds or more, for the summary.
+slow_tests_in() {
+    sed -nE 's/^\s*<testcase name="([^"]+)" classname="([^":]+).* time="([0-9]{2,})\..*/SLOW: \3 s: \2 \1/p' "$1"
+}
+
 # nextest ARGUMENT...: Rust tests of the quick build. The arguments choose packages and tests.
 nextest() {
     local report status=0
@@ -127,6 +132,7 @@ nextest() {
     # nextest does not show the output of a test that passes, and a test that skips itself passes.
     grep -ao 'NOT RUN[^<]*' "$report" |
         sed "s/&apos;/'/g; s/&quot;/\"/g; s/&lt;/</g; s/&gt;/>/g; s/&amp;/\&/g" | sort -u || true
+    slow_tests_in "$report"
     # A failed test has a line `<testcase name="TEST" classname="PACKAGE::PROGRAM" …>` above its failure.
     grep -aE -B1 '^\s*<(failure|error)\b' "$report" |
         sed -nE 's/^\s*<testcase name="([^"]+)" classname="([^":]+).*/REPEAT: nextest -p \2 -- --exact \1/p' || true
@@ -161,9 +167,29 @@ stage_build() {
     cargo build "${quick_build[@]}" --bins --tests
 }
 
+# The quick tier has a budget of ten seconds for each test. Its summary names those that belong into these lists.
+crate_tests='not (kind(test) & (package(=nsquorum-node-tests) | package(=nsquorum-cluster-tests)))'
+long_histories='package(=nsquorum-broker) & test(/promises_hold_over|random_histories_|_histories::a_resend_drops/)
+    | package(=nsquorum-broker) & test(/allegiance::tests::histories::/) | test(=histories::machine_and_model_agree)'
+slow_crate_tests="$long_histories"'
+    | package(=nsquorum-bench) & test(a_server_that_loses_a_message)
+    | package(=nsquorum-broker) & test(ten_million_messages)
+    | package(=nsquorum-consensus) & test(/^histories::|^raft::conformance::|under_any_lasting_faults/)
+    | package(=nsquorum-frontend) & test(/^rights::(each_right|a_secret_reaches)/)
+    | package(=nsquorum-keys) & test(=unchanged::xml_keys)
+    | package(=nsquorum-simulation) & test(/^(costs::|overload::|a_few_seeds|a_sick_node)/) & kind(test)
+    | package(=nsquorum-storage) & test(/^power::.*(any_call|some_call|a_moment)|^keys_on_disk::a_power_cut/)
+    | package(=nsquorum-topic) & test(a_million_dead_letters)
+    | package(=nsquorum-verify) & test(/^flips::a_flipped_bit/)'
+
 stage_fast_tests() {
-    nextest --workspace -E 'not (kind(test) & (package(=nsquorum-node-tests) | package(=nsquorum-cluster-tests)))'
+    nextest --workspace -E "($crate_tests) - ($slow_crate_tests)"
+    NSQUORUM_HISTORIES="${NSQUORUM_HISTORIES:-20}" nextest --workspace -E "$long_histories"
 }
+
+stage_slow_tests() { nextest --workspace -E "($crate_tests) & ($slow_crate_tests)"; }
+
+stage_rustdoc() { RUSTDOCFLAGS=--deny=warnings cargo doc "${quick_build[@]}" --no-deps --keep-going; }
 
 # nextest runs no doc tests. rustdoc takes seconds for each crate, so only crates with a block of Rust are asked.
 stage_doc_tests() {
@@ -201,7 +227,6 @@ stage_release() { build_release_for_tests; }
 stage_install_quick() {
     use_clients
     python_client tests/nsq/interop/python/requirements.txt
-    python_client tests/features/s3/requirements.txt
     node_client tests/nsq/interop/node
     go_client tests/nsq/interop/go
 }
@@ -210,6 +235,7 @@ stage_install_rest() {
     stage_install_quick
     # shellcheck source=tests/nsq/stock/programs.sh
     . tests/nsq/stock/programs.sh
+    python_client tests/features/s3/requirements.txt
     python_client examples/invoices/requirements.txt
     python_client examples/ledger/requirements.txt
     python_client tests/features/openapi/requirements.txt
@@ -242,42 +268,46 @@ install_seaweedfs() {
 }
 
 # Tests of real processes are in the quick tier unless they are named here. These take long or load the machine.
-heavy_node_tests='test(/^(connections|damage|disk_errors|disk_full|greedy_clients|memory)::/)'
+heavy_node_tests='test(/^(connections|damage|disk_errors|disk_full|greedy_clients|memory)::/)
+    | test(/^machines::(the_only_seed_rejoins|a_script_on_a_terminal|seeds_that_wait)/)
+    | test(/^(names::lookupds_statsd|power_cut::a_deferral_is_not_shortened)/)'
 heavy_cluster_tests='test(/^(deferred|disasters|guarantee_costs|large_topic|leader_death|many_topics|membership)::/)
-    | test(/^(partitions|probes|quorum_loss|retained|rolling|upgrade)::/)'
+    | test(/^(partitions|probes|quorum_loss|retained|rolling|upgrade)::/)
+    | test(/^(discovery::dead_nodes|lost_data::a_node_that_comes|lost_majority::a_survivor_that_had)/)
+    | test(/^(power_loss::.*(at_once|in_turn)$|repair::a_node_with_a_damaged_table|stops::a_second_stop)/)'
 
 stage_nodes_quick() { nextest -p nsquorum-node-tests --test integration -E "not ($heavy_node_tests)"; }
 stage_nodes_rest() { nextest -p nsquorum-node-tests --test integration -E "$heavy_node_tests"; }
 stage_clusters_quick() { nextest -p nsquorum-cluster-tests --test integration -E "not ($heavy_cluster_tests)"; }
 stage_clusters_rest() { nextest -p nsquorum-cluster-tests --test integration -E "$heavy_cluster_tests"; }
 
-# seeds TIER QUICK-END REST-END ALL-END ARGUMENT...: the quick tier runs the first QUICK-END seeds, and the other tier
-# goes on up to REST-END. With NSQUORUM_ALL_SEEDS it goes on up to ALL-END, for which CI has no time.
+# seeds TIER REST-END ALL-END ARGUMENT...: the quick tier runs the first two seeds, and the other tier goes on up to
+# REST-END. With NSQUORUM_ALL_SEEDS it goes on up to ALL-END, for which CI has no time.
 # Most seeds run in `./dev test rest`, because its tests mostly wait and leave the cores idle.
 seeds() {
-    local tier=$1 quick_end=$2 end=$3
-    [ -z "${NSQUORUM_ALL_SEEDS:-}" ] || end=$4
+    local tier=$1 quick_end=2 end=$2
+    [ -z "${NSQUORUM_ALL_SEEDS:-}" ] || end=$3
     local range=(--seed "$NSQUORUM_SEED" --seeds "$quick_end")
     [ "$tier" = quick ] || range=(--seed $((NSQUORUM_SEED + quick_end)) --seeds $((end - quick_end)))
-    step simulate --seconds 10 --jobs "$(nproc)" "${range[@]}" "${@:5}"
+    step simulate --seconds 10 --jobs "$(nproc)" "${range[@]}" "${@:4}"
 }
 
 simulate_tier() {
     # `./dev prove` runs thousands of seeds of the plain kind, with joining nodes and with sick ones.
-    seeds "$1" 20 95 150
+    seeds "$1" 95 150
     # Most seeds that have ever failed have joining nodes.
-    seeds "$1" 25 115 200 --joining 2
-    seeds "$1" 5 25 100 --cuts held --nodes 6 --joining 1
-    seeds "$1" 5 20 50 --cuts held
-    seeds "$1" 10 30 200 --moving
-    seeds "$1" 10 30 200 --resending
-    seeds "$1" 10 30 100 --racing --faults pause
-    seeds "$1" 5 15 50 --racing
-    seeds "$1" 6 22 24 --sick
-    seeds "$1" 10 25 100 --restoring
-    seeds "$1" 10 20 50 --restoring --faults kill,powercut
+    seeds "$1" 115 200 --joining 2
+    seeds "$1" 25 100 --cuts held --nodes 6 --joining 1
+    seeds "$1" 20 50 --cuts held
+    seeds "$1" 30 200 --moving
+    seeds "$1" 30 200 --resending
+    seeds "$1" 30 100 --racing --faults pause
+    seeds "$1" 15 50 --racing
+    seeds "$1" 22 24 --sick
+    seeds "$1" 25 100 --restoring
+    seeds "$1" 20 50 --restoring --faults kill,powercut
     # Among all other faults, a deposed leader is seldom asked at the right moment.
-    seeds "$1" 15 45 200 --faults pause --nodes 3 --settings false
+    seeds "$1" 45 200 --faults pause --nodes 3 --settings false
 }
 
 stage_simulation_quick() {
@@ -293,7 +323,8 @@ stage_simulation_rest() {
     simulate_tier rest
 }
 
-stage_releases_data() { step tests/run tests/releases/main.py data; }
+stage_releases_data_quick() { step tests/run tests/releases/main.py data newest; }
+stage_releases_data_rest() { step tests/run tests/releases/main.py data older; }
 stage_releases_interface() { step tests/run tests/releases/main.py interface; }
 
 interop=(tests/run tests/nsq/interop/driver.py --count "${NSQUORUM_INTEROP_COUNT:-3000}")
@@ -316,11 +347,15 @@ stage_erasing() { step tests/run tests/features/erasing; }
 stage_console() { step tests/features/console/run; }
 stage_openapi() { step tests/run tests/features/openapi; }
 stage_monitoring() { step tests/run tests/features/monitoring; }
-stage_backups_quick() { step tests/run tests/features/backups; }
-stage_backups_rest() { step examples/ledger/run lost-site; }
+
+stage_backups() {
+    step tests/run tests/features/backups
+    step examples/ledger/run lost-site
+}
 
 stage_libraries() {
     step build/lint/libraries
+    step tests/run tests/releases/main.py libraries
     step tests/run tests/clients
 }
 

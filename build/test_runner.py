@@ -144,6 +144,16 @@ class Skipping(unittest.TestCase):
 
 
 class Tiers(unittest.TestCase):
+    def test_the_summary_names_only_the_slow_tests_of_the_quick_tier(self):
+        done = run(r"""
+            report() { printf '<testcase name="%s" classname="crate::program" timestamp="2" time="%s"/>\n' "$@"; }
+            stage_fast_tests() { slow_tests_in <(report short 9.999 long 10.001); }
+            stage_slow_tests() { slow_tests_in <(report moved 50.000); }
+            one_by_one fast-tests slow-tests
+            summary
+        """)
+        self.assertEqual([line.strip() for line in done.stdout.splitlines() if " s: " in line], ["10 s: crate long"])
+
     def test_the_tiers_and_deploy_run_every_stage_once(self):
         done = run("""
             for stage in "${all_stages[@]}"; do eval "stage_${stage//-/_}() { :; }"; done

@@ -60,5 +60,6 @@ async fn refused_headers_store_nothing() {
         let (status, answer) = post(&node, path, &"x\n".repeat(3000)).await;
         assert_eq!((status, &answer["message"]), (400, &json!("INVALID_HEADER")));
     }
-    assert_eq!(receive(&node).await, json!([]));
+    post(&node, "/pub?topic=t", "later").await;
+    assert_eq!(receive(&node).await[0]["id"], "0000000000000001");
 }
