@@ -170,10 +170,10 @@ stage_build() {
 # The quick tier has a budget of ten seconds for each test. Its summary names those that belong into these lists.
 crate_tests='not (kind(test) & (package(=nsquorum-node-tests) | package(=nsquorum-cluster-tests)))'
 long_histories='package(=nsquorum-broker) & test(/promises_hold_over|random_histories_|_histories::a_resend_drops/)
-    | package(=nsquorum-broker) & test(/allegiance::tests::histories::/) | test(=histories::machine_and_model_agree)'
+    | test(=histories::machine_and_model_agree)'
 slow_crate_tests="$long_histories"'
     | package(=nsquorum-bench) & test(a_server_that_loses_a_message)
-    | package(=nsquorum-broker) & test(ten_million_messages)
+    | package(=nsquorum-broker) & test(/ten_million_messages|allegiance::tests::histories::/)
     | package(=nsquorum-consensus) & test(/^histories::|^raft::conformance::|under_any_lasting_faults/)
     | package(=nsquorum-frontend) & test(/^rights::(each_right|a_secret_reaches)/)
     | package(=nsquorum-keys) & test(=unchanged::xml_keys)
@@ -226,6 +226,7 @@ stage_release() { build_release_for_tests; }
 # Everything that the scripts would install on their first run. Two installations into one folder would collide.
 stage_install_quick() {
     use_clients
+    (python_library)
     python_client tests/nsq/interop/python/requirements.txt
     node_client tests/nsq/interop/node
     go_client tests/nsq/interop/go
@@ -250,7 +251,6 @@ stage_install_rest() {
     java_client "$PWD/tests/nsq/refusals/java"
     python_client build/lint/requirements.txt
     maven_jars build/lint/pom.xml
-    (python_library)
     java_library tests/clients/java
     stock_programs
     install_seaweedfs

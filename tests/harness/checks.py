@@ -1,6 +1,10 @@
-"""How a test fails."""
+"""How a test fails, and what it tells `./dev test`."""
 
+import contextlib
 import shlex
+import time
+
+QUICK_TEST_BUDGET_S = 10
 
 
 class Failed(AssertionError):
@@ -15,3 +19,14 @@ def check(holds, what):
 def print_repeat(*command):
     """Names the command, relative to the repository, that runs one failed test alone. `./dev test` ends with it."""
     print(f"REPEAT: {shlex.join(map(str, command))}", flush=True)
+
+
+@contextlib.contextmanager
+def named_if_slow(test):
+    """For the summary of the quick tier."""
+    began = time.monotonic()
+    yield
+    seconds = int(time.monotonic() - began)
+    if seconds >= QUICK_TEST_BUDGET_S:
+        # One write, because tests run in several threads.
+        print(f"SLOW: {seconds} s: {test}\n", end="", flush=True)

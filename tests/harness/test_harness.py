@@ -1,5 +1,7 @@
 """The promises of the harness itself."""
 
+import contextlib
+import io
 import socket
 import sys
 import tempfile
@@ -8,10 +10,20 @@ from pathlib import Path
 from unittest import mock
 
 from harness import ports
-from harness.checks import Failed
+from harness.checks import Failed, named_if_slow
 from harness.ports import Ports
 from harness.processes import Server
 from harness.waiting import until, wait_for
+
+
+class BudgetTest(unittest.TestCase):
+    def test_only_a_slow_test_is_named(self):
+        with mock.patch("harness.checks.time") as clock, contextlib.redirect_stdout(io.StringIO()) as printed:
+            clock.monotonic.side_effect = [0, 9.9, 20, 30.1]
+            for test in ("short", "long"):
+                with named_if_slow(test):
+                    pass
+        self.assertEqual(printed.getvalue(), "SLOW: 10 s: long\n")
 
 
 class PortsTest(unittest.TestCase):

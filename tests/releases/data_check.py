@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from harness import network
-from harness.checks import Failed, print_repeat
+from harness.checks import Failed, named_if_slow, print_repeat
 from harness.ports import port_of
 
 import data_accounts
@@ -134,7 +134,7 @@ def check_case(programs: Programs, release: Path, case: Case, folder: Path, expe
 
 
 def report_case(release: Path, folder: Path, expected: Any, scratch: Path) -> bool:
-    with Programs(scratch) as programs:
+    with named_if_slow(f"data {release.name} {folder.name}"), Programs(scratch) as programs:
         try:
             compared = check_case(programs, release, CASES[folder.name], folder, expected)
         except Exception as error:

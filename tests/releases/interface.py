@@ -6,7 +6,7 @@ from functools import partial
 from pathlib import Path
 
 from harness import network
-from harness.checks import Failed, print_repeat
+from harness.checks import Failed, named_if_slow, print_repeat
 
 import fact_list
 import survey_accounts
@@ -61,7 +61,7 @@ def last_parts() -> list[Part]:
 def run_parts(parts: list[Part], facts: set[str], awaited: set[str], scratch: Path) -> set[str]:
     """Adds to `facts`, and returns them."""
     for part in parts:
-        with Survey(scratch / part.__name__, facts, awaited) as survey:
+        with named_if_slow(f"survey {part.__name__}"), Survey(scratch / part.__name__, facts, awaited) as survey:
             try:
                 part(survey)
             except Exception as error:

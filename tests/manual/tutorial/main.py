@@ -5,6 +5,7 @@ Follows README.md, docs/tutorial.md and docs/failures.md, or the named ones amon
 In a `console` block, a line with `$` is a command, `^C` stops the cluster, and the other lines are the output.
 `…` stands for a part of a line or, on its own, for any lines. Times and the names of leaders may differ.
 If a paragraph has an address of the web console, that page must show the paragraph's bold phrases.
+The README's Python application then runs unchanged.
 """
 
 import contextlib
@@ -19,7 +20,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from harness import network
-from harness.checks import Failed, print_repeat
+from harness.checks import Failed, named_if_slow, print_repeat
 from harness.processes import Server
 from harness.repository import ROOT
 from harness.waiting import attempts
@@ -130,6 +131,19 @@ class Reader:
         print(address, phrases, flush=True)
         eventually(check)
 
+    def run_first_application(self) -> None:
+        print("$ python billing.py", flush=True)
+        [program] = re.findall(r"(?ms)^```python\n(.*?)^```$", (ROOT / "README.md").read_text())
+        application = Server("billing.py", [sys.executable, "-c", program], self.folder / "billing.log")
+        booked = 'booked {"seller": "S1", "number": "RE-17", "customer": 4711}\n'
+        eventually(lambda: self.compare(application.text(), booked))
+        code = application.stop()
+        if code != 0:
+            raise Failed(f"billing.py exited with {code}: {application.text()}")
+        self.compare(application.text(), booked)
+        # Neither the invoice nor its retry is left.
+        self.compare(self.run("nsquorum peek invoices billing --json"), "")
+
     def follow(self, page: str) -> None:
         parts = re.split(r"(?ms)^```console\n(.*?)^```$", (ROOT / page).read_text())
         if len(parts) == 1:
@@ -150,6 +164,8 @@ def check_page(page: str) -> None:
                 # What `./dev up` runs after its build.
                 reader.enter("nsquorum up", "…\nThe console: …\n…\n")
             reader.follow(page)
+            if page == "README.md":
+                reader.run_first_application()
         except Exception as error:
             print(f"FAILED: {page}: {error if isinstance(error, Failed) else repr(error)}")
             print_repeat("tests/run", "tests/manual/tutorial/main.py", page)
@@ -171,7 +187,8 @@ def main() -> None:
         return
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     for page in pages:
-        check_page(page)
+        with named_if_slow(page):
+            check_page(page)
 
 
 if __name__ == "__main__":

@@ -20,7 +20,7 @@ import urllib.request
 import checker
 import steady
 import totals
-from harness.checks import Failed, print_repeat
+from harness.checks import Failed, named_if_slow, print_repeat
 from harness.nodes import Up, start_nodes
 from harness.processes import Server, check_servers
 from harness.repository import CERTIFICATE_FOLDER
@@ -206,7 +206,8 @@ def one_run(options, folder, index, transport, producer, consumer, late):
     folder.mkdir()
     run = Pair(options, folder, index, transport, producer, consumer, late)
     try:
-        verdict = read_or_report_exit(run.carry_out)
+        with named_if_slow(f"interop {title}"):
+            verdict = read_or_report_exit(run.carry_out)
     except Failed as failed:
         return title, [str(failed)], None
     except Exception as error:  # the report must name every run, whatever went wrong in this one
