@@ -1,10 +1,10 @@
 //! The broker of a node: from a topic's name to its leader, and from the leader to consumers.
 //!
-//! Every topic has a task on each node that holds its log. Its [role](topic_task) there is that of the leader, which
-//! decides, or of a follower, which stands for the leader towards this node's clients.
+//! Every topic has a task on each node that holds its log. Its role there (`topic_task`) is that of the leader,
+//! which decides, or of a follower, which stands for the leader towards this node's clients.
 //!
-//! The deciding parts are synchronous step machines (`step(now) -> outputs`): the [topic leader](topic_leader)
-//! (numbers, batches, dispatch), the [proxy](leader_proxy) of a leader elsewhere, and the lease table (who holds which
+//! The deciding parts are synchronous step machines (`step(now) -> outputs`): the `topic_leader`
+//! (numbers, batches, dispatch), the `leader_proxy` of a leader elsewhere, and the lease table (who holds which
 //! message until when). Thin async shells feed them and carry out what they decide. So every interleaving that a test
 //! can write down can be replayed, and nothing here asks the system for the time.
 //!

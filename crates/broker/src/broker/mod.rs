@@ -158,8 +158,8 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// A broker without topics. It serves once it has been given to the cluster as its [`TopicHost`] and the cluster to
-    /// it.
+    /// A broker without topics. It serves once it has been given to the cluster as its
+    /// [`TopicHost`](nsquorum_consensus::TopicHost) and the cluster to it.
     pub fn new(config: BrokerConfig) -> Self {
         let cluster = Arc::new(ClusterHandle::new(config.environment.clone()));
         let routes = Arc::new(Routes::new(Arc::clone(&cluster), config.environment.clone()));

@@ -17,7 +17,7 @@ use super::attention::Attention;
 use super::group_name::GroupName;
 use super::last_copies::LastCopies;
 
-/// What is wrong with a replica, until it is replaced or [gets another start](Faults::forgive).
+/// What is wrong with a replica, until it is replaced or gets another start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ReplicaFault {
     /// Part of its log cannot be read, or its state differs from the majority's. It stores entries and votes, and never

@@ -32,7 +32,7 @@ const NODE_MAX: u64 = 10_000_000_000;
 pub enum Founding {
     /// It is a cluster of its own from the first moment.
     Alone,
-    /// It waits for others: see [`NodeDirectory::found`](super::NodeDirectory::found).
+    /// It waits for others: see [`NodeDirectory::found`](crate::NodeDirectory::found).
     Together,
 }
 

@@ -1,4 +1,4 @@
-//! One Raft entry as bytes: [header][payload], the same bytes in the database and on the wire.
+//! One Raft entry as bytes: `[header][payload]`, the same bytes in the database and on the wire.
 //!
 //! An entry is encoded once, where its payload is made, and never again: the header's room is reserved in front of the
 //! payload and patched when Raft has assigned term and index. A generic encoding (protobuf, serde) would copy every

@@ -23,7 +23,7 @@ const KIND_BITMAP: u8 = 1;
 ///
 /// Roaring's portable form is not used for encoding: which container a block has there (array, bitmap, runs) depends on
 /// the order of insertions, and a digest needs equal bytes for equal sets. Here a block holds its maximal ranges, or,
-/// if those are more than [`RANGES_MAX`], a bitmap; the content alone decides.
+/// if those are more than `RANGES_MAX`, a bitmap; the content alone decides.
 ///
 /// ```text
 /// u32  blocks, ascending; each:

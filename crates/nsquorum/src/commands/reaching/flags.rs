@@ -73,6 +73,7 @@ impl LinkArgs {
 #[derive(Debug, Default, Args)]
 pub(crate) struct ServerArgs {
     /// URLs or HOST[:PORT] of nodes: the first that answers is asked. Without it: those in NSQUORUM_SERVER.
+    #[allow(rustdoc::broken_intra_doc_links, reason = "this is the text of --help")]
     #[arg(long, value_name = "URL,...", value_delimiter = ',', help_heading = HEADING)]
     #[arg(value_parser = address::parse)]
     server: Vec<String>,
