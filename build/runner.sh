@@ -204,7 +204,7 @@ leave_out() {
     done
 }
 
-# Tests name themselves in lines `SLOW: N s: TEST`. A busy machine is slow too, so they fail nothing.
+# Stages print `SLOW: N s: TEST`. That fails no stage, because the machine may be busy.
 show_slow_quick_tests() {
     local stage slow
     # shellcheck disable=SC2154 # set by build/stages.sh

@@ -167,7 +167,7 @@ stage_build() {
     cargo build "${quick_build[@]}" --bins --tests
 }
 
-# The quick tier has a budget of ten seconds for each test. Its summary names those that belong into these lists.
+# The quick tier has a budget of ten seconds for each test. Its summary names those that belong in these lists.
 crate_tests='not (kind(test) & (package(=nsquorum-node-tests) | package(=nsquorum-cluster-tests)))'
 long_histories='package(=nsquorum-broker) & test(/promises_hold_over|random_histories_|_histories::a_resend_drops/)
     | test(=histories::machine_and_model_agree)'
@@ -184,6 +184,7 @@ slow_crate_tests="$long_histories"'
 
 stage_fast_tests() {
     nextest --workspace -E "($crate_tests) - ($slow_crate_tests)"
+    # stage_slow_tests runs their full count.
     NSQUORUM_HISTORIES="${NSQUORUM_HISTORIES:-20}" nextest --workspace -E "$long_histories"
 }
 

@@ -37,6 +37,7 @@ jobs:
         with: {fetch-depth: 0, persist-credentials: false}
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: ./dev test
+      - run: ./dev test slow-tests teams backups releases-data-rest simulation-rest
       - run: deploy/release build target/parts
       - run: deploy/release test-packages target/parts
       - uses: actions/upload-artifact@v4
