@@ -1,9 +1,8 @@
 //! Accounts: a role on all topics, and rights on single ones.
 
 use nsquorum_api::v1::{Me, Role};
-use nsquorum_display::{shortened, visible};
-use nsquorum_protocol::MAX_NAME_LENGTH;
 
+use crate::grant::shown_name;
 use crate::{Grant, MissingRight, Need, Refusal, Right};
 
 /// A line of the tokens file, without its hash.
@@ -96,8 +95,7 @@ impl Account {
         } else if self.grants.is_empty() {
             Err(Refusal::Role(Role::Viewer))
         } else {
-            let shown = visible(&shortened(topic, MAX_NAME_LENGTH)).into_owned();
-            Err(Refusal::NoRightOnTopic(shown))
+            Err(Refusal::NoRightOnTopic(shown_name(topic)))
         }
     }
 

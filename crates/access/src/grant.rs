@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use nsquorum_api::{as_word, is_like};
 use nsquorum_display::{shortened, visible};
-use nsquorum_protocol::{MAX_NAME_LENGTH, TopicName};
+use nsquorum_protocol::{MAX_NAME_LENGTH, TopicName, without_parameters};
 use serde::{Deserialize, Serialize};
 
 /// A set-up may have thousands of channels. A refusal names so many missing rights, and counts the rest.
@@ -36,6 +36,11 @@ pub struct Grant {
     channel: Option<String>,
 }
 
+/// How a refusal quotes a name, which may be invalid. Refusals are logged.
+pub(crate) fn shown_name(name: &str) -> String {
+    visible(&shortened(&without_parameters(name), MAX_NAME_LENGTH)).into_owned()
+}
+
 /// The grants that an account lacks, and that together would be enough.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MissingRight(Vec<Grant>);
@@ -43,15 +48,14 @@ pub struct MissingRight(Vec<Grant>);
 impl MissingRight {
     /// Tools make up another ephemeral name for each connection, so the pattern of all such names is asked for.
     pub(crate) fn add(&mut self, right: Right, topic: &str, channel: Option<&str>) {
-        let shown = |name| visible(&shortened(name, MAX_NAME_LENGTH)).into_owned();
         let channel = match channel {
             Some(name) if right != Right::Operate && name.ends_with("#ephemeral") => Some("*#ephemeral"),
             other => other,
         };
         self.0.push(Grant {
             right,
-            topic: shown(topic),
-            channel: channel.map(shown),
+            topic: shown_name(topic),
+            channel: channel.map(shown_name),
         });
     }
 

@@ -7,6 +7,9 @@ use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
 use tokio::time::{Instant, timeout_at};
 
+use crate::Request;
+use crate::disconnects::ClientFault;
+
 /// So much of a refused body is read and dropped, so that the client gets to see the refusal: closing a socket with
 /// unread bytes makes the kernel reset it, which may destroy the answer on its way.
 pub const DRAIN_BYTES_MAX: usize = 128 << 20;
@@ -33,23 +36,33 @@ pub enum BodyError {
 
 /// Reads the body if it has at most `bytes_max` bytes. A body that arrives in one piece is not copied. A body that
 /// announces too great a length is refused before it is read.
-pub async fn read_body(body: &mut Incoming, bytes_max: usize) -> Result<Bytes, BodyError> {
-    read_body_with(body, bytes_max, |_| {}).await
+pub async fn read_body(request: &mut Request, bytes_max: usize) -> Result<Bytes, BodyError> {
+    read_body_with(request, bytes_max, |_| {}).await
 }
 
 /// The same. Tells `progress` of the bytes of each piece that has arrived.
 pub async fn read_body_with(
-    body: &mut Incoming,
+    request: &mut Request,
     bytes_max: usize,
     progress: impl Fn(usize),
 ) -> Result<Bytes, BodyError> {
+    let body = request.body_mut();
     if body.size_hint().lower() > bytes_max as u64 {
         return Err(BodyError::TooLong);
     }
     let expected = usize::try_from(body.size_hint().lower()).unwrap_or(0);
     let (mut first, mut whole) = (Bytes::new(), BytesMut::new());
     while let Some(frame) = body.frame().await {
-        let Ok(data) = frame.map_err(|_| BodyError::Broken)?.into_data() else {
+        let frame = match frame {
+            Ok(frame) => frame,
+            Err(error) => {
+                if let Some(fault) = ClientFault::of(&error) {
+                    request.extensions_mut().insert(fault);
+                }
+                return Err(BodyError::Broken);
+            }
+        };
+        let Ok(data) = frame.into_data() else {
             continue;
         };
         progress(data.len());

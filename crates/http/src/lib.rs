@@ -16,6 +16,7 @@ mod accepting;
 mod access;
 mod body;
 mod client;
+mod disconnects;
 mod expectations;
 mod gate;
 mod handshake;
@@ -37,6 +38,7 @@ pub use access::{
 };
 pub use body::{BodyError, DRAIN_BYTES_MAX, drain_time, read_body, read_body_with};
 pub use client::{ExchangeError, SMALL_ANSWER_BYTES_MAX, ServerAnswer, exchange};
+pub use disconnects::log_disconnect;
 pub use gate::Gate;
 pub use handshake::{RenewableAcceptor, log_failed_handshake};
 pub use nsquorum_api::Effect;

@@ -1,9 +1,7 @@
 //! Serving HTTP/1 connections.
 
 use std::convert::Infallible;
-use std::error::Error as _;
 use std::future::{Future, poll_fn};
-use std::io;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
@@ -19,6 +17,7 @@ use hyper_util::rt::TokioIo;
 
 use crate::accepting::{accept, client_label};
 use crate::body::drain;
+use crate::disconnects::{ClientFault, log_disconnect};
 use crate::expectations::{answered_by_go, still_waits};
 use crate::handshake::{RenewableAcceptor, log_failed_handshake};
 use crate::remote::Connection;
@@ -98,7 +97,7 @@ pub async fn serve_tls<S: Service>(
                 match tokio::time::timeout(HANDSHAKE_TIME_MAX, acceptor.accept(socket)).await {
                     Ok(Ok(stream)) => serve_connection(stream, address, Arc::clone(&place), service, stop).await,
                     Ok(Err(error)) => log_failed_handshake(&client_label(address), &error),
-                    Err(_) => tracing::debug!(client = client_label(address), "a TLS handshake took too long"),
+                    Err(_) => log_disconnect(&client_label(address), "its TLS handshake takes too long"),
                 }
             };
             tokio::select! {
@@ -141,13 +140,26 @@ async fn serve_connection<S: Service>(
             let mut request: Request = request;
             request.extensions_mut().insert(client);
             if let Some(answer) = answered_by_go(&request) {
+                if answer.status().is_client_error() {
+                    log_disconnect(
+                        &client_label(address),
+                        "its Host header is missing or repeated, or its Expect header is unknown",
+                    );
+                }
                 return Ok::<_, Infallible>(answer);
             }
             place.set_idle(false);
             request.extensions_mut().insert(place.client());
             request.extensions_mut().insert(Arc::clone(hangup));
             let mut response = answer(&*service, &mut request).await;
-            if still_waits(&request) || !drain(request.body_mut()).await {
+            let is_unread = still_waits(&request) || !drain(request.body_mut()).await;
+            if let Some(fault) = request.extensions().get::<ClientFault>() {
+                log_disconnect(&client_label(address), &fault.0);
+            } else if is_unread {
+                let error = format!("it was answered {} before its body had arrived", response.status());
+                log_disconnect(&client_label(address), &error);
+            }
+            if is_unread {
                 response
                     .headers_mut()
                     .insert(CONNECTION, HeaderValue::from_static("close"));
@@ -172,22 +184,10 @@ async fn serve_connection<S: Service>(
         }
     };
     if let Err(error) = result {
-        log_broken(&client_label(address), &error);
-    }
-}
-
-/// hyper's errors quote nothing of a request.
-fn log_broken(client: &str, error: &hyper::Error) {
-    let cause = error.source().and_then(|cause| cause.downcast_ref::<io::Error>());
-    if error.is_parse() {
-        tracing::warn!(client, error = error.to_string(), "a client is disconnected");
-    } else if cause.is_some_and(|cause| cause.kind() == io::ErrorKind::TimedOut) {
-        tracing::warn!(
-            client,
-            error = "it sends or reads too slowly",
-            "a client is disconnected"
-        );
-    } else {
-        tracing::debug!(client, %error, "an HTTP connection ended");
+        let client = client_label(address);
+        match ClientFault::of(&error) {
+            Some(fault) => log_disconnect(&client, &fault.0),
+            None => tracing::debug!(client, %error, "an HTTP connection ended"),
+        }
     }
 }

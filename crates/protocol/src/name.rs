@@ -42,6 +42,14 @@ pub fn is_valid_name(bytes: &[u8]) -> bool {
     validate(bytes).is_ok()
 }
 
+/// What operators may see of a name that nobody has checked. A caller may have appended keys and headers to it.
+pub fn without_parameters(name: &str) -> String {
+    match name.find(['?', '&', ';', '%']) {
+        Some(position) => format!("{}…", &name[..=position]),
+        None => name.to_owned(),
+    }
+}
+
 pub(crate) fn is_name_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-')
 }

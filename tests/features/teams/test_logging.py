@@ -6,6 +6,7 @@ import json
 import re
 import shutil
 import time
+from urllib.parse import quote
 
 from harness import nsq_tcp
 from harness.waiting import wait_for
@@ -23,6 +24,8 @@ QUERY = "topic=" + TOPIC_WITH_KEYS.replace("?", "&")
 CHANNEL = "topic=invoices&channel=billing"
 DISCONNECTED = "a client is disconnected"
 LINES_PER_SECOND = 10
+PRODUCER = b'{"broadcast_address":"localhost","tcp_port":1,"http_port":2,"version":"1"}'
+LOOKUP_IDENTIFY = b"IDENTIFY\n" + len(PRODUCER).to_bytes(4, "big") + PRODUCER
 
 
 def printed_forms(value):
@@ -42,7 +45,7 @@ def until_closed(client):
 
 
 class Logging(NodesTest):
-    def lines(self, message):
+    def logged(self, message):
         whole_lines = self.read("node0.log").split("\n")[:-1]
         return [line for line in map(json.loads, whole_lines) if line["message"] == message]
 
@@ -50,7 +53,7 @@ class Logging(NodesTest):
         return until_closed(nsq_tcp.Client(self.nodes[0].ports.port(kind), magic=data))
 
     def logged_error(self, address, message=DISCONNECTED):
-        [line] = wait_for(message, lambda: [line for line in self.lines(message) if line["client"] == address])
+        [line] = wait_for(message, lambda: [line for line in self.logged(message) if line["client"] == address])
         return line["error"]
 
     def test_a_disconnected_client_is_logged_with_its_address_and_error(self):
@@ -59,6 +62,12 @@ class Logging(NodesTest):
         greedy = self.send(b"  V2SUB invoices billing\nRDY 99999\n")
         self.assertEqual(self.logged_error(greedy), "E_INVALID RDY count 99999 out of range 0-2500")
         self.assertIn("invalid HTTP method", self.logged_error(self.send(b"  V2\n", "http")))
+        self.assertIn("Host header", self.logged_error(self.send(b"GET /ping HTTP/1.1\r\n\r\n", "http")))
+        head = b"POST /pub?topic=invoices HTTP/1.1\r\nHost: localhost\r\n"
+        bad_chunk = self.send(head + b"Transfer-Encoding: chunked\r\n\r\nxyz\r\n", "http")
+        self.assertIn("chunk size", self.logged_error(bad_chunk))
+        too_long = self.send(head + b"Content-Length: 999999999\r\n\r\n", "http")
+        self.assertIn("answered 413", self.logged_error(too_long))
         plain = self.send(b"GET /ping HTTP/1.1\r\n\r\n", "https")
         self.assertIn("corrupt message", self.logged_error(plain, "a TLS handshake failed"))
 
@@ -70,6 +79,20 @@ class Logging(NodesTest):
         garbled.send(b"not compressed at all\n")
         self.assertIn("snappy", self.logged_error(until_closed(garbled)))
 
+    def test_a_client_that_stalls_at_its_beginning_is_logged(self):
+        self.write_certificate()
+        self.start_alone(f"--log-format json {CERTIFICATE}")
+        half_magic = nsq_tcp.Client(self.port(0), magic=b"  ")
+        self.assertIn("TLS handshake", self.logged_error(self.send(b"\x16\x03", "https")))
+        self.assertIn("its protocol", self.logged_error(until_closed(half_magic)))
+
+    def test_the_lookup_port_logs_no_keys_or_unknown_words(self):
+        self.start_alone(f"--log-format json --lookup-tcp-address {self.address(0, 'lookup-tcp')}")
+        for mistake in (f"REGISTER {TOPIC_WITH_KEYS}", WRONG_TOKEN):
+            self.send(b"  V1" + LOOKUP_IDENTIFY + f"{mistake}\n".encode(), "lookup-tcp")
+        expected = ["E_BAD_TOPIC REGISTER topic name 'invoices?…", "E_INVALID invalid command …"]
+        self.until_equal(lambda: [line["error"] for line in self.logged("a producer's connection ends")], expected)
+
     def test_many_disconnects_are_counted_and_few_are_written(self):
         self.start_alone("--log-format json")
         began = time.monotonic()
@@ -78,11 +101,11 @@ class Logging(NodesTest):
         seconds = time.monotonic() - began
 
         def written_or_counted():
-            counts = [line["count"] for line in self.lines(f"lines were left out: {DISCONNECTED}")]
-            return len(self.lines(DISCONNECTED)) + sum(counts)
+            counts = [line["count"] for line in self.logged(f"lines were left out: {DISCONNECTED}")]
+            return len(self.logged(DISCONNECTED)) + sum(counts)
 
         self.until_equal(written_or_counted, 300)
-        self.assertLessEqual(len(self.lines(DISCONNECTED)), LINES_PER_SECOND * (seconds + 1))
+        self.assertLessEqual(len(self.logged(DISCONNECTED)), LINES_PER_SECOND * (seconds + 1))
 
     def test_debug_lines_begin_when_the_level_of_a_running_node_changes(self):
         self.start_alone("--log-format json")
@@ -90,7 +113,7 @@ class Logging(NodesTest):
         self.assertEqual(self.request("PUT /config/log_level", body="debug").status, 200)
         self.ask("pub after one")
         expected = {"after": "DEBUG"}
-        self.until_equal(lambda: {line["topic"]: line["level"] for line in self.lines("leading")}, expected)
+        self.until_equal(lambda: {line["topic"]: line["level"] for line in self.logged("leading")}, expected)
 
     def publish_and_fail(self):
         for node in NODES:
@@ -118,6 +141,9 @@ class Logging(NodesTest):
             until_closed(client)
         self.send(b"  V2AUTH\n" + len(WRONG_TOKEN).to_bytes(4, "big") + WRONG_TOKEN.encode())
         self.send(f"POST /pub?{QUERY} {BODY} HTTP/1.1\r\n\r\n".encode(), "http")
+        for route in ("POST /pub", "GET /api/v1/topic"):
+            self.assertEqual(self.request(f"{route}?topic={quote(TOPIC_WITH_KEYS)}", "shop").status, 401)
+        self.assertNotIn(HEADER, self.ask("audit --json").stdout)
         stranger = [("Authorization", f"Bearer {WRONG_TOKEN}")]
         self.assertEqual(self.request(f"POST /pub?{QUERY}", body=BODY, headers=stranger).status, 401)
 

@@ -69,6 +69,6 @@ fn answer(origin: Origin, content: impl Serialize) -> Bytes {
 }
 
 async fn body<T: DeserializeOwned>(request: &mut Request, bytes_max: usize) -> Result<T, Error> {
-    let bytes = read_body(request.body_mut(), bytes_max).await.map_err(invalid)?;
+    let bytes = read_body(request, bytes_max).await.map_err(invalid)?;
     serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes)).map_err(invalid)
 }

@@ -131,7 +131,7 @@ impl Admin {
         let entry = AuditEntry::of(request, Need::Cluster);
         let _unrecorded = self.permit_restore(request, entry, Recording::OnlyRefusal).await?;
         let RestorePart { upload, offset } = v1::parse(request.uri().query().unwrap_or_default())?;
-        let part = match read_body(request.body_mut(), RESTORE_PART_BYTES_MAX).await {
+        let part = match read_body(request, RESTORE_PART_BYTES_MAX).await {
             Ok(part) => part,
             Err(BodyError::TooLong) => {
                 return Err(ErrorCode::BodyTooBig.because(format!("a part has at most {RESTORE_PART_BYTES_MAX} bytes")));

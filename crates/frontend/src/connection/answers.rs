@@ -231,7 +231,7 @@ impl Machine {
     pub(crate) fn on_time(&mut self, now: Monotonic) {
         match self.phase {
             Phase::Magic if self.magic_by <= now => {
-                self.phase = Phase::Ended(End::Close);
+                self.disconnect("it has not named its protocol in time");
                 return;
             }
             Phase::Magic | Phase::Ended(_) => return,
@@ -276,8 +276,7 @@ impl Machine {
     }
 
     fn log_disconnect(&self, error: &str) {
-        let client = self.record.client();
-        tracing::warn!(client = client.remote_address, error, "a client is disconnected");
+        nsquorum_http::log_disconnect(&self.record.client().remote_address, error);
     }
 
     /// Whether the shell is to read on, and to drop what it reads.

@@ -139,9 +139,9 @@ pub(crate) async fn run(socket: Socket, parts: ConnectionParts) {
 }
 
 fn log_broken(client: &str, error: &io::Error) {
-    // TLS and compression report bytes that they cannot decode in this way. Other errors mean that the client is gone.
+    // This kind means bytes that TLS or compression cannot decode. Other errors mean that the client is gone.
     if error.kind() == io::ErrorKind::InvalidData {
-        tracing::warn!(client, error = error.to_string(), "a client is disconnected");
+        nsquorum_http::log_disconnect(client, &error.to_string());
     } else {
         tracing::debug!(client, %error, "a connection broke");
     }

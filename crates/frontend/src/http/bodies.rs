@@ -31,14 +31,14 @@ impl HttpFrontend {
         let announced = request.body().size_hint().exact();
         let expected = announced.map_or(bytes_max, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
         if expected <= BODY_BYTES_FREE || expected > bytes_max {
-            let bytes = read_body(request.body_mut(), bytes_max).await?;
+            let bytes = read_body(request, bytes_max).await?;
             return Ok(ArrivedBody { bytes, room: None });
         }
         let client = request.extensions().get().copied().map_or(0, ClientMachine::number);
         let mut room = self.broker.admission().admit_arriving(client, expected).await;
         let bytes = tokio::select! {
             biased;
-            bytes = read_body_with(request.body_mut(), bytes_max, room.progress()) => bytes?,
+            bytes = read_body_with(request, bytes_max, room.progress()) => bytes?,
             () = room.displaced() => return Err(BodyError::Broken),
         };
         Ok(ArrivedBody {

@@ -155,7 +155,14 @@ fn without_headers(query: &str) -> String {
         name.pairs()
             .any(|(name, _)| name.starts_with(Headers::PREFIX.as_bytes()))
     };
-    Vec::from_iter(query.split('&').filter(|pair| !is_header(pair))).join("&")
+    // Over TCP, headers follow the topic's name, and callers try that here too.
+    let may_have_headers = |pair: &str| names_in(Some(pair)).topic.is_some_and(|topic| topic.contains('?'));
+    Vec::from_iter(
+        query
+            .split('&')
+            .filter(|pair| !is_header(pair) && !may_have_headers(pair)),
+    )
+    .join("&")
 }
 
 fn text_in(query: &Query, name: &str) -> Option<String> {

@@ -16,7 +16,7 @@ struct Lengths;
 impl Service for Lengths {
     async fn handle(&self, request: &mut Request) -> Response {
         let answer = request.uri().path()[1..].parse().unwrap_or(0);
-        let length = match read_body(request.body_mut(), 1 << 20).await {
+        let length = match read_body(request, 1 << 20).await {
             Ok(body) => body.len(),
             Err(error) => return Reply::Text(error.to_string()).into_response(),
         };

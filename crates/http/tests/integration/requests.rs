@@ -14,7 +14,7 @@ struct Echo;
 impl Service for Echo {
     async fn handle(&self, request: &mut Request) -> Response {
         let query = Query::parse(request.uri().query()).unwrap();
-        let body = read_body(request.body_mut(), 1 << 20).await.unwrap();
+        let body = read_body(request, 1 << 20).await.unwrap();
         let echo = [query.get("x").unwrap_or_default(), b"|", &body].concat();
         Reply::Text(echo.iter().copied().map(char::from).collect()).into_response()
     }

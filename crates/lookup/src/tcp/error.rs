@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use nsquorum_protocol::without_parameters;
+
 /// Commands that name a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
@@ -81,6 +83,14 @@ pub enum LookupError {
 }
 
 impl LookupError {
+    /// The text for the log, without bytes that may be private.
+    pub(super) fn redacted(&self) -> String {
+        match self {
+            Self::InvalidCommand(_) => "E_INVALID invalid command …".to_owned(),
+            other => without_parameters(&other.to_string()),
+        }
+    }
+
     /// The bytes that the producer gets: names as it sent them.
     pub fn to_bytes(&self) -> Vec<u8> {
         let quoted = |before: String, name: &[u8]| [before.as_bytes(), name, b"' is not valid"].concat();

@@ -1,7 +1,6 @@
 //! Serving the connections of producers.
 
 use std::future::Future;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -132,8 +131,10 @@ impl Connection {
             let read = if session.has_begun() {
                 reading.await
             } else {
-                let read = timeout_at(magic_by, reading).await;
-                read.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+                let Ok(read) = timeout_at(magic_by, reading).await else {
+                    return session.log_disconnect("it has not named its protocol in time");
+                };
+                read
             };
             let is_end = match read {
                 Ok(read) => read == 0,
@@ -155,8 +156,10 @@ impl Connection {
                 place.set_idle(false);
             }
             let written = tokio::time::timeout(WRITE_MAX, self.socket.write_all_buf(&mut output)).await;
-            if !matches!(written, Ok(Ok(()))) {
-                return;
+            match written {
+                Ok(Ok(())) => {}
+                Ok(Err(_)) => return,
+                Err(_) => return session.log_disconnect("it reads too slowly"),
             }
             if next == Next::End {
                 self.close();

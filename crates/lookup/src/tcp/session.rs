@@ -143,8 +143,12 @@ impl Session {
         Ok(b"OK".to_vec())
     }
 
-    fn refuse(&self, error: &LookupError, output: &mut BytesMut) {
+    pub(crate) fn log_disconnect(&self, error: &str) {
         tracing::warn!(peer = self.remote_address, %error, "a producer's connection ends");
+    }
+
+    fn refuse(&self, error: &LookupError, output: &mut BytesMut) {
+        self.log_disconnect(&error.redacted());
         metrics::counter!("nsquorum_lookup_errors_total").increment(1);
         put_answer(output, &error.to_bytes());
     }

@@ -16,7 +16,7 @@ use crate::process::log_output::LogOutput;
 /// How much is logged. nsqd's names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogLevel {
-    /// Also broken connections, retries, and the steps of elections.
+    /// Also broken connections, stalled moves, and the steps of elections.
     Debug,
     /// Starts, stops, and what changes.
     Info,
@@ -77,7 +77,7 @@ pub fn start(level: LogLevel, style: &LogStyle) -> LogFilter {
     LogFilter(Box::new(move |filter| drop(handle.reload(filter))))
 }
 
-/// No filter enables the debug lines of other projects' crates, because those print entries, frames and requests.
+/// Whatever the filter asks, dependencies log nothing below info, because they would print entries and requests.
 fn may_be_logged(line: &Metadata<'_>) -> bool {
     *line.level() <= Level::INFO || line.target().starts_with("nsquorum")
 }
