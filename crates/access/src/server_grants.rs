@@ -21,11 +21,12 @@ pub struct ServerGrants {
     grants: Vec<Grant>,
 }
 
-/// Why an auth server's answer is worthless.
+/// Why an auth server's answer is worthless. The texts are logged, and omit the parsers' own errors: those quote the
+/// answer, which may repeat the client's secret.
 #[derive(Debug, thiserror::Error)]
 pub enum InvalidAnswer {
     /// It is not the expected JSON.
-    #[error("the answer is not what it should be: {0}")]
+    #[error("the answer is not JSON, or a field has the wrong type")]
     Json(#[from] serde_json::Error),
     /// Its `ttl` is not positive.
     #[error("the ttl is {0}")]
@@ -34,7 +35,7 @@ pub enum InvalidAnswer {
     #[error("there is no permission {0:?}")]
     UnknownPermission(String),
     /// A pattern is no regular expression.
-    #[error("{0}")]
+    #[error("a pattern of topics or channels is not a regular expression, or is too large")]
     Pattern(#[from] regex::Error),
 }
 

@@ -4,7 +4,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use percent_encoding::percent_decode_str;
 use url::Url;
 
-/// The address as it may be shown in the log and in `/config`.
+/// The address as it may be shown in `/config`.
 ///
 /// Everything up to the last `@` counts, so that a password is also hidden in an address that is not a valid URL.
 pub fn without_password(address: &str) -> String {
@@ -17,6 +17,15 @@ pub fn without_password(address: &str) -> String {
         Some((name, password)) if !password.is_empty() => format!("{scheme}{name}:xxxxx@{host}"),
         // A name without a password is a token.
         _ => format!("{scheme}xxxxx@{host}"),
+    }
+}
+
+/// The address as it may be logged. Its query may hold a token.
+pub(super) fn redacted(address: &str) -> String {
+    let shown = without_password(address);
+    match shown.split_once('?') {
+        Some((before_query, _)) => format!("{before_query}?…"),
+        None => shown,
     }
 }
 

@@ -13,7 +13,7 @@ use serde_json::json;
 use tokio::sync::Semaphore;
 use url::{Position, Url};
 
-use super::address::{self, without_password};
+use super::address;
 use super::exchange::exchange;
 use super::{AuthError, AuthMethod, AuthSettings};
 
@@ -51,7 +51,7 @@ pub(crate) async fn ask(
         match ask_one(settings, address, credentials).await {
             Ok(grants) => return Ok(grants),
             Err(error) => {
-                tracing::warn!(address = without_password(address), %error, "an auth server did not authorize");
+                tracing::warn!(address = address::redacted(address), %error, "an auth server did not authorize");
                 last = error;
             }
         }
@@ -60,7 +60,7 @@ pub(crate) async fn ask(
 }
 
 async fn ask_one(settings: &AuthSettings, address: &str, credentials: &Credentials) -> Result<ServerGrants, AuthError> {
-    let url = address::parse(address).ok_or_else(|| AuthError::Address(without_password(address)))?;
+    let url = address::parse(address).ok_or_else(|| AuthError::Address(address::redacted(address)))?;
     let (url, body) = question(settings.method, url, credentials);
     let mut answer = follow_redirects(settings, url.clone(), body.clone()).await?;
     if let Some(url) = over_tls(url, &answer) {

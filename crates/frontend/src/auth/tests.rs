@@ -303,4 +303,14 @@ async fn a_password_is_never_shown() {
     }
     let error = post_to("ftp://me:word@a".to_owned()).await.expect_err("no HTTP");
     assert_eq!(error.to_string(), "ftp://me:xxxxx@a is no address of an auth server");
+    assert_eq!(address::redacted("http://a/auth?key=private"), "http://a/auth?…");
+}
+
+#[test]
+fn the_error_of_an_answer_does_not_quote_an_echoed_secret() {
+    let in_pattern = r#"{"ttl":1,"authorizations":[{"topic":"(private"}]}"#;
+    for answer in [r#""unknown: private""#, in_pattern] {
+        let error = ServerGrants::parse(answer.as_bytes()).expect_err(answer);
+        assert!(!error.to_string().contains("private"), "{error}");
+    }
 }
