@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use nsquorum_api::{as_word, is_like};
 use nsquorum_display::{shortened, visible};
-use nsquorum_protocol::{MAX_NAME_LENGTH, TopicName, without_parameters};
+use nsquorum_protocol::{MAX_NAME_LENGTH, TopicName, redacted_name};
 use serde::{Deserialize, Serialize};
 
 /// A set-up may have thousands of channels. A refusal names so many missing rights, and counts the rest.
@@ -38,7 +38,7 @@ pub struct Grant {
 
 /// How a refusal quotes a name, which may be invalid. Refusals are logged.
 pub(crate) fn shown_name(name: &str) -> String {
-    visible(&shortened(&without_parameters(name), MAX_NAME_LENGTH)).into_owned()
+    visible(&shortened(&redacted_name(name), MAX_NAME_LENGTH)).into_owned()
 }
 
 /// The grants that an account lacks, and that together would be enough.

@@ -1,7 +1,7 @@
 //! What a request needs to be allowed.
 
 use nsquorum_api::v1::{About, Role};
-use nsquorum_protocol::without_parameters;
+use nsquorum_protocol::redacted_name;
 
 /// The names that a request gives. They are as they came, so they may be empty or invalid.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -42,8 +42,8 @@ impl<'a> From<&'a About> for Target<'a> {
 impl From<Target<'_>> for About {
     fn from(target: Target<'_>) -> Self {
         Self {
-            topic: target.topic.map(without_parameters),
-            channel: target.channel.map(without_parameters),
+            topic: target.topic.map(redacted_name),
+            channel: target.channel.map(redacted_name),
         }
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt as _;
-use hyper::body::{Body as _, Incoming};
+use hyper::body::Body as _;
 use tokio::time::{Instant, timeout_at};
 
 use crate::Request;
@@ -40,7 +40,7 @@ pub async fn read_body(request: &mut Request, bytes_max: usize) -> Result<Bytes,
     read_body_with(request, bytes_max, |_| {}).await
 }
 
-/// The same. Tells `progress` of the bytes of each piece that has arrived.
+/// Reads the body as [`read_body`] does, and tells `progress` the size of each piece that arrives.
 pub async fn read_body_with(
     request: &mut Request,
     bytes_max: usize,
@@ -56,9 +56,7 @@ pub async fn read_body_with(
         let frame = match frame {
             Ok(frame) => frame,
             Err(error) => {
-                if let Some(fault) = ClientFault::of(&error) {
-                    request.extensions_mut().insert(fault);
-                }
+                note_fault(request, &error);
                 return Err(BodyError::Broken);
             }
         };
@@ -85,15 +83,25 @@ pub async fn read_body_with(
 
 /// Reads and drops what is left of a body, within bounds. Whether all of it was read: otherwise the connection cannot
 /// go on.
-pub(crate) async fn drain(body: &mut Incoming) -> bool {
+pub(crate) async fn drain(request: &mut Request) -> bool {
     let began = Instant::now();
     let mut dropped = 0;
     while dropped <= DRAIN_BYTES_MAX {
-        match timeout_at(began + drain_time(dropped), body.frame()).await {
+        match timeout_at(began + drain_time(dropped), request.body_mut().frame()).await {
             Ok(Some(Ok(frame))) => dropped += frame.data_ref().map_or(0, Bytes::len),
             Ok(None) => return true,
-            Ok(Some(Err(_))) | Err(_) => break,
+            Ok(Some(Err(error))) => {
+                note_fault(request, &error);
+                break;
+            }
+            Err(_) => break,
         }
     }
     false
+}
+
+fn note_fault(request: &mut Request, error: &hyper::Error) {
+    if let Some(fault) = ClientFault::of(error) {
+        request.extensions_mut().insert(fault);
+    }
 }

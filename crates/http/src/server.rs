@@ -152,11 +152,11 @@ async fn serve_connection<S: Service>(
             request.extensions_mut().insert(place.client());
             request.extensions_mut().insert(Arc::clone(hangup));
             let mut response = answer(&*service, &mut request).await;
-            let is_unread = still_waits(&request) || !drain(request.body_mut()).await;
+            let is_unread = still_waits(&request) || !drain(&mut request).await;
             if let Some(fault) = request.extensions().get::<ClientFault>() {
                 log_disconnect(&client_label(address), &fault.0);
-            } else if is_unread {
-                let error = format!("it was answered {} before its body had arrived", response.status());
+            } else if is_unread && !response.status().is_success() {
+                let error = format!("its request got {}, and its body was not read", response.status());
                 log_disconnect(&client_label(address), &error);
             }
             if is_unread {

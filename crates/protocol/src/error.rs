@@ -9,7 +9,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use crate::message_id::MessageId;
-use crate::name::{ChannelName, MAX_NAME_LENGTH, TopicName, is_name_byte};
+use crate::name::{ChannelName, TopicName, redacted_name};
 use crate::text::quote::go_quote;
 
 /// The first word of an error frame.
@@ -141,7 +141,7 @@ impl ProtocolError {
         }
     }
 
-    /// The text for operators. It omits echoed bytes, which may be a key, or a body whose length was given wrongly.
+    /// The text for operators. It keeps parsed numbers and omits echoed bytes, which may be a key or part of a body.
     pub fn redacted(&self) -> String {
         match self {
             Self::Answered {
@@ -283,20 +283,10 @@ impl ProtocolError {
         Self::with_parts(code, &[description.as_bytes(), echo]).redacted_as(&format!("{description}…"))
     }
 
-    /// An error about an invalid name. `describe` gets the name in quotes. Operators see the name only up to its
-    /// first forbidden byte, because keys and headers may follow.
+    /// An error about an invalid name. `describe` gets the name in quotes.
     pub(crate) fn bad_name(code: ErrorCode, name: &[u8], describe: impl Fn(&str) -> String) -> Self {
-        let allowed = name
-            .iter()
-            .take(MAX_NAME_LENGTH)
-            .take_while(|byte| is_name_byte(**byte));
-        let shown_bytes = allowed.count() + 1;
-        let error = Self::new(code, describe(&go_quote(name)));
-        if name.len() <= shown_bytes {
-            return error;
-        }
-        let beginning = format!("{}…", go_quote(&name[..shown_bytes]));
-        error.redacted_as(&describe(&beginning))
+        let redacted = redacted_name(&String::from_utf8_lossy(name));
+        Self::new(code, describe(&go_quote(name))).redacted_as(&describe(&go_quote(redacted.as_bytes())))
     }
 
     /// Gives the error another description for operators.

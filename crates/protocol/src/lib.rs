@@ -42,7 +42,7 @@ pub use limits::Limits;
 pub use message_id::{MESSAGE_ID_LENGTH, MessageId};
 pub use mpub::{MpubBodies, MpubBodyError, mpub_binary, mpub_count, mpub_text};
 pub use name::{
-    ChannelName, InvalidName, LOOKING_CHANNEL_PREFIX, MAX_NAME_LENGTH, TopicName, is_valid_name, without_parameters,
+    ChannelName, InvalidName, LOOKING_CHANNEL_PREFIX, MAX_NAME_LENGTH, TopicName, is_valid_name, redacted_name,
 };
 pub use text::address::join_host_port;
 pub use text::go_duration::{GoDuration, NotADuration};

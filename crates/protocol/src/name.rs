@@ -42,15 +42,23 @@ pub fn is_valid_name(bytes: &[u8]) -> bool {
     validate(bytes).is_ok()
 }
 
-/// What operators may see of a name that nobody has checked. A caller may have appended keys and headers to it.
-pub fn without_parameters(name: &str) -> String {
-    match name.find(['?', '&', ';', '%']) {
-        Some(position) => format!("{}…", &name[..=position]),
-        None => name.to_owned(),
+/// What operators may see of an unchecked name: it ends with the first character that makes it invalid, because keys,
+/// headers or a body may follow.
+pub fn redacted_name(name: &str) -> String {
+    let bytes = name.as_bytes();
+    let stem = bytes.strip_suffix(EPHEMERAL_SUFFIX).unwrap_or(bytes);
+    let allowed = stem
+        .iter()
+        .take(MAX_NAME_LENGTH)
+        .take_while(|byte| is_name_byte(**byte));
+    let end = name.ceil_char_boundary(allowed.count() + 1);
+    if end >= stem.len() {
+        return name.to_owned();
     }
+    format!("{}…", &name[..end])
 }
 
-pub(crate) fn is_name_byte(byte: u8) -> bool {
+fn is_name_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-')
 }
 
@@ -162,6 +170,17 @@ mod tests {
         }
         let longest = format!("{}#ephemeral", "x".repeat(54));
         assert!(TopicName::try_from(longest.as_str()).is_ok());
+    }
+
+    #[test]
+    fn a_redacted_name_ends_with_its_first_invalid_character() {
+        for whole in ["", "t", "t#ephemeral", "t!", "tä", "*#ephemeral", &"x".repeat(64)] {
+            assert_eq!(redacted_name(whole), whole);
+        }
+        assert_eq!(redacted_name("t?dedup_key=private"), "t?…");
+        assert_eq!(redacted_name("tä private#ephemeral"), "tä…");
+        assert_eq!(redacted_name(r#"{"iban":"private"}"#), "{…");
+        assert_eq!(redacted_name(&"x".repeat(100)), "x".repeat(65) + "…");
     }
 
     #[test]

@@ -5,6 +5,7 @@ import contextlib
 import json
 import re
 import shutil
+import socket
 import time
 from urllib.parse import quote
 
@@ -67,7 +68,7 @@ class Logging(NodesTest):
         bad_chunk = self.send(head + b"Transfer-Encoding: chunked\r\n\r\nxyz\r\n", "http")
         self.assertIn("chunk size", self.logged_error(bad_chunk))
         too_long = self.send(head + b"Content-Length: 999999999\r\n\r\n", "http")
-        self.assertIn("answered 413", self.logged_error(too_long))
+        self.assertIn("got 413", self.logged_error(too_long))
         plain = self.send(b"GET /ping HTTP/1.1\r\n\r\n", "https")
         self.assertIn("corrupt message", self.logged_error(plain, "a TLS handshake failed"))
 
@@ -79,18 +80,36 @@ class Logging(NodesTest):
         garbled.send(b"not compressed at all\n")
         self.assertIn("snappy", self.logged_error(until_closed(garbled)))
 
+    def test_an_accepted_request_is_logged_only_if_its_unread_body_is_broken(self):
+        self.start_alone("--log-format json")
+        head = b"POST /topic/create?topic=invoices HTTP/1.1\r\nHost: localhost\r\n"
+        self.send(head + b"Expect: 100-continue\r\nContent-Length: 2\r\n\r\n", "http")
+        bad_chunk = self.send(head + b"Transfer-Encoding: chunked\r\n\r\nxyz\r\n", "http")
+        self.assertIn("chunk size", self.logged_error(bad_chunk))
+        self.assertEqual([line["client"] for line in self.logged(DISCONNECTED)], [bad_chunk])
+
+    def test_the_answer_of_an_nsqlookupd_stays_text(self):
+        lookupd = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        lookupd.settimeout(60)
+        self.start(0, f"--lookupd-tcp-address 127.0.0.1:{lookupd.getsockname()[1]}")
+        connection = self.enterContext(lookupd.accept()[0])
+        answer = b"E_INVALID no\nsecond line\x1b[31m"
+        connection.sendall(len(answer).to_bytes(4, "big") + answer)
+        wait_for("the answer in the log", lambda: "second line" in self.read("node0.log"))
+        self.assertIn(r"E_INVALID no\nsecond line\u{1b}", self.read("node0.log"))
+
     def test_a_client_that_stalls_at_its_beginning_is_logged(self):
         self.write_certificate()
         self.start_alone(f"--log-format json {CERTIFICATE}")
         half_magic = nsq_tcp.Client(self.port(0), magic=b"  ")
         self.assertIn("TLS handshake", self.logged_error(self.send(b"\x16\x03", "https")))
-        self.assertIn("its protocol", self.logged_error(until_closed(half_magic)))
+        self.assertIn("no protocol version", self.logged_error(until_closed(half_magic)))
 
     def test_the_lookup_port_logs_no_keys_or_unknown_words(self):
         self.start_alone(f"--log-format json --lookup-tcp-address {self.address(0, 'lookup-tcp')}")
         for mistake in (f"REGISTER {TOPIC_WITH_KEYS}", WRONG_TOKEN):
             self.send(b"  V1" + LOOKUP_IDENTIFY + f"{mistake}\n".encode(), "lookup-tcp")
-        expected = ["E_BAD_TOPIC REGISTER topic name 'invoices?…", "E_INVALID invalid command …"]
+        expected = ["E_BAD_TOPIC REGISTER topic name 'invoices?…' is not valid", "E_INVALID invalid command …"]
         self.until_equal(lambda: [line["error"] for line in self.logged("a producer's connection ends")], expected)
 
     def test_many_disconnects_are_counted_and_few_are_written(self):
@@ -143,6 +162,10 @@ class Logging(NodesTest):
         self.send(f"POST /pub?{QUERY} {BODY} HTTP/1.1\r\n\r\n".encode(), "http")
         for route in ("POST /pub", "GET /api/v1/topic"):
             self.assertEqual(self.request(f"{route}?topic={quote(TOPIC_WITH_KEYS)}", "shop").status, 401)
+        for query in (f"topic=other+{DEDUP_KEY}", "topic=" + quote(f'{{"body":"{BODY}"}}')):
+            self.assertEqual(self.request(f"POST /pub?{query}", "shop").status, 401)
+        self.request(f"POST /pub?topic=invoices?header.note={HEADER}%", "shop")
+        self.request(f"POST /receive?topic=other&channel=billing?header.note={HEADER}", "shop")
         self.assertNotIn(HEADER, self.ask("audit --json").stdout)
         stranger = [("Authorization", f"Bearer {WRONG_TOKEN}")]
         self.assertEqual(self.request(f"POST /pub?{QUERY}", body=BODY, headers=stranger).status, 401)

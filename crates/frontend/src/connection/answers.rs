@@ -231,7 +231,7 @@ impl Machine {
     pub(crate) fn on_time(&mut self, now: Monotonic) {
         match self.phase {
             Phase::Magic if self.magic_by <= now => {
-                self.disconnect("it has not named its protocol in time");
+                self.disconnect("it sent no protocol version in time");
                 return;
             }
             Phase::Magic | Phase::Ended(_) => return,

@@ -139,7 +139,7 @@ pub(crate) async fn run(socket: Socket, parts: ConnectionParts) {
 }
 
 fn log_broken(client: &str, error: &io::Error) {
-    // This kind means bytes that TLS or compression cannot decode. Other errors mean that the client is gone.
+    // `InvalidData` means bytes that TLS or compression cannot decode. Other errors mean that the client is gone.
     if error.kind() == io::ErrorKind::InvalidData {
         nsquorum_http::log_disconnect(client, &error.to_string());
     } else {

@@ -8,7 +8,7 @@ use hyper::StatusCode;
 use nsquorum_access::{Need, ServerGrants};
 use nsquorum_api::Effect;
 use nsquorum_api::v1::About;
-use nsquorum_protocol::Headers;
+use nsquorum_protocol::{Headers, redacted_name};
 
 use super::callers::{account_of, client_of};
 use crate::{Query, RemoteClient, Request};
@@ -124,8 +124,7 @@ impl AuditEntry {
 
     /// Takes all but `topic` and `channel` out of an HTTP request's query.
     pub(super) fn keep_only_names(&mut self) {
-        let is_name = |pair: &&str| pair.starts_with("topic=") || pair.starts_with("channel=");
-        let names: Vec<&str> = self.query.split('&').filter(is_name).collect();
+        let names: Vec<&str> = self.query.split('&').filter(|pair| is_name(pair)).collect();
         self.query = names.join("&");
     }
 
@@ -155,14 +154,27 @@ fn without_headers(query: &str) -> String {
         name.pairs()
             .any(|(name, _)| name.starts_with(Headers::PREFIX.as_bytes()))
     };
-    // Over TCP, headers follow the topic's name, and callers try that here too.
-    let may_have_headers = |pair: &str| names_in(Some(pair)).topic.is_some_and(|topic| topic.contains('?'));
-    Vec::from_iter(
-        query
-            .split('&')
-            .filter(|pair| !is_header(pair) && !may_have_headers(pair)),
-    )
-    .join("&")
+    let pairs = query
+        .split('&')
+        .filter(|pair| !is_header(pair) && !is_name_with_more(pair));
+    Vec::from_iter(pairs).join("&")
+}
+
+fn is_name(pair: &str) -> bool {
+    pair.starts_with("topic=") || pair.starts_with("channel=")
+}
+
+/// Over TCP, headers follow the topic's name, and callers try that in a query too.
+fn is_name_with_more(pair: &str) -> bool {
+    if !is_name(pair) {
+        return false;
+    }
+    let names = names_in(Some(pair));
+    match names.topic.or(names.channel) {
+        Some(name) => redacted_name(&name) != name,
+        // The pair is malformed, so nothing tells where its name ends.
+        None => true,
+    }
 }
 
 fn text_in(query: &Query, name: &str) -> Option<String> {

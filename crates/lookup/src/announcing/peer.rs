@@ -101,7 +101,9 @@ impl Peer {
                 }
                 Err(lost) => lost,
             };
-            tracing::warn!(address = self.address, cause = %lost, "not registered with this nsqlookupd");
+            // As a string the cause is escaped: it may quote the other side's answer.
+            let cause = lost.to_string();
+            tracing::warn!(address = self.address, cause, "not registered with this nsqlookupd");
             tokio::time::sleep(retry).await;
             retry = (retry * 2).min(PING_EVERY);
         }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use nsquorum_protocol::without_parameters;
+use nsquorum_protocol::redacted_name;
 
 /// Commands that name a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,10 +85,15 @@ pub enum LookupError {
 impl LookupError {
     /// The text for the log, without bytes that may be private.
     pub(super) fn redacted(&self) -> String {
-        match self {
-            Self::InvalidCommand(_) => "E_INVALID invalid command …".to_owned(),
-            other => without_parameters(&other.to_string()),
+        let mut error = self.clone();
+        match &mut error {
+            Self::InvalidCommand(word) => *word = "…".into(),
+            Self::BadTopic { name, .. } | Self::BadChannel { name, .. } => {
+                *name = redacted_name(&String::from_utf8_lossy(name)).into_bytes();
+            }
+            _ => {}
         }
+        String::from_utf8_lossy(&error.to_bytes()).into_owned()
     }
 
     /// The bytes that the producer gets: names as it sent them.

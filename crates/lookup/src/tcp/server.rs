@@ -132,7 +132,7 @@ impl Connection {
                 reading.await
             } else {
                 let Ok(read) = timeout_at(magic_by, reading).await else {
-                    return session.log_disconnect("it has not named its protocol in time");
+                    return session.log_disconnect("it sent no protocol version in time");
                 };
                 read
             };

@@ -144,7 +144,7 @@ impl Session {
     }
 
     pub(crate) fn log_disconnect(&self, error: &str) {
-        tracing::warn!(peer = self.remote_address, %error, "a producer's connection ends");
+        tracing::warn!(peer = self.remote_address, error, "a producer's connection ends");
     }
 
     fn refuse(&self, error: &LookupError, output: &mut BytesMut) {

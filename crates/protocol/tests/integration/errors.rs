@@ -438,12 +438,12 @@ fn operators_see_no_echoed_bytes() {
         (
             &plain,
             "PUB t&dedup_key=private\n",
-            r#"E_BAD_TOPIC PUB topic name "t&"… is not valid"#,
+            r#"E_BAD_TOPIC PUB topic name "t&…" is not valid"#,
         ),
         (
             &plain,
             "PUB t?dedup_key=private&order_key=\n",
-            r#"E_BAD_TOPIC PUB topic name "t?"… is not valid: a key is empty"#,
+            r#"E_BAD_TOPIC PUB topic name "t?…" is not valid: a key is empty"#,
         ),
         (
             &without_tls,
