@@ -167,7 +167,7 @@ stage_build() {
     cargo build "${quick_build[@]}" --bins --tests
 }
 
-# The quick tier has a budget of ten seconds for each test. Its summary names those that belong in these lists.
+# The quick tier has a budget of ten seconds for each test. A longer test belongs in slow_crate_tests.
 crate_tests='not (kind(test) & (package(=nsquorum-node-tests) | package(=nsquorum-cluster-tests)))'
 long_histories='package(=nsquorum-broker) & test(/promises_hold_over|random_histories_|_histories::a_resend_drops/)
     | test(=histories::machine_and_model_agree)'
