@@ -24,12 +24,14 @@
     <dependency>
       <groupId>org.apache.httpcomponents.core5</groupId>
       <artifactId>httpcore5</artifactId>
-      <version>5.3.6</version>
+      <version>5.4.4</version>
+      <!-- The jar has its own copy, so an application does not inherit this dependency. -->
+      <optional>true</optional>
     </dependency>
     <dependency>
       <groupId>com.google.code.gson</groupId>
       <artifactId>gson</artifactId>
-      <version>2.13.2</version>
+      <version>2.15.0</version>
     </dependency>
     <dependency>
       <groupId>io.opentelemetry</groupId>
@@ -70,10 +72,45 @@
         <artifactId>maven-jar-plugin</artifactId>
         <version>3.4.2</version>
         <configuration>
+          <!-- Otherwise a second build would hand the shade plugin its own output. -->
+          <forceCreation>true</forceCreation>
           <archive>
             <manifestEntries><Automatic-Module-Name>nsquorum</Automatic-Module-Name></manifestEntries>
           </archive>
         </configuration>
+      </plugin>
+      <plugin>
+        <!-- Apache HttpClient works only with its own version of HttpCore, which this library must not displace. -->
+        <artifactId>maven-shade-plugin</artifactId>
+        <version>3.6.2</version>
+        <executions>
+          <execution>
+            <goals><goal>shade</goal></goals>
+            <configuration>
+              <createDependencyReducedPom>false</createDependencyReducedPom>
+              <artifactSet>
+                <includes><include>org.apache.httpcomponents.core5:httpcore5</include></includes>
+              </artifactSet>
+              <relocations>
+                <relocation>
+                  <pattern>org.apache.hc.core5</pattern>
+                  <shadedPattern>nsquorum.shaded.httpcore5</shadedPattern>
+                </relocation>
+              </relocations>
+              <filters>
+                <filter>
+                  <!-- The licence is the same as this library's. HttpCore's NOTICE stays. -->
+                  <artifact>org.apache.httpcomponents.core5:httpcore5</artifact>
+                  <excludes>
+                    <exclude>META-INF/DEPENDENCIES</exclude>
+                    <exclude>META-INF/LICENSE</exclude>
+                    <exclude>META-INF/MANIFEST.MF</exclude>
+                  </excludes>
+                </filter>
+              </filters>
+            </configuration>
+          </execution>
+        </executions>
       </plugin>
       <plugin>
         <artifactId>maven-source-plugin</artifactId>

@@ -10,29 +10,35 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import nsquorum.Bury;
 import nsquorum.Client;
+import nsquorum.Health;
 import nsquorum.Message;
 import nsquorum.PublishOptions;
 import nsquorum.Refused;
 import nsquorum.Retry;
+import nsquorum.Stuck;
 import nsquorum.Unavailable;
 import nsquorum.Worker;
 
 /** Carries out the commands of drivers.py with the Java library. */
 class Driver {
     record Command(
-            String to, String name, String client, String[] servers, String token, String ca_file, String cert_file,
-            String key_file, String topic, String channel, String body, List<String> bodies, String dedup_key,
-            String order_key, Map<String, String> headers, Long delay, Long timeout, Integer concurrency, Long lease,
-            String delivery, String action, String reason) {}
+            String to, String name, String client, String[] servers, String token, String token_file, String ca_file,
+            String cert_file, String key_file, String topic, String channel, String body, List<String> bodies,
+            String dedup_key, String order_key, Map<String, String> headers, Double delay, Double timeout,
+            Integer concurrency, Double lease, Double handler_timeout, Boolean patient, Boolean typed_reasons,
+            String delivery, String action, String reason, String cause) {}
 
     private final Gson gson = new Gson().newBuilder().serializeNulls().create();
     private final PrintWriter output = new PrintWriter(System.out, true, StandardCharsets.UTF_8);
@@ -40,6 +46,7 @@ class Driver {
     private final Map<String, Worker> workers = new ConcurrentHashMap<>();
     private final Map<String, Message> messages = new ConcurrentHashMap<>();
     private final Map<String, CompletableFuture<Command>> verdicts = new ConcurrentHashMap<>();
+    private final Set<String> interruptedDeliveries = ConcurrentHashMap.newKeySet();
 
     public static void main(String[] arguments) {
         new Driver().serve();
@@ -62,6 +69,8 @@ class Driver {
         } catch (Unavailable error) {
             String outcome = error.mayBeStored() ? "unknown" : "not stored";
             answer.putAll(Map.of("outcome", outcome, "code", error.code(), "detail", error.detail()));
+        } catch (Stuck error) {
+            answer.put("outcome", "stuck");
         } catch (RuntimeException error) {
             answer.putAll(Map.of("outcome", "error", "detail", error.toString()));
         }
@@ -81,7 +90,16 @@ class Driver {
                 var result = clients.get(command.client).publishBatch(command.topic, bodies, options(command));
                 answer.put("duplicates", result.duplicates().isPresent() ? result.duplicates().getAsInt() : null);
             }
-            case "work" -> work(command);
+            case "work" -> newWorker(command).run();
+            case "start" -> newWorker(command).start();
+            case "close" -> workers.get(command.name).close(duration(command.timeout));
+            case "health" -> {
+                Health health = workers.get(command.name).health();
+                answer.put("state", health.state().name().toLowerCase(Locale.ROOT));
+                answer.put("last_error", health.lastError().map(Throwable::toString).orElse(null));
+            }
+            case "header" -> answer.put("value", messages.get(command.delivery).headers().get(command.name));
+            case "cancelled" -> answer.put("is_cancelled", interruptedDeliveries.contains(command.delivery));
             case "settle" -> verdicts.get(command.delivery).complete(command);
             case "lease" -> answer.put("is_lost", messages.get(command.delivery).isLeaseLost());
             case "stop" -> workers.get(command.name).stop();
@@ -93,12 +111,18 @@ class Driver {
         return body.getBytes(StandardCharsets.ISO_8859_1);
     }
 
+    private static Duration duration(double seconds) {
+        return Duration.ofMillis(Math.round(seconds * 1000));
+    }
+
     private static Client connect(Command command) {
         if (command.servers == null) {
             return Client.fromEnvironment();
         }
         Client.Builder builder = Client.builder(command.servers);
         Optional.ofNullable(command.token).ifPresent(builder::token);
+        Optional.ofNullable(command.token_file).map(Path::of).ifPresent(builder::tokenFile);
+        Optional.ofNullable(command.timeout).map(Driver::duration).ifPresent(builder::timeout);
         Optional.ofNullable(command.ca_file).map(Path::of).ifPresent(builder::caFile);
         if (command.cert_file != null) {
             builder.certificate(Path.of(command.cert_file), Path.of(command.key_file));
@@ -111,18 +135,21 @@ class Driver {
         Optional.ofNullable(command.dedup_key).ifPresent(options::dedupKey);
         Optional.ofNullable(command.order_key).ifPresent(options::orderKey);
         Optional.ofNullable(command.headers).ifPresent(options::headers);
-        Optional.ofNullable(command.delay).map(Duration::ofSeconds).ifPresent(options::delay);
-        Optional.ofNullable(command.timeout).map(Duration::ofSeconds).ifPresent(options::timeout);
+        Optional.ofNullable(command.delay).map(Driver::duration).ifPresent(options::delay);
+        Optional.ofNullable(command.timeout).map(Driver::duration).ifPresent(options::timeout);
         return options;
     }
 
-    private void work(Command command) throws Refused {
+    private Worker newWorker(Command command) {
         Client client = clients.get(command.client);
         Worker worker = client.worker(command.topic, command.channel, message -> handle(command.name, message));
         Optional.ofNullable(command.concurrency).ifPresent(worker::concurrency);
-        Optional.ofNullable(command.lease).map(Duration::ofSeconds).ifPresent(worker::lease);
+        Optional.ofNullable(command.lease).map(Driver::duration).ifPresent(worker::lease);
+        Optional.ofNullable(command.handler_timeout).map(Driver::duration).ifPresent(worker::handlerTimeout);
+        Optional.ofNullable(command.patient).ifPresent(worker::patient);
+        Optional.ofNullable(command.typed_reasons).ifPresent(worker::typedReasons);
         workers.put(command.name, worker);
-        worker.run();
+        return worker;
     }
 
     void handle(String worker, Message message) throws Exception {
@@ -131,18 +158,38 @@ class Driver {
         verdicts.put(delivery, new CompletableFuture<>());
         Map<String, Object> fields = new HashMap<>(Map.of("to", worker, "delivery", delivery, "id", message.id()));
         fields.put("body", new String(message.body(), StandardCharsets.ISO_8859_1));
+        fields.put("timestamp", message.timestamp().toEpochMilli());
         fields.put("attempts", message.attempts());
         fields.put("headers", message.headers());
         fields.put("dedup_key", message.dedupKey().orElse(null));
         fields.put("order_key", message.orderKey().orElse(null));
         output.println(gson.toJson(fields));
-        Command verdict = verdicts.get(delivery).get();
+        Command verdict = awaitVerdict(delivery);
         switch (verdict.action) {
-            case "fail" -> throw new IOException(verdict.reason);
-            case "retry" -> throw new Retry(Duration.ofSeconds(verdict.delay), verdict.reason);
+            case "fail" -> throw failure(verdict);
+            case "retry" -> throw new Retry(duration(verdict.delay), verdict.reason);
             case "bury" -> throw new Bury(verdict.reason);
             case "exit" -> System.exit(3);
             default -> verdicts.remove(delivery);
         }
+    }
+
+    /** Outlasts interrupts, as a handler does that hangs. */
+    private Command awaitVerdict(String delivery) throws ExecutionException {
+        while (true) {
+            try {
+                return verdicts.get(delivery).get();
+            } catch (InterruptedException interrupt) {
+                interruptedDeliveries.add(delivery);
+            }
+        }
+    }
+
+    private static IOException failure(Command verdict) {
+        if (verdict.cause == null) {
+            return new IOException(verdict.reason);
+        }
+        var middle = new RuntimeException("middle", new IllegalStateException(verdict.cause));
+        return new IOException(verdict.reason, middle);
     }
 }

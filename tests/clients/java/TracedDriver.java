@@ -5,6 +5,8 @@ import io.opentelemetry.sdk.testing.exporter.InMemorySpanExporter;
 import io.opentelemetry.sdk.trace.SdkTracerProvider;
 import io.opentelemetry.sdk.trace.data.SpanData;
 import io.opentelemetry.sdk.trace.export.SimpleSpanProcessor;
+import java.util.HashMap;
+import java.util.Locale;
 import java.util.Map;
 import nsquorum.Message;
 import nsquorum.Refused;
@@ -36,8 +38,13 @@ class TracedDriver extends Driver {
     }
 
     private static Map<String, Object> fields(SpanData span) {
+        Map<String, Object> attributes = new HashMap<>();
+        span.getAttributes().forEach((key, value) -> attributes.put(key.getKey(), value));
         return Map.of(
                 "name", span.getName(),
+                "kind", span.getKind().name().toLowerCase(Locale.ROOT),
+                "attributes", attributes,
+                "links", span.getLinks().stream().map(link -> link.getSpanContext().getSpanId()).toList(),
                 "trace", span.getTraceId(),
                 "id", span.getSpanId(),
                 "parent", span.getParentSpanId(),

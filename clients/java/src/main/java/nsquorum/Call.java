@@ -1,6 +1,8 @@
 package nsquorum;
 
+import java.util.HashMap;
 import java.util.HashSet;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.BooleanSupplier;
@@ -8,72 +10,99 @@ import java.util.function.Function;
 
 /** All attempts for one outcome: which node gets a request, when it is repeated, and how it ends. */
 final class Call {
-    // Above the nodes' --publish-timeout of 5 s: a node cannot drop the publish of a client that has left.
-    private static final long SILENCE_MAX_MS = 6000;
-    // A large request gets more time.
-    private static final long UPLOAD_BYTES_PER_MS = 1 << 10;
     private static final long PAUSE_FIRST_MS = 50;
     private static final long PAUSE_MAX_MS = 2000;
+    // Retry-After speaks only for the address that sent it.
+    private static final long RETRY_AFTER_ELSEWHERE_MAX_MS = 2000;
     // How often a waiting call looks at the budget, and whether it is cancelled.
     private static final long TICK_MS = 100;
     private static final int FAILURES_PER_WARNING = 5;
 
     private final Cluster cluster;
     private final Budget budget;
+    private final Caller caller;
     private final long deadline;
     private final BooleanSupplier isCancelled;
+    private final Set<Node> denying = new HashSet<>();
+    private final Map<Node, Long> notBefore = new HashMap<>();
+    private Node lastTried;
     private boolean mayBeStored;
 
-    Call(Cluster cluster, Budget budget, long deadline, BooleanSupplier isCancelled) {
+    Call(Cluster cluster, Budget budget, Caller caller, long deadline, BooleanSupplier isCancelled) {
         this.cluster = cluster;
         this.budget = budget;
+        this.caller = caller;
         this.deadline = deadline;
         this.isCancelled = isCancelled;
+        this.lastTried = cluster.preferred().get();
     }
 
-    static Call within(long timeoutMs, Cluster cluster, Budget budget) {
-        return new Call(cluster, budget, Time.now() + timeoutMs, Thread.currentThread()::isInterrupted);
+    static Call within(long timeoutMs, Cluster cluster, Budget budget, Caller caller) {
+        return new Call(cluster, budget, caller, Time.now() + timeoutMs, Thread.currentThread()::isInterrupted);
+    }
+
+    /** A call for a question on which this call does not depend. */
+    Call withHalfTheTime() {
+        long now = Time.now();
+        return new Call(cluster, budget, caller, now + (deadline - now) / 2, isCancelled);
     }
 
     boolean mayBeStored() {
         return mayBeStored;
     }
 
+    Node lastTried() {
+        return lastTried;
+    }
+
     /** {@code read} gets a node's 200, and throws if that has the wrong form. */
     <T> T ask(Request request, Function<Response, T> read) throws Refused, Unavailable {
+        return ask(request, read, Long.MAX_VALUE);
+    }
+
+    <T> T askOnce(Request request, Function<Response, T> read) throws Refused, Unavailable {
+        return ask(request, read, 1);
+    }
+
+    <T> T askEachNodeOnce(Request request, Function<Response, T> read) throws Refused, Unavailable {
+        return ask(request, read, cluster.nodes().size());
+    }
+
+    private <T> T ask(Request request, Function<Response, T> read, long attemptsMax) throws Refused, Unavailable {
         if (Time.now() >= deadline || isCancelled.getAsBoolean()) {
             throw new Unavailable("NO_ANSWER", "timed out or interrupted before the request was sent", mayBeStored);
         }
+        denying.clear();
         Node node = cluster.preferred().get();
-        Set<Node> denying = new HashSet<>();
         long pauseMs = PAUSE_FIRST_MS;
-        for (int attempts = 1; ; attempts++) {
+        for (long attempts = 1; ; attempts++) {
+            String token = cluster.token().value();
             try {
-                T result = attempt(node, request, read);
+                T result = attempt(node, caller.prepare(request), token, read);
                 if (attempts > 1) {
                     cluster.preferred().set(node);
                 }
                 budget.add();
                 return result;
             } catch (Failure failure) {
-                String detail = failure.getMessage() + " (at " + node.authority() + request.path() + ")";
+                String detail = failure.detail(node, request);
+                switch (failure.kind) {
+                    case REFUSED -> throw new Refused(failure.code, detail);
+                    case DENIED -> noteDenial(node, token, new Refused(failure.code, detail));
+                    case NOT_STORED, UNKNOWN -> cluster.preferred().compareAndSet(node, cluster.after(node));
+                }
                 if (failure.kind == Failure.Kind.UNKNOWN && request.method().equals("POST")) {
                     mayBeStored = true;
-                }
-                if (failure.kind == Failure.Kind.DENIED) {
-                    denying.add(node);
-                }
-                if (failure.kind == Failure.Kind.REFUSED || denying.size() > cluster.nodes().size() / 2) {
-                    throw new Refused(failure.code, detail);
                 }
                 if (attempts % FAILURES_PER_WARNING == 0) {
                     Log.warning("%s has failed %d times: %s: %s", request.path(), attempts, failure.code, detail);
                 }
-                if (failure.kind != Failure.Kind.DENIED) {
-                    cluster.preferred().compareAndSet(node, cluster.after(node));
-                }
-                node = cluster.after(node);
-                if (!awaitRetry(failure.retryAfterMs + ThreadLocalRandom.current().nextLong(pauseMs / 2, pauseMs))) {
+                long now = Time.now();
+                notBefore.put(node, now + failure.retryAfterMs);
+                long soonest = now + Math.min(failure.retryAfterMs, RETRY_AFTER_ELSEWHERE_MAX_MS);
+                node = nextNode(node, soonest);
+                long due = readyAt(node, soonest) + ThreadLocalRandom.current().nextLong(pauseMs / 2, pauseMs);
+                if (attempts == attemptsMax || !awaitRetry(due)) {
                     throw new Unavailable(failure.code, detail, mayBeStored);
                 }
                 pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS);
@@ -81,11 +110,21 @@ final class Call {
         }
     }
 
-    private <T> T attempt(Node node, Request request, Function<Response, T> read) throws Failure {
-        long limitMs = request.waitMs() + SILENCE_MAX_MS + request.body().length / UPLOAD_BYTES_PER_MS;
-        Response response = cluster.transport().send(node, request, Math.min(deadline, Time.now() + limitMs));
+    private <T> T attempt(Node node, Request request, String token, Function<Response, T> read) throws Failure {
+        lastTried = node;
+        try {
+            T result = interpret(request, cluster.transport().send(node, request, token, deadline), read);
+            caller.answered(request);
+            return result;
+        } catch (Failure failure) {
+            caller.failed(request, node, failure);
+            throw failure;
+        }
+    }
+
+    private static <T> T interpret(Request request, Response response, Function<Response, T> read) throws Failure {
         if (response.status() != 200 || !response.isFromNode()) {
-            throw Failure.ofResponse(response);
+            throw Failure.ofResponse(request, response);
         }
         try {
             return read.apply(response);
@@ -94,8 +133,35 @@ final class Call {
         }
     }
 
-    private boolean awaitRetry(long pauseMs) {
-        long due = Time.now() + pauseMs;
+    private void noteDenial(Node node, String deniedToken, Refused denial) throws Refused {
+        if (cluster.token().renew(deniedToken)) {
+            denying.clear();
+            return;
+        }
+        denying.add(node);
+        if (denying.size() > cluster.nodes().size() / 2 && !caller.outlasts(denial)) {
+            throw denial;
+        }
+    }
+
+    /** The next node in turn, unless its Retry-After ends later than another node's. */
+    private Node nextNode(Node failed, long soonest) {
+        Node best = cluster.after(failed);
+        Node candidate = best;
+        while (!candidate.equals(failed)) {
+            candidate = cluster.after(candidate);
+            if (readyAt(candidate, soonest) < readyAt(best, soonest)) {
+                best = candidate;
+            }
+        }
+        return best;
+    }
+
+    private long readyAt(Node node, long soonest) {
+        return Math.max(soonest, notBefore.getOrDefault(node, soonest));
+    }
+
+    private boolean awaitRetry(long due) {
         while (true) {
             long now = Time.now();
             // An attempt in the last moment could only make the outcome unknown.

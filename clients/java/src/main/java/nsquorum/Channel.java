@@ -8,28 +8,40 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.function.BooleanSupplier;
 
-/** The requests of a worker. Their budget is not the client's, because failing publishes must not cost a lease. */
-record Channel(Cluster cluster, Budget budget, String topic, String name, long leaseMs, String clientId) {
+/** The requests of a worker. */
+final class Channel {
     static final int ITEMS_MAX = 100;
     // A stop waits for the poll's answer, because messages on their way to a closed connection would lose an attempt.
     private static final long POLL_MS = 2000;
     private static final long SETTLE_TIMEOUT_MS = 60_000;
-    private static final int EXTENSIONS_PER_LEASE = 3;
+    private static final long LAST_REPORT_TIMEOUT_MS = 1000;
+    // Without a schedule, a failing message is retried at once and for ever.
+    private static final String ADVISED_RETRY = "max_attempts=8 retry=10s,1m,1h";
+
+    private final Cluster cluster;
+    private final WorkerSettings settings;
+    private final Contact contact;
+    private final String topic;
+    // Not the client's budget, because failing publishes must not cost a lease.
+    private final Budget budget = new Budget();
+    private volatile boolean isDurable;
+
+    Channel(Cluster cluster, WorkerSettings settings, Contact contact) {
+        this.cluster = cluster;
+        this.settings = settings;
+        this.contact = contact;
+        this.topic = settings.topic();
+    }
 
     /** Outlasts any outage, until the worker stops. */
     List<Delivery> receive(int count, BooleanSupplier isStopping) throws Refused {
-        Map<String, String> query = Map.of(
-                "topic", topic,
-                "channel", name,
-                "count", Integer.toString(Math.min(count, ITEMS_MAX)),
-                "wait", POLL_MS + "ms",
-                "lease", leaseMs + "ms",
-                "client_id", clientId);
-        var request = new Request("POST", "/receive", query, new byte[0], POLL_MS);
+        var request = new Request("POST", "/receive", receiveQuery(count), Map.of(), new byte[0], POLL_MS);
+        var call = new Call(cluster, budget, contact, Time.NEVER, isStopping);
         try {
-            return new Call(cluster, budget, Time.NEVER, isStopping).ask(request, this::readDeliveries);
+            return call.ask(request, response -> readDeliveries(response.json(), call.lastTried()));
         } catch (Unavailable stopped) {
             return List.of();
         } catch (Refused refusal) {
@@ -37,25 +49,59 @@ record Channel(Cluster cluster, Budget budget, String topic, String name, long l
         }
     }
 
+    /** Nodes that keep leases in their log take results along with a poll. */
+    boolean takesResultsWithPolls() {
+        return isDurable;
+    }
+
+    /**
+     * Settles, and takes messages without waiting for any. Returns nothing after a failure: then {@link #settle} must
+     * follow, so that no result depends on a poll.
+     */
+    Optional<List<Delivery>> settleAndReceive(List<Settlement> settlements, int count) {
+        var request = Request.post("/receive", receiveQuery(count), body(items(settlements)));
+        Call call = within(SETTLE_TIMEOUT_MS);
+        try {
+            return Optional.of(call.askOnce(request, response -> {
+                JsonObject answer = response.json();
+                warnOfLost(settlements, readGrants(answer, settlements.size()));
+                return readDeliveries(answer, call.lastTried());
+            }));
+        } catch (QueueException error) {
+            isDurable = false;
+            return Optional.empty();
+        }
+    }
+
+    private Map<String, String> receiveQuery(int count) {
+        return Map.of(
+                "topic", topic,
+                "channel", settings.channel(),
+                "count", Integer.toString(count),
+                "wait", POLL_MS + "ms",
+                "lease", settings.leaseMs() + "ms",
+                "client_id", settings.clientId());
+    }
+
     private String advice(String code) {
+        String command = "nsquorum channel set " + topic + " " + settings.channel() + " http_receive=on";
         return switch (code) {
-            case "HTTP_RECEIVE_OFF", "CHANNEL_NOT_FOUND", "TOPIC_NOT_FOUND" ->
-                ". Run: nsquorum channel set " + topic + " " + name + " http_receive=on";
+            case "HTTP_RECEIVE_OFF" ->
+                ". Run: " + command + " (and add " + ADVISED_RETRY + " unless the channel has a retry schedule)";
+            case "CHANNEL_NOT_FOUND", "TOPIC_NOT_FOUND" ->
+                ". The name may be misspelt. If it is right, run: " + command + " " + ADVISED_RETRY;
             case "MISSING_RIGHT", "ROLE_TOO_LOW", "AUTH_REQUIRED", "UNKNOWN_TOKEN" ->
-                ". Use a token from: nsquorum token new NAME --consume " + topic + "/" + name;
+                ". Use a token from: nsquorum token new NAME --consume " + topic + "/" + settings.channel();
             default -> "";
         };
     }
 
-    private List<Delivery> readDeliveries(Response response) {
-        long now = Time.now();
+    private List<Delivery> readDeliveries(JsonObject answer, Node node) {
         List<Delivery> deliveries = new ArrayList<>();
-        for (JsonElement element : response.json().getAsJsonArray("messages")) {
-            JsonObject item = element.getAsJsonObject();
-            String receipt = item.get("receipt").getAsString();
-            var lease = new Lease(receipt, now + leaseMs, now + leaseMs / EXTENSIONS_PER_LEASE);
-            deliveries.add(Delivery.read(item, lease));
+        for (JsonElement element : answer.getAsJsonArray("messages")) {
+            deliveries.add(Delivery.read(element.getAsJsonObject(), node, settings.leaseMs()));
         }
+        isDurable = answer.has("durable") && answer.get("durable").getAsBoolean();
         return deliveries;
     }
 
@@ -63,65 +109,91 @@ record Channel(Cluster cluster, Budget budget, String topic, String name, long l
         long askedAt = Time.now();
         var items = new JsonArray();
         for (Lease lease : leases) {
-            lease.extendAt = askedAt + leaseMs / EXTENSIONS_PER_LEASE;
+            lease.noteAsked(askedAt);
             var item = new JsonObject();
-            item.addProperty("receipt", lease.receipt);
+            item.addProperty("receipt", lease.receipt());
             item.addProperty("action", "extend");
-            item.addProperty("lease", leaseMs + "ms");
+            item.addProperty("lease", settings.leaseMs() + "ms");
             items.add(item);
         }
         try {
-            long[] grants = post(items, leaseMs / EXTENSIONS_PER_LEASE);
+            long[] grants = post(items, Lease.periodMs(settings.leaseMs()));
             for (int place = 0; place < grants.length; place++) {
-                leases.get(place).endsAt = askedAt + grants[place];
-                if (grants[place] == 0) {
-                    leases.get(place).extendAt = Time.NEVER;
-                }
+                leases.get(place).noteGranted(askedAt, grants[place]);
             }
         } catch (QueueException error) {
-            Log.warning("cannot extend leases of %s/%s: %s", topic, name, error.getMessage());
+            Log.warning("cannot extend leases of %s/%s: %s", topic, settings.channel(), error.getMessage());
         }
     }
 
     void settle(List<Settlement> settlements) {
-        var items = new JsonArray();
-        settlements.forEach(settlement -> items.add(settlement.item()));
         try {
-            long[] grants = post(items, SETTLE_TIMEOUT_MS);
-            for (int place = 0; place < grants.length; place++) {
-                if (grants[place] == 0) {
-                    Settlement lost = settlements.get(place);
-                    Log.warning("%s of message %s of %s found no lease", lost.action(), lost.delivery().id(), topic);
-                }
-            }
+            warnOfLost(settlements, post(items(settlements), SETTLE_TIMEOUT_MS));
         } catch (QueueException error) {
             Settlement first = settlements.get(0);
             if (error instanceof Refused && settlements.size() > 1) {
                 // One invalid item refuses the whole request.
                 settlements.forEach(settlement -> settle(List.of(settlement)));
-            } else if (error instanceof Refused && first.action().equals("bury")) {
-                Log.error(error, "cannot bury message %s of %s, so it is retried", first.delivery().id(), topic);
-                settle(List.of(new Settlement(first.delivery(), "retry", first.cause())));
+            } else if (error instanceof Refused && first.action() == Settlement.Action.BURY) {
+                Log.error(error, "cannot bury message %s of %s, so it is retried", first.messageId(), topic);
+                settle(List.of(new Settlement(first.job(), Settlement.Action.RETRY, first.cause())));
             } else {
                 Log.error(error, "cannot settle %d messages of %s, which may repeat", settlements.size(), topic);
             }
         }
     }
 
-    /** For each item, the milliseconds that were granted if it is an extension, and 0 if it is lost. */
-    private long[] post(JsonArray items, long timeoutMs) throws Refused, Unavailable {
-        var body = new JsonObject();
-        body.add("items", items);
-        byte[] bytes = body.toString().getBytes(StandardCharsets.UTF_8);
-        var request = Request.post("/settle", Map.of("topic", topic, "channel", name), bytes);
-        return Call.within(timeoutMs, cluster, budget).ask(request, response -> readGrants(response, items.size()));
+    /** A stopping worker has no later request that could report its unanswered polls. */
+    void reportUnansweredPolls() {
+        if (!contact.hasUnansweredPolls()) {
+            return;
+        }
+        try {
+            within(LAST_REPORT_TIMEOUT_MS).askOnce(settleRequest(new JsonArray()), Response::json);
+        } catch (QueueException error) {
+            Log.warning("cannot report unanswered polls of %s, so any messages of theirs wait for one lease: %s",
+                    topic, error.getMessage());
+        }
     }
 
-    private long[] readGrants(Response response, int count) {
-        JsonObject answer = response.json();
+    private void warnOfLost(List<Settlement> settlements, long[] grants) {
+        for (int place = 0; place < grants.length; place++) {
+            if (grants[place] == 0) {
+                Settlement lost = settlements.get(place);
+                Log.warning("%s of message %s of %s found no lease", lost.action(), lost.messageId(), topic);
+            }
+        }
+    }
+
+    private JsonArray items(List<Settlement> settlements) {
+        var items = new JsonArray();
+        settlements.forEach(settlement -> items.add(settlement.item(settings.hasTypedReasons())));
+        return items;
+    }
+
+    private static byte[] body(JsonArray items) {
+        var body = new JsonObject();
+        body.add("items", items);
+        return body.toString().getBytes(StandardCharsets.UTF_8);
+    }
+
+    private Request settleRequest(JsonArray items) {
+        return Request.post("/settle", Map.of("topic", topic, "channel", settings.channel()), body(items));
+    }
+
+    private Call within(long timeoutMs) {
+        return Call.within(timeoutMs, cluster, budget, contact);
+    }
+
+    private long[] post(JsonArray items, long timeoutMs) throws Refused, Unavailable {
+        return within(timeoutMs).ask(settleRequest(items), response -> readGrants(response.json(), items.size()));
+    }
+
+    /** For each item, the milliseconds that were granted if it is an extension, and 0 if it is lost. */
+    private long[] readGrants(JsonObject answer, int count) {
         JsonArray results = answer.getAsJsonArray("results");
         long[] grants = new long[count];
-        Arrays.setAll(grants, place -> results.get(place).getAsString().equals("done") ? leaseMs : 0);
+        Arrays.setAll(grants, place -> results.get(place).getAsString().equals("done") ? settings.leaseMs() : 0);
         if (answer.has("cut")) {
             for (JsonElement element : answer.getAsJsonArray("cut")) {
                 JsonObject cut = element.getAsJsonObject();

@@ -4,7 +4,6 @@ import io.opentelemetry.api.OpenTelemetry;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.charset.StandardCharsets;
-import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
@@ -43,7 +42,7 @@ public final class Client implements AutoCloseable {
     /** Begins a client for nodes such as {@code https://queue1.example:4152}. */
     public static Builder builder(String... servers) {
         if (servers.length == 0) {
-            throw new IllegalArgumentException("servers must name at least one node");
+            throw new IllegalArgumentException(Builder.NO_SERVERS);
         }
         return new Builder(String.join(",", servers));
     }
@@ -79,7 +78,7 @@ public final class Client implements AutoCloseable {
         return publisher.publishBatch(call(options), topic, bodies, options);
     }
 
-    /** Makes a worker, which {@link Worker#run} starts. */
+    /** Makes a worker, which {@link Worker#run} or {@link Worker#start} starts. */
     public Worker worker(String topic, String channel, Handler handler) {
         return new Worker(cluster, tracing, topic, channel, handler);
     }
@@ -92,15 +91,16 @@ public final class Client implements AutoCloseable {
 
     private Call call(PublishOptions options) {
         long limitMs = options.timeout == null ? timeoutMs : Time.milliseconds("timeout", options.timeout);
-        return Call.within(limitMs, cluster, budget);
+        return Call.within(limitMs, cluster, budget, Caller.PLAIN);
     }
 
     /** The settings of a client. */
     public static final class Builder {
         private static final String SERVERS_OF_UP = "127.0.0.1:4151,127.0.0.1:4251,127.0.0.1:4351";
+        private static final String NO_SERVERS = "servers must name at least one node";
 
         private final String servers;
-        private String token;
+        private Token token = Token.NONE;
         private Path caFile;
         private Path certFile;
         private Path keyFile;
@@ -113,16 +113,21 @@ public final class Client implements AutoCloseable {
         }
 
         private static Builder ofEnvironment() {
-            var builder = new Builder(variable("NSQUORUM_SERVER").orElse(SERVERS_OF_UP));
+            Optional<String> servers = variable("NSQUORUM_SERVER").filter(list -> !entries(list).isEmpty());
+            var builder = new Builder(servers.orElse(SERVERS_OF_UP));
             builder.caFile = variable("NSQUORUM_TLS_CA").map(Path::of).orElse(null);
             builder.certFile = variable("NSQUORUM_TLS_CERT").map(Path::of).orElse(null);
             builder.keyFile = variable("NSQUORUM_TLS_KEY").map(Path::of).orElse(null);
-            Optional<String> tokenFile = variable("NSQUORUM_TOKEN_FILE");
             try {
-                return tokenFile.isEmpty() ? builder : builder.token(Files.readString(Path.of(tokenFile.get())));
-            } catch (IOException error) {
-                throw new UncheckedIOException("cannot read NSQUORUM_TOKEN_FILE", error);
+                variable("NSQUORUM_TOKEN_FILE").map(Path::of).ifPresent(builder::tokenFile);
+            } catch (UncheckedIOException error) {
+                throw new UncheckedIOException("cannot read NSQUORUM_TOKEN_FILE", error.getCause());
             }
+            return builder;
+        }
+
+        private static List<String> entries(String list) {
+            return Stream.of(list.split(",")).filter(entry -> !entry.isBlank()).toList();
         }
 
         private static Optional<String> variable(String name) {
@@ -131,10 +136,17 @@ public final class Client implements AutoCloseable {
 
         /** An account's token, or a secret for the auth server. */
         public Builder token(String token) {
-            if (!token.strip().matches("\\p{Print}+")) {
-                throw new IllegalArgumentException("the token must be one line of ASCII");
+            this.token = Token.of(token);
+            return this;
+        }
+
+        /** Reads the token from a file, at once and again after each denial. */
+        public Builder tokenFile(Path file) {
+            try {
+                token = Token.ofFile(file);
+            } catch (IOException error) {
+                throw new UncheckedIOException("cannot read the token file " + file, error);
             }
-            this.token = token.strip();
             return this;
         }
 
@@ -144,7 +156,7 @@ public final class Client implements AutoCloseable {
             return this;
         }
 
-        /** A client certificate and its key in PKCS #8, both in PEM. */
+        /** A client certificate and its key, both in PEM. */
         public Builder certificate(Path certFile, Path keyFile) {
             this.certFile = certFile;
             this.keyFile = keyFile;
@@ -173,8 +185,11 @@ public final class Client implements AutoCloseable {
         public Client build() {
             boolean usesFiles = sslContext == null && (caFile != null || certFile != null);
             SSLContext tls = usesFiles ? PemFiles.context(caFile, certFile, keyFile) : sslContext;
-            List<Node> nodes = Stream.of(servers.split(",", -1)).map(url -> Node.parse(url, tls)).distinct().toList();
-            return new Client(new Cluster(nodes, new Transport(token)), tracing, timeoutMs);
+            List<Node> nodes = entries(servers).stream().map(url -> Node.parse(url, tls)).distinct().toList();
+            if (nodes.isEmpty()) {
+                throw new IllegalArgumentException(NO_SERVERS);
+            }
+            return new Client(new Cluster(nodes, token), tracing, timeoutMs);
         }
     }
 }

@@ -1,9 +1,11 @@
 package nsquorum;
 
 import java.io.IOException;
+import java.io.OutputStream;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.Socket;
+import java.net.SocketTimeoutException;
 import java.nio.charset.StandardCharsets;
 import java.util.HashMap;
 import java.util.Locale;
@@ -17,6 +19,7 @@ import org.apache.hc.core5.http.HttpException;
 import org.apache.hc.core5.http.config.Http1Config;
 import org.apache.hc.core5.http.impl.DefaultConnectionReuseStrategy;
 import org.apache.hc.core5.http.impl.io.DefaultBHttpClientConnection;
+import org.apache.hc.core5.http.io.entity.EntityTemplate;
 import org.apache.hc.core5.http.io.entity.EntityUtils;
 
 /** One HTTP connection. It never repeats a request, so its caller knows of every attempt that may have stored. */
@@ -27,21 +30,37 @@ final class Connection {
     private static final long IDLE_MAX_MS = 30_000;
     // The check takes a millisecond.
     private static final long CHECK_AFTER_IDLE_MS = 100;
-    private static final Http1Config LIMITS =
+    // A body is written in parts, so that a slow upload shows its progress.
+    private static final int PART_BYTES = 16 << 10;
+    private static final Http1Config HEAD_LIMITS =
             Http1Config.custom().setMaxLineLength(64 << 10).setMaxHeaderCount(256).build();
 
+    /** A request ends at its deadline, or when no byte has moved for so long. */
+    record Limits(long deadline, int silenceMaxMs) {}
+
     private final Socket socket = new Socket();
-    private final DefaultBHttpClientConnection http = new DefaultBHttpClientConnection(LIMITS);
+    private final DefaultBHttpClientConnection http = new DefaultBHttpClientConnection(HEAD_LIMITS);
+    private final InetAddress address;
+    private Limits limits;
     private Thread user = Thread.currentThread();
-    private long deadline;
+    // The watchdog closes the connection at this time.
+    private long closeAt;
+    private boolean wasOverdue;
     private long idleSince;
 
-    Connection(long deadline) {
-        this.deadline = deadline;
+    Connection(InetAddress address, Limits limits) {
+        this.address = address;
+        this.limits = limits;
+        this.closeAt = limits.deadline();
     }
 
-    void connect(Node node, InetAddress address, long timeoutMs) throws IOException {
+    InetAddress address() {
+        return address;
+    }
+
+    void connect(Node node, long timeoutMs) throws IOException {
         socket.setTcpNoDelay(true);
+        socket.setSoTimeout(limits.silenceMaxMs());
         socket.connect(new InetSocketAddress(address, node.port()), (int) Math.max(1, timeoutMs));
         if (node.tls() == null) {
             http.bind(socket);
@@ -56,9 +75,10 @@ final class Connection {
     }
 
     /** Takes an idle connection into use, and says whether it is still open. */
-    boolean resume(long deadline) {
+    boolean resume(Limits limits) {
         synchronized (this) {
-            this.deadline = deadline;
+            this.limits = limits;
+            closeAt = limits.deadline();
             user = Thread.currentThread();
         }
         try {
@@ -71,19 +91,36 @@ final class Connection {
     synchronized void rest() {
         user = null;
         idleSince = Time.now();
-        deadline = idleSince + IDLE_MAX_MS;
+        closeAt = idleSince + IDLE_MAX_MS;
     }
 
-    Response exchange(ClassicHttpRequest request) throws IOException, HttpException {
+    /** The socket's own timeout bounds the reads, so bytes that arrived while the JVM stood still are not missed. */
+    Response exchange(ClassicHttpRequest request, byte[] body) throws IOException, HttpException {
+        socket.setSoTimeout(limits.silenceMaxMs());
+        request.setEntity(new EntityTemplate(body.length, null, null, out -> write(body, out)));
         try {
+            boundNextWrite();
             http.sendRequestHeader(request);
             http.sendRequestEntity(request);
             http.flush();
         } catch (IOException closedEarly) {
             // A node that refuses an oversized body answers and closes without reading it.
-            return receive(request);
+        }
+        synchronized (this) {
+            closeAt = limits.deadline();
         }
         return receive(request);
+    }
+
+    private void write(byte[] body, OutputStream out) throws IOException {
+        for (int first = 0; first < body.length; first += PART_BYTES) {
+            out.write(body, first, Math.min(PART_BYTES, body.length - first));
+            boundNextWrite();
+        }
+    }
+
+    private synchronized void boundNextWrite() {
+        closeAt = Math.min(limits.deadline(), Time.now() + limits.silenceMaxMs());
     }
 
     private Response receive(ClassicHttpRequest request) throws IOException, HttpException {
@@ -103,9 +140,15 @@ final class Connection {
         return new Response(response.getCode(), headers, new String(body, StandardCharsets.UTF_8), keepsConnection);
     }
 
+    /** Whether silence or the deadline has caused this error. */
+    synchronized boolean hasTimedOut(Exception error) {
+        return wasOverdue || error instanceof SocketTimeoutException;
+    }
+
     /** Says whether the connection is closed now. */
     synchronized boolean closeIfOverdue() {
-        if (Time.now() >= deadline || (user != null && user.isInterrupted())) {
+        wasOverdue = Time.now() >= closeAt;
+        if (wasOverdue || (user != null && user.isInterrupted())) {
             close();
         }
         return socket.isClosed();

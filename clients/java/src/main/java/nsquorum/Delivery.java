@@ -2,43 +2,64 @@ package nsquorum;
 
 import com.google.gson.JsonElement;
 import com.google.gson.JsonObject;
+import java.time.Instant;
 import java.util.Base64;
 import java.util.Collections;
-import java.util.HashMap;
+import java.util.Comparator;
 import java.util.Map;
 import java.util.Optional;
+import java.util.TreeMap;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.zip.CRC32C;
 
-/** A message from {@code /receive}. */
+/**
+ * A message from {@code /receive}. The checksum stands for the body in comparisons, because a handler can change the
+ * array. The lease is replaced if the message comes again while its handler runs.
+ */
 record Delivery(
         byte[] body,
+        long bodyChecksum,
         String id,
+        Instant timestamp,
         int attempts,
         Map<String, String> headers,
         Optional<String> dedupKey,
         Optional<String> orderKey,
-        Lease lease)
+        Node node,
+        AtomicReference<Lease> lease)
         implements Message {
 
-    static Delivery read(JsonObject item, Lease lease) {
-        Map<String, String> headers = new HashMap<>();
+    static Delivery read(JsonObject item, Node node, long leaseMs) {
+        byte[] body = Base64.getDecoder().decode(item.get("body").getAsString());
+        var checksum = new CRC32C();
+        checksum.update(body);
+        Map<String, String> headers = new TreeMap<>(Comparator.nullsFirst(String.CASE_INSENSITIVE_ORDER));
         if (item.has("headers")) {
             for (var header : item.getAsJsonObject("headers").entrySet()) {
                 headers.put(header.getKey(), header.getValue().getAsString());
             }
         }
         return new Delivery(
-                Base64.getDecoder().decode(item.get("body").getAsString()),
+                body,
+                checksum.getValue(),
                 item.get("id").getAsString(),
+                Instant.parse(item.get("timestamp").getAsString()),
                 item.get("attempts").getAsInt(),
                 Collections.unmodifiableMap(headers),
                 Optional.ofNullable(item.get("dedup_key")).map(JsonElement::getAsString),
                 Optional.ofNullable(item.get("order_key")).map(JsonElement::getAsString),
-                lease);
+                node,
+                new AtomicReference<>(new Lease(item.get("receipt").getAsString(), leaseMs)));
+    }
+
+    /** The id alone is not enough, because another cluster at the same address reuses it. */
+    boolean isSameMessage(Delivery other) {
+        return id.equals(other.id) && timestamp.equals(other.timestamp) && bodyChecksum == other.bodyChecksum;
     }
 
     @Override
     public boolean isLeaseLost() {
-        return Time.now() >= lease.endsAt;
+        return lease.get().mayBeLost();
     }
 
     /** Keeps the contents out of logs. */

@@ -45,10 +45,13 @@ final class Failure extends Exception {
         return new Failure(wasSent ? Kind.UNKNOWN : Kind.NOT_STORED, "NO_ANSWER", detail, 0);
     }
 
-    static Failure ofResponse(Response response) {
+    static Failure ofResponse(Request request, Response response) {
         // A node or a proxy gives these before it handles the request, and a node adds none of its headers.
         if (response.status() == 414 || response.status() == 431) {
             return new Failure(Kind.REFUSED, "URL_TOO_LONG", "the names, keys and headers are too long for a URL", 0);
+        }
+        if (response.status() == 413 && !response.isFromNode() && request.isPublish()) {
+            return new Failure(Kind.REFUSED, "BODY_TOO_BIG", "the body is too large for a proxy before the node", 0);
         }
         if (!response.isFromNode()) {
             return ofUnexpected(response);
@@ -66,6 +69,10 @@ final class Failure extends Exception {
     static Failure ofUnexpected(Response response) {
         String detail = "status %d is not a node's answer: %.200s".formatted(response.status(), response.body());
         return new Failure(Kind.UNKNOWN, "UNEXPECTED_ANSWER", detail.replaceAll("\\p{C}", " "), retryAfterMs(response));
+    }
+
+    String detail(Node node, Request request) {
+        return getMessage() + " (at " + node.authority() + request.path() + ")";
     }
 
     private static Kind kindOf(int status, String code) {

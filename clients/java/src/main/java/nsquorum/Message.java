@@ -1,6 +1,7 @@
 package nsquorum;
 
 import java.nio.charset.StandardCharsets;
+import java.time.Instant;
 import java.util.Map;
 import java.util.Optional;
 
@@ -17,10 +18,15 @@ public interface Message {
     /** Stays the same in every delivery. */
     String id();
 
+    /** When the cluster stored the message. An application's test double returns the epoch unless it overrides this. */
+    default Instant timestamp() {
+        return Instant.EPOCH;
+    }
+
     /** Counts the deliveries, this one included. */
     int attempts();
 
-    /** The names are in lower case. */
+    /** The names are in lower case, and lookups ignore case. */
     Map<String, String> headers();
 
     /** Present if the topic has found or was given one. */

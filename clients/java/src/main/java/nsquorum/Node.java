@@ -12,7 +12,7 @@ record Node(String host, int port, SSLSocketFactory tls) {
     private static final Map<String, Integer> DEFAULT_PORTS = Map.of("https", 443, "http", 80, "", 4151);
     // java.net.URI takes no underscore in a host, and names of containers often have one.
     private static final Pattern FORM =
-            Pattern.compile("(?:(?<scheme>https?)://)?(?<host>[\\w.-]+|\\[[\\p{XDigit}:.]+])(?::(?<port>\\d{1,5}))?/?");
+            Pattern.compile("(?:(?<scheme>https?)://)?(?<host>[\\w.-]+|\\[[\\p{XDigit}:.]+])(?::(?<port>\\d{1,5}))?/*");
 
     static Node parse(String server, SSLContext tls) {
         if (server.contains("@")) {

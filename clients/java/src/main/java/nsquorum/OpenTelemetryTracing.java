@@ -13,6 +13,7 @@ import io.opentelemetry.context.propagation.TextMapGetter;
 import java.util.Arrays;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.OptionalInt;
 import java.util.function.Supplier;
 
 /** Spans for publishes and handlers. */
@@ -48,16 +49,20 @@ final class OpenTelemetryTracing extends Tracing {
     }
 
     @Override
-    Active sending(String topic) {
-        Span span = builder("send", topic).setSpanKind(SpanKind.PRODUCER).startSpan();
+    Active sending(String topic, OptionalInt batchSize) {
+        SpanBuilder builder = builder("send", topic).setSpanKind(SpanKind.PRODUCER);
+        batchSize.ifPresent(count -> builder.setAttribute("messaging.batch.message_count", count));
+        Span span = builder.startSpan();
         return new ActiveSpan(span, span.makeCurrent());
     }
 
     @Override
     Active processing(String topic, String channel, Message message) {
+        Context producer = PROPAGATOR.extract(Context.root(), message, HEADERS);
         Span span = builder("process", topic)
                 .setSpanKind(SpanKind.CONSUMER)
-                .setParent(PROPAGATOR.extract(Context.root(), message, HEADERS))
+                .setParent(producer)
+                .addLink(Span.fromContext(producer).getSpanContext())
                 .setAttribute("messaging.consumer.group.name", channel)
                 .setAttribute("messaging.message.id", message.id())
                 .startSpan();
@@ -82,8 +87,14 @@ final class OpenTelemetryTracing extends Tracing {
         }
 
         @Override
-        public void fail(Throwable error) {
-            span.recordException(error).setStatus(StatusCode.ERROR);
+        public void server(Node node) {
+            span.setAttribute("server.address", node.host().replaceAll("[\\[\\]]", ""));
+            span.setAttribute("server.port", node.port());
+        }
+
+        @Override
+        public void fail(Throwable error, String type) {
+            span.recordException(error).setStatus(StatusCode.ERROR).setAttribute("error.type", type);
         }
 
         @Override

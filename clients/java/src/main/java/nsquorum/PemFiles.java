@@ -1,17 +1,21 @@
 package nsquorum;
 
+import java.io.ByteArrayInputStream;
 import java.io.IOException;
-import java.io.InputStream;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
 import java.security.KeyFactory;
 import java.security.KeyStore;
 import java.security.PrivateKey;
+import java.security.PublicKey;
 import java.security.cert.Certificate;
 import java.security.cert.CertificateFactory;
 import java.security.spec.PKCS8EncodedKeySpec;
+import java.util.ArrayList;
 import java.util.Base64;
+import java.util.List;
 import java.util.Objects;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -23,7 +27,9 @@ import javax.net.ssl.TrustManagerFactory;
 
 /** Makes TLS settings from the files that the nodes and commands take. */
 final class PemFiles {
-    private static final Pattern KEY = Pattern.compile("-----BEGIN PRIVATE KEY-----([^-]+)-----END");
+    private static final Pattern CERTIFICATE = Pattern.compile("-----BEGIN CERTIFICATE-----([^-]+)-----END");
+    private static final Pattern KEY =
+            Pattern.compile("-----BEGIN (?<algorithm>RSA |EC )?PRIVATE KEY-----(?<base64>[^-]+)-----END");
 
     private PemFiles() {}
 
@@ -54,12 +60,7 @@ final class PemFiles {
 
     private static KeyManager[] identity(Path certFile, Path keyFile) throws IOException, GeneralSecurityException {
         Certificate[] chain = certificates(certFile);
-        Matcher pem = KEY.matcher(Files.readString(keyFile));
-        if (!pem.find()) {
-            throw new IOException(keyFile + " has no key in PKCS #8. Convert it with: openssl pkey -in " + keyFile);
-        }
-        var encoded = new PKCS8EncodedKeySpec(Base64.getMimeDecoder().decode(pem.group(1)));
-        PrivateKey key = KeyFactory.getInstance(chain[0].getPublicKey().getAlgorithm()).generatePrivate(encoded);
+        PrivateKey key = privateKey(keyFile, chain[0].getPublicKey());
         KeyStore store = emptyStore();
         store.setKeyEntry("client", key, new char[0], chain);
         var factory = KeyManagerFactory.getInstance(KeyManagerFactory.getDefaultAlgorithm());
@@ -67,14 +68,36 @@ final class PemFiles {
         return factory.getKeyManagers();
     }
 
-    private static Certificate[] certificates(Path file) throws IOException, GeneralSecurityException {
-        try (InputStream in = Files.newInputStream(file)) {
-            var certificates = CertificateFactory.getInstance("X.509").generateCertificates(in);
-            if (certificates.isEmpty()) {
-                throw new IOException(file + " has no certificate");
-            }
-            return certificates.toArray(Certificate[]::new);
+    private static PrivateKey privateKey(Path file, PublicKey publicKey) throws IOException, GeneralSecurityException {
+        Matcher pem = KEY.matcher(Files.readString(file, StandardCharsets.ISO_8859_1));
+        if (!pem.find()) {
+            throw new IOException(file + " has no unencrypted key in PEM. Convert it with: openssl pkey -in " + file);
         }
+        byte[] encoded = Base64.getMimeDecoder().decode(pem.group("base64"));
+        if (pem.group("algorithm") != null) {
+            encoded = Pkcs8.wrap(encoded, publicKey);
+        }
+        return KeyFactory.getInstance(publicKey.getAlgorithm()).generatePrivate(new PKCS8EncodedKeySpec(encoded));
+    }
+
+    private static Certificate[] certificates(Path file) throws IOException, GeneralSecurityException {
+        byte[] bytes = Files.readAllBytes(file);
+        var factory = CertificateFactory.getInstance("X.509");
+        List<Certificate> certificates = new ArrayList<>();
+        // The JDK's own reader fails at a byte order mark, at blanks around lines, and at a key in the same file.
+        Matcher pem = CERTIFICATE.matcher(new String(bytes, StandardCharsets.ISO_8859_1));
+        while (pem.find()) {
+            byte[] encoded = Base64.getMimeDecoder().decode(pem.group(1));
+            certificates.add(factory.generateCertificate(new ByteArrayInputStream(encoded)));
+        }
+        if (certificates.isEmpty()) {
+            // It also reads DER and PKCS #7.
+            certificates.addAll(factory.generateCertificates(new ByteArrayInputStream(bytes)));
+        }
+        if (certificates.isEmpty()) {
+            throw new IOException(file + " has no certificate");
+        }
+        return certificates.toArray(Certificate[]::new);
     }
 
     private static KeyStore emptyStore() throws IOException, GeneralSecurityException {

@@ -11,9 +11,6 @@ import java.util.concurrent.ConcurrentHashMap;
 
 /** The rules of a publish. */
 final class Publisher {
-    private static final int HEADERS_LEVEL = 15;
-    private static final long LOW_LEVEL_CACHE_MS = 10_000;
-    private static final Request STATUS = new Request("GET", "/cluster/status", Map.of(), new byte[0], 0);
     // The server's limits. A trace context that would exceed one is left out.
     private static final int HEADERS_MAX = 16;
     private static final int HEADER_BYTES_MAX = 2048;
@@ -22,8 +19,7 @@ final class Publisher {
 
     private final Tracing tracing;
     private final Set<String> warnedTopics = ConcurrentHashMap.newKeySet();
-    private volatile boolean takesHeaders;
-    private volatile long levelKnownUntil;
+    private final HeaderSupport headerSupport = new HeaderSupport();
 
     Publisher(Tracing tracing) {
         this.tracing = tracing;
@@ -32,7 +28,7 @@ final class Publisher {
     Published publish(Call call, String topic, byte[] body, PublishOptions options) throws Refused, Unavailable {
         Map<String, String> query = new HashMap<>(options.query);
         query.put("topic", topic);
-        Receipt receipt = store(call, Request.post("/pub", query, body), options.headers, 1);
+        Receipt receipt = store(call, Request.post("/pub", query, body), options.headers, OptionalInt.empty());
         return new Published(receipt.id(), receipt.duplicates().orElse(0) == 1);
     }
 
@@ -53,18 +49,19 @@ final class Publisher {
         Map<String, String> query = new HashMap<>(options.query);
         query.put("topic", topic);
         query.put("binary", "true");
-        Receipt receipt = store(call, Request.post("/mpub", query, batch.array()), options.headers, bodies.size());
+        var request = Request.post("/mpub", query, batch.array());
+        Receipt receipt = store(call, request, options.headers, OptionalInt.of(bodies.size()));
         return new PublishedBatch(receipt.duplicates());
     }
 
-    private Receipt store(Call call, Request request, Map<String, String> headers, int messageCount)
+    private Receipt store(Call call, Request request, Map<String, String> headers, OptionalInt batchSize)
             throws Refused, Unavailable {
         String topic = request.query().get("topic");
-        Tracing.Active span = tracing.sending(topic);
+        Tracing.Active span = tracing.sending(topic, batchSize);
         try {
-            Receipt receipt = send(call, request, headers, withContext(headers, span.headers(), messageCount));
+            Receipt receipt = send(call, request, headers, withContext(headers, span.headers(), batchSize.orElse(1)));
             if (receipt.headerCount() < headers.size()) {
-                levelKnownUntil = 0;
+                headerSupport.forget();
                 String detail = "the message is stored, but the node did not confirm its headers: upgrade all nodes";
                 throw new Unavailable("HEADERS_NOT_CONFIRMED", detail, true);
             }
@@ -73,55 +70,39 @@ final class Publisher {
             }
             return receipt;
         } catch (Refused | Unavailable error) {
-            span.fail(error);
+            span.fail(error, error.code());
             if (error instanceof Refused && call.mayBeStored()) {
                 String detail = error.detail() + ", but an earlier attempt may have stored the message";
                 throw new Unavailable(error.code(), detail, true);
             }
             throw error;
         } finally {
+            span.server(call.lastTried());
             span.end();
         }
     }
 
     private Receipt send(Call call, Request request, Map<String, String> own, Map<String, String> traced)
             throws Refused, Unavailable {
-        if (!traced.isEmpty()) {
+        if (!own.isEmpty()) {
+            headerSupport.require(call);
+        }
+        if (!traced.equals(own) && headerSupport.isConfirmed(call)) {
             try {
-                requireHeadersLevel(call);
-                Map<String, String> query = new HashMap<>(request.query());
-                traced.forEach((name, value) -> query.put("header." + name, value));
-                return call.ask(Request.post(request.path(), query, request.body()), Receipt::read);
+                return call.ask(withHeaders(request, traced), Receipt::read);
             } catch (Refused refusal) {
                 if (!own.isEmpty() || !refusal.code().equals("UPGRADE_NOT_FINISHED")) {
                     throw refusal;
                 }
             }
         }
-        return call.ask(request, Receipt::read);
+        return call.ask(withHeaders(request, own), Receipt::read);
     }
 
-    /** Asks before publishing, because a node of 0.4.0 would store the message and drop its headers. */
-    private void requireHeadersLevel(Call call) throws Refused, Unavailable {
-        if (Time.now() >= levelKnownUntil) {
-            int level;
-            try {
-                level = call.ask(STATUS, response -> response.json().get("feature_level").getAsInt());
-            } catch (Refused refusal) {
-                // This caller may not read the status, so only the receipt can tell.
-                level = HEADERS_LEVEL;
-            }
-            noteLevel(level);
-        }
-        if (!takesHeaders) {
-            String detail = "headers need feature level " + HEADERS_LEVEL + ": upgrade all nodes";
-            throw new Refused("UPGRADE_NOT_FINISHED", detail);
-        }
-    }
-
-    private synchronized void noteLevel(int level) {
-        takesHeaders = level >= HEADERS_LEVEL;
-        levelKnownUntil = takesHeaders ? Time.NEVER : Time.now() + LOW_LEVEL_CACHE_MS;
+    private static Request withHeaders(Request request, Map<String, String> headers) {
+        Map<String, String> query = new HashMap<>(request.query());
+        headers.forEach((name, value) -> query.put("header." + name, value));
+        return Request.post(request.path(), query, request.body());
     }
 
     private static Map<String, String> withContext(

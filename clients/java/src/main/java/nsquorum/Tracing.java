@@ -1,6 +1,7 @@
 package nsquorum;
 
 import java.util.Map;
+import java.util.OptionalInt;
 
 /** Makes no spans. Only its subclass touches OpenTelemetry, which may be missing. */
 class Tracing {
@@ -11,7 +12,10 @@ class Tracing {
             return Map.of();
         }
 
-        default void fail(Throwable error) {}
+        default void server(Node node) {}
+
+        /** {@code type} is one of few values, by which errors are grouped. */
+        default void fail(Throwable error, String type) {}
 
         default void end() {}
     }
@@ -27,7 +31,7 @@ class Tracing {
         }
     }
 
-    Active sending(String topic) {
+    Active sending(String topic, OptionalInt batchSize) {
         return NO_SPAN;
     }
 

@@ -1,95 +1,66 @@
 package nsquorum;
 
 import java.io.IOException;
-import java.net.InetAddress;
 import java.net.SocketTimeoutException;
-import java.util.Deque;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.LinkedBlockingDeque;
-import javax.net.ssl.SSLException;
 import org.apache.hc.core5.http.ClassicHttpRequest;
 import org.apache.hc.core5.http.HttpException;
-import org.apache.hc.core5.http.io.entity.ByteArrayEntity;
 import org.apache.hc.core5.http.message.BasicClassicHttpRequest;
 
 /** Sends single requests over pooled connections. */
 final class Transport {
-    private static final int IDLE_MAX = 256;
+    // Above the nodes' --publish-timeout of 5 s: a node cannot drop the publish of a client that has left.
+    private static final long SILENCE_MAX_MS = 6000;
+    // A large request gets more time, because its bytes still travel after the system has taken them.
+    private static final long UPLOAD_BYTES_PER_MS = 1 << 10;
 
-    private final Map<Node, Deque<Connection>> idle = new ConcurrentHashMap<>();
+    private final Map<Node, Pool> pools = new ConcurrentHashMap<>();
     private final Watchdog watchdog = new Watchdog();
-    private final String token;
 
-    Transport(String token) {
-        this.token = token;
-    }
-
-    Response send(Node node, Request request, long deadline) throws Failure {
-        ClassicHttpRequest encoded = encode(node, request);
-        Deque<Connection> pool = idle.computeIfAbsent(node, unused -> new LinkedBlockingDeque<>(IDLE_MAX));
-        Connection connection = null;
+    /** {@code token} may be null. */
+    Response send(Node node, Request request, String token, long deadline) throws Failure {
+        ClassicHttpRequest head = encodeHead(node, request, token);
+        long silenceMaxMs = request.waitMs() + SILENCE_MAX_MS + request.body().length / UPLOAD_BYTES_PER_MS;
+        var limits = new Connection.Limits(deadline, Math.toIntExact(silenceMaxMs));
+        Pool pool = pools.computeIfAbsent(node, unused -> new Pool(node, watchdog));
+        Connection connection;
+        try {
+            connection = pool.take(limits);
+        } catch (IOException | IllegalArgumentException error) {
+            throw Failure.ofSilence(error, false);
+        }
         boolean isKept = false;
         try {
-            connection = take(pool, node, deadline);
-            Response response = connection.exchange(encoded);
-            connection.rest();
-            isKept = response.keepsConnection() && pool.offerFirst(connection);
+            Response response = connection.exchange(head, request.body());
+            isKept = response.keepsConnection() && pool.keep(connection);
             return response;
         } catch (IOException | HttpException | IllegalArgumentException error) {
-            Exception cause = Time.now() >= deadline ? new SocketTimeoutException("timed out") : error;
-            throw Failure.ofSilence(cause, connection != null);
+            if (connection.hasTimedOut(error)) {
+                pool.leave(connection.address());
+                throw Failure.ofSilence(new SocketTimeoutException("timed out"), true);
+            }
+            throw Failure.ofSilence(error, true);
         } finally {
-            if (connection != null && !isKept) {
+            if (!isKept) {
                 connection.close();
             }
         }
     }
 
-    private ClassicHttpRequest encode(Node node, Request request) {
-        var encoded = new BasicClassicHttpRequest(request.method(), null, null, request.target());
-        encoded.addHeader("Host", node.authority());
-        encoded.addHeader("User-Agent", "nsquorum-java");
-        encoded.addHeader("Content-Length", request.body().length);
+    private static ClassicHttpRequest encodeHead(Node node, Request request, String token) {
+        var head = new BasicClassicHttpRequest(request.method(), null, null, request.target());
+        head.addHeader("Host", node.authority());
+        head.addHeader("User-Agent", "nsquorum-java");
+        head.addHeader("Content-Length", request.body().length);
         if (token != null) {
-            encoded.addHeader("Authorization", "Bearer " + token);
+            head.addHeader("Authorization", "Bearer " + token);
         }
-        encoded.setEntity(new ByteArrayEntity(request.body(), null));
-        return encoded;
-    }
-
-    private Connection take(Deque<Connection> pool, Node node, long deadline) throws IOException {
-        for (Connection connection = pool.poll(); connection != null; connection = pool.poll()) {
-            if (connection.resume(deadline)) {
-                return connection;
-            }
-            connection.close();
-        }
-        return connect(node, deadline);
-    }
-
-    private Connection connect(Node node, long deadline) throws IOException {
-        InetAddress[] addresses = InetAddress.getAllByName(node.host());
-        for (int tried = 0; ; tried++) {
-            var connection = new Connection(deadline);
-            watchdog.watch(connection);
-            try {
-                connection.connect(node, addresses[tried], (deadline - Time.now()) / (addresses.length - tried));
-                return connection;
-            } catch (IOException error) {
-                connection.close();
-                if (error instanceof SSLException || tried == addresses.length - 1) {
-                    throw error;
-                }
-            }
-        }
+        request.headers().forEach(head::addHeader);
+        return head;
     }
 
     void closeIdle() {
-        for (Deque<Connection> pool : idle.values()) {
-            for (Connection connection = pool.poll(); connection != null; connection = pool.poll()) {
-                connection.close();
-            }
-        }
+        pools.values().forEach(Pool::closeIdle);
     }
 }

@@ -4,21 +4,26 @@ import java.net.InetAddress;
 import java.net.UnknownHostException;
 import java.time.Duration;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicBoolean;
 
-/** Runs a handler for each message of a channel. Change its settings before {@link #run}. */
+/** Runs a handler for each message of a channel. Change its settings before {@link #run} or {@link #start}. */
 public final class Worker {
     private final Cluster cluster;
     private final Tracing tracing;
     private final String topic;
     private final String channel;
     private final Handler handler;
-    private final AtomicBoolean hasRun = new AtomicBoolean();
     private final AtomicBoolean isStopping = new AtomicBoolean();
     private int concurrency = 1;
     private long leaseMs = 60_000;
+    private long handlerTimeoutMs = Time.NEVER;
+    private boolean isPatient;
+    private boolean hasTypedReasons;
     private String clientId;
+    // Null until the worker begins.
+    private volatile WorkerThreads threads;
 
     Worker(Cluster cluster, Tracing tracing, String topic, String channel, Handler handler) {
         this.cluster = cluster;
@@ -53,17 +58,40 @@ public final class Worker {
     }
 
     /**
+     * Interrupts a handler that runs longer, and lets its lease end. The attempt fails even if the handler then
+     * returns. By default a handler has no timeout.
+     */
+    public Worker handlerTimeout(Duration timeout) {
+        if (timeout.isZero()) {
+            throw new IllegalArgumentException("handlerTimeout must be more than 0");
+        }
+        handlerTimeoutMs = Time.milliseconds("handlerTimeout", timeout);
+        return this;
+    }
+
+    /**
+     * A patient worker outlasts denials once a node has served it. After three failures in a row, it takes single
+     * messages with pauses until one succeeds. The default is false.
+     */
+    public Worker patient(boolean isPatient) {
+        this.isPatient = isPatient;
+        return this;
+    }
+
+    /** Whether a failure's reason also has the exception's type and its root cause. The default is false. */
+    public Worker typedReasons(boolean hasTypedReasons) {
+        this.hasTypedReasons = hasTypedReasons;
+        return this;
+    }
+
+    /**
      * Works until {@link #stop}, an interrupt, or the JVM's shutdown, which SIGTERM begins.
      *
      * @throws Refused if the channel cannot be consumed
+     * @throws Stuck if all handlers still run one lease after their timeout
      */
     public void run() throws Refused {
-        if (hasRun.getAndSet(true)) {
-            throw new IllegalStateException("a worker runs only once: make another");
-        }
-        String name = Objects.requireNonNullElseGet(clientId, Worker::defaultClientId);
-        var source = new Channel(cluster, new Budget(), topic, channel, leaseMs, name);
-        var threads = new WorkerThreads(source, tracing, handler, concurrency, isStopping);
+        prepare();
         var hook = new Thread(threads::stopForShutdown, "nsquorum-shutdown");
         Runtime.getRuntime().addShutdownHook(hook);
         try {
@@ -77,9 +105,64 @@ public final class Worker {
         }
     }
 
+    /**
+     * Works in the background until {@link #close}, and keeps the JVM alive so long. It adds no shutdown hook. An error
+     * that ends the worker is logged, and {@link #health} has it.
+     */
+    public Worker start() {
+        prepare();
+        var background = new Thread(this::runAndLog, "nsquorum-worker");
+        background.setDaemon(false);
+        background.start();
+        return this;
+    }
+
+    /**
+     * Stops the worker, and waits until its handlers have ended and their results are settled. After the timeout or an
+     * interrupt, which stays set, the handlers go on in the background.
+     *
+     * @return whether the worker has ended
+     */
+    public boolean close(Duration timeout) {
+        long timeoutMs = Time.milliseconds("timeout", timeout);
+        stop();
+        try {
+            return threads == null || threads.awaitEnd(timeoutMs);
+        } catch (InterruptedException interrupt) {
+            Thread.currentThread().interrupt();
+            return false;
+        }
+    }
+
+    /** Asks no node, and is safe in any thread. */
+    public Health health() {
+        if (threads == null) {
+            return new Health(isStopping.get() ? Health.State.STOPPED : Health.State.STARTING, Optional.empty());
+        }
+        return threads.health();
+    }
+
     /** Makes {@link #run} return once the running handlers have ended. Does not wait, and is safe in any thread. */
     public void stop() {
         isStopping.set(true);
+    }
+
+    private synchronized void prepare() {
+        if (threads != null) {
+            throw new IllegalStateException("a worker runs only once: make another");
+        }
+        String name = Objects.requireNonNullElseGet(clientId, Worker::defaultClientId);
+        var settings = new WorkerSettings(
+                topic, channel, name, concurrency, leaseMs, handlerTimeoutMs, isPatient, hasTypedReasons);
+        threads = new WorkerThreads(cluster, settings, new HandlerRunner(settings, tracing, handler), isStopping);
+    }
+
+    private void runAndLog() {
+        try {
+            threads.run();
+        } catch (Refused | RuntimeException error) {
+            Log.error(error, "the worker of %s/%s has ended: %s", topic, channel, error.getMessage());
+        }
     }
 
     private static String defaultClientId() {

@@ -2,16 +2,15 @@ package nsquorum;
 
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Set;
+import java.util.Optional;
 import java.util.concurrent.BlockingQueue;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
-import java.util.stream.Stream;
 
 /** One run of a worker: it receives, runs handlers, extends leases and settles. */
 final class WorkerThreads {
@@ -21,32 +20,31 @@ final class WorkerThreads {
         void run() throws Exception;
     }
 
+    private final WorkerSettings settings;
+    private final Contact contact;
     private final Channel channel;
-    private final Tracing tracing;
-    private final Handler handler;
-    private final int concurrency;
+    private final HandlerRunner runner;
+    private final Places places;
     private final AtomicBoolean isStopping;
-    // A message keeps its place until it is settled, which bounds the threads and the queues.
-    private final Set<Lease> held = ConcurrentHashMap.newKeySet();
-    private final ExecutorService threads = Executors.newCachedThreadPool(task -> new Thread(task, "nsquorum-worker"));
-    private final Set<Thread> handling = ConcurrentHashMap.newKeySet();
+    private final ExecutorService threads = Executors.newCachedThreadPool(this::newThread);
     // Apart, because a node that has no room for a retry fails the whole request.
     private final BlockingQueue<Settlement> succeeded = new LinkedBlockingQueue<>();
     private final BlockingQueue<Settlement> failed = new LinkedBlockingQueue<>();
     private final CountDownLatch ended = new CountDownLatch(1);
     private final AtomicReference<Throwable> fatal = new AtomicReference<>();
-    private volatile boolean isPolling;
 
-    WorkerThreads(Channel channel, Tracing tracing, Handler handler, int concurrency, AtomicBoolean isStopping) {
-        this.channel = channel;
-        this.tracing = tracing;
-        this.handler = handler;
-        this.concurrency = concurrency;
+    WorkerThreads(Cluster cluster, WorkerSettings settings, HandlerRunner runner, AtomicBoolean isStopping) {
+        this.settings = settings;
+        this.contact = new Contact(settings, cluster.nodes().size());
+        this.channel = new Channel(cluster, settings, contact);
+        this.runner = runner;
+        this.places = new Places(settings, isStopping::get);
         this.isStopping = isStopping;
     }
 
     void run() throws Refused {
         start(this::extend);
+        start(this::watchHandlers);
         start(() -> settle(succeeded));
         start(() -> settle(failed));
         start(this::receive);
@@ -59,32 +57,53 @@ final class WorkerThreads {
                 isStopping.set(true);
             }
         }
-        Throwable error = fatal.get();
         isStopping.set(true);
         threads.shutdownNow();
         if (wasInterrupted) {
             Thread.currentThread().interrupt();
         }
+        Throwable error = fatal.get();
         if (error instanceof Refused refusal) {
             throw refusal;
+        }
+        if (error instanceof Stuck stuck) {
+            throw stuck;
         }
         if (error != null) {
             throw new IllegalStateException("the worker has failed", error);
         }
     }
 
+    boolean awaitEnd(long timeoutMs) throws InterruptedException {
+        return ended.await(timeoutMs, TimeUnit.MILLISECONDS);
+    }
+
     /** Does not wait for a handler that has called {@code System.exit}, because that call waits for this one. */
     void stopForShutdown() {
         isStopping.set(true);
-        while (ended.getCount() > 0
-                && (isPolling || held.size() > handling.stream().filter(WorkerThreads::isExiting).count())) {
+        while (ended.getCount() > 0 && !places.areAllExiting()) {
             Time.pause(CHECK_MS);
         }
     }
 
-    private static boolean isExiting(Thread thread) {
-        return Stream.of(thread.getStackTrace()).anyMatch(
-                frame -> frame.getClassName().equals("java.lang.Runtime") && frame.getMethodName().equals("exit"));
+    Health health() {
+        if (ended.getCount() == 0) {
+            return new Health(Health.State.STOPPED, Optional.ofNullable(fatal.get()));
+        }
+        Health health = contact.health();
+        if (health.state() == Health.State.WORKING && places.haveAllLostLeases()) {
+            return new Health(Health.State.STUCK, health.lastError());
+        }
+        return health;
+    }
+
+    private Thread newThread(Runnable task) {
+        var thread = new Thread(task, "nsquorum-worker");
+        // After Stuck, the handlers that hang must not keep the JVM from exiting.
+        if (settings.handlerTimeoutMs() != Time.NEVER) {
+            thread.setDaemon(true);
+        }
+        return thread;
     }
 
     private void start(Task task) {
@@ -92,77 +111,47 @@ final class WorkerThreads {
             try {
                 task.run();
             } catch (Throwable error) {
-                fatal.compareAndSet(null, error);
-                ended.countDown();
+                // After the end, each task fails by its interrupt.
+                if (ended.getCount() > 0) {
+                    fatal.compareAndSet(null, error);
+                    ended.countDown();
+                }
             }
         });
     }
 
     private void receive() throws InterruptedException {
-        try {
-            while (!isStopping.get()) {
-                poll();
-                awaitHoldingAtMost(concurrency - 1);
+        for (int count = places.awaitAndReserve(); count > 0; count = places.awaitAndReserve()) {
+            List<Delivery> deliveries = List.of();
+            try {
+                deliveries = channel.receive(count, isStopping::get);
+            } catch (Refused refusal) {
+                fatal.compareAndSet(null, refusal);
+                isStopping.set(true);
             }
-        } catch (Refused refusal) {
-            fatal.compareAndSet(null, refusal);
+            begin(places.refill(count, List.of(), deliveries));
         }
-        awaitHoldingAtMost(0);
+        places.awaitNoJobs();
+        channel.reportUnansweredPolls();
         ended.countDown();
     }
 
-    private void poll() throws Refused {
-        isPolling = true;
-        try {
-            for (Delivery delivery : channel.receive(concurrency - held.size(), isStopping::get)) {
-                held.add(delivery.lease());
-                start(() -> handle(delivery));
-            }
-        } finally {
-            isPolling = false;
+    private void begin(Places.Arrivals arrivals) {
+        for (Job job : arrivals.wanted()) {
+            start(() -> handle(job));
+        }
+        for (Job job : arrivals.unwanted()) {
+            succeeded.add(new Settlement(job, Settlement.Action.RETURN, null));
         }
     }
 
-    private synchronized void awaitHoldingAtMost(int count) throws InterruptedException {
-        while (held.size() > count) {
-            wait();
-        }
-    }
-
-    private synchronized void release(List<Settlement> settlements) {
-        settlements.forEach(settlement -> held.remove(settlement.delivery().lease()));
-        notifyAll();
-    }
-
-    private void handle(Delivery delivery) {
-        if (isStopping.get()) {
-            succeeded.add(new Settlement(delivery, "return", null));
-            return;
-        }
-        try {
-            runHandler(delivery);
-            succeeded.add(new Settlement(delivery, "finish", null));
-        } catch (Bury bury) {
-            failed.add(new Settlement(delivery, "bury", bury));
-        } catch (Retry retry) {
-            failed.add(new Settlement(delivery, "retry", retry));
-        } catch (Throwable error) {
-            Log.error(error, "the handler failed on message %s of %s", delivery.id(), channel.topic());
-            failed.add(new Settlement(delivery, "retry", error));
-        }
-    }
-
-    private void runHandler(Delivery delivery) throws Exception {
-        Tracing.Active span = tracing.processing(channel.topic(), channel.name(), delivery);
-        handling.add(Thread.currentThread());
-        try {
-            handler.handle(delivery);
-        } catch (Throwable error) {
-            span.fail(error);
-            throw error;
-        } finally {
-            handling.remove(Thread.currentThread());
-            span.end();
+    private void handle(Job job) {
+        Settlement settlement = runner.run(job);
+        places.noteEnded(settlement);
+        if (settlement.action() == Settlement.Action.FINISH) {
+            succeeded.add(settlement);
+        } else {
+            failed.add(settlement);
         }
     }
 
@@ -171,19 +160,51 @@ final class WorkerThreads {
             List<Settlement> settlements = new ArrayList<>();
             settlements.add(ready.take());
             ready.drainTo(settlements, Channel.ITEMS_MAX - 1);
-            channel.settle(settlements);
-            release(settlements);
+            if (!finishAndReceive(settlements)) {
+                channel.settle(settlements);
+                places.release(settlements);
+            }
         }
+    }
+
+    /** A busy worker needs only this request. Returns whether it has settled the jobs. */
+    private boolean finishAndReceive(List<Settlement> settlements) {
+        boolean areFinishes = settlements.stream().allMatch(one -> one.action() == Settlement.Action.FINISH);
+        if (!areFinishes || !channel.takesResultsWithPolls() || !places.wantsMany()) {
+            return false;
+        }
+        int reserved = places.reserve(Channel.ITEMS_MAX - settlements.size());
+        Optional<List<Delivery>> deliveries = channel.settleAndReceive(settlements, settlements.size() + reserved);
+        List<Settlement> settled = deliveries.isPresent() ? settlements : List.of();
+        begin(places.refill(reserved, settled, deliveries.orElse(List.of())));
+        return deliveries.isPresent();
     }
 
     private void extend() throws InterruptedException {
         while (true) {
             Thread.sleep(CHECK_MS);
-            long now = Time.now();
-            List<Lease> due = held.stream().filter(lease -> lease.extendAt <= now).toList();
+            List<Lease> due = places.jobs().stream().filter(Job::isExtensionDue).map(Job::lease).toList();
             for (int first = 0; first < due.size(); first += Channel.ITEMS_MAX) {
                 channel.extend(due.subList(first, Math.min(due.size(), first + Channel.ITEMS_MAX)));
             }
         }
+    }
+
+    /** Apart from the extensions, which can wait for a node. */
+    private void watchHandlers() throws InterruptedException {
+        while (!places.areAllOverdueFor(settings.leaseMs())) {
+            Thread.sleep(CHECK_MS);
+            for (Job job : places.jobs()) {
+                String id = job.delivery().id();
+                if (job.cancelAfter(settings.handlerTimeoutMs())) {
+                    Log.warning("the handler of message %s of %s is overdue, and is interrupted", id, settings.topic());
+                }
+                if (job.takeLossReport()) {
+                    Log.warning("lost the lease of message %s of %s while its handler runs", id, settings.topic());
+                }
+            }
+        }
+        throw new Stuck("all handlers of %s/%s are overdue, and have not ended within one lease"
+                .formatted(settings.topic(), settings.channel()));
     }
 }

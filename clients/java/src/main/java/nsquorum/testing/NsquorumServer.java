@@ -12,7 +12,9 @@ import java.util.Objects;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 import nsquorum.Client;
+import org.junit.jupiter.api.extension.AfterAllCallback;
 import org.junit.jupiter.api.extension.AfterEachCallback;
+import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
 
@@ -20,10 +22,13 @@ import org.junit.jupiter.api.extension.ExtensionContext;
  * A JUnit 5 extension that starts a real node for each test, in a new directory and on free ports. It finds the
  * program on PATH, or in NSQUORUM_BIN. Put it into an instance field with {@code @RegisterExtension}.
  */
-public final class NsquorumServer implements BeforeEachCallback, AfterEachCallback {
+public final class NsquorumServer implements BeforeAllCallback, BeforeEachCallback, AfterEachCallback, AfterAllCallback {
     private static final Duration PATIENCE = Duration.ofSeconds(60);
 
     private final Path topics;
+    private boolean isPerClass;
+    // The class for which the node runs. JUnit also calls the extension for its nested classes.
+    private ExtensionContext owner;
     private Path folder;
     private Process node;
     private String url;
@@ -37,6 +42,12 @@ public final class NsquorumServer implements BeforeEachCallback, AfterEachCallba
     /** Each node begins with the topics of this file, as after {@code nsquorum apply}. */
     public NsquorumServer(Path topics) {
         this.topics = topics;
+    }
+
+    /** Lets all tests of a class share one node, as a Spring context needs it. The field must be static. */
+    public NsquorumServer perClass() {
+        isPerClass = true;
+        return this;
     }
 
     /** The node's HTTP address. */
@@ -70,7 +81,38 @@ public final class NsquorumServer implements BeforeEachCallback, AfterEachCallba
     }
 
     @Override
+    public void beforeAll(ExtensionContext context) throws IOException, InterruptedException {
+        if (isPerClass && owner == null) {
+            owner = context;
+            startNode();
+        }
+    }
+
+    @Override
     public void beforeEach(ExtensionContext context) throws IOException, InterruptedException {
+        if (!isPerClass) {
+            startNode();
+        } else if (owner == null) {
+            throw new IllegalStateException("perClass() needs a static field");
+        }
+    }
+
+    @Override
+    public void afterEach(ExtensionContext context) throws IOException {
+        if (!isPerClass) {
+            removeNode();
+        }
+    }
+
+    @Override
+    public void afterAll(ExtensionContext context) throws IOException {
+        if (context == owner) {
+            owner = null;
+            removeNode();
+        }
+    }
+
+    private void startNode() throws IOException, InterruptedException {
         folder = Files.createTempDirectory("nsquorum-");
         Path ports = folder.resolve("ports.json");
         Path log = folder.resolve("log");
@@ -97,9 +139,8 @@ public final class NsquorumServer implements BeforeEachCallback, AfterEachCallba
         }
     }
 
-    /** JUnit also calls this after a failed start. */
-    @Override
-    public synchronized void afterEach(ExtensionContext context) throws IOException {
+    /** Also runs after a failed start. */
+    private synchronized void removeNode() throws IOException {
         url = null;
         if (client != null) {
             client.close();

@@ -1,0 +1,73 @@
+package nsquorum;
+
+import java.util.HashSet;
+import java.util.Optional;
+import java.util.Set;
+
+/** What a worker learns from the attempts of its requests: its health, and the polls that got no answer. */
+final class Contact implements Caller {
+    private final WorkerSettings settings;
+    private final int nodeCount;
+    private final UnansweredPolls unanswered = new UnansweredPolls();
+    private final Set<Node> failingSinceAnswer = new HashSet<>();
+    private Health.State state = Health.State.STARTING;
+    private Throwable lastError;
+    private boolean hasBeenServed;
+
+    Contact(WorkerSettings settings, int nodeCount) {
+        this.settings = settings;
+        this.nodeCount = nodeCount;
+    }
+
+    synchronized Health health() {
+        return new Health(state, Optional.ofNullable(lastError));
+    }
+
+    boolean hasUnansweredPolls() {
+        return !unanswered.isEmpty();
+    }
+
+    @Override
+    public Request prepare(Request request) {
+        return unanswered.label(request);
+    }
+
+    @Override
+    public synchronized void answered(Request sent) {
+        unanswered.noteAnswered(sent);
+        failingSinceAnswer.clear();
+        hasBeenServed = true;
+        state = Health.State.WORKING;
+    }
+
+    @Override
+    public synchronized void failed(Request sent, Node node, Failure failure) {
+        boolean isUnknown = failure.kind == Failure.Kind.UNKNOWN;
+        if (isUnknown) {
+            unanswered.noteUnanswered(sent);
+        }
+        if (failure.kind == Failure.Kind.REFUSED) {
+            return;
+        }
+        failingSinceAnswer.add(node);
+        if (failure.kind != Failure.Kind.DENIED) {
+            lastError = new Unavailable(failure.code, failure.detail(node, sent), isUnknown);
+            if (failingSinceAnswer.size() == nodeCount) {
+                state = Health.State.UNREACHABLE;
+            }
+        }
+    }
+
+    /** A denial before the first answer is probably a mistake in the settings, which should end the worker. */
+    @Override
+    public synchronized boolean outlasts(Refused denial) {
+        boolean keepsTrying = settings.isPatient() && hasBeenServed;
+        if (keepsTrying && state != Health.State.DENIED) {
+            Log.warning("the worker of %s/%s is denied, and keeps trying: %s",
+                    settings.topic(), settings.channel(), denial.getMessage());
+        }
+        state = Health.State.DENIED;
+        lastError = denial;
+        return keepsTrying;
+    }
+}

@@ -1,0 +1,48 @@
+package nsquorum;
+
+import java.util.concurrent.TimeoutException;
+
+/** Runs a worker's handler in a span, and turns the way it ends into a settlement. */
+record HandlerRunner(WorkerSettings settings, Tracing tracing, Handler handler) {
+    Settlement run(Job job) {
+        try {
+            runInSpan(job);
+            return new Settlement(job, Settlement.Action.FINISH, null);
+        } catch (Bury bury) {
+            return new Settlement(job, Settlement.Action.BURY, bury);
+        } catch (Retry retry) {
+            return new Settlement(job, Settlement.Action.RETRY, retry);
+        } catch (Throwable error) {
+            Log.error(error, "the handler failed on message %s of %s", job.delivery().id(), settings.topic());
+            return new Settlement(job, Settlement.Action.RETRY, error);
+        }
+    }
+
+    private void runInSpan(Job job) throws Exception {
+        Tracing.Active span = tracing.processing(settings.topic(), settings.channel(), job.delivery());
+        try {
+            span.server(job.delivery().node());
+            runHandler(job);
+        } catch (Throwable error) {
+            span.fail(error, error.getClass().getName());
+            throw error;
+        } finally {
+            span.end();
+        }
+    }
+
+    private void runHandler(Job job) throws Exception {
+        job.begin();
+        try {
+            handler.handle(job.delivery());
+        } finally {
+            job.end();
+            // An interrupt that the handler has left must not reach a logger or an exporter of spans.
+            Thread.interrupted();
+        }
+        // A handler that was interrupted may have skipped its work.
+        if (job.isOverdue()) {
+            throw new TimeoutException("the handler ran longer than " + settings.handlerTimeoutMs() + " ms");
+        }
+    }
+}

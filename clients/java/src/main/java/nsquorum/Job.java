@@ -1,0 +1,95 @@
+package nsquorum;
+
+/** A message that has one of a worker's places, from its arrival until it is settled. */
+final class Job {
+    private final Delivery delivery;
+    private Thread thread;
+    private long beganAt;
+    private long overdueSince = Time.NEVER;
+    private boolean hasEnded;
+    private boolean isLossReported;
+
+    Job(Delivery delivery) {
+        this.delivery = delivery;
+    }
+
+    Delivery delivery() {
+        return delivery;
+    }
+
+    Lease lease() {
+        return delivery.lease().get();
+    }
+
+    /** The handler begins in the current thread. */
+    synchronized void begin() {
+        thread = Thread.currentThread();
+        beganAt = Time.now();
+    }
+
+    /** The handler has ended, or will not run. After this, the job interrupts no thread and adopts no lease. */
+    synchronized void end() {
+        thread = null;
+        hasEnded = true;
+    }
+
+    /** Takes over the lease of a repeated delivery, and returns whether the running handler serves for both. */
+    synchronized boolean adopt(Delivery repeated) {
+        if (hasEnded || isOverdue() || !delivery.isSameMessage(repeated)) {
+            return false;
+        }
+        delivery.lease().set(repeated.lease().get());
+        return true;
+    }
+
+    /** Interrupts a handler that has run for so long, and returns whether this call did. */
+    synchronized boolean cancelAfter(long timeoutMs) {
+        if (thread == null || isOverdue() || Time.now() - beganAt < timeoutMs) {
+            return false;
+        }
+        overdueSince = Time.now();
+        thread.interrupt();
+        return true;
+    }
+
+    synchronized boolean isOverdue() {
+        return overdueSince != Time.NEVER;
+    }
+
+    /** Whether the handler still runs, so long after it was interrupted. */
+    synchronized boolean isOverdueFor(long durationMs) {
+        return !hasEnded && isOverdue() && Time.now() - overdueSince >= durationMs;
+    }
+
+    synchronized boolean isExtensionDue() {
+        return !isOverdue() && lease().isExtensionDue();
+    }
+
+    /** Whether the handler still runs, although the message may go to another worker. */
+    synchronized boolean runsWithoutLease() {
+        // No node is asked about the lease of an overdue handler, so only the clock tells.
+        return !hasEnded && (isOverdue() ? lease().mayBeLost() : lease().isLost());
+    }
+
+    /** Returns true once, when the running handler has lost its lease. */
+    synchronized boolean takeLossReport() {
+        if (isLossReported || !runsWithoutLease()) {
+            return false;
+        }
+        isLossReported = true;
+        return true;
+    }
+
+    /** Whether the handler has called {@code System.exit}. */
+    synchronized boolean isExiting() {
+        if (thread == null) {
+            return false;
+        }
+        for (StackTraceElement frame : thread.getStackTrace()) {
+            if (frame.getClassName().equals("java.lang.Runtime") && frame.getMethodName().equals("exit")) {
+                return true;
+            }
+        }
+        return false;
+    }
+}

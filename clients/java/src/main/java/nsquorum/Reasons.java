@@ -1,0 +1,63 @@
+package nsquorum;
+
+import java.nio.ByteBuffer;
+import java.nio.CharBuffer;
+import java.nio.charset.CodingErrorAction;
+import java.nio.charset.StandardCharsets;
+import java.util.Objects;
+
+/** Turns what a handler threw into the reason that operators see. */
+final class Reasons {
+    // What a node keeps of a reason.
+    private static final int BYTES_MAX = 255;
+    // Causes can form a circle.
+    private static final int CAUSES_MAX = 100;
+
+    private Reasons() {}
+
+    /** The error's text, or else its type. */
+    static String plain(Throwable error) {
+        if (text(error).isEmpty() && !(error instanceof Retry)) {
+            return error.getClass().getSimpleName();
+        }
+        // The node cuts it to its bytes.
+        return text(error).substring(0, Math.min(text(error).length(), BYTES_MAX));
+    }
+
+    /** The type and text of the error and of its root cause. Each of the two can claim half of the room. */
+    static String typed(Throwable error) {
+        Throwable root = error;
+        for (int depth = 0; depth < CAUSES_MAX && root.getCause() != null; depth++) {
+            root = root.getCause();
+        }
+        if (root == error) {
+            return cut(describe(error), BYTES_MAX);
+        }
+        String ending = "; caused by " + describe(root);
+        String beginning = cut(describe(error), Math.max(BYTES_MAX / 2, BYTES_MAX - byteCount(ending)));
+        return cut(beginning + ending, BYTES_MAX);
+    }
+
+    private static String describe(Throwable error) {
+        Class<?> type = error.getClass();
+        String name = type.isAnonymousClass() ? type.getName() : type.getSimpleName();
+        return text(error).isEmpty() ? name : name + ": " + text(error);
+    }
+
+    private static String text(Throwable error) {
+        return Objects.requireNonNullElse(error.getMessage(), "").strip();
+    }
+
+    private static int byteCount(String text) {
+        return text.getBytes(StandardCharsets.UTF_8).length;
+    }
+
+    /** Cuts between characters. */
+    private static String cut(String text, int bytesMax) {
+        ByteBuffer bytes = ByteBuffer.allocate(bytesMax);
+        StandardCharsets.UTF_8.newEncoder()
+                .onMalformedInput(CodingErrorAction.REPLACE)
+                .encode(CharBuffer.wrap(text), bytes, true);
+        return new String(bytes.array(), 0, bytes.position(), StandardCharsets.UTF_8);
+    }
+}
