@@ -6,6 +6,7 @@ import inspect
 import json
 import os
 import queue
+import socket
 import sys
 import threading
 import uuid
@@ -28,6 +29,9 @@ import nsquorum  # noqa: E402
 
 objects = {}
 verdicts = {}
+cancelled_deliveries = set()
+addresses_of = {}
+system_getaddrinfo = socket.getaddrinfo
 output = threading.Lock()
 loop = asyncio.new_event_loop()
 for_main_thread = queue.Queue()
@@ -42,7 +46,13 @@ def result_of(value):
     return asyncio.run_coroutine_threadsafe(value, loop).result() if inspect.isawaitable(value) else value
 
 
-def connect(name, **settings):
+def getaddrinfo(host, *arguments, **options):
+    addresses = addresses_of.get(host, [host])
+    return [row for address in addresses for row in system_getaddrinfo(address, *arguments, **options)]
+
+
+def connect(name, names=None, **settings):
+    addresses_of.update(names or {})
     objects[name] = (nsquorum.AsyncClient if IS_ASYNC else nsquorum.Client)(**settings)
 
 
@@ -55,7 +65,7 @@ def publish_batch(client, topic, bodies, **options):
     return dataclasses.asdict(result_of(objects[client].publish_batch(topic, bodies, **options)))
 
 
-def work(client, name, topic, channel, in_main_thread=False, **options):
+def make_worker(client, name, topic, channel, handler=None, **options):
     def announce(message):
         if "traced" in sys.argv:
             trace.get_tracer("driver").start_span("book").end()
@@ -63,25 +73,68 @@ def work(client, name, topic, channel, in_main_thread=False, **options):
         objects[delivery] = message
         verdicts[delivery] = Future()
         fields = {field: getattr(message, field) for field in ("id", "attempts", "headers", "dedup_key", "order_key")}
-        say(name, delivery=delivery, body=message.body.decode("latin-1"), **fields)
-        return verdicts[delivery]
+        timestamp = int(message.timestamp.timestamp() * 1000)
+        say(name, delivery=delivery, body=message.body.decode("latin-1"), timestamp=timestamp, **fields)
+        return delivery
 
     def handle(message):
-        obey(**announce(message).result())
+        obey(**verdicts[announce(message)].result())
 
     async def handle_async(message):
-        obey(**await asyncio.wrap_future(announce(message)))
+        delivery = announce(message)
+        verdict = asyncio.wrap_future(verdicts[delivery])
+        while not verdict.done():
+            try:
+                await asyncio.shield(verdict)
+            except asyncio.CancelledError:
+                cancelled_deliveries.add(delivery)
+        obey(**verdict.result())
 
-    worker = objects[client].worker(topic, channel, handle_async if IS_ASYNC else handle, **options)
-    objects[name] = worker
+    def handle_plainly(message):
+        announce(message)
+
+    function = handle
+    if IS_ASYNC:
+        function = handle_plainly if handler == "plain" else handle_async
+    objects[name] = objects[client].worker(topic, channel, function, **options)
+    return objects[name]
+
+
+def work(in_main_thread=False, **arguments):
+    worker = make_worker(**arguments)
     if in_main_thread:
         for_main_thread.put(worker)
     else:
         result_of(worker.run())
 
 
-def obey(action, reason="", delay=None):
+def start(**arguments):
+    worker = make_worker(**arguments)
+
+    async def start_on_loop():
+        worker.start()
+
+    if IS_ASYNC:
+        result_of(start_on_loop())
+    else:
+        worker.start()
+
+
+def close(name, timeout):
+    result_of(objects[name].close(timeout))
+
+
+def health(name):
+    found = objects[name].health()
+    return {"state": found.state, "last_error": found.last_error and str(found.last_error)}
+
+
+def obey(action, reason="", delay=None, cause=None):
     match action:
+        case "fail" if cause:
+            middle = RuntimeError("middle")
+            middle.__cause__ = KeyError(cause)
+            raise ValueError(reason) from middle
         case "fail":
             raise ValueError(reason)
         case "retry":
@@ -100,6 +153,14 @@ def lease(delivery):
     return {"is_lost": objects[delivery].is_lease_lost}
 
 
+def header(delivery, name):
+    return {"value": objects[delivery].headers.get(name)}
+
+
+def cancelled(delivery):
+    return {"is_cancelled": delivery in cancelled_deliveries}
+
+
 def stop(name):
     objects[name].stop()
 
@@ -113,6 +174,9 @@ def spans():
                 "id": f"{span.context.span_id:016x}",
                 "parent": f"{span.parent.span_id if span.parent else 0:016x}",
                 "has_failed": not span.status.is_ok,
+                "kind": span.kind.name.lower(),
+                "attributes": dict(span.attributes),
+                "links": [f"{link.context.span_id:016x}" for link in span.links],
             }
             for span in exporter.get_finished_spans()
         ]
@@ -126,6 +190,8 @@ def carry_out(to, do, **arguments):
         say(to, outcome="refused", code=error.code, detail=error.detail)
     except nsquorum.Unavailable as error:
         say(to, outcome="unknown" if error.may_be_stored else "not stored", code=error.code, detail=error.detail)
+    except nsquorum.Stuck:
+        say(to, outcome="stuck")
     except Exception as error:
         say(to, outcome="error", detail=repr(error))
 
@@ -136,6 +202,7 @@ def read_commands():
     os._exit(0)
 
 
+socket.getaddrinfo = getaddrinfo
 threading.Thread(target=loop.run_forever, daemon=True).start()
 threading.Thread(target=read_commands, daemon=True).start()
 if IS_ASYNC:

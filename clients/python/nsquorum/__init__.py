@@ -1,8 +1,9 @@
 """A producer and a worker for the nsquorum message queue. Begin with `Client` or `AsyncClient`."""
 
 from ._client import AsyncClient, Client
+from ._health import Health
 from ._message import Bury, Message, Retry
-from ._outcomes import Error, Published, PublishedBatch, Refused, Unavailable
+from ._outcomes import Error, Published, PublishedBatch, Refused, Stuck, Unavailable
 from ._worker import AsyncWorker, Worker
 
 __all__ = [
@@ -11,11 +12,13 @@ __all__ = [
     "Bury",
     "Client",
     "Error",
+    "Health",
     "Message",
     "Published",
     "PublishedBatch",
     "Refused",
     "Retry",
+    "Stuck",
     "Unavailable",
     "Worker",
 ]

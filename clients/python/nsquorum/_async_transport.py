@@ -1,45 +1,12 @@
 """Carries steps out in an event loop."""
 
 import asyncio
-import sys
 import time
 
-from ._http import READ_BYTES, NoResponse, Response, ResponseReader, Send, Sleep, Steps, T
+from ._async_connection import Connection, connect, timeout
+from ._http import NoResponse, Response, Send, Sleep, Steps, T
 from ._outcomes import Unavailable
 from ._pool import CONNECTIONS_MAX, Pool
-
-# Not `wait_for`, which can swallow a cancellation before Python 3.12.
-if sys.version_info >= (3, 11):
-    from asyncio import timeout
-else:
-    from async_timeout import timeout
-
-
-class Connection:
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self.idle_since = 0.0
-        self._loop = asyncio.get_running_loop()
-        self._reader = reader
-        self._writer = writer
-        self._responses = ResponseReader()
-
-    def is_open(self) -> bool:
-        return self._loop is asyncio.get_running_loop() and not self._reader.at_eof() and not self._writer.is_closing()
-
-    async def exchange(self, send: Send) -> Response:
-        self._writer.write(send.data)
-        while True:
-            if response := self._responses.feed(await self._reader.read(READ_BYTES)):
-                return response
-
-    def close(self) -> None:
-        if not self._loop.is_closed():
-            self._writer.transport.abort()
-
-
-async def connect(send: Send) -> Connection:
-    async with timeout(send.deadline - time.monotonic()):
-        return Connection(*await asyncio.open_connection(send.node.host, send.node.port, ssl=send.node.tls))
 
 
 class AsyncTransport:
@@ -82,10 +49,11 @@ class AsyncTransport:
             return NoResponse(error, was_sent=False)
         response = None
         try:
-            async with timeout(send.deadline - time.monotonic()):
-                response = await connection.exchange(send)
+            response = await connection.exchange(send)
             return response
-        except (OSError, asyncio.TimeoutError) as error:
+        except OSError as error:
+            if isinstance(error, TimeoutError):
+                send.node.addresses.note_silence(connection.address)
             return NoResponse(error, was_sent=True)
         finally:
             if response and response.keeps_connection:

@@ -6,40 +6,68 @@ import select
 import socket
 import ssl
 import time
+from collections.abc import Iterator
 
-from ._http import READ_BYTES, NoResponse, Response, ResponseReader, Send, Sleep, Steps, T
+from ._http import NoResponse, Response, ResponseReader, Send, Sleep, Steps, T
 from ._pool import Pool
 from ._settings import Node
 
+READ_BYTES = 64 << 10
+WRITE_BYTES = 256 << 10
+# A timeout of 0 would make the socket non-blocking. This one still reads what has arrived.
+LAST_LOOK_S = 0.001
+
 
 def time_left(deadline: float) -> float:
-    # A timeout of 0 would make the socket non-blocking.
     left = deadline - time.monotonic()
     if left <= 0:
         raise TimeoutError("timed out")
     return left
 
 
-def connect(node: Node, deadline: float) -> socket.socket:
+@contextlib.contextmanager
+def noting_silence(node: Node, address: str) -> Iterator[None]:
+    try:
+        yield
+    except TimeoutError:
+        node.addresses.note_silence(address)
+        raise
+
+
+def connect(send: Send) -> "Connection":
     """The addresses of a name share the time, whereas `create_connection` would give all of it to each."""
-    hosts = [str(address[0]) for *_, address in socket.getaddrinfo(node.host, node.port, type=socket.SOCK_STREAM)]
-    for host in hosts[:-1]:
+    node = send.node
+    deadline = send.connect_deadline()
+    found = socket.getaddrinfo(node.host, node.port, type=socket.SOCK_STREAM)
+    addresses = node.addresses.in_order([str(address[0]) for *_, address in found])
+    for address in addresses[:-1]:
         with contextlib.suppress(OSError):
-            return socket.create_connection((host, node.port), time_left(deadline) / len(hosts))
-    return socket.create_connection((hosts[-1], node.port), time_left(deadline))
+            tcp = connect_tcp(node, address, time_left(deadline) / len(addresses))
+            break
+    else:
+        address = addresses[-1]
+        tcp = connect_tcp(node, address, time_left(deadline))
+    with noting_silence(node, address):
+        return Connection(node, address, tcp, deadline)
+
+
+def connect_tcp(node: Node, address: str, limit_s: float) -> socket.socket:
+    with noting_silence(node, address):
+        return socket.create_connection((address, node.port), limit_s)
 
 
 class Connection:
-    def __init__(self, node: Node, deadline: float) -> None:
+    def __init__(self, node: Node, address: str, tcp: socket.socket, deadline: float) -> None:
+        self.address = address
         self.idle_since = 0.0
         self._process = os.getpid()
         self._responses = ResponseReader()
-        self._socket = connect(node, deadline)
+        self._socket = tcp
         try:
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if node.tls:
                 self._socket.settimeout(time_left(deadline))
-                self._socket = node.tls.wrap_socket(self._socket, server_hostname=node.host)
+                self._socket = node.tls.context().wrap_socket(self._socket, server_hostname=node.host)
         except BaseException:
             self.close()
             raise
@@ -60,10 +88,11 @@ class Connection:
         # A node that refuses an oversized body answers and closes without reading it.
         with contextlib.suppress(ConnectionError, ssl.SSLEOFError):
             while unsent:
-                self._socket.settimeout(time_left(send.deadline))
-                unsent = unsent[self._socket.send(unsent) :]
+                self._socket.settimeout(min(send.silence_s, time_left(send.deadline)))
+                # TLS returns only when it has sent all that it was given.
+                unsent = unsent[self._socket.send(unsent[:WRITE_BYTES]) :]
         while True:
-            self._socket.settimeout(time_left(send.deadline))
+            self._socket.settimeout(min(send.silence_s, max(send.deadline - time.monotonic(), LAST_LOOK_S)))
             if response := self._responses.feed(self._socket.recv(READ_BYTES)):
                 return response
 
@@ -92,12 +121,13 @@ class BlockingTransport:
 
     def _send(self, send: Send) -> Response | NoResponse:
         try:
-            connection = self._pool.take(send.node) or Connection(send.node, send.deadline)
+            connection = self._pool.take(send.node) or connect(send)
         except OSError as error:
             return NoResponse(error, was_sent=False)
         response = None
         try:
-            response = connection.exchange(send)
+            with noting_silence(send.node, connection.address):
+                response = connection.exchange(send)
             return response
         except OSError as error:
             return NoResponse(error, was_sent=True)

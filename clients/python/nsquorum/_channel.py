@@ -1,6 +1,7 @@
 """The requests of a worker."""
 
 import base64
+import contextlib
 import json
 import logging
 import math
@@ -9,72 +10,114 @@ import secrets
 import socket
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
+from datetime import datetime
+from typing import Any
 
 from ._durations import milliseconds
+from ._health import Contact
 from ._http import Request, Response, Steps
+from ._job import Settlement
 from ._message import Lease, Message
 from ._outcomes import Error, Refused, Unavailable
+from ._polls import Polls
+from ._reasons import REASON_BYTES_MAX, cut
 from ._retries import Budget, Call, Cluster
 
 log = logging.getLogger("nsquorum")
 
 ITEMS_MAX = 100
-REASON_LENGTH_MAX = 255
 # A stop waits for the poll's answer, because messages on their way to a closed connection would lose an attempt.
 POLL_S = 2
 SETTLE_TIMEOUT_S = 60
+LAST_REPORT_TIMEOUT_S = 1
 EXTENSIONS_PER_LEASE = 3
+# After a failed extension.
+EXTENSION_PAUSE_S = 1
+# Without a schedule, a failing message comes again at once.
+ADVISED_SETTINGS = "http_receive=on max_attempts=8 retry=10s,1m,1h"
 
-
-@dataclass
-class Settlement:
-    message: Message
-    action: str
-    reason: str = ""
-    delay_s: float | None = None
+Items = list[dict[str, str]]
 
 
 class Channel:
-    def __init__(self, cluster: Cluster, topic: str, name: str, lease_s: float, client_id: str | None) -> None:
+    def __init__(
+        self, cluster: Cluster, topic: str, name: str, lease_s: float, client_id: str | None, is_patient: bool
+    ) -> None:
         if lease_s < 1:
             raise ValueError(f"lease must be at least 1 second, not {lease_s}")
+        self.cluster = cluster
         self.topic = topic
         self.name = name
-        self._cluster = cluster
+        self.full_name = f"{topic}/{name}"
+        self.lease_s = lease_s
+        self.contact = Contact(self.full_name, len(cluster.nodes), is_patient)
+        # Whether the latest poll's leases are in the log. Only such a node takes results together with a poll.
+        self.is_durable = False
         # Not the client's budget: failing publishes must not cost a lease.
         self._budget = Budget()
-        self._lease_s = lease_s
+        self._polls = Polls()
         self._lease_text = f"{milliseconds(lease_s)}ms"
+        self._extension_interval_s = lease_s / EXTENSIONS_PER_LEASE
         self._client_id = client_id or f"{socket.gethostname()}-{os.getpid()}-{secrets.token_hex(3)}"
         self._query = {"topic": topic, "channel": name}
 
-    def receive(self, count: int, is_stopping: Callable[[], bool]) -> Steps[list[Message]]:
-        """Outlasts any outage, until the worker stops."""
-        query = self._query | {
-            "count": str(min(count, ITEMS_MAX)),
+    def _call(self, timeout_s: float) -> Call:
+        return Call(self.cluster, self._budget, time.monotonic() + timeout_s, polls=self._polls, contact=self.contact)
+
+    def _poll_query(self, count: int) -> dict[str, str]:
+        return self._query | {
+            "count": str(count),
             "wait": f"{POLL_S}s",
             "lease": self._lease_text,
             "client_id": self._client_id,
         }
-        call = Call(self._cluster, self._budget, math.inf, is_stopping)
+
+    def receive(self, count: int, is_stopping: Callable[[], bool]) -> Steps[list[Message]]:
+        """Outlasts any outage, until the worker stops."""
+        call = replace(self._call(math.inf), is_cancelled=is_stopping)
+        request = Request("POST", "/receive", self._poll_query(count), wait_s=POLL_S)
         try:
-            return (yield from call.ask(Request("POST", "/receive", query, wait_s=POLL_S), self._read_messages))
+            return (yield from call.ask(request, lambda response: self._read_poll(json.loads(response.body), call)))
         except Unavailable:
             return []
         except Refused as refusal:
             raise Refused(refusal.code, refusal.detail + self._advice(refusal.code)) from None
 
+    def finish_and_receive(self, settlements: list[Settlement], count: int) -> Steps[list[Message]]:
+        """Does not wait for messages. If its one try fails, it only settles."""
+        items = [item_of(settlement) for settlement in settlements]
+        call = replace(self._call(SETTLE_TIMEOUT_S), tries_max=1)
+
+        def read(response: Response) -> list[Message]:
+            answer = json.loads(response.body)
+            grants = self._read_grants(answer, items)
+            messages = self._read_poll(answer, call)
+            self._warn_of_lost(settlements, grants)
+            return messages
+
+        try:
+            return (yield from call.ask(Request("POST", "/receive", self._poll_query(count), body_of(items)), read))
+        except Error:
+            self.is_durable = False
+        yield from self.settle(settlements)
+        return []
+
     def _advice(self, code: str) -> str:
-        if code in ("HTTP_RECEIVE_OFF", "CHANNEL_NOT_FOUND", "TOPIC_NOT_FOUND"):
-            return f". Run: nsquorum channel set {self.topic} {self.name} http_receive=on"
+        command = f"nsquorum channel set {self.topic} {self.name} {ADVISED_SETTINGS}"
+        if code == "HTTP_RECEIVE_OFF":
+            return f". Run this, but keep any max_attempts and retry that the channel has: {command}"
+        if code in ("CHANNEL_NOT_FOUND", "TOPIC_NOT_FOUND"):
+            return f". Check the spelling with `nsquorum channel list`. If the channel is new, run: {command}"
         if code in ("MISSING_RIGHT", "ROLE_TOO_LOW", "AUTH_REQUIRED", "UNKNOWN_TOKEN"):
-            return f". Use a token from: nsquorum token new NAME --consume {self.topic}/{self.name}"
+            return f". Use a token from: nsquorum token new NAME --consume {self.full_name}"
         return ""
 
-    def _read_messages(self, response: Response) -> list[Message]:
+    def _read_poll(self, answer: Any, call: Call) -> list[Message]:
         now = time.monotonic()
-        return [
+        # The answer may have waited for a blocked event loop, while its leases ran.
+        extend_at = min(now, call.tried_at + POLL_S) + self._extension_interval_s
+        messages = [
             Message(
                 body=base64.b64decode(item["body"]),
                 id=item["id"],
@@ -82,25 +125,31 @@ class Channel:
                 headers=item.get("headers", {}),
                 dedup_key=item.get("dedup_key"),
                 order_key=item.get("order_key"),
-                _lease=Lease(item["receipt"], now + self._lease_s, now + self._lease_s / EXTENSIONS_PER_LEASE),
+                timestamp=read_timestamp(item["timestamp"]),
+                _lease=Lease(item["receipt"], now + self.lease_s, extend_at),
             )
-            for item in json.loads(response.body)["messages"]
+            for item in answer["messages"]
         ]
+        self.is_durable = answer.get("durable") is True
+        return messages
 
     def extend(self, leases: list[Lease]) -> Steps[None]:
+        """A lease stays due until a node answers for it, even past its end: a new leader holds it anew."""
         items = [{"receipt": lease.receipt, "action": "extend", "lease": self._lease_text} for lease in leases]
         asked_at = time.monotonic()
-        for lease in leases:
-            lease.extend_at = asked_at + self._lease_s / EXTENSIONS_PER_LEASE
         try:
-            grants = yield from self._post(items, self._lease_s / EXTENSIONS_PER_LEASE)
+            grants = yield from self._post(items, self._extension_interval_s)
         except Error as error:
-            log.warning("cannot extend leases of %s/%s: %s", self.topic, self.name, error)
+            log.warning("cannot extend leases of %s: %s", self.full_name, error)
+            for lease in leases:
+                lease.extend_at = asked_at + min(EXTENSION_PAUSE_S, self._extension_interval_s)
             return
-        for lease, granted_s in zip(leases, grants, strict=True):
+        for lease, item, granted_s in zip(leases, items, grants, strict=True):
+            # A new delivery has replaced the lease meanwhile.
+            if lease.receipt != item["receipt"]:
+                continue
             lease.ends_at = asked_at + granted_s
-            if granted_s == 0:
-                lease.extend_at = math.inf
+            lease.extend_at = asked_at + self._extension_interval_s if granted_s else math.inf
 
     def settle(self, settlements: list[Settlement]) -> Steps[None]:
         first = settlements[0]
@@ -112,37 +161,52 @@ class Channel:
                 for settlement in settlements:
                     yield from self.settle([settlement])
             elif isinstance(error, Refused) and first.action == "bury":
-                log.error("cannot bury message %s of %s, so it is retried: %s", first.message.id, self.topic, error)
+                log.error("cannot bury message %s of %s, so it is retried: %s", first.job.message.id, self.topic, error)
                 yield from self.settle([replace(first, action="retry")])
             else:
                 log.error("cannot settle %d messages of %s, which may repeat: %s", len(settlements), self.topic, error)
             return
+        self._warn_of_lost(settlements, grants)
+
+    def report_unanswered(self) -> Steps[None]:
+        """For a worker that ends. If this fails, the messages of those polls come again when their leases end."""
+        if self._polls.has_unanswered():
+            with contextlib.suppress(Error):
+                yield from self._post([], LAST_REPORT_TIMEOUT_S)
+
+    def _warn_of_lost(self, settlements: list[Settlement], grants: list[float]) -> None:
         for settlement, granted_s in zip(settlements, grants, strict=True):
             if granted_s == 0:
-                log.warning(
-                    "%s of message %s of %s found no lease", settlement.action, settlement.message.id, self.topic
-                )
+                message = settlement.job.message
+                log.warning("%s of message %s of %s found no lease", settlement.action, message.id, self.topic)
 
-    def _post(self, items: list[dict[str, str]], timeout_s: float) -> Steps[list[float]]:
+    def _post(self, items: Items, timeout_s: float) -> Steps[list[float]]:
+        request = Request("POST", "/settle", self._query, body_of(items))
+        return self._call(timeout_s).ask(request, lambda response: self._read_grants(json.loads(response.body), items))
+
+    def _read_grants(self, answer: Any, items: Items) -> list[float]:
         """For each item, the seconds that were granted if it is an extension, and 0 if it is lost."""
+        if len(answer["results"]) != len(items):
+            raise ValueError("the results do not match the items")
+        grants = [self.lease_s if result == "done" else 0 for result in answer["results"]]
+        for shortened in answer.get("cut", []):
+            grants[shortened["item"]] = shortened["seconds"]
+        return grants
 
-        def read(response: Response) -> list[float]:
-            answer = json.loads(response.body)
-            if len(answer["results"]) != len(items):
-                raise ValueError("the results do not match the items")
-            grants = [self._lease_s if result == "done" else 0 for result in answer["results"]]
-            for cut in answer.get("cut", []):
-                grants[cut["item"]] = cut["seconds"]
-            return grants
 
-        request = Request("POST", "/settle", self._query, json.dumps({"items": items}).encode())
-        return Call(self._cluster, self._budget, time.monotonic() + timeout_s).ask(request, read)
+def read_timestamp(text: str) -> datetime:
+    """A node writes UTC with nanoseconds. Python 3.10 reads neither those nor the `Z`."""
+    return datetime.fromisoformat(text[: len("2000-01-01T00:00:00.000000")] + "+00:00")
+
+
+def body_of(items: Items) -> bytes:
+    return json.dumps({"items": items}).encode()
 
 
 def item_of(settlement: Settlement) -> dict[str, str]:
-    item = {"receipt": settlement.message._lease.receipt, "action": settlement.action}
+    item = {"receipt": settlement.job.message._lease.receipt, "action": settlement.action}
     if settlement.reason:
-        item["reason"] = settlement.reason[:REASON_LENGTH_MAX]
+        item["reason"] = cut(settlement.reason, REASON_BYTES_MAX)
     if settlement.delay_s is not None:
         item["delay"] = f"{milliseconds(settlement.delay_s)}ms"
     return item

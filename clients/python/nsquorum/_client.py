@@ -8,16 +8,23 @@ from ._async_transport import AsyncTransport
 from ._blocking_transport import BlockingTransport
 from ._channel import Channel
 from ._durations import Duration, seconds
+from ._handling import Options
 from ._message import Message
 from ._outcomes import Published, PublishedBatch
 from ._publishing import Publisher
 from ._retries import Budget, Call, Cluster
-from ._settings import File, find_nodes
+from ._settings import find_nodes
+from ._tls import File
 from ._worker import AsyncWorker, Worker
 
 LEASE_S = 60
 
 Transport = TypeVar("Transport")
+
+
+def options_of(concurrency: int, patient: bool, typed_reasons: bool, handler_timeout: Duration | None) -> Options:
+    handler_timeout_s = None if handler_timeout is None else seconds("handler_timeout", handler_timeout)
+    return Options(concurrency, patient, typed_reasons, handler_timeout_s)
 
 
 class BaseClient(Generic[Transport]):
@@ -28,6 +35,7 @@ class BaseClient(Generic[Transport]):
         servers: str | Sequence[str] | None = None,
         *,
         token: str | None = None,
+        token_file: File | None = None,
         ca_file: File | None = None,
         cert_file: File | None = None,
         key_file: File | None = None,
@@ -36,9 +44,9 @@ class BaseClient(Generic[Transport]):
         """Connects at the first request. `timeout` bounds a publish with all its retries. Numbers are seconds.
 
         Without `servers`, what is not given comes from NSQUORUM_SERVER, NSQUORUM_TOKEN_FILE, NSQUORUM_TLS_CA,
-        NSQUORUM_TLS_CERT and NSQUORUM_TLS_KEY.
+        NSQUORUM_TLS_CERT and NSQUORUM_TLS_KEY. The token's file is read again after a denial.
         """
-        self._cluster = Cluster(find_nodes(servers, token, ca_file, cert_file, key_file))
+        self._cluster = Cluster(find_nodes(servers, token, token_file, ca_file, cert_file, key_file))
         self._timeout_s = seconds("timeout", timeout)
         self._budget = Budget()
         self._publisher = Publisher()
@@ -93,10 +101,19 @@ class Client(BaseClient[BlockingTransport]):
         concurrency: int = 1,
         lease: Duration = LEASE_S,
         client_id: str | None = None,
+        patient: bool = False,
+        typed_reasons: bool = False,
+        handler_timeout: Duration | None = None,
     ) -> Worker:
-        """Makes a worker, which `run` starts. A handler finishes its message by returning, and fails it by raising."""
-        source = Channel(self._cluster, topic, channel, seconds("lease", lease), client_id)
-        return Worker(source, handler, concurrency)
+        """Makes a worker for `run` or `start`. A handler finishes its message by returning, and fails it by raising.
+
+        A `patient` worker outlasts denials once it has been served, and slows down while its handlers fail.
+        `typed_reasons` adds an exception's type and root cause to the reason.
+        After `handler_timeout` a lease is not extended any more. The handler's thread cannot be cancelled.
+        """
+        source = Channel(self._cluster, topic, channel, seconds("lease", lease), client_id, patient)
+        options = options_of(concurrency, patient, typed_reasons, handler_timeout)
+        return Worker(source, handler, options)
 
     def close(self) -> None:
         """Closes the idle connections. Workers have their own."""
@@ -153,10 +170,19 @@ class AsyncClient(BaseClient[AsyncTransport]):
         concurrency: int = 1,
         lease: Duration = LEASE_S,
         client_id: str | None = None,
+        patient: bool = False,
+        typed_reasons: bool = False,
+        handler_timeout: Duration | None = None,
     ) -> AsyncWorker:
-        """Makes a worker, which `run` starts. A handler finishes its message by returning, and fails it by raising."""
-        source = Channel(self._cluster, topic, channel, seconds("lease", lease), client_id)
-        return AsyncWorker(source, handler, concurrency)
+        """Makes a worker for `run` or `start`. A handler finishes its message by returning, and fails it by raising.
+
+        A `patient` worker outlasts denials once it has been served, and slows down while its handlers fail.
+        `typed_reasons` adds an exception's type and root cause to the reason.
+        After `handler_timeout` a handler is cancelled, and its lease is not extended any more.
+        """
+        source = Channel(self._cluster, topic, channel, seconds("lease", lease), client_id, patient)
+        options = options_of(concurrency, patient, typed_reasons, handler_timeout)
+        return AsyncWorker(source, handler, options)
 
     async def close(self) -> None:
         """Closes the idle connections. Workers have their own."""

@@ -6,7 +6,7 @@ import re
 import ssl
 from dataclasses import dataclass
 
-from ._http import NoResponse, Response
+from ._http import NoResponse, Request, Response
 
 # After any other 5xx, the message may be stored.
 NOT_STORED_CODES = {
@@ -53,10 +53,12 @@ def of_silence(silence: NoResponse) -> Failure:
     return Failure(Kind.UNKNOWN if silence.was_sent else Kind.NOT_STORED, "NO_ANSWER", detail)
 
 
-def of_response(response: Response) -> Failure:
+def of_response(request: Request, response: Response) -> Failure:
     # A node or a proxy gives these before it handles the request, and a node adds none of its headers.
     if response.status in (414, 431):
         return Failure(Kind.REFUSED, "URL_TOO_LONG", "the names, keys and headers are too long for a URL")
+    if response.status == 413 and request.path in ("/pub", "/mpub") and not is_from_node(response):
+        return Failure(Kind.REFUSED, "BODY_TOO_BIG", "a proxy has refused the size of the request")
     retry_after = response.headers.get("retry-after", "")
     retry_after_s = float(retry_after) if retry_after.isdecimal() else 0
     try:

@@ -4,6 +4,7 @@ The rules of the library are generators of `Steps`, which a blocking or an async
 never repeats a request and follows no redirect, so the rules know of every attempt that may have stored a message.
 """
 
+import time
 from collections.abc import Generator, Mapping
 from dataclasses import dataclass, field
 from typing import TypeVar
@@ -13,7 +14,6 @@ import httptools
 
 from ._settings import Node
 
-READ_BYTES = 64 << 10
 # Far above an answer of /receive, also with a raised --max-msg-size.
 RESPONSE_BYTES_MAX = 256 << 20
 
@@ -27,11 +27,13 @@ class Request:
     wait_s: float = 0
     """How long a healthy node may hold the request."""
 
-    def encode(self, node: Node) -> bytes:
+    def encode(self, node: Node, headers: Mapping[str, str]) -> bytes:
         query = "&".join(f"{quote(name)}={quote(value)}" for name, value in self.query.items())
         head = f"{self.method} {self.path}?{query} HTTP/1.1\r\nHost: {node.authority}\r\n"
-        if node.token:
-            head += f"Authorization: Bearer {node.token}\r\n"
+        if node.token.text:
+            head += f"Authorization: Bearer {node.token.text}\r\n"
+        for name, value in headers.items():
+            head += f"{name}: {value}\r\n"
         head += f"User-Agent: nsquorum-python\r\nContent-Length: {len(self.body)}\r\n\r\n"
         return head.encode() + self.body
 
@@ -96,6 +98,11 @@ class Send:
     data: bytes = field(repr=False)
     """Contains the token, and error reports print local variables."""
     deadline: float
+    silence_s: float
+    """How long no byte may move."""
+
+    def connect_deadline(self) -> float:
+        return min(self.deadline, time.monotonic() + self.silence_s)
 
 
 @dataclass

@@ -4,6 +4,8 @@ import math
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any
 
 from ._durations import Duration, seconds
 
@@ -13,6 +15,29 @@ class Lease:
     receipt: str = ""
     ends_at: float = math.inf
     extend_at: float = math.inf
+
+    def adopt(self, newer: "Lease") -> None:
+        self.receipt = newer.receipt
+        self.ends_at = newer.ends_at
+        self.extend_at = newer.extend_at
+
+
+class Headers(dict[str, str]):
+    """Lookups ignore case, because a node stores names in lower case. It is a `dict` so that `json` takes it."""
+
+    def _stored_name(self, name: object) -> Any:
+        if not isinstance(name, str) or super().__contains__(name):
+            return name
+        return next((stored for stored in self if stored.lower() == name.lower()), name)
+
+    def __getitem__(self, name: str) -> str:
+        return super().__getitem__(self._stored_name(name))
+
+    def __contains__(self, name: object) -> bool:
+        return super().__contains__(self._stored_name(name))
+
+    def get(self, name: str, default: Any = None, /) -> Any:
+        return super().get(self._stored_name(name), default)
 
 
 @dataclass(frozen=True)
@@ -26,6 +51,11 @@ class Message:
     dedup_key: str | None = None
     order_key: str | None = None
     _lease: Lease = field(default_factory=Lease, repr=False, compare=False)
+    timestamp: datetime | None = field(default=None, kw_only=True, compare=False)
+    """When the message was published, in UTC. Only a message that a test has made can lack it."""
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "headers", Headers(self.headers or {}))
 
     @property
     def is_lease_lost(self) -> bool:

@@ -1,4 +1,4 @@
-"""The three ways in which a publish ends."""
+"""The three ways in which a publish ends, and the errors that end a worker."""
 
 from dataclasses import dataclass
 
@@ -43,3 +43,7 @@ class Unavailable(Error):
     def __init__(self, code: str, detail: str, may_be_stored: bool = True) -> None:
         super().__init__(code, detail)
         self.may_be_stored = may_be_stored
+
+
+class Stuck(Error):
+    """All handlers of a worker have been overdue for a whole lease. Only ending the process gets rid of them."""

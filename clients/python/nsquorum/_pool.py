@@ -12,6 +12,7 @@ IDLE_MAX_S = 30
 
 
 class Pooled(Protocol):
+    address: str
     idle_since: float
 
     def is_open(self) -> bool: ...
@@ -34,7 +35,9 @@ class Pool(Generic[C]):
                 connection = self._idle[node].pop()
             except IndexError:
                 return None
-            if time.monotonic() - connection.idle_since < IDLE_MAX_S and connection.is_open():
+            # An address that has been silent for one connection would be so for the others, one after the other.
+            trusted_since = max(time.monotonic() - IDLE_MAX_S, node.addresses.silent_at(connection.address))
+            if connection.idle_since > trusted_since and connection.is_open():
                 return connection
             connection.close()
 

@@ -1,22 +1,18 @@
 """The rules of a publish."""
 
-import json
 import logging
-import math
-import time
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from . import _tracing
 from ._durations import Duration, milliseconds, seconds
+from ._header_support import HeaderSupport
 from ._http import Request, Response, Steps
 from ._outcomes import Published, PublishedBatch, Refused, Unavailable
 from ._retries import Call
 
 log = logging.getLogger("nsquorum")
 
-HEADERS_LEVEL = 15
-LOW_LEVEL_CACHE_S = 10
 # The server's limits. A trace context that would exceed one is left out.
 HEADERS_MAX = 16
 HEADER_BYTES_MAX = 2048
@@ -45,10 +41,6 @@ def read_receipt(response: Response) -> Receipt:
         duplicates=duplicates,
         header_count=int(headers.get("x-nsq-headers", 0)),
     )
-
-
-def read_level(response: Response) -> int:
-    return int(json.loads(response.body)["feature_level"])
 
 
 def bytes_of(body: bytes | str) -> bytes:
@@ -86,8 +78,7 @@ def with_context(headers: dict[str, str], context: dict[str, str], message_count
 
 class Publisher:
     def __init__(self) -> None:
-        self._takes_headers = False
-        self._level_known_until = -math.inf
+        self._support = HeaderSupport()
         self._warned_topics: set[str] = set()
 
     def publish(
@@ -104,7 +95,7 @@ class Publisher:
         if delay is not None:
             query["defer"] = str(milliseconds(seconds("delay", delay)))
         request = Request("POST", "/pub", query, bytes_of(body))
-        receipt = yield from self._store(call, request, checked_texts(headers or {}), 1)
+        receipt = yield from self._store(call, request, checked_texts(headers or {}), None)
         return Published(id=receipt.id, is_duplicate=receipt.duplicates == 1)
 
     def publish_batch(
@@ -125,18 +116,19 @@ class Publisher:
         receipt = yield from self._store(call, request, checked_texts(headers or {}), len(parts))
         return PublishedBatch(duplicates=receipt.duplicates)
 
-    def _store(self, call: Call, request: Request, headers: dict[str, str], message_count: int) -> Steps[Receipt]:
+    def _store(self, call: Call, request: Request, headers: dict[str, str], batch_count: int | None) -> Steps[Receipt]:
         topic = request.query["topic"]
-        with _tracing.sending(topic) as context:
+        with _tracing.sending(topic, call, batch_count) as context:
+            traced = with_context(headers, context, batch_count or 1)
             try:
-                receipt = yield from self._send(call, request, headers, with_context(headers, context, message_count))
+                receipt = yield from self._send(call, request, headers, traced)
             except Refused as refusal:
                 if not call.may_be_stored:
                     raise
                 detail = f"{refusal.detail}, but an earlier attempt may have stored the message"
                 raise Unavailable(refusal.code, detail, may_be_stored=True) from None
             if receipt.header_count < len(headers):
-                self._level_known_until = -math.inf
+                self._support.forget()
                 detail = "the message is stored, but the node did not confirm its headers: upgrade all nodes"
                 raise Unavailable("HEADERS_NOT_CONFIRMED", detail, may_be_stored=True)
         if call.may_be_stored and receipt.duplicates is None:
@@ -144,28 +136,18 @@ class Publisher:
         return receipt
 
     def _send(self, call: Call, request: Request, own: dict[str, str], traced: dict[str, str]) -> Steps[Receipt]:
-        if traced:
-            try:
-                yield from self._require_headers_level(call)
-                query = dict(request.query) | {f"header.{name}": value for name, value in traced.items()}
-                return (yield from call.ask(replace(request, query=query), read_receipt))
-            except Refused as refusal:
-                if own or refusal.code != "UPGRADE_NOT_FINISHED":
-                    raise
+        if own:
+            yield from self._support.require(call)
+        elif traced:
+            yield from self._support.inquire(call)
+        headers = traced if self._support.is_certain() else own
+        query = dict(request.query) | {f"header.{name}": value for name, value in headers.items()}
+        try:
+            return (yield from call.ask(replace(request, query=query), read_receipt))
+        except Refused as refusal:
+            if own or not headers or refusal.code != "UPGRADE_NOT_FINISHED":
+                raise
         return (yield from call.ask(request, read_receipt))
-
-    def _require_headers_level(self, call: Call) -> Steps[None]:
-        """Asks before publishing, because a node of 0.4.0 would store the message and drop its headers."""
-        if time.monotonic() >= self._level_known_until:
-            try:
-                level = yield from call.ask(Request("GET", "/cluster/status", {}), read_level)
-            except Refused:
-                # This caller may not read the status, so only the receipt can tell.
-                level = HEADERS_LEVEL
-            self._takes_headers = level >= HEADERS_LEVEL
-            self._level_known_until = math.inf if self._takes_headers else time.monotonic() + LOW_LEVEL_CACHE_S
-        if not self._takes_headers:
-            raise Refused("UPGRADE_NOT_FINISHED", f"headers need feature level {HEADERS_LEVEL}: upgrade all nodes")
 
     def _warn_once(self, topic: str) -> None:
         if topic not in self._warned_topics and len(self._warned_topics) < WARNED_TOPICS_MAX:

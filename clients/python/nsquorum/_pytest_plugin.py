@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from ._settings import File
+from ._tls import File
 from .testing import Server
 
 

@@ -2,25 +2,30 @@
 
 import contextlib
 import logging
+import math
 import random
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from ._failures import Failure, Kind, is_from_node, of_response, of_silence
+from ._health import Contact
 from ._http import NoResponse, Request, Response, Send, Sleep, Steps, T
 from ._outcomes import Refused, Unavailable
+from ._polls import PollNames, Polls
 from ._settings import Node
 
 log = logging.getLogger("nsquorum")
 
 # Above the nodes' --publish-timeout of 5 s: a node cannot drop the publish of a client that has left.
 SILENCE_MAX_S = 6
-# A large request gets more time.
+# A large request gets more time, because the system takes its bytes long before the node has them.
 UPLOAD_BYTES_PER_S = 1 << 20
 PAUSE_FIRST_S = 0.05
 PAUSE_MAX_S = 2
+# How long one node's Retry-After delays the try at another node.
+RETRY_AFTER_ELSEWHERE_MAX_S = 2
 # How often a waiting call looks at the budget, and whether it is cancelled.
 TICK_S = 0.1
 BUDGET_MAX = 20
@@ -69,54 +74,99 @@ class Call:
     budget: Budget
     deadline: float
     is_cancelled: Callable[[], bool] | None = None
+    tries_max: float = math.inf
+    polls: Polls | None = None
+    contact: Contact | None = None
     may_be_stored: bool = False
+    tried_node: Node | None = None
+    tried_at: float = 0
+    _away_until: dict[Node, float] = field(default_factory=dict)
+    """The times that nodes have named with Retry-After."""
 
     def ask(self, request: Request, read: Callable[[Response], T]) -> Steps[T]:
         """`read` gets a node's 200, and raises if that has the wrong form."""
         node = self.cluster.preferred
-        denying = set()
+        denying: set[Node] = set()
         pause_s = PAUSE_FIRST_S
         failure_count = 0
         if time.monotonic() >= self.deadline:
             raise Unavailable("NO_ANSWER", "the time ran out before the request was sent", self.may_be_stored)
         while True:
+            token_version = node.token.version
             result = yield from self._attempt(node, request, read)
             if not isinstance(result, Failure):
                 if failure_count:
                     self.cluster.preferred = node
                 self.budget.add()
                 return result
-            detail = f"{result.detail} (at {node.authority}{request.path})"
-            if result.kind is Kind.UNKNOWN and request.method == "POST":
-                self.may_be_stored = True
             if result.kind is Kind.DENIED:
                 denying.add(node)
-            if result.kind is Kind.REFUSED or len(denying) > len(self.cluster.nodes) / 2:
-                raise Refused(result.code, detail)
+                node.token.read_again()
+            if node.token.version != token_version:
+                denying.clear()
+            if result.kind is Kind.REFUSED or self._gives_up_on(denying):
+                raise Refused(result.code, result.detail)
             failure_count += 1
             if failure_count % FAILURES_PER_WARNING == 0:
-                log.warning("%s has failed %d times: %s: %s", request.path, failure_count, result.code, detail)
+                log.warning("%s has failed %d times: %s: %s", request.path, failure_count, result.code, result.detail)
             if result.kind is not Kind.DENIED and self.cluster.preferred is node:
                 self.cluster.preferred = self.cluster.after(node)
-            node = self.cluster.after(node)
-            may_retry = yield from self._wait(result.retry_after_s + random.uniform(pause_s / 2, pause_s))
+            now = time.monotonic()
+            self._away_until[node] = now + result.retry_after_s
+            earliest = now + min(result.retry_after_s, RETRY_AFTER_ELSEWHERE_MAX_S)
+            node = self._next_node(node, earliest)
+            due = self._ready_at(node, earliest) + random.uniform(pause_s / 2, pause_s)
+            may_retry = failure_count < self.tries_max and (yield from self._wait_until(due))
             if not may_retry:
-                raise Unavailable(result.code, detail, self.may_be_stored)
+                raise Unavailable(result.code, result.detail, self.may_be_stored)
             pause_s = min(2 * pause_s, PAUSE_MAX_S)
 
-    def _attempt(self, node: Node, request: Request, read: Callable[[Response], T]) -> Steps[T | Failure]:
-        limit_s = request.wait_s + SILENCE_MAX_S + len(request.body) / UPLOAD_BYTES_PER_S
-        response = yield Send(node, request.encode(node), min(self.deadline, time.monotonic() + limit_s))
-        assert response is not None
-        if isinstance(response, NoResponse):
-            return of_silence(response)
-        if response.status == 200 and is_from_node(response):
-            with contextlib.suppress(ValueError, LookupError, TypeError):
-                return read(response)
-        return of_response(response)
+    def _gives_up_on(self, denying: set[Node]) -> bool:
+        if self.contact and self.contact.outlasts_denials():
+            return False
+        return len(denying) > len(self.cluster.nodes) / 2
 
-    def _wait(self, pause_s: float) -> Steps[bool]:
-        due = time.monotonic() + pause_s
+    def _ready_at(self, node: Node, earliest: float) -> float:
+        return max(earliest, self._away_until.get(node, earliest))
+
+    def _next_node(self, failed: Node, earliest: float) -> Node:
+        """The next node in turn among those that may be asked soonest."""
+        nodes = self.cluster.nodes
+        following = nodes.index(failed) + 1
+        return min(nodes[following:] + nodes[:following], key=lambda node: self._ready_at(node, earliest))
+
+    def _attempt(self, node: Node, request: Request, read: Callable[[Response], T]) -> Steps[T | Failure]:
+        self.tried_node = node
+        self.tried_at = time.monotonic()
+        names = self.polls.names_for(request.path) if self.polls else PollNames()
+        silence_s = request.wait_s + SILENCE_MAX_S + len(request.body) / UPLOAD_BYTES_PER_S
+        response = yield Send(node, request.encode(node, names.headers()), self.deadline, silence_s)
+        assert response is not None
+        result = result_of(request, response, read)
+        if isinstance(result, Failure):
+            result.detail += f" (at {node.authority}{request.path})"
+            self._note_failure(request, result, names)
+        else:
+            self._note_answer(names)
+        return result
+
+    def _note_answer(self, names: PollNames) -> None:
+        if self.polls:
+            self.polls.note_answered(names)
+        if self.contact:
+            self.contact.note_answer()
+
+    def _note_failure(self, request: Request, failure: Failure, names: PollNames) -> None:
+        if failure.kind is Kind.UNKNOWN and request.method == "POST":
+            self.may_be_stored = True
+            if self.polls:
+                self.polls.note_unanswered(names)
+        if self.contact and failure.kind is Kind.DENIED:
+            self.contact.note_failure(Refused(failure.code, failure.detail))
+        elif self.contact and failure.kind is not Kind.REFUSED:
+            self.contact.note_failure(Unavailable(failure.code, failure.detail))
+
+    def _wait_until(self, due: float) -> Steps[bool]:
         while True:
             now = time.monotonic()
             # An attempt in the last moment could only make the outcome unknown.
@@ -125,3 +175,12 @@ class Call:
             if now >= due and self.budget.take():
                 return True
             yield Sleep(min(due - now, TICK_S) if now < due else TICK_S)
+
+
+def result_of(request: Request, response: Response | NoResponse, read: Callable[[Response], T]) -> T | Failure:
+    if isinstance(response, NoResponse):
+        return of_silence(response)
+    if response.status == 200 and is_from_node(response):
+        with contextlib.suppress(ValueError, LookupError, TypeError):
+            return read(response)
+    return of_response(request, response)

@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 
 from ._client import Client
-from ._settings import File
+from ._tls import File
 
 __all__ = ["Server"]
 

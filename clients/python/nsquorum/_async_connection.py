@@ -1,0 +1,167 @@
+"""One connection in an event loop."""
+
+import asyncio
+import contextlib
+import ipaddress
+import socket
+import sys
+import time
+from collections.abc import AsyncIterator
+from typing import cast
+
+from ._http import Response, ResponseReader, Send
+from ._settings import Node
+
+# Not `wait_for`, which can swallow a cancellation before Python 3.12.
+if sys.version_info >= (3, 11):
+    from asyncio import timeout
+else:
+    from async_timeout import timeout
+
+__all__ = ["Connection", "connect", "timeout"]
+
+# How often a request looks whether its upload moves.
+UPLOAD_CHECK_S = 1
+# Gives the loop one more turn to read: it may have been blocked while the answer arrived.
+LAST_LOOK_S = 0.01
+
+
+class Connection(asyncio.Protocol):
+    _tcp: asyncio.Transport
+    _stream: asyncio.Transport
+    """The same as `_tcp`, or TLS on top of it."""
+
+    def __init__(self, address: str) -> None:
+        self.address = address
+        self.idle_since = 0.0
+        self._loop = asyncio.get_running_loop()
+        self._responses = ResponseReader()
+        self._answer: asyncio.Future[Response | Exception] = self._loop.create_future()
+        self._failure: Exception | None = None
+        self._moved_at = 0.0
+        self._unsent_bytes = 0
+        self._watch: asyncio.TimerHandle | None = None
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._tcp = cast(asyncio.Transport, transport)
+        self._stream = self._tcp
+
+    async def start_tls(self, node: Node) -> None:
+        if not node.tls:
+            return
+        stream = None
+        if self.is_open():
+            stream = await self._loop.start_tls(self._tcp, self, node.tls.context(), server_hostname=node.host)
+        if stream is None:
+            raise ConnectionError("the connection was closed during the TLS handshake")
+        self._stream = stream
+
+    def is_open(self) -> bool:
+        return self._loop is asyncio.get_running_loop() and not self._failure and not self._tcp.is_closing()
+
+    async def exchange(self, send: Send) -> Response:
+        # The node may have closed a new connection already, for example over its certificate.
+        if self._failure:
+            raise self._failure
+        self._answer = self._loop.create_future()
+        self._stream.write(send.data)
+        self._moved_at = time.monotonic()
+        self._judge_silence(send, is_last_look=False)
+        try:
+            answer = await self._answer
+        finally:
+            if self._watch:
+                self._watch.cancel()
+        if isinstance(answer, Exception):
+            raise answer
+        return answer
+
+    def _judge_silence(self, send: Send, is_last_look: bool) -> None:
+        now = time.monotonic()
+        unsent_bytes = self._tcp.get_write_buffer_size()
+        if unsent_bytes < self._unsent_bytes:
+            self._moved_at = now
+        self._unsent_bytes = unsent_bytes
+        left_s = min(send.deadline, self._moved_at + send.silence_s) - now
+        if left_s > 0:
+            self._watch = self._loop.call_later(min(left_s, UPLOAD_CHECK_S), self._judge_silence, send, False)
+        elif is_last_look:
+            self._fail(TimeoutError("timed out"))
+        else:
+            self._watch = self._loop.call_later(LAST_LOOK_S, self._judge_silence, send, True)
+
+    def data_received(self, data: bytes) -> None:
+        self._moved_at = time.monotonic()
+        try:
+            response = self._responses.feed(data)
+        except ConnectionError as error:
+            self._fail(error)
+            return
+        if response and self._answer.done():
+            self._fail(ConnectionError(f"status {response.status} came without a request"))
+        elif response:
+            self._answer.set_result(response)
+
+    def eof_received(self) -> None:
+        self.connection_lost(None)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        self._fail(error or ConnectionError("the connection was closed before the end of an answer"))
+
+    def _fail(self, error: Exception) -> None:
+        self._failure = self._failure or error
+        if not self._answer.done():
+            self._answer.set_result(error)
+
+    def close(self) -> None:
+        if not self._loop.is_closed():
+            self._stream.abort()
+
+
+async def resolve(node: Node) -> list[str]:
+    # A lookup needs a thread of the loop's executor, which may be busy.
+    with contextlib.suppress(ValueError):
+        ipaddress.ip_address(node.host)
+        return [node.host]
+    found = await asyncio.get_running_loop().getaddrinfo(node.host, node.port, type=socket.SOCK_STREAM)
+    return [str(address[0]) for *_, address in found]
+
+
+async def connect(send: Send) -> Connection:
+    """The addresses of a name share the time."""
+    node = send.node
+    deadline = send.connect_deadline()
+    async with timeout(deadline - time.monotonic()):
+        addresses = node.addresses.in_order(await resolve(node))
+    for address in addresses[:-1]:
+        with contextlib.suppress(OSError):
+            connection = await connect_tcp(node, address, (deadline - time.monotonic()) / len(addresses))
+            break
+    else:
+        address = addresses[-1]
+        connection = await connect_tcp(node, address, deadline - time.monotonic())
+    try:
+        async with silence_limit(node, address, deadline - time.monotonic()):
+            await connection.start_tls(node)
+    except BaseException:
+        connection.close()
+        raise
+    return connection
+
+
+async def connect_tcp(node: Node, address: str, limit_s: float) -> Connection:
+    connection = Connection(address)
+    async with silence_limit(node, address, limit_s):
+        await asyncio.get_running_loop().create_connection(lambda: connection, address, node.port)
+    return connection
+
+
+@contextlib.asynccontextmanager
+async def silence_limit(node: Node, address: str, limit_s: float) -> AsyncIterator[None]:
+    try:
+        async with timeout(limit_s):
+            yield
+    except asyncio.TimeoutError:
+        node.addresses.note_silence(address)
+        # Before Python 3.11, asyncio's error is no OSError.
+        raise TimeoutError("timed out") from None

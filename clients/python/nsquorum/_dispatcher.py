@@ -1,0 +1,207 @@
+"""Fills a worker's places: receives, starts handlers, extends leases and settles, all in one event loop."""
+
+import asyncio
+import time
+from collections.abc import Callable
+
+from ._async_transport import AsyncTransport
+from ._channel import ITEMS_MAX, Channel
+from ._handling import Handling, Options
+from ._health import Health
+from ._http import Steps
+from ._job import Identity, Job, Settlement
+from ._message import Message
+from ._outcomes import Refused, Stuck
+
+CHECK_S = 0.1
+
+
+class Dispatcher:
+    def __init__(
+        self, channel: Channel, handler: Callable[[Message], object], options: Options, can_cancel: bool
+    ) -> None:
+        self.name = channel.full_name
+        # The error that has ended the worker, or is about to.
+        self.fatal: BaseException | None = None
+        self._channel = channel
+        self._concurrency = options.concurrency
+        self._handling = Handling(channel, handler, options, can_cancel)
+        self._backoff = self._handling.backoff
+        self._transport = AsyncTransport()
+        # A message keeps its place until it is settled, which bounds the queues.
+        self._held: set[Job] = set()
+        self._newest: dict[Identity, Job] = {}
+        # The free places that polls have asked messages for.
+        self._reserved = 0
+        self._changed = asyncio.Event()
+        # Apart, because a node that has no room for a retry fails the whole request.
+        self._succeeded: asyncio.Queue[Settlement] = asyncio.Queue()
+        self._failed: asyncio.Queue[Settlement] = asyncio.Queue()
+        self._has_begun = False
+        self._is_stopping = False
+        self._has_ended = False
+
+    def begin(self) -> None:
+        if self._has_begun:
+            raise RuntimeError("a worker runs only once: make another")
+        self._has_begun = True
+
+    def stop(self) -> None:
+        """Safe in any thread, and in a signal handler."""
+        self._is_stopping = True
+
+    def health(self) -> Health:
+        """Safe in any thread."""
+        contact = self._channel.contact
+        last_error = self.fatal or contact.last_error
+        if self._has_ended or (self._is_stopping and not self._has_begun):
+            return Health("stopped", last_error)
+        # An outage also ends all leases, but restarting the worker would not help.
+        if contact.state == "working" and self._is_every_place(Job.is_stuck):
+            return Health("stuck", last_error)
+        return Health(contact.state, last_error)
+
+    def _is_every_place(self, holds: Callable[[Job], bool]) -> bool:
+        jobs = list(self._held)
+        return len(jobs) >= self._concurrency and all(map(holds, jobs))
+
+    async def work(self) -> None:
+        """Leaves its error in `fatal`, because a task that raises SystemExit would end the event loop."""
+        loops = [self._receive(), self._extend(), self._watch(), self._settle_successes(), self._settle_failures()]
+        tasks = [asyncio.create_task(loop) for loop in loops]
+        try:
+            ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+            ended.pop().result()
+        except Exception as error:
+            self.fatal = error
+        finally:
+            self._has_ended = True
+            for job in self._held:
+                if job.task:
+                    job.task.cancel()
+            # In Python 3.10, a timeout can swallow a cancellation of the same moment.
+            while cancelled := [task for task in tasks if task.cancel()]:
+                await asyncio.wait(cancelled, timeout=CHECK_S)
+            self._transport.close()
+
+    def _free_places(self) -> int:
+        return self._concurrency - len(self._held) - self._reserved
+
+    async def _until_changed(self) -> None:
+        self._changed.clear()
+        await self._changed.wait()
+
+    async def _receive(self) -> None:
+        try:
+            while not self._is_stopping:
+                count = self._backoff.allowed(min(self._free_places(), ITEMS_MAX))
+                if count > 0:
+                    await self._poll(self._channel.receive(count, lambda: self._is_stopping), count, [])
+                else:
+                    await self._until_changed()
+        except Refused as refusal:
+            self.fatal = refusal
+        while self._held:
+            await self._until_changed()
+        await self._transport.run(self._channel.report_unanswered())
+
+    async def _poll(self, steps: Steps[list[Message]], reserved: int, settlements: list[Settlement]) -> None:
+        self._reserved += reserved
+        try:
+            messages = await self._transport.run(steps)
+        finally:
+            self._reserved -= reserved
+        self._release(settlements)
+        for message in messages:
+            self._take(message)
+
+    def _take(self, message: Message) -> None:
+        identity = Identity.of(message)
+        known = self._newest.get(identity)
+        if known and known.is_running and not known.is_cancelled:
+            known.message._lease.adopt(message._lease)
+            return
+        job = Job(message)
+        self._held.add(job)
+        self._newest[identity] = job
+        # The poll may be older than the backoff.
+        if not self._backoff.allowed(1):
+            self._succeeded.put_nowait(Settlement(job, "return"))
+            return
+        self._backoff.note_start(job)
+        job.is_running = True
+        job.task = asyncio.create_task(self._handle(job))
+
+    async def _handle(self, job: Job) -> None:
+        settlement = Settlement(job, "return") if self._is_stopping else await self._handling.run(job)
+        job.is_running = False
+        if settlement.action in ("finish", "return"):
+            self._succeeded.put_nowait(settlement)
+        else:
+            self._failed.put_nowait(settlement)
+        if self._handling.fatal:
+            self.fatal = self._handling.fatal
+            self.stop()
+
+    def _release(self, settlements: list[Settlement]) -> None:
+        for settlement in settlements:
+            self._held.remove(settlement.job)
+            identity = Identity.of(settlement.job.message)
+            if self._newest.get(identity) is settlement.job:
+                del self._newest[identity]
+        self._changed.set()
+
+    async def _settle_successes(self) -> None:
+        while True:
+            settlements = await next_batch(self._succeeded)
+            if self._may_receive_with(settlements):
+                more = min(self._free_places(), ITEMS_MAX - len(settlements))
+                steps = self._channel.finish_and_receive(settlements, len(settlements) + more)
+                await self._poll(steps, more, settlements)
+            else:
+                await self._settle(settlements)
+
+    def _may_receive_with(self, settlements: list[Settlement]) -> bool:
+        if self._is_stopping or self.fatal or self._backoff.is_active():
+            return False
+        return self._channel.is_durable and all(settlement.action == "finish" for settlement in settlements)
+
+    async def _settle_failures(self) -> None:
+        while True:
+            await self._settle(await next_batch(self._failed))
+
+    async def _settle(self, settlements: list[Settlement]) -> None:
+        await self._transport.run(self._channel.settle(settlements))
+        self._release(settlements)
+
+    async def _extend(self) -> None:
+        while True:
+            await asyncio.sleep(CHECK_S)
+            now = time.monotonic()
+            leases = [job.message._lease for job in self._held if not job.is_overdue]
+            due = [lease for lease in leases if lease.extend_at <= now]
+            for first in range(0, len(due), ITEMS_MAX):
+                await self._transport.run(self._channel.extend(due[first : first + ITEMS_MAX]))
+
+    async def _watch(self) -> None:
+        """Apart from `_extend`, which may be waiting for a node."""
+        while True:
+            await asyncio.sleep(CHECK_S)
+            for job in self._held:
+                if job.is_running:
+                    self._handling.watch(job)
+            if self._is_every_place(self._is_overdue_by_a_lease):
+                detail = f"all handlers of {self.name} have been overdue for a whole lease: restart the process"
+                raise Stuck("STUCK", detail)
+            # A pause may have ended, and `stop` cannot set the event from another thread.
+            self._changed.set()
+
+    def _is_overdue_by_a_lease(self, job: Job) -> bool:
+        return job.is_running and time.monotonic() >= job.overdue_at + self._channel.lease_s
+
+
+async def next_batch(ready: asyncio.Queue[Settlement]) -> list[Settlement]:
+    settlements = [await ready.get()]
+    while not ready.empty() and len(settlements) < ITEMS_MAX:
+        settlements.append(ready.get_nowait())
+    return settlements

@@ -1,0 +1,117 @@
+"""Runs a worker's handlers, watches them, and turns each end into a result."""
+
+import asyncio
+import inspect
+import logging
+import time
+from collections.abc import AsyncGenerator, Callable, Generator
+from concurrent.futures import Future
+from dataclasses import dataclass
+
+from . import _tracing
+from ._backoff import Backoff
+from ._channel import Channel
+from ._job import Job, Settlement
+from ._message import Bury, Message, Retry
+from ._reasons import plain_reason, typed_reason
+
+log = logging.getLogger("nsquorum")
+
+
+class NotStarted(RuntimeError):
+    """Python starts no handler's thread, for example because the main thread has ended."""
+
+
+@dataclass(frozen=True)
+class Options:
+    concurrency: int
+    is_patient: bool
+    has_typed_reasons: bool
+    handler_timeout_s: float | None
+
+    def __post_init__(self) -> None:
+        if self.concurrency < 1:
+            raise ValueError(f"concurrency must be at least 1, not {self.concurrency}")
+        if self.handler_timeout_s == 0:
+            raise ValueError("handler_timeout must be more than 0 seconds, or None for no limit")
+
+
+class Handling:
+    def __init__(
+        self, channel: Channel, handler: Callable[[Message], object], options: Options, can_cancel: bool
+    ) -> None:
+        self.backoff = Backoff(channel.full_name)
+        # An error that must end the worker.
+        self.fatal: BaseException | None = None
+        self._channel = channel
+        self._handler = handler
+        self._options = options
+        self._can_cancel = can_cancel
+
+    async def run(self, job: Job) -> Settlement:
+        channel = self._channel
+        try:
+            with _tracing.processing(channel.topic, channel.name, job.message, channel.cluster.preferred):
+                await self._call_handler(job)
+        except NotStarted as error:
+            self.fatal = error
+            return Settlement(job, "return")
+        except Retry as retry:
+            return Settlement(job, "retry", str(retry), retry.delay)
+        except Bury as bury:
+            return Settlement(job, "bury", plain_reason(bury))
+        except BaseException as error:
+            log.exception("the handler failed on message %s of %s", job.message.id, channel.topic)
+            # Such as SystemExit.
+            if not isinstance(error, Exception | asyncio.CancelledError):
+                self.fatal = error
+            if self._options.is_patient:
+                self.backoff.note_failure(job)
+            reason = typed_reason(error) if self._options.has_typed_reasons else plain_reason(error)
+            return Settlement(job, "retry", reason)
+        self.backoff.note_success()
+        return Settlement(job, "finish")
+
+    async def _call_handler(self, job: Job) -> None:
+        if self._options.handler_timeout_s is not None:
+            job.overdue_at = time.monotonic() + self._options.handler_timeout_s
+        try:
+            result = self._handler(job.message)
+            if inspect.isawaitable(result):
+                result = await result
+            check_result(result)
+        except asyncio.CancelledError as cancellation:
+            if not job.is_cancelled:
+                raise
+            # The traceback shows where the handler was waiting.
+            raise self._timeout_error().with_traceback(cancellation.__traceback__) from None
+        # The handler has swallowed the cancellation, and may have left its work undone.
+        if job.is_cancelled:
+            raise self._timeout_error()
+
+    def _timeout_error(self) -> TimeoutError:
+        return TimeoutError(
+            f"the handler was cancelled after its handler_timeout of {self._options.handler_timeout_s} s"
+        )
+
+    def watch(self, job: Job) -> None:
+        """Logs a running handler's lost lease, and cancels the handler when it is overdue."""
+        message = job.message
+        topic = self._channel.topic
+        if message.is_lease_lost and not job.is_loss_logged:
+            job.is_loss_logged = True
+            log.warning("lost the lease of message %s of %s, so another worker may get it", message.id, topic)
+        if time.monotonic() >= job.overdue_at and not job.is_overdue:
+            job.is_overdue = True
+            log.error("the handler of message %s of %s is overdue, so its lease is left to end", message.id, topic)
+            if self._can_cancel and job.task:
+                job.is_cancelled = True
+                job.task.cancel()
+
+
+def check_result(result: object) -> None:
+    """Keeps two slips from finishing a message that was not handled."""
+    if isinstance(result, Retry | Bury):
+        raise result
+    if inspect.isawaitable(result) or isinstance(result, Future | Generator | AsyncGenerator):
+        raise TypeError(f"the handler returned a {type(result).__name__} instead of doing its work")

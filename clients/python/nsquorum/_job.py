@@ -1,0 +1,45 @@
+"""A message that a worker holds."""
+
+import asyncio
+import math
+from dataclasses import dataclass
+from datetime import datetime
+
+from ._message import Message
+
+
+@dataclass(frozen=True)
+class Identity:
+    """What all deliveries of a message share. The id alone is not enough, because another cluster reuses it."""
+
+    id: str
+    timestamp: datetime | None
+    body: bytes
+
+    @staticmethod
+    def of(message: Message) -> "Identity":
+        return Identity(message.id, message.timestamp, message.body)
+
+
+@dataclass(eq=False)
+class Job:
+    """Takes one of the worker's places, from the delivery until the result is settled."""
+
+    message: Message
+    task: asyncio.Task[None] | None = None
+    is_running: bool = False
+    overdue_at: float = math.inf
+    is_overdue: bool = False
+    is_cancelled: bool = False
+    is_loss_logged: bool = False
+
+    def is_stuck(self) -> bool:
+        return self.is_running and (self.is_overdue or self.message.is_lease_lost)
+
+
+@dataclass
+class Settlement:
+    job: Job
+    action: str
+    reason: str = ""
+    delay_s: float | None = None
