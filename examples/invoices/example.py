@@ -21,7 +21,7 @@ START_S = 30
 STALL_S = 60
 STOP_S = 30
 
-TOPIC_SETTINGS = {"dedup_key": "einvoice", "order_key": "einvoice:buyer", "max_attempts": "8"}
+TOPIC_SETTINGS = {"dedup_key": "einvoice", "order_key": "einvoice:buyer", "max_attempts": "8", "retry": "1s"}
 # The order in which invoices are filed does not matter.
 CHANNEL_SETTINGS = {"ledger": {"order": "on"}, "archive": {"order": "off"}}
 
