@@ -27,7 +27,14 @@ SCRATCH = tempfile.TemporaryDirectory(prefix="nsquorum-libraries-")
 atexit.register(SCRATCH.cleanup)
 atexit.register(stop_all)
 
-ACCOUNTS = {"ops": ["--role=operator"], "shop": ["--publish=*"], "billing": ["--consume=*/billing"]}
+ACCOUNTS = {
+    "ops": ["--role=operator"],
+    "shop": ["--publish=*"],
+    "billing": ["--consume=*/billing"],
+    "ledger": ["--consume=invoices/*"],
+}
+# A spent attempt keeps its message away for the rest of the test.
+SLOW_RETRIES = {"max_attempts": "3", "retry": "1h"}
 CERTIFICATES = """
 umask 077
 new="openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc"
@@ -122,7 +129,8 @@ class Cluster:
 
     def new_topic(self, billing=None, **settings):
         """A topic with the channel billing, which gets the settings in `billing`."""
-        topic = f"topic{next(topic_numbers)}"
+        # The fixed length keeps one name from being a part of another in a log.
+        topic = f"topic{next(topic_numbers):04}"
         channels = {"billing": {"http_receive": "on"} | (billing or {})}
         action = {"kind": "configure_topic", "topic": topic, "settings": settings, "channels": channels}
         self.request("POST", "/api/v1/actions", body=json.dumps(action).encode())
@@ -137,6 +145,9 @@ class Cluster:
 
     def states(self, topic):
         return [message["state"] for message in self.unfinished(topic)]
+
+    def until_states(self, topic, *states):
+        until(lambda: (found := self.states(topic)) == list(states) or found, f"{topic} has {states}")
 
     def leader(self, topic):
         def find():

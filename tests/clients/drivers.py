@@ -1,7 +1,8 @@
 """Remote controls for the libraries.
 
 A driver reads one JSON command on each line, and carries them out concurrently. Each line of its output goes to the
-mailbox that `to` names. A handler announces its message, and waits until the scene settles it. Bodies are Latin-1.
+mailbox that `to` names. A handler announces its message, and waits until the scene settles it, also after the
+library has cancelled the handler. Bodies are Latin-1, and durations are seconds.
 """
 
 import atexit
@@ -18,11 +19,13 @@ from pathlib import Path
 from types import SimpleNamespace
 
 from harness.processes import Server
-from harness.waiting import wait_for
+from harness.waiting import until, wait_for
 
 from cluster import new_folder, shared_cluster
 
 LIBRARIES = ("python", "asyncio", "java")
+# Nothing can cancel a thread of Python.
+CANCELLING_LIBRARIES = ("asyncio", "java")
 HERE = Path(__file__).parent
 # These flags save processor time in short runs.
 JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
@@ -74,6 +77,14 @@ class Driver:
     def do(self, do, **arguments):
         return expect(self.begin(do, **arguments).take(), outcome="ok")
 
+    def log_lines(self, *words):
+        """The lines of the log that have all the words, in any case."""
+        lines = self.process.text().lower().splitlines()
+        return [line for line in lines if all(word.lower() in line for word in words)]
+
+    def until_logged(self, *words):
+        wait_for(f"{words} in the log of the {self.name} driver", lambda: self.log_lines(*words))
+
     def client(self, **settings):
         return Client(self, settings)
 
@@ -94,23 +105,43 @@ class Client:
         return self.driver.begin("publish_batch", client=self.name, topic=topic, bodies=bodies, **options).take()
 
     def worker(self, topic, **options):
-        return Worker(self, topic, options)
+        return Worker(self, "work", topic, options)
+
+    def started_worker(self, topic, **options):
+        """A worker in the background, which ends with `close`."""
+        worker = Worker(self, "start", topic, options)
+        expect(worker.end.take(), outcome="ok")
+        return worker
 
 
 class Worker(Mailbox):
     """`take` gives the next message that a handler has got."""
 
-    def __init__(self, client, topic, options):
+    def __init__(self, client, do, topic, options):
         super().__init__(client.driver)
-        self.end = self.driver.begin(
-            "work", client=client.name, name=self.name, topic=topic, channel="billing", **options
-        )
+        self.end = self.driver.begin(do, client=client.name, name=self.name, topic=topic, channel="billing", **options)
 
     def settle(self, message, action="finish", **details):
         self.driver.begin("settle", delivery=message.delivery, action=action, **details)
 
     def is_lease_lost(self, message):
         return self.driver.do("lease", delivery=message.delivery).is_lost
+
+    def is_cancelled(self, message):
+        return self.driver.do("cancelled", delivery=message.delivery).is_cancelled
+
+    def header(self, message, name):
+        return self.driver.do("header", delivery=message.delivery, name=name).value
+
+    def health(self):
+        return self.driver.do("health", name=self.name)
+
+    def until_health(self, state):
+        until(lambda: (health := self.health()).state == state or health, f"the worker is {state}")
+        return self.health()
+
+    def begin_close(self, timeout):
+        return self.driver.begin("close", name=self.name, timeout=timeout)
 
     def ask_to_stop(self):
         self.driver.do("stop", name=self.name)
@@ -132,13 +163,19 @@ def shared_drivers(is_traced):
     return {name: Driver(name, is_traced) for name in LIBRARIES}
 
 
-def play(test, scene, is_traced=False):
-    """Plays the scene with all libraries at once, because scenes mostly wait."""
+def play_by_name(test, scene):
+    """Plays the scene with the names of all libraries at once, because scenes mostly wait."""
     with ThreadPoolExecutor(len(LIBRARIES)) as threads:
-        plays = {name: threads.submit(scene, driver) for name, driver in shared_drivers(is_traced).items()}
+        plays = {name: threads.submit(scene, name) for name in LIBRARIES}
     for name, played in plays.items():
         with test.subTest(name):
             played.result()
+
+
+def play(test, scene, is_traced=False):
+    """Plays the scene with the shared driver of each library."""
+    drivers = shared_drivers(is_traced)
+    play_by_name(test, lambda name: scene(drivers[name]))
 
 
 def with_each_library(scene):

@@ -4,9 +4,14 @@ import contextlib
 import http.client
 import http.server
 import json
+import re
 import threading
 import time
 from dataclasses import dataclass, field
+from urllib.parse import parse_qsl, urlsplit
+
+from harness.processes import PATIENCE_S
+from harness.waiting import wait_for
 
 OF_NODE = {"X-NSQ-Content-Type": "nsq; version=1.0"}
 
@@ -22,18 +27,51 @@ def node_error(status, code, headers=None):
     return Answer(status, json.dumps({"message": code}).encode(), OF_NODE | (headers or {}))
 
 
+def pass_on(request):
+    return request.forward()
+
+
 def lose_answer(request):
     request.forward()
 
 
+def with_long_lease(request):
+    """The worker renews its short lease often, but a busy machine cannot make that lease end at the node."""
+    request.path = re.sub(r"lease=\w+", "lease=10m", request.path)
+    return request.forward()
+
+
+def lose_leases(request):
+    if "extend" in request.actions():
+        return Answer(200, json.dumps({"results": ["lost"] * len(request.actions())}).encode(), OF_NODE)
+    return with_long_lease(request)
+
+
+class HeldAnswer:
+    """A step that keeps the node's answer back."""
+
+    def __init__(self):
+        self.arrived = threading.Event()
+        self.released = threading.Event()
+
+    def __call__(self, request):
+        answer = request.forward()
+        self.arrived.set()
+        self.released.wait(PATIENCE_S)
+        return answer
+
+
 class Request(http.server.BaseHTTPRequestHandler):
+    # The node's answer, once the request has been forwarded.
+    answer = None
+
     def do_POST(self):
         self.arrived_at = time.monotonic()
         self.body = self.rfile.read(int(self.headers["Content-Length"]))
-        step = Request.forward
+        step = pass_on
         if self.path.startswith(self.server.path):
+            step = next(self.server.script, self.server.usual_step)
             self.server.requests.append(self)
-            step = next(self.server.script, step)
         answer = step(self) if callable(step) else step
         if answer:
             with contextlib.suppress(ConnectionError):
@@ -50,22 +88,50 @@ class Request(http.server.BaseHTTPRequestHandler):
         with contextlib.closing(http.client.HTTPSConnection(cluster.nodes[0].https, context=cluster.tls)) as node:
             node.request(self.command, self.path, self.body, self.headers)
             answer = node.getresponse()
-            return Answer(answer.status, answer.read(), {name.lower(): value for name, value in answer.getheaders()})
+            headers = {name.lower(): value for name, value in answer.getheaders()}
+            self.answer = Answer(answer.status, answer.read(), headers)
+            return self.answer
+
+    def query(self):
+        return dict(parse_qsl(urlsplit(self.path).query))
+
+    def is_poll(self):
+        return self.path.startswith("/receive")
+
+    def actions(self):
+        """Of the items that a worker's request settles."""
+        return [item["action"] for item in json.loads(self.body)["items"]] if self.body else []
+
+    def messages(self):
+        """What the node has delivered in its answer."""
+        return json.loads(self.answer.body).get("messages", []) if self.answer else []
 
 
 class Proxy(http.server.ThreadingHTTPServer):
-    """Each request to `path` takes a step of `script`: an answer, or a function that gives one or hangs up."""
+    """Each request to `path` takes a step of `script`: an answer, or a function that gives one or hangs up.
+
+    After the script, each request to `path` takes `usual_step`, which a scene may change at any time.
+    """
 
     request_queue_size = 128
 
-    def __init__(self, cluster, path, script):
-        super().__init__(("127.0.0.1", 0), Request)
+    def __init__(self, cluster, path, script=(), usual_step=pass_on, address=("127.0.0.1", 0), handler=Request):
+        super().__init__(address, handler)
+        self.usual_step = usual_step
         self.cluster = cluster
         self.path = path
         self.script = iter(script)
         self.requests = []
-        self.url = f"http://127.0.0.1:{self.server_port}"
+        self.url = f"http://{address[0]}:{self.server_port}"
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def settings(self, account):
         return {"servers": [self.url], "token": self.cluster.token(account)}
+
+    def next_request(self):
+        """Waits for a request that has not arrived yet."""
+        count = len(self.requests)
+        return wait_for("the next request", lambda: self.requests[count:])[0]
+
+    def deliveries(self):
+        return [message for request in self.requests for message in request.messages()]

@@ -7,7 +7,7 @@ from harness.ports import Ports
 
 from cluster import Cluster
 from drivers import expect, play, with_each_library
-from proxy import Answer, Proxy, lose_answer, node_error
+from proxy import Answer, Proxy, lose_answer, node_error, pass_on
 
 ODD_TEXT = 'a b+c&d=%20/?#"\\ Ü€😀'
 
@@ -138,7 +138,7 @@ class Publishing(unittest.TestCase):
     @with_each_library
     def test_a_topic_without_dedup_key_is_logged_once(self, driver, cluster):
         topic = cluster.new_topic()
-        proxy = Proxy(cluster, "/pub", [lose_answer, lambda request: request.forward(), lose_answer])
+        proxy = Proxy(cluster, "/pub", [lose_answer, pass_on, lose_answer])
         shop = driver.client(**proxy.settings("shop"))
         for body in "ab":
             expect(shop.publish(topic, body), outcome="ok")

@@ -2,7 +2,9 @@
 
 import unittest
 
-from cluster import Cluster, shared_cluster
+from harness.nodes import Node
+
+from cluster import BINARY, Cluster, new_folder, shared_cluster
 from drivers import expect, play, shared_drivers
 from without_headers import headers_are_refused_and_the_rest_works
 
@@ -34,6 +36,49 @@ class Tracing(unittest.TestCase):
 
         play(self, scene, is_traced=True)
 
+    def test_spans_follow_the_conventions_for_messaging(self):
+        cluster = shared_cluster()
+
+        def scene(driver):
+            topic = cluster.new_topic({"max_attempts": "1"}, dedup_key="json:/n")
+            shop = driver.client(**cluster.settings("shop") | {"servers": cluster.urls()[:1]})
+            published = shop.publish(topic, '{"n":1}')
+            worker = driver.client(**cluster.settings("billing")).worker(topic)
+            worker.stop_after(worker.take(), action="fail", reason="declined")
+            expect(shop.publish_batch(topic, ['{"n":2}', '{"n":3}']), outcome="ok")
+            expect(shop.publish(topic, "{}"), outcome="refused")
+
+            spans = driver.do("spans").spans
+            single, batch, refused = [span for span in spans if span["name"] == f"send {topic}"]
+            [processed] = [span for span in spans if span["name"] == f"process {topic}"]
+            common = {"messaging.system": "nsquorum", "messaging.destination.name": topic}
+            sending = common | {
+                "messaging.operation.name": "send",
+                "messaging.operation.type": "send",
+                "messaging.batch.message_count": None,
+                "server.address": "127.0.0.1",
+                "server.port": cluster.nodes[0].ports.port("https"),
+                "error.type": None,
+            }
+            processing = common | {
+                "messaging.operation.name": "process",
+                "messaging.operation.type": "process",
+                "messaging.consumer.group.name": "billing",
+                "messaging.message.id": published.id,
+            }
+            for span, kind, attributes in [
+                (single, "producer", sending),
+                (batch, "producer", sending | {"messaging.batch.message_count": 2}),
+                (refused, "producer", sending | {"error.type": "KEY_MISSING"}),
+                (processed, "consumer", processing),
+            ]:
+                self.assertEqual(span["kind"], kind)
+                self.assertEqual({name: span["attributes"].get(name) for name in attributes}, attributes)
+            self.assertRegex(processed["attributes"]["error.type"], "ValueError|IOException")
+            self.assertEqual(processed["links"], [single["id"]])
+
+        play(self, scene, is_traced=True)
+
     def test_the_context_gives_way_to_the_callers_headers(self):
         cluster = shared_cluster()
         all_headers = [{f"h{number}": "" for number in range(16)}, {"ab": "ü" * 1023}, {"traceparent": "mine"}]
@@ -51,3 +96,21 @@ class Tracing(unittest.TestCase):
         cluster = Cluster(count=1, flags=["--hold-feature-level=14"])
         self.addCleanup(cluster.close)
         play(self, lambda driver: headers_are_refused_and_the_rest_works(driver, cluster), is_traced=True)
+
+    def test_the_context_does_not_stop_a_forwarding_node_in_front_of_a_cluster_without_headers(self):
+        cluster = Cluster(count=1, flags=["--hold-feature-level=14"])
+        self.addCleanup(cluster.close)
+        host = Node(BINARY, new_folder(), "host")
+        self.addCleanup(host.stop)
+        credentials = [f"--forward-token-file={cluster.folder / 'shop.token'}", f"--tls-root-ca-file={cluster.ca_file}"]
+        host.start([f"--forward-to={cluster.urls()[0]}", *credentials])
+        host.until_serving()
+
+        def scene(driver):
+            topic = cluster.new_topic()
+            shop = driver.client(servers=[host.http])
+            expect(shop.publish(topic, "a"), outcome="ok")
+            expect(shop.publish_batch(topic, ["b", "c"]), outcome="ok")
+            cluster.until_states(topic, *["waiting"] * 3)
+
+        play(self, scene, is_traced=True)

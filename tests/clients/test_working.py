@@ -1,32 +1,16 @@
 """A worker settles as its handler says, keeps its leases, and stops without costing an attempt."""
 
 import json
-import threading
+import re
 import unittest
+from datetime import datetime
 
 from harness.processes import PATIENCE_S
 from harness.waiting import wait_for
 
-from cluster import Cluster
-from drivers import Driver, expect, play, with_each_library
-from proxy import Answer, Proxy, lose_answer
-
-# A spent attempt keeps its message away for the rest of the test.
-SLOW_RETRIES = {"max_attempts": "3", "retry": "1h"}
-
-
-class HeldAnswer:
-    """A step of a proxy that keeps the node's answer back."""
-
-    def __init__(self):
-        self.arrived = threading.Event()
-        self.released = threading.Event()
-
-    def __call__(self, request):
-        answer = request.forward()
-        self.arrived.set()
-        self.released.wait(PATIENCE_S)
-        return answer
+from cluster import BINARY, SLOW_RETRIES, Cluster, run, shared_cluster
+from drivers import Driver, expect, play, shared_drivers, with_each_library
+from proxy import Answer, HeldAnswer, Proxy, lose_answer, pass_on
 
 
 class Working(unittest.TestCase):
@@ -41,6 +25,48 @@ class Working(unittest.TestCase):
         self.assertEqual(cluster.states(topic), ["deferred", "dead"])
         reasons = [message["failure"]["reason"][:10] for message in cluster.unfinished(topic)]
         self.assertEqual(reasons, ["fail für 😀", "bury für 😀"])
+
+    @with_each_library
+    def test_a_typed_reason_names_the_error_and_its_root_cause(self, driver, cluster):
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "declined", "😀" * 300)
+        worker = driver.client(**cluster.settings("billing")).worker(topic, concurrency=2, typed_reasons=True)
+        messages = [worker.take() for _ in range(2)]
+        worker.ask_to_stop()
+        for message in messages:
+            worker.settle(message, "fail", reason=message.body.encode("latin-1").decode(), cause="vat")
+        worker.stop_after()
+        short, long = [message["failure"]["reason"] for message in cluster.unfinished(topic)]
+        error = "(ValueError|IOException)"
+        root_cause = "(KeyError|IllegalStateException).*vat"
+        self.assertRegex(short, f"{error}.*declined.*{root_cause}")
+        self.assertRegex(long, f"{error}.*😀.*{root_cause}")
+        self.assertLessEqual(len(long.encode()), 255)
+
+    @with_each_library
+    def test_a_message_has_its_timestamp_and_finds_headers_in_any_case(self, driver, cluster):
+        topic = cluster.new_topic()
+        shop = driver.client(**cluster.settings("shop"))
+        expect(shop.publish(topic, "x", headers={"documentType": "credit-note"}), outcome="ok")
+        [stored] = cluster.unfinished(topic)
+        worker = driver.client(**cluster.settings("billing")).worker(topic)
+        message = worker.take()
+        self.assertAlmostEqual(
+            message.timestamp, datetime.fromisoformat(stored["timestamp"]).timestamp() * 1000, delta=1
+        )
+        for name in ("documentType", "documenttype", "DOCUMENTTYPE"):
+            self.assertEqual(worker.header(message, name), "credit-note")
+        self.assertIsNone(worker.header(message, "other"))
+        worker.stop_after(message)
+
+    def test_an_asynchronous_worker_finishes_the_message_of_a_plain_function(self):
+        cluster = shared_cluster()
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "x")
+        worker = shared_drivers(False)["asyncio"].client(**cluster.settings("billing")).worker(topic, handler="plain")
+        worker.take()
+        worker.stop_after()
+        self.assertEqual(cluster.unfinished(topic), [])
 
     @with_each_library
     def test_a_failing_message_holds_only_its_own_key_back(self, driver, cluster):
@@ -80,7 +106,7 @@ class Working(unittest.TestCase):
         topic = cluster.new_topic()
         cluster.publish(topic, "x")
         pages = [Answer(404, b"<html>"), Answer(200, b'{"results":["done"]}')]
-        proxy = Proxy(cluster, "/", [*pages, lambda request: request.forward(), *pages, lose_answer])
+        proxy = Proxy(cluster, "/", [*pages, pass_on, *pages, lose_answer])
         worker = driver.client(**proxy.settings("billing")).worker(topic)
         worker.stop_after(worker.take())
         self.assertEqual(cluster.unfinished(topic), [])
@@ -167,3 +193,16 @@ class Working(unittest.TestCase):
         ]:
             end = driver.client(**cluster.settings(account)).worker(name).end.take()
             self.assertIn(command, expect(end, outcome="refused", code=code).detail)
+
+    @with_each_library
+    def test_the_advised_command_makes_a_channel_with_a_retry_schedule(self, driver, cluster):
+        topic = f"advised-{driver.name}"
+        billing = driver.client(**cluster.settings("billing"))
+        [advice] = re.findall(r"nsquorum (channel set .*)", billing.worker(topic).end.take().detail)
+        run(BINARY, *advice.split(), env=cluster.environment("ops"))
+        settings = json.loads(cluster.request("GET", "/topic/settings", topic=topic))
+        self.assertRegex(json.dumps(settings["channels"]), r'"retry": "\d')
+        cluster.publish(topic, "x")
+        worker = billing.worker(topic)
+        worker.stop_after(worker.take(), action="fail", reason="declined")
+        self.assertEqual(cluster.unfinished(topic)[0]["failure"]["reason"], "declined")

@@ -1,0 +1,150 @@
+"""A worker runs one handler for a message, keeps its lease, and notices when the lease or the handler is lost."""
+
+import json
+import time
+import unittest
+
+from harness.waiting import wait_for
+
+from cluster import SLOW_RETRIES
+from drivers import CANCELLING_LIBRARIES, expect, with_each_library
+from proxy import OF_NODE, Answer, Proxy, lose_answer, lose_leases, node_error, pass_on, with_long_lease
+
+SHORT_LEASE_S = 1
+
+
+def failing(action):
+    def step(request):
+        return node_error(503, "TIMED_OUT") if action in request.actions() else with_long_lease(request)
+
+    return step
+
+
+def until_sent(proxy, action, after):
+    def find():
+        return [request for request in proxy.requests if request.arrived_at > after and action in request.actions()]
+
+    return wait_for(f"a request to {action}", find)[0]
+
+
+class Leases(unittest.TestCase):
+    @with_each_library
+    def test_a_running_message_that_comes_again_starts_no_handler_and_gives_its_receipt(self, driver, cluster):
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "slow")
+        proxy = Proxy(cluster, "/receive")
+        worker = driver.client(**proxy.settings("billing")).worker(topic, concurrency=2)
+        slow = worker.take()
+        items = [{"receipt": proxy.deliveries()[0]["receipt"], "action": "return"}]
+        cluster.request("POST", "/settle", body=json.dumps({"items": items}).encode(), topic=topic, channel="billing")
+        wait_for("the second delivery", lambda: len(proxy.deliveries()) == 2)
+        cluster.publish(topic, "witness")
+        worker.settle(expect(worker.take(), body="witness"))
+        # Only the second receipt can still fail the message.
+        worker.stop_after(slow, action="fail", reason="declined")
+        self.assertEqual(cluster.states(topic), ["deferred"])
+
+    @with_each_library
+    def test_another_message_with_a_running_id_gets_its_own_handler(self, driver, cluster):
+        topic = cluster.new_topic()
+        proxy = Proxy(cluster, "/receive")
+        worker = driver.client(**proxy.settings("billing")).worker(topic, concurrency=3)
+        cluster.publish(topic, "x")
+        running = [worker.take()]
+        [first] = proxy.deliveries()
+
+        def rewriting(**fields):
+            def step(request):
+                answer = json.loads(request.forward().body)
+                answer["messages"] = [message | fields for message in answer["messages"]]
+                return Answer(200, json.dumps(answer).encode(), OF_NODE)
+
+            return step
+
+        for body, step in [
+            ("x", rewriting(id=first["id"])),
+            ("y", rewriting(id=first["id"], timestamp=first["timestamp"])),
+        ]:
+            proxy.usual_step = step
+            proxy.next_request()
+            cluster.publish(topic, body)
+            running.append(expect(worker.take(), id=first["id"], body=body))
+        worker.stop_after(*running)
+        self.assertEqual(cluster.unfinished(topic), [])
+
+    @with_each_library
+    def test_the_messages_of_an_unanswered_poll_come_again_at_no_cost(self, driver, cluster):
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "x")
+        proxy = Proxy(cluster, "/receive", [lose_answer])
+        worker = driver.client(**proxy.settings("billing")).worker(topic, lease=600, concurrency=2)
+        message = expect(worker.take(), attempts=1)
+        self.assertEqual(len(proxy.deliveries()), 2)
+        self.assertIsNone(proxy.next_request().headers["X-NSQ-Unanswered"])
+        worker.stop_after(message)
+        names = [request.headers["X-NSQ-Poll"] for request in proxy.requests]
+        self.assertRegex(",".join(names), r"^[0-9a-f]{16}(,[0-9a-f]{16})+$")
+        self.assertEqual(len(set(names)), len(names))
+        self.assertLessEqual({request.headers["X-NSQ-Unanswered"] for request in proxy.requests}, {None, names[0]})
+
+    @with_each_library
+    def test_a_lease_is_renewed_through_an_outage_and_while_its_result_waits(self, driver, cluster):
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "x")
+        proxy = Proxy(cluster, "/", usual_step=failing("extend"))
+        worker = driver.client(**proxy.settings("billing")).worker(topic, lease=SHORT_LEASE_S)
+        message = worker.take()
+        # A new leader holds the lease anew, so the worker must not give up when its own clock says so.
+        until_sent(proxy, "extend", after=time.monotonic() + 2 * SHORT_LEASE_S)
+        proxy.usual_step = failing("retry")
+        worker.settle(message, "fail", reason="declined")
+        result = until_sent(proxy, "retry", after=0)
+        until_sent(proxy, "extend", after=result.arrived_at + SHORT_LEASE_S)
+        proxy.usual_step = pass_on
+        cluster.until_states(topic, "deferred")
+        worker.stop_after()
+
+    @with_each_library
+    def test_a_lost_lease_is_logged_once_and_a_return_still_finishes(self, driver, cluster):
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "x")
+        proxy = Proxy(cluster, "/", usual_step=lose_leases)
+        worker = driver.client(**proxy.settings("billing")).worker(topic, lease=SHORT_LEASE_S, concurrency=2)
+        message = worker.take()
+        words = f"lost the lease of message {message.id} of {topic}"
+        driver.until_logged(words)
+        self.assertTrue(worker.is_lease_lost(message))
+        # The poll that a stop waits for leaves time for more lines.
+        proxy.next_request()
+        self.assertFalse(worker.is_cancelled(message))
+        worker.stop_after(message)
+        self.assertEqual(cluster.unfinished(topic), [])
+        self.assertEqual(len(driver.log_lines(words)), 1)
+
+    @with_each_library
+    def test_the_return_of_an_overdue_handler_is_a_failure_if_it_was_cancelled(self, driver, cluster):
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "x")
+        worker = driver.client(**cluster.settings("billing")).worker(topic, handler_timeout=0.5)
+        message = worker.take()
+        driver.until_logged("overdue", message.id, topic)
+        if driver.name in CANCELLING_LIBRARIES:
+            wait_for("the cancellation", lambda: worker.is_cancelled(message))
+        worker.stop_after(message)
+        self.assertEqual(cluster.states(topic), ["deferred"] if driver.name in CANCELLING_LIBRARIES else [])
+
+    @with_each_library
+    def test_overdue_handlers_lose_their_leases_and_keep_their_places_until_the_worker_is_stuck(self, driver, cluster):
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, "first")
+        billing = driver.client(**cluster.settings("billing"))
+        worker = billing.worker(topic, concurrency=2, lease=SHORT_LEASE_S, handler_timeout=0.5)
+        hung = [worker.take()]
+        cluster.until_states(topic, "deferred")
+        cluster.publish(topic, "second", "third")
+        hung.append(expect(worker.take(), body="second"))
+        expect(worker.end.take(), outcome="stuck")
+        cluster.until_states(topic, "deferred", "deferred", "waiting")
+        self.assertTrue(worker.empty())
+        for message in hung:
+            worker.settle(message)

@@ -1,0 +1,94 @@
+"""A busy worker finishes messages and receives the next ones in one request, where the node offers that."""
+
+import threading
+import unittest
+
+from harness.processes import PATIENCE_S
+from harness.waiting import wait_for
+
+from cluster import SLOW_RETRIES
+from drivers import expect, with_each_library
+from proxy import Proxy, node_error, pass_on
+
+BODIES = "abcd"
+
+
+def shared_requests(proxy):
+    return [request for request in proxy.requests if request.is_poll() and request.actions()]
+
+
+class Rounds(unittest.TestCase):
+    def work_through(self, driver, cluster, step):
+        """A worker with one place finishes all messages at their first attempt. Returns its proxy."""
+        topic = cluster.new_topic(SLOW_RETRIES)
+        cluster.publish(topic, *BODIES)
+        proxy = Proxy(cluster, "/", usual_step=step)
+        worker = driver.client(**proxy.settings("billing")).worker(topic, lease=600)
+        for number, body in enumerate(BODIES):
+            message = expect(worker.take(), body=body, attempts=1)
+            self.assertEqual(cluster.states(topic), ["in_flight"] + ["waiting"] * (len(BODIES) - number - 1))
+            worker.settle(message)
+        cluster.until_states(topic)
+        worker.stop_after()
+        self.assertTrue(worker.empty())
+        return proxy
+
+    @with_each_library
+    def test_a_finish_and_the_next_receive_share_a_request(self, driver, cluster):
+        proxy = self.work_through(driver, cluster, pass_on)
+        self.assertEqual([request.actions() for request in shared_requests(proxy)], [["finish"]] * len(BODIES))
+        self.assertEqual([request.path for request in proxy.requests if not request.is_poll()], [])
+
+    @with_each_library
+    def test_a_node_that_refuses_the_shared_request_gets_two(self, driver, cluster):
+        def refuse_items(request):
+            return node_error(400, "INVALID_REQUEST") if request.is_poll() and request.body else request.forward()
+
+        self.assertTrue(shared_requests(self.work_through(driver, cluster, refuse_items)))
+
+    @with_each_library
+    def test_no_request_is_shared_unless_the_leases_are_durable(self, driver, cluster):
+        def drop_name(request):
+            del request.headers["X-NSQ-Poll"]
+            return request.forward()
+
+        self.assertEqual(shared_requests(self.work_through(driver, cluster, drop_name)), [])
+
+    @with_each_library
+    def test_the_lost_answer_of_a_shared_request_costs_no_attempt(self, driver, cluster):
+        was_lost = threading.Event()
+
+        def lose_first(request):
+            answer = request.forward()
+            if request.actions() and request.messages() and not was_lost.is_set():
+                was_lost.set()
+                return None
+            return answer
+
+        self.work_through(driver, cluster, lose_first)
+        self.assertTrue(was_lost.is_set())
+
+    @with_each_library
+    def test_a_finish_does_not_wait_for_a_waiting_poll(self, driver, cluster):
+        topic = cluster.new_topic()
+        cluster.publish(topic, "x")
+        is_waiting = threading.Event()
+        is_finished = threading.Event()
+
+        def hold_polls(request):
+            if not request.actions():
+                is_waiting.set()
+                is_finished.wait(PATIENCE_S)
+            return request.forward()
+
+        proxy = Proxy(cluster, "/", [pass_on], usual_step=hold_polls)
+        worker = driver.client(**proxy.settings("billing")).worker(topic, concurrency=2)
+        message = worker.take()
+        wait_for("a waiting poll", is_waiting.is_set)
+        worker.settle(message)
+        cluster.until_states(topic)
+        # A worker that waits sends the finish only when it has given up on that poll.
+        finish = next(request for request in proxy.requests if request.actions())
+        self.assertIsNone(finish.headers["X-NSQ-Unanswered"])
+        is_finished.set()
+        worker.stop_after()
