@@ -1,0 +1,2 @@
+CREATE TABLE issued (body VARCHAR);
+CREATE TABLE booked (number VARCHAR PRIMARY KEY, body VARCHAR);
