@@ -134,7 +134,10 @@ def show(node: Node, database: str, db: psycopg.Connection) -> None:
     db.execute("UPDATE billing.outbox SET sent = false")
     wrong = f"billing.outbox WHERE sent = (order_key = {UNLUCKY_CUSTOMER})"
     until(lambda: count(wrong) == 0, "only the rows of the edited row's customer are unsent")
-    print(f"{count('billing.outbox WHERE NOT sent')} rows of one customer stay in the outbox.\n")
+    print(f"{count('billing.outbox WHERE NOT sent')} rows of one customer stay in the outbox.")
+    db.execute("UPDATE billing.outbox SET body = rtrim(body) WHERE id = %s", [edited])
+    until(lambda: count("billing.outbox WHERE NOT sent") == 0, "the relay sends the corrected row")
+    print("The row is corrected, and the relay has sent them.\n")
 
 
 def compare_confirmations(node: Node, numbers: list[str]) -> None:

@@ -7,6 +7,7 @@ invoice that fails too often as a dead letter.
 import asyncio
 import json
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import nsquorum
 import psycopg
@@ -31,19 +32,21 @@ def confirmation(invoice: dict[str, object]) -> bytes:
 
 async def main(database: str, *nodes: str) -> None:
     db = psycopg.connect(database, autocommit=True)
+    # The handlers take turns at the one connection. On the event loop, a slow query would let their leases end.
+    db_thread = ThreadPoolExecutor(1)
     queue = nsquorum.AsyncClient(nodes)
 
     async def handle(message: nsquorum.Message) -> None:
         invoice = json.loads(message.body)
         try:
-            post(db, invoice)  # blocks, so the handlers take turns at the one connection
+            await asyncio.get_running_loop().run_in_executor(db_thread, post, db, invoice)
         except psycopg.OperationalError as error:
             # Without its database this process would fail every invoice, and make dead letters of good ones.
             sys.exit(f"the database is not available: {error}")
         # Also if the inbox had the invoice: a crash or a restore of the queue may have lost the first confirmation.
         await queue.publish("confirmations", confirmation(invoice))
 
-    await queue.worker("invoices", "ledger", handle, concurrency=30).run()
+    await queue.worker("invoices", "ledger", handle, concurrency=30, patient=True).run()
 
 
 if __name__ == "__main__":

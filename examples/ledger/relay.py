@@ -1,11 +1,13 @@
 """Publishes the outbox: relay.py DATABASE HTTP-ADDRESS...
 
 A row is marked as sent once it is stored. After an outage or a crash the row is published again with the same key, and
-the topic stores it once. A refused row holds back its customer's rows until the relay is restarted.
+the topic stores it once. A refused row holds back its customer's rows, and is tried again every few seconds: the
+cause may pass, as a denial does while tokens are replaced, or somebody may correct the row.
 """
 
 import asyncio
 import sys
+import time
 from collections import defaultdict
 
 import nsquorum
@@ -13,11 +15,12 @@ import psycopg
 
 # Each customer among these rows takes one connection.
 ROWS_AT_ONCE = 200
+PAUSE_AFTER_REFUSAL_S = 5
 
 
 async def relay(db: psycopg.Connection, queue: nsquorum.AsyncClient, share: int = 0, shares: int = 1) -> None:
     """Several relays divide the customers among them: each has one share, from 0 to `shares` - 1."""
-    blocked: list[int] = []
+    blocked_until: dict[int, float] = {}
 
     async def publish_in_order(order_key: int, rows: list[tuple[int, str, str]]) -> list[int]:
         """Returns the ids of the stored rows. Each waits for the one before, because that gives the topic's order."""
@@ -27,17 +30,20 @@ async def relay(db: psycopg.Connection, queue: nsquorum.AsyncClient, share: int 
                 await queue.publish("invoices", body, dedup_key=dedup_key, order_key=str(order_key))
                 sent.append(row_id)
         except nsquorum.Refused as error:
-            print(f"error: {error}; correct outbox row {row_id} and restart the relay", file=sys.stderr)
-            blocked.append(order_key)
+            print(f"error: outbox row {row_id} is refused, and its customer waits: {error}", file=sys.stderr)
+            blocked_until[order_key] = time.monotonic() + PAUSE_AFTER_REFUSAL_S
         except nsquorum.Unavailable as error:
             print(f"outbox row {row_id} will be published again: {error}", file=sys.stderr)
         return sent
 
     while True:
+        now = time.monotonic()
+        blocked_until = {order_key: until for order_key, until in blocked_until.items() if until > now}
+        # These queries block the event loop, but no publish is under way meanwhile.
         rows = db.execute(
             """SELECT id, dedup_key, order_key, body FROM billing.outbox
                WHERE NOT sent AND mod(order_key, %s) = %s AND order_key <> ALL(%s) ORDER BY id LIMIT %s""",
-            [shares, share, blocked, ROWS_AT_ONCE],
+            [shares, share, list(blocked_until), ROWS_AT_ONCE],
         ).fetchall()
         if not rows:
             await asyncio.sleep(0.1)
