@@ -1,10 +1,13 @@
 """Uses the fixture as an application does, and tests what only Python has."""
 
 import asyncio
+import json
 import multiprocessing
 import os
 import pickle
 import signal
+import subprocess
+import sys
 import traceback
 from concurrent.futures import Future
 
@@ -122,3 +125,24 @@ def test_an_outcome_survives_the_way_to_another_process():
     error = pickle.loads(pickle.dumps(nsquorum.Unavailable("DISK_FULL", "full", may_be_stored=False)))
     assert error.code == "DISK_FULL"
     assert not error.may_be_stored
+
+
+def test_a_hung_handler_does_not_keep_a_stuck_process_alive(nsquorum_server):
+    program = f"""
+import threading, nsquorum
+queue = nsquorum.Client("{nsquorum_server.url}")
+queue.worker("invoices", "billing", lambda _: threading.Event().wait(), lease=1, handler_timeout=0.1).run()
+"""
+    nsquorum_server.client.publish("invoices", "RE-1")
+    ended = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60)
+    assert ended.returncode == 1
+    assert "Stuck: STUCK" in ended.stderr
+
+
+def test_a_tests_own_message_behaves_like_a_delivered_one():
+    message = nsquorum.Message(b"", headers={"documentType": "credit-note"})
+    assert message.headers["DOCUMENTTYPE"] == "credit-note"
+    assert "documenttype" in message.headers
+    assert json.dumps(message.headers) == '{"documentType": "credit-note"}'
+    assert pickle.loads(pickle.dumps(message)) == message
+    assert message.timestamp is None
