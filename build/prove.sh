@@ -66,7 +66,7 @@ place() {
     inputs+=(.config build/runner.sh build/stages.sh)
     [ "$1" != check ] || inputs+=(build/lint)
     case "$1" in invoices | ledger) inputs+=(examples clients) ;; esac
-    case "$1" in libraries*) inputs+=(clients bench/libraries docs/clients.md) ;; esac
+    case "$1" in libraries*) inputs+=(clients bench/libraries docs/clients.md docs/reference/{python-frameworks,spring}.md) ;; esac
     [ "$1" != many-nodes ] || inputs+=(bench/compare)
     [ "$1" != fuzz ] || inputs+=(fuzz build/fuzz.sh)
     case "$1" in cargo-install | release | docker | kubernetes | helm | kubernetes-*) inputs+=(deploy clients) ;; esac
@@ -81,7 +81,7 @@ place() {
 }
 
 # Names of the lines, in the order in which they run: cheap ones first.
-lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness simulated-kinds storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade way-back previous-suites slips erasing disasters false-verdicts retry-storm marathon membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install aarch64 release docker kubernetes helm kubernetes-production kubernetes-rollback fuzz invoices ledger libraries libraries-bench bench cluster-bench many-nodes fresh-debian)
+lines=(check topic-histories leader-histories simulation simulated-growth simulated-sickness simulated-kinds storage power-steps power-cut disk-errors damage disk-full memory connections greedy-clients restart starts clusters quorum-loss many-topics power-loss partitions sick-nodes leader-kills leader-pauses rolling-restarts upgrade way-back previous-suites slips erasing disasters false-verdicts retry-storm marathon membership large-topic deferred retained cluster-clients interop nsqjs-suite stock-lookup stock-tools stock-nsqd migration cargo-package cargo-install aarch64 release docker kubernetes helm kubernetes-production kubernetes-rollback fuzz invoices ledger libraries libraries-workers libraries-python libraries-spring libraries-bench bench cluster-bench many-nodes fresh-debian)
 
 line_check() { ./dev check; }
 line_nsqjs_suite() { tests/nsq/interop/nsqjs_suite/run; }
@@ -118,6 +118,9 @@ line_libraries() {
     with_previous_release tests/run tests/clients prove_old_release.WithHeaders
     with_level_14 tests/run tests/clients prove_old_release.WithoutHeaders
 }
+line_libraries_workers() { tests/run tests/clients prove_workers; }
+line_libraries_python() { tests/run tests/clients prove_python_frameworks; }
+line_libraries_spring() { tests/run tests/clients prove_spring; }
 line_libraries_bench() { tests/run bench/libraries/main.py; }
 line_power_cut() { NSQUORUM_KILLS=50 node_test power_cut; }
 line_topic_histories() {

@@ -8,3 +8,16 @@ command -v openssl >/dev/null || install_packages openssl
 python_library
 java_library tests/clients/java
 export LIBRARY_CLASSPATH="${library_classpath:?}" LIBRARY_EXTRAS="${library_extras:?}"
+if [[ "$*" = *prove_workers* ]]; then
+    require_tools go
+    go_client tests/clients/billing
+    export GO_NSQ_WORKER="${client_go:?}"
+fi
+if [[ "$*" = *prove_python_frameworks* ]]; then
+    # shellcheck source=examples/ledger/postgres.sh
+    . examples/ledger/postgres.sh
+    require_postgres
+    POSTGRES_PROGRAMS="$(postgres_programs)"
+    FRAMEWORKS_PYTHON="$(python_client tests/clients/python_frameworks.txt && echo "${client_python:?}")"
+    export POSTGRES_PROGRAMS FRAMEWORKS_PYTHON
+fi

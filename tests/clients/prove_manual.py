@@ -3,9 +3,7 @@
 import json
 import os
 import re
-import shutil
 import subprocess
-import sys
 import time
 import unittest
 import zipfile
@@ -15,6 +13,7 @@ from harness.processes import PATIENCE_S, Server
 from harness.repository import ROOT
 from harness.waiting import wait_for
 
+import installed
 from cluster import BINARY, Cluster, new_folder, run
 
 INVOICES = 10_000
@@ -25,26 +24,14 @@ WORKERS = 2
 PART = INVOICES // 4
 # Longer than two attempts, and shorter than a publish's timeout.
 STALL_S = 15
-POM = """<project><modelVersion>4.0.0</modelVersion>
-<groupId>shop</groupId><artifactId>shop</artifactId><version>1</version>
-<dependencies><dependency>
-<groupId>nsquorum</groupId><artifactId>nsquorum</artifactId><version>{version}</version>
-</dependency></dependencies></project>"""
 
 
 def blocks(language):
     return re.findall(rf"^```{language}\n(.*?)^```$", (ROOT / "docs/clients.md").read_text(), re.M | re.S)
 
 
-def python_with(requirement):
-    venv = new_folder()
-    run(sys.executable, "-m", "venv", venv)
-    run(venv / "bin/pip", "install", requirement)
-    return venv / "bin/python"
-
-
 class Ledger:
-    """What the workers have printed. Like an application's inbox, it books an invoice at its first delivery."""
+    """What the workers have printed."""
 
     def __init__(self, file):
         self.file = file
@@ -57,7 +44,7 @@ class Ledger:
 
     def numbers_by_customer(self):
         numbers = defaultdict(list)
-        for invoice in map(json.loads, dict.fromkeys(self.deliveries())):
+        for invoice in map(json.loads, self.deliveries()):
             numbers[invoice["customer"]].append(invoice["number"])
         return numbers
 
@@ -65,10 +52,7 @@ class Ledger:
 class Manual(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        # The programs must find only what is installed here.
-        del os.environ["PYTHONPATH"]
-        cls.packages = new_folder()
-        run(ROOT / "clients/package", cls.packages)
+        installed.hide_checkout()
 
     def setUp(self):
         self.folder = new_folder()
@@ -79,7 +63,7 @@ class Manual(unittest.TestCase):
             (self.folder / name).write_text(text)
 
     def test_pip_installs_from_a_git_url(self):
-        python = python_with(f"git+{ROOT.as_uri()}#subdirectory=clients/python")
+        python = installed.python_with(f"git+{ROOT.as_uri()}#subdirectory=clients/python")
         program = "import nsquorum.testing as t\nwith t.Server() as node: print(node.client.publish('t', 'x').id)"
         self.assertEqual(run(python, "-c", program, cwd=self.folder), "0000000000000001\n")
 
@@ -90,26 +74,18 @@ class Manual(unittest.TestCase):
             ("*-javadoc.jar", "nsquorum/Client.html"),
             ("*[0-9].jar", "META-INF/LICENSE"),
         ]:
-            with zipfile.ZipFile(*self.packages.glob(pattern)) as package:
+            with zipfile.ZipFile(*installed.packages().glob(pattern)) as package:
                 self.assertTrue(any(name.endswith(member) for name in package.namelist()), member)
 
     def test_python(self):
-        python = python_with(*self.packages.glob("*.whl"))
+        python = installed.python_with_wheel()
         self.write_programs("python", "shop.py", "billing.py")
         self.book_through_faults([python, "shop.py"], [python, "billing.py"])
 
     def test_java(self):
-        [pom] = self.packages.glob("*.pom")
-        version = pom.stem.removeprefix("nsquorum-")
-        repository = self.folder / "repository"
-        shutil.copytree(self.packages, repository / "nsquorum/nsquorum" / version)
-        (self.folder / "pom.xml").write_text(POM.format(version=version))
-        goal = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
-        run("mvn", "-B", "-q", f"-Dmaven.repo.local={repository}", goal, cwd=self.folder)
         self.write_programs("java", "Shop.java", "Billing.java")
-        classpath = ["-cp", ".:target/dependency/*"]
-        run("javac", *classpath, "Shop.java", "Billing.java", cwd=self.folder)
-        self.book_through_faults(["java", *classpath, "Shop"], ["java", *classpath, "Billing"])
+        java = installed.compile_with_jar(self.folder)
+        self.book_through_faults([*java, "Shop"], [*java, "Billing"])
 
     def start(self, count, name, command, **options):
         log = self.folder / f"{name}.log"
@@ -158,4 +134,4 @@ class Manual(unittest.TestCase):
         # Ids count from 1, so nothing was stored twice if this one is the last.
         last = cluster.request("GET", "/messages", topic="invoices", **{"from": f"{INVOICES:016x}"})
         self.assertEqual(len(last.splitlines()), 1)
-        print(f"{INVOICES} invoices booked in order, from {len(ledger.deliveries())} deliveries", flush=True)
+        print(f"{INVOICES} invoices booked in order, each once", flush=True)

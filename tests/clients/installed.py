@@ -1,0 +1,54 @@
+"""The built packages, installed outside the checkout as an application would install them."""
+
+import functools
+import os
+import shutil
+import sys
+from pathlib import Path
+
+from harness.repository import ROOT
+
+from cluster import new_folder, run
+
+POM = """<project><modelVersion>4.0.0</modelVersion>
+<groupId>shop</groupId><artifactId>shop</artifactId><version>1</version>
+<dependencies><dependency>
+<groupId>nsquorum</groupId><artifactId>nsquorum</artifactId><version>{version}</version>
+</dependency></dependencies></project>"""
+
+
+def hide_checkout() -> None:
+    """Programs that start later find only what is installed for them."""
+    os.environ.pop("PYTHONPATH", None)
+
+
+@functools.cache
+def packages() -> Path:
+    folder = new_folder()
+    run(ROOT / "clients/package", folder)
+    return folder
+
+
+def python_with(requirement: str | Path) -> Path:
+    venv = new_folder()
+    run(sys.executable, "-m", "venv", venv)
+    run(venv / "bin/pip", "install", requirement)
+    return venv / "bin/python"
+
+
+def python_with_wheel() -> Path:
+    return python_with(*packages().glob("*.whl"))
+
+
+def compile_with_jar(folder: Path) -> list[str]:
+    """Compiles the folder's Java files. Returns the command that takes a class's name, and runs in that folder."""
+    [pom] = packages().glob("*.pom")
+    version = pom.stem.removeprefix("nsquorum-")
+    repository = folder / "repository"
+    shutil.copytree(packages(), repository / "nsquorum/nsquorum" / version)
+    (folder / "pom.xml").write_text(POM.format(version=version))
+    goal = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
+    run("mvn", "-B", "-q", f"-Dmaven.repo.local={repository}", goal, cwd=folder)
+    classpath = ["-cp", ".:target/dependency/*"]
+    run("javac", *classpath, *folder.glob("*.java"), cwd=folder)
+    return ["java", *classpath]
