@@ -1,8 +1,14 @@
 import java.nio.file.Path;
+import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
+import nsquorum.Stuck;
 import nsquorum.Unavailable;
+import nsquorum.Worker;
 import nsquorum.testing.NsquorumServer;
 import org.junit.jupiter.api.Assertions;
+import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.RepeatedTest;
+import org.junit.jupiter.api.RepetitionInfo;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.RegisterExtension;
 
@@ -27,5 +33,32 @@ class ApplicationTest {
         Assertions.assertFalse(error.mayBeStored());
         Assertions.assertTrue(Thread.interrupted());
         Assertions.assertFalse(server.command("peek", "invoices", "billing").contains("RE-"));
+    }
+
+    @Test
+    void aStuckHandlerDoesNotKeepTheJvmAlive() throws Exception {
+        server.client().publish("invoices", "RE-1");
+        var handlerThread = new CompletableFuture<Thread>();
+        var released = new CompletableFuture<Void>();
+        Worker worker = server.client().worker("invoices", "billing", message -> {
+            handlerThread.complete(Thread.currentThread());
+            released.join();
+        });
+        worker.lease(Duration.ofSeconds(1)).handlerTimeout(Duration.ofMillis(1));
+        Assertions.assertThrows(Stuck.class, worker::run);
+        Assertions.assertTrue(handlerThread.get().isDaemon());
+        released.complete(null);
+    }
+
+    @Nested
+    class PerClass {
+        @RegisterExtension
+        static final NsquorumServer SHARED = new NsquorumServer(Path.of("topics.toml")).perClass();
+
+        @RepeatedTest(2)
+        void theTestsShareOneNode(RepetitionInfo repetition) throws Exception {
+            boolean isRepeat = repetition.getCurrentRepetition() > 1;
+            Assertions.assertEquals(isRepeat, SHARED.client().publish("invoices", "RE-1").isDuplicate());
+        }
     }
 }

@@ -22,7 +22,8 @@ import org.junit.jupiter.api.extension.ExtensionContext;
  * A JUnit 5 extension that starts a real node for each test, in a new directory and on free ports. It finds the
  * program on PATH, or in NSQUORUM_BIN. Put it into an instance field with {@code @RegisterExtension}.
  */
-public final class NsquorumServer implements BeforeAllCallback, BeforeEachCallback, AfterEachCallback, AfterAllCallback {
+public final class NsquorumServer
+        implements BeforeAllCallback, BeforeEachCallback, AfterEachCallback, AfterAllCallback {
     private static final Duration PATIENCE = Duration.ofSeconds(60);
 
     private final Path topics;
