@@ -66,7 +66,9 @@ place() {
     inputs+=(.config build/runner.sh build/stages.sh)
     [ "$1" != check ] || inputs+=(build/lint)
     case "$1" in invoices | ledger) inputs+=(examples clients) ;; esac
-    case "$1" in libraries*) inputs+=(clients bench/libraries docs/clients.md docs/reference/{python-frameworks,spring}.md) ;; esac
+    case "$1" in libraries*) inputs+=(clients bench/libraries docs/clients.md) ;; esac
+    [ "$1" != libraries-python ] || inputs+=(docs/reference/python-frameworks.md examples/ledger/postgres.*)
+    [ "$1" != libraries-spring ] || inputs+=(docs/reference/spring.md)
     [ "$1" != many-nodes ] || inputs+=(bench/compare)
     [ "$1" != fuzz ] || inputs+=(fuzz build/fuzz.sh)
     case "$1" in cargo-install | release | docker | kubernetes | helm | kubernetes-*) inputs+=(deploy clients) ;; esac
