@@ -47,7 +47,9 @@ def is_from_node(response: Response) -> bool:
 
 
 def of_silence(silence: NoResponse) -> Failure:
-    detail = str(silence.error) or "timed out"
+    detail = str(silence.error)
+    if not detail:
+        detail = "the connection was closed" if isinstance(silence.error, ConnectionError) else "timed out"
     if isinstance(silence.error, ssl.SSLError) and CERTIFICATE_ERROR.search(detail):
         return Failure(Kind.DENIED, "BAD_CERTIFICATE", detail)
     return Failure(Kind.UNKNOWN if silence.was_sent else Kind.NOT_STORED, "NO_ANSWER", detail)
