@@ -56,6 +56,8 @@ pub struct FrontendConfig {
     pub release: String,
     /// A publish without an answer for this long fails (its outcome is then unknown).
     pub publish_timeout: Duration,
+    /// When the node stops, a consumer has so long to settle the messages that it holds. May be zero.
+    pub consumer_drain: Duration,
     /// The name under which others reach this node (`/info`).
     pub broadcast_address: String,
     /// The name of the machine (`/info`).

@@ -288,7 +288,7 @@ async fn wait_for_end(signals: &mut Signals, node: &Node, args: &ServeArgs) -> R
         damage = node.due_for_replacement(), if DamageNotes::of(args).is_replaceable() => Err(damage),
     };
     tracing::info!("stopping");
-    systemd::stopping();
+    systemd::stopping(args.consumer_drain);
     ending
 }
 

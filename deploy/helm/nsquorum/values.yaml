@@ -135,6 +135,8 @@ omitUserIds: false
 nodes:
   # Before it stops, a node waits at most so long until the others can do without it. With 0 it does not wait.
   stopWaitSeconds: 0
+  # A stopping node gives NSQ's consumers at most so long to finish the messages that they hold.
+  consumerDrainSeconds: 0
   # Its container is named nsquorum.
   podTemplate: {}
 

@@ -97,6 +97,12 @@ class Safety(unittest.TestCase):
         pod["spec"]["containers"][0]["env"].remove({"name": "NSQUORUM_HOLD_FEATURE_LEVEL", "value": "14"})
         self.assertEqual(node_pod({"holdFeatureLevel": 0}), pod)
 
+    def test_a_drain_adds_its_variable_and_lengthens_the_stop(self):
+        for wait, grace in [(0, 75), (600, 675)]:
+            pod = node_pod({"nodes": {"stopWaitSeconds": wait, "consumerDrainSeconds": 45}})["spec"]
+            self.assertIn({"name": "NSQUORUM_CONSUMER_DRAIN", "value": "45s"}, pod["containers"][0]["env"])
+            self.assertEqual(pod["terminationGracePeriodSeconds"], grace)
+
     def test_a_time_for_erasing_adds_only_a_variable(self):
         pod = node_pod({"eraseWithin": "24h"})
         pod["spec"]["containers"][0]["env"].remove({"name": "NSQUORUM_ERASE_WITHIN", "value": "24h"})

@@ -240,6 +240,7 @@ impl Machine {
         if let Some(consumer) = &mut self.consumer {
             consumer.expire(now);
         }
+        self.stop_if_drained(now);
         while let Some(Reply::Publish(publish)) = self.replies.front()
             && publish.deadline <= now
         {

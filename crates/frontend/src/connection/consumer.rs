@@ -80,6 +80,8 @@ pub(crate) struct Consumer {
     /// The client's RDY.
     wished_ready: u32,
     paused_since: Option<Monotonic>,
+    /// The node stops, and waits until then for the messages that are held.
+    drains_until: Option<Monotonic>,
     /// When RDY was last lowered, until what is beyond it goes back.
     lowered_at: Option<Monotonic>,
     prefetch: Prefetch,
@@ -111,6 +113,7 @@ impl Consumer {
             ready: 0,
             wished_ready: 0,
             paused_since: None,
+            drains_until: None,
             lowered_at: None,
             prefetch: Prefetch::OFF,
             allows_prefetch: false,
@@ -141,6 +144,9 @@ impl Consumer {
 
     /// RDY.
     pub(crate) fn set_ready(&mut self, count: u32, now: Monotonic) {
+        if self.drains_until.is_some() {
+            return;
+        }
         self.wished_ready = count;
         if self.paused_since.is_none() {
             self.change_ready(count, now);
@@ -193,6 +199,22 @@ impl Consumer {
         self.prefetch = Prefetch::OFF;
         self.lowered_at = None;
         self.to_leader.ready = Some(0);
+    }
+
+    /// The node stops: nothing more is taken, whatever RDY the client sends.
+    pub(crate) fn drain(&mut self, until: Monotonic) {
+        self.close();
+        self.drains_until = Some(until);
+    }
+
+    /// Ends the draining if nothing is held any more, or its time is over. Returns whether it has ended by this call.
+    pub(crate) fn end_drain(&mut self, now: Monotonic) -> bool {
+        let held = self.leases.len() + self.unwritten.len();
+        self.drains_until.take_if(|until| held == 0 || *until <= now).is_some()
+    }
+
+    pub(crate) fn held_count(&self) -> usize {
+        self.leases.len()
     }
 
     pub(crate) fn room(&self) -> Room {
@@ -373,6 +395,7 @@ impl Consumer {
             self.leases.next_deadline(),
             go_back,
             self.gather_until,
+            self.drains_until,
             self.recall_at(),
         ]
         .into_iter()

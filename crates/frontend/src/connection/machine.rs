@@ -560,6 +560,37 @@ impl Machine {
         }
     }
 
+    /// The node stops. A consumer may first settle what it holds, for up to `--consumer-drain`.
+    pub(crate) fn drain(&mut self, now: Monotonic) {
+        let time = self.config.consumer_drain;
+        if let Some(consumer) = &mut self.consumer
+            && !time.is_zero()
+            && self.phase == Phase::Open
+        {
+            consumer.drain(now + time);
+        } else {
+            self.stop(now);
+        }
+    }
+
+    /// Stops once a draining consumer holds nothing, or has had its time.
+    pub(super) fn stop_if_drained(&mut self, now: Monotonic) {
+        let Some(consumer) = &mut self.consumer else { return };
+        if !consumer.end_drain(now) {
+            return;
+        }
+        let messages = consumer.held_count();
+        if messages > 0 {
+            let client = &self.record.client().remote_address;
+            tracing::warn!(
+                client,
+                messages,
+                "--consumer-drain is over: others get the messages that a consumer holds"
+            );
+        }
+        self.stop(now);
+    }
+
     /// The node stops, or needs the connection's place. Only a client that waits for an answer gets the full time:
     /// messages that a consumer has not read go to another one.
     pub(crate) fn stop(&mut self, now: Monotonic) {

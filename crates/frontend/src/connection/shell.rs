@@ -80,6 +80,13 @@ pub(crate) struct ConnectionParts {
     pub(crate) stop: StopSignal,
 }
 
+/// Why the node ends a connection that has done nothing wrong.
+enum StopCause {
+    NodeStops,
+    /// Its place is needed, it has lost its rights, or an operator has asked for it.
+    Evicted,
+}
+
 /// Why a poll of the shell has ended.
 enum Pause {
     End(End),
@@ -217,7 +224,7 @@ struct Shell {
     buffers_held: bool,
     /// What was written may still be in a layer above the socket.
     unflushed: bool,
-    stop: Option<Waiting<()>>,
+    stop: Option<Waiting<StopCause>>,
     /// The connection was stopped while the node let no client in.
     is_locked_out: bool,
 }
@@ -248,9 +255,9 @@ impl Shell {
         let (given_up, closed) = (Arc::clone(&place), Arc::clone(&record));
         let stop = async move {
             tokio::select! {
-                () = stop.stopped() => {}
-                () = given_up.given_up() => {}
-                () = closed.closing.notified() => {}
+                () = stop.stopped() => StopCause::NodeStops,
+                () = given_up.given_up() => StopCause::Evicted,
+                () = closed.closing.notified() => StopCause::Evicted,
             }
         };
         let address = remote_ip.parse().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
@@ -312,7 +319,7 @@ impl Shell {
         let handshake = match self.stop.as_mut() {
             Some(stop) => tokio::select! {
                 handshake = handshake => handshake,
-                () = stop => return None,
+                _ = stop => return None,
             },
             None => return None,
         };
@@ -416,11 +423,15 @@ impl Shell {
 
     fn poll_stop(&mut self, cx: &mut Context<'_>) {
         if let Some(stop) = &mut self.stop
-            && stop.as_mut().poll(cx).is_ready()
+            && let Poll::Ready(cause) = stop.as_mut().poll(cx)
         {
             self.stop = None;
             self.is_locked_out = self.config.access.admits_nobody();
-            self.machine.stop(self.now().monotonic);
+            let now = self.now().monotonic;
+            match cause {
+                StopCause::NodeStops => self.machine.drain(now),
+                StopCause::Evicted => self.machine.stop(now),
+            }
         }
     }
 
@@ -544,7 +555,10 @@ impl Shell {
         self.broker = self.broker.clone().for_account(Some(account));
         if let Some(stop) = self.stop.take() {
             self.stop = Some(Box::pin(async move {
-                tokio::select! { () = stop => {}, () = revoked.stopped() => {} }
+                tokio::select! {
+                    cause = stop => cause,
+                    () = revoked.stopped() => StopCause::Evicted,
+                }
             }));
         }
         self.poll_stop(cx);

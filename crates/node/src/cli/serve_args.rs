@@ -29,10 +29,21 @@ fn parse_copy_rate(text: &str) -> Result<CopyRate, String> {
 }
 
 /// A shorter drain might end before the node has counted its messages, and a shorter keep would be of no use.
+/// The notification that systemd gets cannot name much more.
+const CONSUMER_DRAIN_MAX: Duration = Duration::from_secs(3600);
+
 fn parse_forward_time(text: &str) -> Result<Duration, String> {
     let time = duration::parse(text)?;
     if time < Duration::from_secs(1) {
         return Err("it has to be at least 1s".to_owned());
+    }
+    Ok(time)
+}
+
+fn parse_drain_time(text: &str) -> Result<Duration, String> {
+    let time = duration::parse(text)?;
+    if time > CONSUMER_DRAIN_MAX {
+        return Err("it has to be at most 1h".to_owned());
     }
     Ok(time)
 }
@@ -224,6 +235,10 @@ pub struct ServeArgs {
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration::parse,
         help_heading = heading::MESSAGES)]
     pub publish_timeout: Duration,
+    /// When it stops, the node gives NSQ's consumers up to this time to finish the messages that they hold. Without
+    /// this flag it disconnects them at once, and others get those messages.
+    #[arg(long, value_name = "DURATION", value_parser = parse_drain_time, help_heading = heading::MESSAGES)]
+    pub consumer_drain: Option<Duration>,
     /// Publishing or subscribing creates a topic only while the cluster has fewer than this many; 0 for never. The
     /// lowest number of all nodes counts.
     #[arg(long, value_name = "COUNT", default_value_t = 20_000, help_heading = heading::MESSAGES)]

@@ -1,6 +1,11 @@
 //! What systemd is told, if it has started the node with `Type=notify`.
 
+use std::time::Duration;
+
 use sd_notify::NotifyState;
+
+/// `TimeoutStopSec` of the package's unit: what a stop needs beside `--consumer-drain`.
+const STOP_TIME: Duration = Duration::from_secs(20);
 
 /// The start is over: the node serves, or it has done what it can do without other nodes. If the start lasted until
 /// those are there, the first machine of a cluster would not finish booting.
@@ -11,8 +16,14 @@ pub(crate) fn started(status: &str) {
     ]);
 }
 
-pub(crate) fn stopping() {
-    notify(&[NotifyState::Stopping, NotifyState::Status("stopping")]);
+/// With a time for consumers to drain, systemd waits that much longer before it kills the process.
+pub(crate) fn stopping(consumer_drain: Option<Duration>) {
+    let mut states = vec![NotifyState::Stopping, NotifyState::Status("stopping")];
+    if let Some(drain) = consumer_drain {
+        let micros = u32::try_from((drain + STOP_TIME).as_micros()).unwrap_or(u32::MAX);
+        states.push(NotifyState::ExtendTimeoutUsec(micros));
+    }
+    notify(&states);
 }
 
 fn notify(states: &[NotifyState<'_>]) {

@@ -29,6 +29,10 @@ NSQUORUM_HOLD_FEATURE_LEVEL: {value: "{{ int . }}"}
 NSQUORUM_ERASE_WITHIN: {value: {{ quote . }}}
 {{- end }}
 
+{{- with (.Values.nodes).consumerDrainSeconds }}
+NSQUORUM_CONSUMER_DRAIN: {value: "{{ int . }}s"}
+{{- end }}
+
 {{- if (.Values.nodes).stopWaitSeconds }}
 # The stop hook has no client certificate.
 NSQUORUM_PLAIN_NODE_CHECK: {value: "true"}

@@ -11,11 +11,11 @@ spec:
   {{- with .Values.priorityClassName }}
   priorityClassName: {{ quote . }}
   {{- end }}
-  {{- with (.Values.nodes).stopWaitSeconds }}
+  {{- with add (.Values.nodes).stopWaitSeconds (.Values.nodes).consumerDrainSeconds }}
   terminationGracePeriodSeconds: {{ add . 30 }}
-  {{- if $.Values.tls.enabled }}
-  hostAliases: [{ip: 127.0.0.1, hostnames: [{{ $certifiedLocalhost }}]}]
   {{- end }}
+  {{- if and (.Values.nodes).stopWaitSeconds .Values.tls.enabled }}
+  hostAliases: [{ip: 127.0.0.1, hostnames: [{{ $certifiedLocalhost }}]}]
   {{- end }}
   # A machine that dies takes one node along, not two.
   {{- include "nsquorum.awayFromNodes" . | nindent 2 }}

@@ -204,3 +204,40 @@ fn a_stop_waits_for_the_answer_to_a_publish() {
     script.advance(2 * SECOND);
     assert_eq!(script.machine.ended(), None);
 }
+
+/// A consumer that holds two messages, at a node that has just begun to stop with a drain of 10 s.
+fn draining() -> Script {
+    let mut script = Script::with(crate::config::FrontendConfig {
+        consumer_drain: 10 * SECOND,
+        ..config()
+    });
+    script.send(nsquorum_protocol::MAGIC_V2);
+    script.subscribe();
+    script.send(b"RDY 5\n");
+    script.deliver(1, b"x");
+    script.deliver(2, b"y");
+    assert_eq!(script.take_frames().len(), 2);
+    script.machine.drain(script.now);
+    script
+}
+
+#[test]
+fn a_draining_consumer_gets_nothing_more_and_ends_with_its_last_message() {
+    let mut script = draining();
+    script.send(b"RDY 9\nFIN 0000000000000001\n");
+    script.deliver(3, b"z");
+    script.advance(9 * SECOND);
+    assert_eq!(script.take_frames(), []);
+    assert_eq!(script.machine.ended(), None);
+    script.send(b"REQ 0000000000000002 0\n");
+    script.advance(Duration::ZERO);
+    assert_eq!(script.machine.ended(), Some(End::Close));
+}
+
+#[test]
+fn a_drain_ends_after_its_time() {
+    let mut script = draining();
+    assert_eq!(script.machine.next_deadline(), Some(script.now + 10 * SECOND));
+    script.advance(10 * SECOND);
+    assert_eq!(script.machine.ended(), Some(End::Close));
+}
