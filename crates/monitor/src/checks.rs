@@ -154,7 +154,7 @@ impl Snapshot {
         }
         let value = format!("go-nsq or pynsq without max_attempts on {}", listed(&names));
         let fix = "By default they drop a message after five attempts. Run `nsquorum channel set TOPIC CHANNEL \
-                   max_attempts=5`, which keeps it as a dead letter.";
+                   max_attempts=5 retry=10s,1m,1h`, which keeps it as a dead letter.";
         Some(advice(
             "client_attempts",
             false,

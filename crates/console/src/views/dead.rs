@@ -48,7 +48,11 @@ pub(super) fn channel_table(context: &Context<'_>, list: &[Channel]) -> Block {
         table.row(format!("{topic}/{name}"), row_class(channel.current), cells);
     }
     let sentence = "There are no dead letters. A channel keeps them once its attempts have a limit:";
-    Block::table_or_empty(table, sentence, "nsquorum channel set TOPIC CHANNEL max_attempts=5")
+    Block::table_or_empty(
+        table,
+        sentence,
+        "nsquorum channel set TOPIC CHANNEL max_attempts=5 retry=10s,1m,1h",
+    )
 }
 
 pub(super) async fn channel_list(context: &Context<'_>) -> Result<View, Failure> {
@@ -119,7 +123,7 @@ pub(super) async fn view(context: &Context<'_>) -> Result<View, Failure> {
         letter_rows(context, letter, is_open.then_some(&parked))
     });
     let command = format!(
-        "nsquorum channel set {} {} max_attempts=5",
+        "nsquorum channel set {} {} max_attempts=5 retry=10s,1m,1h",
         shell_word(topic),
         shell_word(name)
     );

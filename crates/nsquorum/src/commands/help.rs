@@ -75,7 +75,7 @@ const EXAMPLES: &[&str] = &[
     "channel list invoices",
     "channel show invoices billing",
     "channel create invoices billing",
-    "channel set invoices billing order=on max_attempts=5",
+    "channel set invoices billing order=on max_attempts=5 retry=10s,1m,1h",
     "channel pause invoices billing",
     "channel unpause invoices billing",
     "channel empty invoices billing --dry-run",

@@ -30,6 +30,7 @@ pub(super) const HELP: &str = r#"The file has the settings of `topic set` and `c
 
   [topics.invoices.channels.billing]
   max_attempts = 8
+  retry = "1m,10m,1h,6h"
 
 What it does not name stays as it is. Each topic changes with its channels in one step, or not at all.
 Exit codes: 1 for a difference with --check, or a failure; 2 for mistakes."#;
