@@ -23,6 +23,12 @@ pub const FAILURE: &str = "/failure";
 
 /// The most messages of one answer, and the most items of one request.
 pub const ITEMS_MAX: usize = 100;
+/// The header with the id of a request to `/receive`.
+pub const POLL_HEADER: &str = "X-NSQ-Poll";
+/// The header of `/receive` and `/settle` with the ids of the polls whose answers the worker has not got.
+pub const UNANSWERED_HEADER: &str = "X-NSQ-Unanswered";
+/// The most ids in that header.
+pub const UNANSWERED_MAX: usize = 32;
 /// Below the 30 s after which common clients and proxies give up.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
@@ -112,6 +118,18 @@ pub fn lease(text: Option<String>) -> Result<Option<Duration>, Error> {
 pub struct Received {
     /// Empty if none came in time.
     pub messages: Vec<ReceivedMessage>,
+    /// True if the request has `X-NSQ-Poll`, and its leases outlast a change of leader. Otherwise absent.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schema(required = false)]
+    pub durable: bool,
+    /// As from `/settle`. Absent if the request has no items.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub results: Vec<SettleResult>,
+    /// As from `/settle`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub cut: Vec<CutDuration>,
 }
 
 /// A message that the caller holds until it settles it, or its lease ends.
@@ -140,7 +158,7 @@ pub struct ReceivedMessage {
     pub receipt: String,
 }
 
-/// The body of `/settle`.
+/// The body of `/settle`. `/receive` may have it too, and then does not wait for messages.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Settle {

@@ -81,8 +81,8 @@ pub use administration::message_history::{TraceRequest, Traced};
 pub use administration::sifting::{SearchPlace, Sifted};
 pub use broker::subscription_handle::{Subscription, SubscriptionHandle};
 pub use broker::{
-    Broker, BrokerConfig, ClusterHandle, CreateError, Health, Leaders, OtherNode, PipelinedPublisher, Poll, Polled,
-    Unforwarded,
+    Broker, BrokerConfig, ClusterHandle, CreateError, Health, Leaders, OtherNode, PipelinedPublisher, Poll, PollAnswer,
+    Polled, Unforwarded,
 };
 pub use consuming::client_description::ClientDescription;
 pub use consuming::nearness::{DeliveriesByNearness, Nearness, Topology};

@@ -61,6 +61,8 @@ impl FeatureLevel {
     /// The drop cause `Handled`; stranded copies and the originals of duplicates; a host's moves and processes, and
     /// adoptions with a resend; messages' headers; the event `ForChannel`; version 10 of the state.
     pub const APPLICATIONS: Self = Self::new(15);
+    /// The event `Leases`, and polls with ids; version 11 of the state.
+    pub const LEASES: Self = Self::new(16);
 }
 
 /// The highest feature level that this release can apply: what a node announces. Leaders write at the cluster's level,
@@ -69,7 +71,7 @@ impl FeatureLevel {
 /// A new kind of entry, event or metadata command needs a new level, and so do a new field of a metadata command and
 /// another meaning of anything old. So does another encoding of a topic's state: releases with the same level compare
 /// digests of it.
-pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::APPLICATIONS;
+pub const FEATURE_LEVEL: FeatureLevel = FeatureLevel::LEASES;
 
 /// The lowest level that `--hold-feature-level` takes: that of 0.4.0. At a held level, nothing may be stored that
 /// the release of that level cannot read or would forget to the user's harm, also not by `restore`.

@@ -151,7 +151,12 @@ fn take_topic(log: &dyn GroupLog, node: NodeId, seq_base: Seq) -> Result<TopicSt
     if state.queue.kept().is_some() {
         key_index::rebuild(log, seq_base)?;
     }
-    let mut events = end_of_sessions(&state);
+    let mut events = Vec::new();
+    if state.has_leases() {
+        // It ends the leases, whose receipts are the old cluster's.
+        events.push(Event::ForgetSessions);
+    }
+    events.extend(end_of_sessions(&state));
     if let Some(purged) = log.state().last_purged {
         events.extend(give_up(&state, purged.index));
     }

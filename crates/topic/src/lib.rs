@@ -13,7 +13,7 @@
 //! - `forwarding`: what a forwarding node and its cluster remember of forwarded messages.
 //! - `batch`: the format of entries, stored and on the wire, and [`BatchWalk`], the one rule that says whether a batch
 //!   counts. A reader that went by numbers alone would hand out bodies that nobody was ever answered `OK` for.
-//! - `channel`: a channel's cursor, dead letters and given-up messages.
+//! - `channel`: a channel's cursor, leases, dead letters and given-up messages.
 //! - `state`: [`TopicState`], which the batches add up to.
 //! - `history`: what has become of one message on each channel.
 
@@ -34,9 +34,10 @@ mod time;
 pub use batch::acceptance::{Acceptance, BatchWalk, VoidReason};
 pub use batch::drop_cause::DropCause;
 pub use batch::failure::Failure;
+pub use batch::lease::{DeliveryId, Lease};
 pub use batch::{
-    BatchBuilder, BatchHeader, BatchView, CopyEvent, Event, LeaderStart, MessageView, NewMessage, Origin, RequeueCause,
-    RetainedMessage, SeekTarget,
+    BatchBuilder, BatchHeader, BatchView, CopyEvent, Event, LeaderStart, LeaseChange, MessageView, NewMessage, Origin,
+    RequeueCause, RetainedMessage, SeekTarget,
 };
 pub use channel::dead_letters::{DeadLetters, Death};
 pub use channel::given_up::{GIVEN_UP_AGE_MAX, GIVEN_UP_MAX, GivenUp, GivenUpMessage};
@@ -57,6 +58,7 @@ pub use log::term_starts::{TermStart, TermStarts};
 pub use nsquorum_keys::{Key, KeyError, KeyRule, NoKey};
 pub use numbers::entry_position::EntryPosition;
 pub use numbers::message_ids::MessageIds;
+pub use numbers::poll_id::PollId;
 pub use numbers::range::SeqRange;
 pub use numbers::seq_set::SeqSet;
 pub use numbers::session_id::SessionId;

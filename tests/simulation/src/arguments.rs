@@ -64,6 +64,10 @@ pub(crate) struct Arguments {
     /// Restores of the cluster record no gap, so that most runs with --resending must fail.
     #[arg(long, requires = "resending")]
     pub(crate) no_resend: bool,
+    /// Only workers that renew their leases on an ordered channel, at these feature levels.
+    #[arg(long, ignore_case = true, value_name = "LEVELS",
+        conflicts_with_all = ["joining", "moving", "racing", "restoring", "sick", "resending"])]
+    pub(crate) leasing: Option<crate::polling::leasing::Levels>,
     /// Virtual seconds with faults.
     #[arg(long, default_value_t = 20)]
     pub(crate) seconds: u64,
@@ -102,6 +106,8 @@ impl Arguments {
             line.extend(self.no_resend.then(|| "--no-resend".to_owned()));
         } else if self.racing {
             line.push("--racing".to_owned());
+        } else if let Some(levels) = self.leasing {
+            line.push(format!("--leasing={levels:?}"));
         } else if self.restoring {
             line.push("--restoring".to_owned());
         } else if let Some(kind) = self.sick {

@@ -4,7 +4,7 @@
 //! run, line by line. Clients publish and consume through any node while processes are killed, links cut, disks stall
 //! and clocks jump. Then the faults end, and a checker compares what clients saw with what they were answered.
 //! Half of the runs also have a topic with [settings](invoicing). Unless nodes join, one more topic gets random
-//! [`changes`], and the other half of the runs have one with [retries and limits](paying).
+//! [`changes`], and the other half of the runs have one with [retries and limits](polling::paying).
 //!
 //! The command [`costs`] has no faults, and counts what messages, topics and nodes cost. The command [`overload`]
 //! has slow disks, and callers that retry.
@@ -19,7 +19,7 @@ mod held_messages;
 mod invoicing;
 mod moving;
 mod overload;
-mod paying;
+mod polling;
 mod racing;
 mod records;
 mod relaying;
@@ -76,6 +76,7 @@ fn main() -> ExitCode {
         resending: arguments.resending,
         no_resend: arguments.no_resend,
         racing: arguments.racing,
+        leasing: arguments.leasing,
         sick: arguments
             .sick
             .map(|kind| kind.unwrap_or_else(|| faults::sickness::Kind::of_seed(arguments.seed))),
@@ -101,6 +102,9 @@ fn main() -> ExitCode {
     }
     if let Some(tally) = outcome.racing {
         println!("races: {tally}");
+    }
+    if let Some(tally) = outcome.leasing {
+        println!("leases: {tally}");
     }
     if let Some(tally) = outcome.restoring {
         println!("restores: {tally}");

@@ -12,7 +12,10 @@ use super::nodes::{Finding, Job, Range};
 use super::queries::Sort;
 use super::routes::Route;
 use crate::error::Error;
-use crate::receiving::{ChannelQuery, FAILURE, FailureQuery, RECEIVE, ReceiveQuery, Received, SETTLE, Settle, Settled};
+use crate::receiving::{
+    ChannelQuery, FAILURE, FailureQuery, POLL_HEADER, RECEIVE, ReceiveQuery, Received, SETTLE, Settle, Settled,
+    UNANSWERED_HEADER,
+};
 
 #[derive(IntoParams)]
 #[expect(dead_code, reason = "only describes the route, which reads its query as nsqd does")]
@@ -78,24 +81,42 @@ impl Description {
         ]
         .map(|schema| json!({"application/json": {"schema": schema}}));
         for (name, path, further, body, answer) in [
-            ("Receive", RECEIVE, ReceiveQuery::into_params(place), None, received),
-            ("Settle", SETTLE, Vec::new(), Some(settle), settled),
             (
-                "Failure",
-                FAILURE,
-                FailureQuery::into_params(place),
-                Some(text.clone()),
-                text,
+                "Receive",
+                RECEIVE,
+                ReceiveQuery::into_params(place),
+                settle.clone(),
+                received,
             ),
+            ("Settle", SETTLE, Vec::new(), settle, settled),
+            ("Failure", FAILURE, FailureQuery::into_params(place), text.clone(), text),
         ] {
-            let parameters = [ChannelQuery::into_params(place), further].concat();
+            let in_query = [ChannelQuery::into_params(place), further].concat();
+            let mut parameters = Vec::from_iter(in_query.iter().map(|parameter| json!(parameter)));
+            parameters.extend(poll_headers(path));
             let mut operation = json!({"operationId": name, "parameters": parameters});
             operation["responses"] = responses(&answer, &error);
-            if let Some(body) = body {
-                operation["requestBody"] = json!({"required": true, "content": body});
-            }
+            operation["requestBody"] = json!({"required": path != RECEIVE, "content": body});
             self.paths.insert(path, json!({"post": operation}));
         }
+    }
+}
+
+/// The headers with ids of polls that a route takes.
+fn poll_headers(path: &str) -> Vec<serde_json::Value> {
+    let header = |name: &str, description: &str| json!({"name": name, "in": "header", "description": description, "required": false, "schema": {"type": "string"}});
+    let poll = header(
+        POLL_HEADER,
+        "16 random hex digits, new for each try. The leases then outlast their leader.",
+    );
+    let unanswered = header(
+        UNANSWERED_HEADER,
+        "The ids of up to 32 polls whose answers were lost, with commas between them. Their messages return.",
+    );
+    match path {
+        RECEIVE => vec![poll, unanswered],
+        SETTLE => vec![unanswered],
+        _ => Vec::new(),
     }
 }
 

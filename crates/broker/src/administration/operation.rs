@@ -6,7 +6,7 @@ use nsquorum_api::{
 };
 use nsquorum_ids::{FeatureLevel, Gap, Mark, Witness};
 use nsquorum_protocol::{ChannelName, TopicName};
-use nsquorum_topic::{ChannelSetUp, SetUp, Setting, TopicState};
+use nsquorum_topic::{ChannelSetUp, PollId, SetUp, Setting, TopicState};
 
 use super::message_history::{TraceRequest, Traced};
 use super::sifting::{SearchPlace, Sifted};
@@ -37,6 +37,8 @@ pub(crate) enum Operation {
 pub(crate) enum Consumption {
     Settle(Vec<Settlement>),
     NoteFailure(Id, String),
+    /// The worker has not got the answers of these polls, so their messages return.
+    Unanswered(Vec<PollId>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,13 +61,23 @@ impl Consumption {
     pub(crate) fn items(&self) -> usize {
         match self {
             Self::Settle(items) => items.len().max(1),
-            Self::NoteFailure(..) => 1,
+            Self::NoteFailure(..) | Self::Unanswered(_) => 1,
         }
     }
 
-    /// Whether it is only about leases, which are not in the log.
-    pub(crate) fn writes_nothing(&self) -> bool {
-        matches!(self, Self::Settle(items) if !items.iter().any(|item| matches!(item.step, LeaseStep::End(_) | LeaseStep::LongDelay { .. })))
+    /// Whether it only begins or extends leases.
+    pub(crate) fn only_holds(&self) -> bool {
+        let holds = |item: &Settlement| matches!(item.step, LeaseStep::Begin { .. } | LeaseStep::Extend(_));
+        matches!(self, Self::Settle(items) if items.iter().all(holds))
+    }
+
+    fn feature_level(&self) -> FeatureLevel {
+        let names_poll = |item: &Settlement| matches!(item.step, LeaseStep::Begin { poll: Some(_), .. });
+        match self {
+            Self::Settle(items) if items.iter().any(names_poll) => FeatureLevel::LEASES,
+            Self::Unanswered(_) => FeatureLevel::LEASES,
+            Self::Settle(_) | Self::NoteFailure(..) => FeatureLevel::FAILURES,
+        }
     }
 }
 
@@ -76,7 +88,7 @@ impl Operation {
             Self::Barrier | Self::Read(_) => FeatureLevel::FIRST,
             Self::Change(change, _) if self.has_id() => level_of(change).max(FeatureLevel::REQUESTS),
             Self::Change(change, _) => level_of(change),
-            Self::Consume(..) => FeatureLevel::FAILURES,
+            Self::Consume(_, said) => said.feature_level(),
             Self::Find(..) => FeatureLevel::KEYS,
             Self::Export(_) => FeatureLevel::BACKUPS,
             Self::Trace(_) => FeatureLevel::HEALTH,

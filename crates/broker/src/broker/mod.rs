@@ -73,7 +73,7 @@ pub(crate) use forwarding::Outbox;
 pub use forwarding::Unforwarded;
 pub use leaders::Leaders;
 pub use pipelining::PipelinedPublisher;
-pub use receiving::{Poll, Polled};
+pub use receiving::{Poll, PollAnswer, Polled};
 
 /// Concurrent disk reads for all channels of a node. Each holds about 1 MiB, or one larger entry.
 const DISK_READS_MAX: usize = 16;

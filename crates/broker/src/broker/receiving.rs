@@ -9,6 +9,7 @@ use std::time::Duration;
 use nsquorum_api::{Error, ErrorCode, Id};
 use nsquorum_ids::{FeatureLevel, GroupId};
 use nsquorum_protocol::{ChannelName, TopicName};
+use nsquorum_topic::PollId;
 use tokio::time::timeout;
 
 use super::Broker;
@@ -17,7 +18,9 @@ use super::subscription_handle::Subscription;
 use crate::administration::operation::{Answer, Consumption, Operation};
 use crate::administration::refusals::{no_topic, unavailable};
 use crate::consuming::client_description::ClientDescription;
-use crate::consuming::leases::{Delivery, LeaseStep, LeaseTable, Settled, Settlement};
+use crate::consuming::leases::{
+    Delivery, DeliveryToken, LeaseEvent, LeaseOutcome, LeaseStep, LeaseTable, Settled, Settlement,
+};
 use crate::consuming::subscription::{SubscriptionEvent, SubscriptionOptions};
 
 /// Bodies of one answer, unless it has only one. In base64 they stay below 5 MiB.
@@ -39,6 +42,22 @@ pub struct Poll {
     pub lease: Duration,
     /// How long they can be held with extensions.
     pub lease_max: Duration,
+    /// With an id its leases go into the log, if the cluster has the feature level for that.
+    pub id: Option<PollId>,
+    /// What the worker has done with earlier messages. It shares an entry with the new leases. A poll that has any
+    /// does not wait for messages.
+    pub settlements: Vec<Settlement>,
+}
+
+/// What a poll has got.
+#[derive(Clone, Debug, Default)]
+pub struct PollAnswer {
+    /// The messages that the worker holds now.
+    pub messages: Vec<Polled>,
+    /// For each of the poll's settlements.
+    pub settled: Vec<Settled>,
+    /// Whether the poll's id has counted, so that its leases outlast their leader.
+    pub is_durable: bool,
 }
 
 /// A message whose lease the leader holds.
@@ -53,24 +72,39 @@ pub struct Polled {
 }
 
 /// Ends the subscription, also when its request is dropped.
-struct Subscribed(Subscription);
+struct Subscribed {
+    subscription: Subscription,
+    /// Leases that may have begun, and that the worker will not hear of.
+    unanswered: Vec<DeliveryToken>,
+}
 
 impl Drop for Subscribed {
     fn drop(&mut self) {
-        self.0.handle.disconnect(LeaseTable::default().disconnect());
+        let returned = self.unanswered.iter().map(|token| LeaseEvent {
+            token: token.leased(),
+            outcome: LeaseOutcome::Returned,
+        });
+        let handle = &self.subscription.handle;
+        // In this order, so that no lease can begin after it has been returned.
+        handle.disconnect(LeaseTable::default().disconnect());
+        handle.events(returned.collect());
     }
 }
 
 impl Subscribed {
     /// Waits for a message, and takes those that the leader has sent with it.
     async fn gather(&mut self, poll: &Poll) -> Result<Vec<Delivery>, Error> {
-        let Subscription { handle, deliveries, .. } = &mut self.0;
+        let Subscription { handle, deliveries, .. } = &mut self.subscription;
         handle.written(0);
         handle.ready(poll.count);
-        let first = timeout(poll.wait.max(WAIT_MIN), deliveries.next()).await.ok().flatten();
+        let waits = poll.settlements.is_empty();
+        let mut first = None;
+        if waits {
+            first = timeout(poll.wait.max(WAIT_MIN), deliveries.next()).await.ok().flatten();
+        }
         // Before the round trip, so that no delivery comes too late and wastes its share of a rate.
         handle.ready(0);
-        if first.is_some() && deliveries.0.len() + 1 < poll.count as usize {
+        if !waits || first.is_some() && deliveries.0.len() + 1 < poll.count as usize {
             timeout(ADMIN_TIMEOUT, handle.clone().round_trip())
                 .await
                 .map_err(|_| no_leader())?;
@@ -102,11 +136,40 @@ impl Broker {
         &self,
         topic: &TopicName,
         channel: &ChannelName,
-        poll: Poll,
+        mut poll: Poll,
         cancelled: impl Future<Output = ()>,
-    ) -> Result<Vec<Polled>, Error> {
+    ) -> Result<PollAnswer, Error> {
         self.refuse_channel_if_forwarding(topic, channel)?;
         self.cluster().await_level(FeatureLevel::FAILURES).await?;
+        if !self.cluster().has_level(FeatureLevel::LEASES) {
+            poll.id = None;
+        }
+        let subscribed = Subscribed {
+            subscription: self.subscribe_poll(topic, channel, &poll).await?,
+            unanswered: Vec::new(),
+        };
+        tokio::select! {
+            biased;
+            () = cancelled => {}
+            answer = self.lease_messages(topic, channel, &poll, subscribed) => return answer,
+        }
+        if !poll.settlements.is_empty() {
+            return Err(unavailable(
+                "the request has ended early; its items may still take effect",
+            ));
+        }
+        Ok(PollAnswer {
+            is_durable: poll.id.is_some(),
+            ..PollAnswer::default()
+        })
+    }
+
+    async fn subscribe_poll(
+        &self,
+        topic: &TopicName,
+        channel: &ChannelName,
+        poll: &Poll,
+    ) -> Result<Subscription, Error> {
         let client = Arc::new(ClientDescription {
             is_poll: true,
             ..poll.client.clone()
@@ -117,43 +180,73 @@ impl Broker {
             nearness: None,
         };
         let subscribe = || timeout(ADMIN_TIMEOUT, self.subscribe_once(topic, channel, options.clone()));
-        let mut subscribed = Subscribed(match subscribe().await.map_err(|_| no_leader())? {
-            Ok(subscription) => subscription,
-            Err(_) => {
-                // This finds the true cause, or a topic that was just created through another node.
-                self.settle(topic, channel, Vec::new()).await?;
-                subscribe().await.map_err(|_| no_leader())?.map_err(unavailable)?
-            }
-        });
+        if let Ok(subscription) = subscribe().await.map_err(|_| no_leader())? {
+            return Ok(subscription);
+        }
+        // This finds the true cause, or a topic that was just created through another node.
+        self.settle(topic, channel, Vec::new()).await?;
+        subscribe().await.map_err(|_| no_leader())?.map_err(unavailable)
+    }
+
+    async fn lease_messages(
+        &self,
+        topic: &TopicName,
+        channel: &ChannelName,
+        poll: &Poll,
+        mut subscribed: Subscribed,
+    ) -> Result<PollAnswer, Error> {
         let group = self.cluster().group_of(topic).ok_or_else(no_topic)?;
-        let deliveries = tokio::select! {
-            biased;
-            () = cancelled => return Ok(Vec::new()),
-            deliveries = subscribed.gather(&poll) => deliveries?,
-        };
-        // Also without deliveries: "no messages" is true only of a channel that exists and has a leader.
+        let deliveries = subscribed.gather(poll).await?;
         let step = LeaseStep::Begin {
             lease: poll.lease,
             lease_max: poll.lease_max,
+            poll: poll.id,
         };
-        let items = deliveries.iter().map(|delivery| Settlement {
-            group,
-            token: delivery.token,
-            step,
-            reason: None,
-        });
-        let are_held = self.settle(topic, channel, items.collect()).await?;
-        let held = deliveries
-            .into_iter()
-            .zip(are_held)
-            .filter(|(_, settled)| settled.is_done);
-        Ok(held
-            .map(|(delivery, _)| Polled {
+        let mut items = poll.settlements.clone();
+        for delivery in &deliveries {
+            subscribed.unanswered.push(delivery.token);
+            items.push(Settlement {
                 group,
-                id: Id(subscribed.0.ids.of(delivery.token.seq)),
-                delivery,
-            })
-            .collect())
+                token: delivery.token,
+                step,
+                reason: None,
+            });
+        }
+        // Also without deliveries: "no messages" is true only of a channel that exists and has a leader.
+        let results = self.settle(topic, channel, items).await?;
+        let (settled, begun) = results
+            .split_at_checked(poll.settlements.len())
+            .ok_or_else(misunderstood)?;
+        subscribed.unanswered.clear();
+        let mut messages = Vec::new();
+        for (delivery, begun) in deliveries.into_iter().zip(begun) {
+            if begun.is_done {
+                let id = Id(subscribed.subscription.ids.of(delivery.token.seq));
+                messages.push(Polled { group, id, delivery });
+            } else {
+                // An earlier leader may have begun its lease.
+                subscribed.unanswered.push(delivery.token);
+            }
+        }
+        Ok(PollAnswer {
+            messages,
+            settled: settled.to_vec(),
+            is_durable: poll.id.is_some(),
+        })
+    }
+
+    /// Returns the messages of polls whose answers a worker has not got. That costs no attempt.
+    pub async fn return_unanswered(
+        &self,
+        topic: &TopicName,
+        channel: &ChannelName,
+        polls: Vec<PollId>,
+    ) -> Result<(), Error> {
+        // Below that level polls have no ids.
+        if !polls.is_empty() && self.cluster().has_level(FeatureLevel::LEASES) {
+            self.consume(topic, channel, Consumption::Unanswered(polls)).await?;
+        }
+        Ok(())
     }
 
     /// Says of each item whether it is done. The end of a lease is then on a majority's disks.

@@ -9,6 +9,7 @@ use nsquorum_api::{
     Peek, Position, Read, Selection, SetUp, SettingValues, Timestamp, TopicChange, TopicSettings,
 };
 use nsquorum_ids::GroupId;
+use nsquorum_topic::PollId;
 
 use super::WireError;
 use super::messages::change::Kind;
@@ -30,6 +31,12 @@ pub(super) fn operation_to_wire(operation: &Operation) -> Asked {
         Operation::Consume(channel, Consumption::Settle(items)) => Asked::Settle(messages::Settle {
             channel: channel.to_string(),
             items: items.iter().map(settlement_to_wire).collect(),
+            unanswered: Vec::new(),
+        }),
+        Operation::Consume(channel, Consumption::Unanswered(polls)) => Asked::Settle(messages::Settle {
+            channel: channel.to_string(),
+            items: Vec::new(),
+            unanswered: polls.iter().map(|poll| poll.get()).collect(),
         }),
         Operation::Consume(channel, Consumption::NoteFailure(id, reason)) => {
             Asked::NoteFailure(messages::NoteFailure {
@@ -80,7 +87,7 @@ pub(super) fn operation_to_wire(operation: &Operation) -> Asked {
 
 fn settlement_to_wire(item: &Settlement) -> messages::Settlement {
     let (outcome, lease, lease_max) = match item.step {
-        LeaseStep::Begin { lease, lease_max } => (LeaseOutcome::Returned, Some(lease), Some(lease_max)),
+        LeaseStep::Begin { lease, lease_max, .. } => (LeaseOutcome::Returned, Some(lease), Some(lease_max)),
         LeaseStep::Extend(lease) => (LeaseOutcome::Returned, Some(lease), None),
         LeaseStep::LongDelay { allowed_ms, .. } => (LeaseOutcome::Delayed { delay_ms: allowed_ms }, None, None),
         LeaseStep::End(outcome) => (outcome, None, None),
@@ -88,6 +95,10 @@ fn settlement_to_wire(item: &Settlement) -> messages::Settlement {
     let wanted_delay_ms = match item.step {
         LeaseStep::LongDelay { wanted_ms, .. } => Some(wanted_ms),
         _ => None,
+    };
+    let poll = match item.step {
+        LeaseStep::Begin { poll: Some(poll), .. } => poll.get(),
+        _ => 0,
     };
     let [lease_ms, lease_max_ms] = [lease, lease_max].map(|time| Some(time?.as_millis() as u64));
     messages::Settlement {
@@ -100,6 +111,7 @@ fn settlement_to_wire(item: &Settlement) -> messages::Settlement {
         lease_max_ms,
         reason: item.reason.clone(),
         wanted_delay_ms,
+        poll,
     }
 }
 
@@ -123,10 +135,19 @@ fn settled_from_wire(settled: &messages::Settled) -> Vec<Settled> {
 }
 
 pub(super) fn settle_from_wire(settle: messages::Settle) -> Result<Operation, WireError> {
+    let channel = channel_name(&settle.channel)?;
+    if !settle.unanswered.is_empty() {
+        let polls = settle.unanswered.into_iter().filter_map(PollId::new);
+        return Ok(Operation::Consume(channel, Consumption::Unanswered(polls.collect())));
+    }
     let items = settle.items.into_iter().map(|item| {
         let LeaseEvent { token, outcome } = event_from_wire(item.event.ok_or(WireError::Missing("event"))?)?;
         let step = match [item.lease_ms, item.lease_max_ms].map(|ms| ms.map(Duration::from_millis)) {
-            [Some(lease), Some(lease_max)] => LeaseStep::Begin { lease, lease_max },
+            [Some(lease), Some(lease_max)] => LeaseStep::Begin {
+                lease,
+                lease_max,
+                poll: PollId::new(item.poll),
+            },
             [Some(lease), None] => LeaseStep::Extend(lease),
             [None, _] => match (outcome, item.wanted_delay_ms) {
                 (LeaseOutcome::Delayed { delay_ms }, Some(wanted_ms)) => LeaseStep::LongDelay {
@@ -144,10 +165,7 @@ pub(super) fn settle_from_wire(settle: messages::Settle) -> Result<Operation, Wi
         })
     });
     let items = items.collect::<Result<_, WireError>>()?;
-    Ok(Operation::Consume(
-        channel_name(&settle.channel)?,
-        Consumption::Settle(items),
-    ))
+    Ok(Operation::Consume(channel, Consumption::Settle(items)))
 }
 
 fn kind_to_wire(change: TopicChange) -> Kind {

@@ -189,10 +189,19 @@ fn every_to_leader() -> Vec<ToLeader> {
 }
 
 /// Those that earlier releases have no form for.
-fn later_operations() -> [Operation; 6] {
+fn later_operations() -> [Operation; 7] {
     let [lease, lease_max] = [1, 2].map(Duration::from_secs);
     let items = [
-        LeaseStep::Begin { lease, lease_max },
+        LeaseStep::Begin {
+            lease,
+            lease_max,
+            poll: None,
+        },
+        LeaseStep::Begin {
+            lease,
+            lease_max,
+            poll: nsquorum_topic::PollId::new(7),
+        },
         LeaseStep::Extend(lease),
         LeaseStep::End(LeaseOutcome::Buried),
     ]
@@ -206,6 +215,10 @@ fn later_operations() -> [Operation; 6] {
     [
         Operation::Consume(name("a"), Consumption::Settle(items.into())),
         Operation::Consume(name("a"), Consumption::NoteFailure(Id(7), "why".into())),
+        Operation::Consume(
+            name("a"),
+            Consumption::Unanswered(Vec::from_iter(nsquorum_topic::PollId::new(7))),
+        ),
         Operation::Change(among, Default::default()),
         Operation::Change(set_up(), Default::default()),
         earlier::parse("/channel/retry?topic=t&channel=c&id=0000000000000007").unwrap(),

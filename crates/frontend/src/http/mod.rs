@@ -9,6 +9,7 @@ mod go_format;
 mod info;
 pub(crate) mod memory;
 mod operator_publish;
+mod poll_ids;
 mod publish;
 mod receipt;
 mod receiving;

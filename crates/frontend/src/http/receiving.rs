@@ -8,12 +8,13 @@ use nsquorum_api::receiving::{
     SettleItem, SettleResult, Settled, duration, lease,
 };
 use nsquorum_api::{Error, ErrorCode, Timestamp};
-use nsquorum_broker::{LeaseOutcome, LeaseStep, Poll, Polled, Settlement};
+use nsquorum_broker::{LeaseOutcome, LeaseStep, Poll, PollAnswer, Polled, Settlement};
 use nsquorum_environment::run_long;
 use nsquorum_http::{BodyError, Reply, Request, abandoned};
 use nsquorum_topic::Failure;
 
 use super::HttpFrontend;
+use super::poll_ids::{poll_id, unanswered_polls};
 use super::receipt::{Receipts, Signing};
 use crate::config::Corruption;
 
@@ -78,6 +79,32 @@ fn short_text(text: &str) -> Option<String> {
     Some(Failure::cut(text.trim()).into_string()).filter(|reason| !reason.is_empty())
 }
 
+/// The answer to the items of a request. Counts them for the metrics.
+fn report(asked: &[Asked], settled: &[nsquorum_broker::Settled]) -> Settled {
+    for (result, is_done) in [("done", true), ("lost", false)] {
+        let count = settled.iter().filter(|item| item.is_done == is_done).count();
+        metrics::counter!("nsquorum_http_settled_total", "result" => result).increment(count as u64);
+    }
+    let mut results = Vec::new();
+    let mut cut = Vec::new();
+    for (item, (asked, settled)) in asked.iter().zip(settled).enumerate() {
+        if !settled.is_done {
+            results.push(SettleResult::Lost);
+            continue;
+        }
+        results.push(SettleResult::Done);
+        // A leader of an earlier release does not say how long a lease lasts.
+        let is_unknown = settled.granted.is_none() && matches!(asked.settlement.step, LeaseStep::Extend(_));
+        if let Some(lasts) = asked.time.and_then(|time| time.cut_to(settled.granted))
+            && !is_unknown
+        {
+            let seconds = lasts.as_millis() as f64 / 1000.0;
+            cut.push(CutDuration { item, seconds });
+        }
+    }
+    Settled { results, cut }
+}
+
 impl HttpFrontend {
     fn signing(&self) -> Signing {
         let lease_max = Duration::from_millis(self.config.limits.max_msg_timeout_ms);
@@ -100,8 +127,15 @@ impl HttpFrontend {
 
     pub(super) async fn receive(&self, request: &mut Request) -> Result<Reply, Error> {
         let (of, asked) = ChannelQuery::parse(request.uri().query(), ReceiveQuery::take)?;
-        if !matches!(self.text_body(request).await?.trim_ascii(), b"" | b"{}") {
-            return Err(invalid("the parameters belong in the query, and the body is empty"));
+        let body = self.text_body(request).await?;
+        let mut items = Vec::new();
+        if !matches!(body.trim_ascii(), b"" | b"{}") {
+            let misplaced = |why| {
+                invalid(format!(
+                    "the parameters belong in the query, and the body is empty or has items: {why}"
+                ))
+            };
+            items = self.read_items(serde_json::from_slice(&body).map_err(misplaced)?, &of)?;
         }
         let [lease, lease_max] =
             [self.config.limits.msg_timeout_ms, self.config.limits.max_msg_timeout_ms].map(Duration::from_millis);
@@ -122,23 +156,29 @@ impl HttpFrontend {
             wait: asked.wait,
             lease: asked.lease.unwrap_or(lease),
             lease_max,
+            id: poll_id(request)?,
+            settlements: items.iter().map(|item| item.settlement.clone()).collect(),
         };
+        let unanswered = unanswered_polls(request)?;
+        self.broker
+            .return_unanswered(&of.topic, &of.channel, unanswered)
+            .await?;
 
         let (hangup, revoked) = (abandoned(request), self.config.access.revocation(request));
         let ended = async {
             tokio::select! { () = hangup => {}, () = revoked => {} }
         };
-        let polled = self.broker.receive(&of.topic, &of.channel, poll, ended).await?;
-        let bytes: usize = polled.iter().map(|polled| polled.delivery.body.len()).sum();
-        run_long(bytes > LONG_ANSWER_BYTES, || self.received(&of, polled))
+        let answer = self.broker.receive(&of.topic, &of.channel, poll, ended).await?;
+        let bytes: usize = answer.messages.iter().map(|polled| polled.delivery.body.len()).sum();
+        run_long(bytes > LONG_ANSWER_BYTES, || self.received(&of, &items, answer))
     }
 
-    fn received(&self, of: &ChannelQuery, polled: Vec<Polled>) -> Result<Reply, Error> {
+    fn received(&self, of: &ChannelQuery, items: &[Asked], answer: PollAnswer) -> Result<Reply, Error> {
         let receipts = Receipts {
             signing: self.signing(),
             of,
         };
-        let messages = polled.into_iter().map(|Polled { group, id, delivery }| {
+        let messages = answer.messages.into_iter().map(|Polled { group, id, delivery }| {
             let keys = delivery.keys.as_deref().cloned().unwrap_or_default();
             if crc32c::crc32c(&delivery.body) != delivery.crc32c || !keys.headers.is_intact() {
                 self.config.report(&Corruption {
@@ -161,48 +201,41 @@ impl HttpFrontend {
         });
         let messages = messages.collect::<Result<Vec<_>, _>>()?;
         metrics::counter!("nsquorum_http_received_total").increment(messages.len() as u64);
-        Ok(json(&Received { messages }))
+        let settled = report(items, &answer.settled);
+        Ok(json(&Received {
+            messages,
+            durable: answer.is_durable,
+            results: settled.results,
+            cut: settled.cut,
+        }))
     }
 
     pub(super) async fn settle(&self, request: &mut Request) -> Result<Reply, Error> {
         let (of, ()) = ChannelQuery::parse(request.uri().query(), |_| Ok(()))?;
-        let Settle { items } = serde_json::from_slice(&self.text_body(request).await?).map_err(invalid)?;
-        if items.len() > ITEMS_MAX {
+        let body = serde_json::from_slice(&self.text_body(request).await?).map_err(invalid)?;
+        let asked = self.read_items(body, &of)?;
+        let unanswered = unanswered_polls(request)?;
+        self.broker
+            .return_unanswered(&of.topic, &of.channel, unanswered)
+            .await?;
+        let items = asked.iter().map(|asked| asked.settlement.clone()).collect();
+        let settled = self.broker.settle(&of.topic, &of.channel, items).await?;
+        Ok(json(&report(&asked, &settled)))
+    }
+
+    fn read_items(&self, body: Settle, of: &ChannelQuery) -> Result<Vec<Asked>, Error> {
+        if body.items.len() > ITEMS_MAX {
             return Err(invalid(format!("a request has at most {ITEMS_MAX} items")));
         }
         let receipts = Receipts {
             signing: self.signing(),
-            of: &of,
+            of,
         };
-        let items = items.into_iter().enumerate().map(|(place, item)| {
+        let items = body.items.into_iter().enumerate().map(|(place, item)| {
             self.settlement(item, &receipts)
                 .map_err(|error| error.code.because(format!("items[{place}]: {}", error.detail)))
         });
-        let asked: Vec<Asked> = items.collect::<Result<_, _>>()?;
-        let items = asked.iter().map(|asked| asked.settlement.clone()).collect();
-        let settled = self.broker.settle(&of.topic, &of.channel, items).await?;
-        for (result, is_done) in [("done", true), ("lost", false)] {
-            let count = settled.iter().filter(|item| item.is_done == is_done).count();
-            metrics::counter!("nsquorum_http_settled_total", "result" => result).increment(count as u64);
-        }
-        let mut results = Vec::new();
-        let mut cut = Vec::new();
-        for (item, (asked, settled)) in asked.iter().zip(settled).enumerate() {
-            if !settled.is_done {
-                results.push(SettleResult::Lost);
-                continue;
-            }
-            results.push(SettleResult::Done);
-            // A leader of an earlier release does not say how long a lease lasts.
-            let is_unknown = settled.granted.is_none() && matches!(asked.settlement.step, LeaseStep::Extend(_));
-            if let Some(lasts) = asked.time.and_then(|time| time.cut_to(settled.granted))
-                && !is_unknown
-            {
-                let seconds = lasts.as_millis() as f64 / 1000.0;
-                cut.push(CutDuration { item, seconds });
-            }
-        }
-        Ok(json(&Settled { results, cut }))
+        items.collect()
     }
 
     fn settlement(&self, item: SettleItem, receipts: &Receipts<'_>) -> Result<Asked, Error> {

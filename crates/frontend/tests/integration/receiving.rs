@@ -217,3 +217,62 @@ async fn operators_hear_of_a_publish_with_a_bad_name_or_key() {
         [("", 2), ("t", 2)]
     );
 }
+
+const RECEIVE: &str = "/receive?topic=t&channel=c";
+
+async fn post_with(node: &TestNode, path: &str, header: &str, body: &str) -> Value {
+    let answer = with_headers(node, &format!("POST {path}"), &format!("{header}\r\n"), body).await;
+    serde_json::from_str(&answer.body).expect("JSON")
+}
+
+#[tokio::test]
+async fn a_named_poll_is_durable_and_its_messages_return_if_it_was_not_answered() {
+    let node = start().await;
+    post(&node, "/mpub?topic=t", "a\nb").await;
+    let lost = post_with(&node, RECEIVE, "x-nsq-poll: 00000000000000Af", "").await;
+    assert_eq!(lost["durable"], true);
+    let header = "X-NSQ-Unanswered: 0000000000000001, 00000000000000af";
+    let again = post_with(&node, RECEIVE, header, "").await;
+    assert_eq!(again["messages"][0]["id"], lost["messages"][0]["id"]);
+    assert_eq!(again["messages"][0]["attempts"], 1);
+    assert_eq!(again.as_object().map(serde_json::Map::len), Some(1), "{again}");
+}
+
+#[tokio::test]
+async fn a_wrong_poll_id_is_refused_with_the_name_of_its_header() {
+    let node = start().await;
+    let too_many = vec!["0000000000000001"; 33].join(",");
+    for (name, value) in [
+        ("X-NSQ-Poll", "7"),
+        ("X-NSQ-Poll", "+000000000000001"),
+        ("X-NSQ-Poll", "0000000000000001,0000000000000002"),
+        ("X-NSQ-Unanswered", &too_many),
+    ] {
+        let answer = post_with(&node, RECEIVE, &format!("{name}: {value}"), "").await;
+        assert!(answer.to_string().contains(name), "{value}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn a_poll_settles_its_items_and_does_not_wait() {
+    let node = start().await;
+    post(&node, "/mpub?topic=t", "a\nb").await;
+    let mut answer = post(&node, RECEIVE, "").await.1;
+    for next in [json!("Yg=="), Value::Null] {
+        let items = json!({"items": [{"receipt": answer["messages"][0]["receipt"], "action": "finish"}]});
+        answer = within(post(&node, RECEIVE, &items.to_string())).await.1;
+        assert_eq!(answer["results"], json!(["done"]));
+        assert_eq!(answer["messages"][0]["body"], next);
+    }
+}
+
+#[tokio::test]
+async fn a_poll_with_a_refused_item_keeps_no_message() {
+    let node = start().await;
+    post(&node, "/mpub?topic=t", "a\nb").await;
+    let first = post(&node, RECEIVE, "").await.1;
+    let items = json!({"items": [{"receipt": first["messages"][0]["receipt"], "action": "bury"}]});
+    assert_eq!(post(&node, RECEIVE, &items.to_string()).await.0, 400);
+    let second = post(&node, RECEIVE, "").await.1;
+    assert_eq!(second["messages"][0]["attempts"], 1);
+}

@@ -22,6 +22,7 @@ use std::task::{Context, Poll};
 use bytes::BytesMut;
 use hyper::header::HeaderName;
 use nsquorum_api::forward::WITNESS_HEADER;
+use nsquorum_api::receiving::{POLL_HEADER, UNANSWERED_HEADER};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::Place;
@@ -32,7 +33,7 @@ use arrival::{Arrival, Departure};
 /// Further requests that are read while a long poll waits.
 const PIPELINED_BYTES_MAX: usize = 8 << 10;
 /// The headers that hyper or an endpoint looks at.
-const KEPT: [&str; 12] = [
+const KEPT: [&str; 14] = [
     "authorization",
     "connection",
     "content-encoding",
@@ -42,8 +43,10 @@ const KEPT: [&str; 12] = [
     "idempotency-key",
     WITNESS_HEADER,
     "origin",
+    POLL_HEADER,
     "sec-fetch-site",
     "transfer-encoding",
+    UNANSWERED_HEADER,
     "x-forwarded-host",
 ];
 /// Of different clusters under one host name.

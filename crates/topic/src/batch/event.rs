@@ -16,6 +16,7 @@ use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation};
 use super::EVENT_HEADER_BYTES;
 use super::copy_event::CopyEvent;
 use super::extension::Fields;
+use super::lease_change::LeaseChange;
 use super::ranges::{RANGE_BYTES, read_range, read_ranges, write_ranges};
 use super::retained_message::RetainedMessage;
 
@@ -131,7 +132,7 @@ pub enum Event {
         last: SessionId,
     },
     /// The log was restored into another group. Nodes number their publishes to a new group from 1, so what the log
-    /// knows of their sessions does not hold any more.
+    /// knows of their sessions does not hold any more. All leases end.
     ForgetSessions,
     /// The wall clocks were set, and show this at the log time of the batch.
     SetClocks {
@@ -249,6 +250,13 @@ pub enum Event {
         /// Its name.
         name: ChannelName,
     },
+    /// Leases of consumers over HTTP begin or end.
+    Leases {
+        /// The channel.
+        channel: ChannelIncarnation,
+        /// What changes.
+        change: LeaseChange,
+    },
 }
 
 /// Where a channel begins after a seek.
@@ -356,6 +364,7 @@ mod kind {
     pub(super) const RESENT: u8 = 39;
     pub(super) const SWEEP: u8 = 40;
     pub(super) const FOR_CHANNEL: u8 = 41;
+    pub(super) const LEASES: u8 = 42;
 }
 
 impl Event {
@@ -411,6 +420,7 @@ impl Event {
             Self::Copies(CopyEvent::Strand { .. } | CopyEvent::Duplicates { .. })
             | Self::Sweep { .. }
             | Self::ForChannel { .. } => FeatureLevel::APPLICATIONS,
+            Self::Leases { .. } => FeatureLevel::LEASES,
             Self::Drop { cause, .. } => cause.feature_level(),
             Self::Copies(_)
             | Self::Revive { .. }
@@ -468,6 +478,7 @@ impl Event {
             Self::Sweep { .. } => kind::SWEEP,
             Self::Resent { .. } => kind::RESENT,
             Self::ForChannel { .. } => kind::FOR_CHANNEL,
+            Self::Leases { .. } => kind::LEASES,
         }
     }
 
@@ -489,6 +500,7 @@ impl Event {
             Self::Resent { .. } => RANGE_BYTES,
             Self::ForChannel { name, .. } => RANGE_BYTES + name.as_str().len(),
             Self::Copies(event) => event.encoded_len(),
+            Self::Leases { change, .. } => change.encoded_len(),
             Self::Forwarded { ranges, .. } => 32 + ranges.len() * RANGE_BYTES,
             Self::PauseTopic | Self::UnpauseTopic | Self::EmptyTopic | Self::DeleteTopic | Self::ForgetSessions => 0,
             Self::Finish { ranges, .. }
@@ -608,6 +620,7 @@ impl Event {
             }
             Self::Request(mark) => mark.encode(out),
             Self::Copies(event) => event.write(out),
+            Self::Leases { channel, change } => change.write(*channel, out),
             Self::SetUp(set_up) => set_up.encode(out),
             Self::KeyFault { seq, fault } => {
                 out.put_u64_le(seq.get());
@@ -742,6 +755,7 @@ impl Event {
             },
             kind::FORWARDED => read_forwarded(content)?,
             kind::COPIES => Self::Copies(CopyEvent::read(content)?),
+            kind::LEASES => read_leases(content)?,
             other => read_ending(other, content)?,
         })
     }
@@ -797,6 +811,13 @@ fn read_configure(content: &mut Reader<'_>) -> Result<Event, FormatError> {
             0 => None,
             len => Some(read_name(content, len)?),
         },
+    })
+}
+
+fn read_leases(content: &mut Reader<'_>) -> Result<Event, FormatError> {
+    Ok(Event::Leases {
+        channel: read_channel(content)?,
+        change: LeaseChange::read(content)?,
     })
 }
 

@@ -110,6 +110,8 @@ mod extension;
 pub(crate) mod failure;
 mod header;
 mod leader_start;
+pub(crate) mod lease;
+mod lease_change;
 mod ranges;
 mod retained_message;
 mod view;
@@ -120,6 +122,7 @@ pub use event::{Event, RequeueCause, SeekTarget};
 pub use extension::Origin;
 pub use header::BatchHeader;
 pub use leader_start::LeaderStart;
+pub use lease_change::LeaseChange;
 pub use retained_message::RetainedMessage;
 pub use view::{BatchView, Events, MessageView, Messages};
 

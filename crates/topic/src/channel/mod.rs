@@ -6,6 +6,7 @@
 
 pub(crate) mod dead_letters;
 pub(crate) mod given_up;
+pub(crate) mod leases;
 pub(crate) mod milestones;
 
 use std::collections::BTreeMap;
@@ -14,8 +15,10 @@ use bytes::BufMut;
 use nsquorum_protocol::ChannelName;
 
 use self::dead_letters::DeadLetters;
+use self::leases::Leases;
 use self::milestones::Milestones;
 use crate::batch::failure::{Failure, read_reason, write_reason};
+use crate::batch::lease::Lease;
 use crate::format::{FormatError, Reader, read_name};
 use crate::numbers::seq_set::SeqSet;
 use crate::settings::{ChannelRules, ChannelSettings, Setting};
@@ -77,6 +80,7 @@ pub struct Channel {
     pub(crate) failures: BTreeMap<Seq, Failure>,
     /// Empty for a view, and before version 9 of the state.
     pub(crate) milestones: Milestones,
+    pub(crate) leases: Leases,
 }
 
 /// The floor of a view.
@@ -110,6 +114,7 @@ impl Channel {
             withdrawn: SeqSet::default(),
             failures: BTreeMap::new(),
             milestones: Milestones::default(),
+            leases: Leases::default(),
         }
     }
 
@@ -150,6 +155,30 @@ impl Channel {
     /// Why an unfinished message has failed, if a consumer has said so.
     pub fn failure(&self, seq: Seq) -> Option<&Failure> {
         self.failures.get(&seq)
+    }
+
+    /// The lease on an unfinished message.
+    pub fn lease(&self, seq: Seq) -> Option<&Lease> {
+        self.leases.get(seq)
+    }
+
+    /// All leases, by the numbers of their messages.
+    pub fn leases(&self) -> impl ExactSizeIterator<Item = &Lease> {
+        self.leases.iter()
+    }
+
+    /// Whether a message is finished as soon as its lease ends, however that ends.
+    pub fn has_late_finish(&self, seq: Seq) -> bool {
+        self.leases.has_late_finish(seq)
+    }
+
+    /// A refused batch is proposed again behind later ones, so the lease may be outdated.
+    pub(crate) fn grant(&mut self, lease: Lease, now: LogTime) {
+        let exception = self.exception(lease.seq);
+        let waits_for_retry = exception.is_some_and(|exception| exception.not_before > Some(now));
+        if !self.is_finished(lease.seq) && !waits_for_retry {
+            self.leases.grant(lease);
+        }
     }
 
     /// Whether a message, after so many deliveries, must go to a consumer that holds nothing else.
@@ -230,11 +259,11 @@ impl Channel {
         self.finished.len()
     }
 
-    /// About how many bytes the finished numbers above the floor take in the encoded state, at worst.
+    /// About how many bytes the finished numbers above the floor, and the leases, take in the encoded state, at worst.
     pub fn out_of_order_bytes(&self) -> u64 {
         match &self.dead {
             Some(dead) => dead.numbers().encoded_bytes_max() + dead.death_bytes(),
-            None => self.finished.encoded_bytes_max(),
+            None => self.finished.encoded_bytes_max() + self.leases.encoded_bytes_max(),
         }
     }
 
@@ -396,6 +425,7 @@ impl Channel {
         self.failures
             .extract_if(range.first()..=range.last(), |_, _| true)
             .for_each(drop);
+        self.leases.remove(range.first()..=range.last());
         if range.first() > self.floor {
             return self.finished.insert(range);
         }
@@ -450,6 +480,7 @@ impl Channel {
         if end > self.floor {
             self.exceptions.extract_if(..end, |_, _| true).for_each(drop);
             self.failures.extract_if(..end, |_, _| true).for_each(drop);
+            self.leases.remove(..end);
             self.finished.remove_below(end);
             self.floor = self.finished.remove_run(end);
         }
@@ -631,7 +662,7 @@ impl Channel {
     pub(crate) fn is_consistent(&self, next_seq: Seq) -> bool {
         self.begin <= self.floor
             && if self.dead.is_some() {
-                self.begin == BEHIND_ALL && self.exceptions.is_empty()
+                self.begin == BEHIND_ALL && self.exceptions.is_empty() && self.leases().len() == 0
             } else {
                 self.floor <= next_seq
             }
@@ -643,6 +674,7 @@ impl Channel {
                 .exceptions
                 .keys()
                 .chain(self.failures.keys())
+                .chain(self.leases.numbers())
                 .all(|seq| *seq < next_seq && !self.is_finished(*seq))
     }
 }

@@ -9,8 +9,8 @@ use super::progress::{Phase, Progress};
 use super::{Ending, History, Step, StepKind};
 use crate::channel::milestones::{EventPosition, Happening, Milestone};
 use crate::{
-    Attempts, BatchHeader, CLIENTS_ATTEMPTS_MAX, Channel, ChannelIncarnation, CopyEvent, DropCause, Event, LogTime,
-    RequeueCause, Seq, TopicState,
+    Attempts, BatchHeader, CLIENTS_ATTEMPTS_MAX, Channel, ChannelIncarnation, CopyEvent, DropCause, Event, LeaseChange,
+    LogTime, RequeueCause, Seq, TopicState,
 };
 
 /// Enough for a hundred failures, each with its reason.
@@ -215,7 +215,11 @@ impl ChannelTrace {
                 }
                 self.end(self.ending_of_finish(&milestone, header), time)
             }
-            Event::Copies(CopyEvent::Keep { channel, .. }) if is_own(channel) => self.end(Ending::Consumed, time),
+            Event::Copies(CopyEvent::Keep { channel, .. })
+            | Event::Leases {
+                channel,
+                change: LeaseChange::LateFinish(_),
+            } if is_own(channel) => self.end(Ending::Consumed, time),
             Event::Drop { channel, cause, .. } if is_own(channel) || is_view(channel) && phase == Phase::Dead => {
                 let ending = if *cause == DropCause::Handled {
                     Ending::Consumed

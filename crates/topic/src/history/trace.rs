@@ -12,7 +12,9 @@ use super::progress::Progress;
 use crate::channel::milestones::EventPosition;
 use crate::format::{FormatError, Reader};
 use crate::time::past_clocks::PastClocks;
-use crate::{Acceptance, BatchView, BatchWalk, ChannelIncarnation, CopyEvent, Event, LogClock, Seq, TopicState};
+use crate::{
+    Acceptance, BatchView, BatchWalk, ChannelIncarnation, CopyEvent, Event, LeaseChange, LogClock, Seq, TopicState,
+};
 
 /// Finds the [`History`] of a message. It has copied what it needs of the state, so it can run on another thread.
 #[derive(Clone, Debug)]
@@ -126,6 +128,10 @@ impl Trace {
             | Event::Revive { ranges, .. }
             | Event::RetryNow { ranges, .. }
             | Event::DiscardGivenUp { ranges, .. }
+            | Event::Leases {
+                change: LeaseChange::LateFinish(ranges),
+                ..
+            }
             | Event::Copies(CopyEvent::Keep { ranges, .. }) => ranges.iter().any(|range| range.contains(self.seq)),
             Event::Requeue { seq, .. } | Event::NoteFailure { seq, .. } => *seq == self.seq,
             // Apply may have refused it.

@@ -2,6 +2,7 @@
 
 pub(crate) mod entry_position;
 pub(crate) mod message_ids;
+pub(crate) mod poll_id;
 pub(crate) mod range;
 pub(crate) mod seq_set;
 pub(crate) mod session_id;

@@ -4,7 +4,7 @@ use nsquorum_ids::{FEATURE_LEVEL, FeatureLevel};
 
 use super::step::Step;
 use super::versions::{
-    VERSION_FAILURES, VERSION_MOVING_IN, VERSION_REQUESTS, VERSION_RETAINED, VERSION_STORED_ORDER_KEYS,
+    VERSION_FAILURES, VERSION_LEASES, VERSION_MOVING_IN, VERSION_REQUESTS, VERSION_RETAINED, VERSION_STORED_ORDER_KEYS,
     VERSION_TERM_STARTS, VERSION_WITNESSES,
 };
 use crate::batch::MESSAGE_ROW_BYTES;
@@ -13,7 +13,7 @@ use crate::log::index_points::UNKNOWN_TIME;
 use crate::session::Sessions;
 use crate::{
     Acceptance, Accepted, Applied, BatchHeader, BatchView, Channel, Copies, Effect, EntryPosition, Event, Impossible,
-    LeaderStart, RefusedPart, Seq, SessionVerdict, SetUp, TopicState,
+    LeaderStart, LeaseChange, RefusedPart, Seq, SessionVerdict, SetUp, TopicState,
 };
 
 impl TopicState {
@@ -136,9 +136,14 @@ impl TopicState {
             _ if self.version < VERSION_MOVING_IN && event.feature_level() >= FeatureLevel::MOVING_IN => false,
             _ if self.version < VERSION_TERM_STARTS && event.feature_level() >= FeatureLevel::HEALTH => false,
             _ if !self.has_witnesses() && event.feature_level() >= FeatureLevel::APPLICATIONS => false,
-            Event::Finish { ranges, .. } | Event::Drop { ranges, .. } | Event::Withdraw { ranges, .. } => {
-                ranges.iter().all(|range| exists(range.first()) && exists(range.last()))
-            }
+            _ if self.version < VERSION_LEASES && event.feature_level() >= FeatureLevel::LEASES => false,
+            Event::Finish { ranges, .. }
+            | Event::Drop { ranges, .. }
+            | Event::Withdraw { ranges, .. }
+            | Event::Leases {
+                change: LeaseChange::LateFinish(ranges),
+                ..
+            } => ranges.iter().all(|range| exists(range.first()) && exists(range.last())),
             Event::Requeue { seq, .. } => exists(*seq),
             Event::ForChannel { range, .. } => range.first() >= header.first_seq && range.last() < header.end_seq(),
             Event::Retain { range, messages } => self.may_retain(*range, messages),
@@ -248,6 +253,9 @@ impl TopicState {
             self.version = VERSION_WITNESSES;
             self.forwarded.begin_noting_uses(self.next_seq());
         }
+        if level >= FeatureLevel::LEASES {
+            self.version = self.version.max(VERSION_LEASES);
+        }
     }
 
     /// The events of a batch count from 1. What belongs to none of them has number 0.
@@ -291,7 +299,11 @@ impl TopicState {
                 self.queue.delete_topic(step);
             }
             Event::EndSession { last } => self.sessions.end(last),
-            Event::ForgetSessions => self.sessions = Sessions::default(),
+            Event::ForgetSessions => {
+                self.sessions = Sessions::default();
+                self.queue.end_all_leases(step);
+            }
+            Event::Leases { channel, change } => self.queue.change_leases(channel, change, step),
             Event::SetClocks { median } => {
                 self.note_clock();
                 self.clock.compare(median);

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! u32  magic "NSQt"
-//! u16  version = 10 from the first batch of feature level 15 on;
+//! u16  version = 11 from the first batch of feature level 16 on; else 10 from the first batch of feature level 15 on;
 //!      else 9 from the first batch of feature level 14 on; else 8 from the first batch of feature level 13 on;
 //!      else 7 from the first released key on; else 6 from the first batch of feature level 10 on;
 //!      else 5 from the first request on; else 4 from the first settings on;
@@ -36,6 +36,7 @@
 //!      comparisons of the clocks (`past_clocks`), and u64 end of the resent messages
 //!      version 10: all of version 9, the additions to the copies (`copies`), the uses of runs (`forwarded`), and
 //!      the last sweep (`sweep`)
+//!      version 11: all of version 10, and leases behind each channel (`leases`)
 //! ```
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
@@ -47,8 +48,8 @@ use nsquorum_ids::{LogIndex, NodeId, NodeIncarnation, Term};
 
 use super::Counters;
 use super::versions::{
-    VERSION, VERSION_FAILURES, VERSION_FIRST, VERSION_HISTORIES, VERSION_MOVING_IN, VERSION_RELEASED, VERSION_REQUESTS,
-    VERSION_RETAINED, VERSION_SETTINGS, VERSION_TERM_STARTS, VERSION_WITNESSES,
+    VERSION, VERSION_FAILURES, VERSION_FIRST, VERSION_HISTORIES, VERSION_LEASES, VERSION_MOVING_IN, VERSION_RELEASED,
+    VERSION_REQUESTS, VERSION_RETAINED, VERSION_SETTINGS, VERSION_TERM_STARTS, VERSION_WITNESSES,
 };
 use crate::format::{Reader, put_option, read_option};
 use crate::forwarding::forwarded::Forwarded;
@@ -186,7 +187,7 @@ impl TopicState {
             return Err(FormatError::Value { what: "state magic" });
         }
         let version = reader.u16("state version")?;
-        if !(VERSION_FIRST..=VERSION_WITNESSES).contains(&version) {
+        if !(VERSION_FIRST..=VERSION_LEASES).contains(&version) {
             return Err(FormatError::Version { what: "state", version });
         }
         let mut state = Self::new(Seq::default());

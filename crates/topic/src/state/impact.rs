@@ -90,6 +90,7 @@ impl TopicState {
             | Event::NoteFailure { .. }
             | Event::EndSession { .. }
             | Event::ForgetSessions
+            | Event::Leases { .. }
             | Event::SetClocks { .. }
             | Event::Retain { .. }
             | Event::Release { .. }

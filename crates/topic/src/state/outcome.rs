@@ -238,7 +238,7 @@ pub struct Usage {
     pub exceptions: u64,
     /// Numbers finished above the floors of all channels.
     pub out_of_order: u64,
-    /// About how many bytes those take in the encoded state, at worst.
+    /// About how many bytes those and the leases take in the encoded state, at worst.
     pub out_of_order_bytes: u64,
     /// Deferred messages, released or not.
     pub deferred: u64,

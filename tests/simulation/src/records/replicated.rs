@@ -147,6 +147,12 @@ impl ReplicatedLog {
         };
         let followed = self.followed.get(&node).copied();
         if Some(committed) <= followed {
+            // A copy that is under way has no commit yet, and may be ahead of this record.
+            if let Some(purged) = log.state().last_purged
+                && log.committed() >= Some(purged)
+            {
+                self.check_purge(node, purged.index);
+            }
             return;
         }
         let purged = log
@@ -164,6 +170,15 @@ impl ReplicatedLog {
             self.compare(node, entry);
         }
         self.followed.insert(node, committed);
+    }
+
+    fn check_purge(&self, node: NodeId, purged: LogIndex) {
+        if let Some(needed) = self.state.unreadable_after_purge(purged).first() {
+            let group = self.group;
+            trace::fail(format_args!(
+                "group {group}: node {node} has purged {needed:?}, up to entry {purged}"
+            ));
+        }
     }
 
     fn compare(&mut self, node: NodeId, entry: Entry) {

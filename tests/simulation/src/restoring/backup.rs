@@ -63,6 +63,7 @@ impl Backup {
                 messages.extend(batch.messages().map(|message| (message.seq, message.body)));
             }
         }
+        // A copy that is under way. `ReplicatedLog` fails the run if a purge has taken needed messages.
         if purged.is_some_and(|purged| !state.unreadable_after_purge(purged).is_empty()) {
             return None;
         }

@@ -38,6 +38,9 @@ fn run_one_cluster(seed: u64, plan: Plan) -> Outcome {
     let spared: &[Fault] = if run.world.grows() { &Growth::TOO_MUCH } else { &[] };
     let mut faults = Faults::new(seed, plan.faults, spared);
     let mut growth = run.world.grows().then(|| Growth::new(seed, run.world.newcomers()));
+    if let Some(levels) = plan.leasing {
+        return run.lease(seed, levels, faults, plan.length);
+    }
     run.found();
     let end = run.world.now() + plan.length;
     if plan.moving {

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use nsquorum_broker::{Broker, TopicChange};
 use nsquorum_consensus::{Cluster as _, ClusterNode, MetadataState, Voters};
-use nsquorum_ids::{GroupId, NodeId};
+use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_storage::NodeStore as _;
 use nsquorum_topic::{LogTime, NewMessage, Seq};
@@ -27,7 +27,8 @@ use crate::faults::sickness::{Kind, LastingFault};
 use crate::faults::{Fault, Faults};
 use crate::invoicing::{self, Invoicing, Tally};
 use crate::moving::Moving;
-use crate::paying::Paying;
+use crate::polling::leasing::{Leasing, Levels};
+use crate::polling::paying::Paying;
 use crate::racing::Racing;
 use crate::records::history::{Acknowledgement, History, TopicHistory};
 use crate::records::replicated::ReplicatedLog;
@@ -58,6 +59,7 @@ pub(crate) struct Plan {
     pub(crate) resending: bool,
     pub(crate) no_resend: bool,
     pub(crate) racing: bool,
+    pub(crate) leasing: Option<Levels>,
     pub(crate) restoring: bool,
     /// The fault that follows the random ones, and stays.
     pub(crate) sick: Option<Kind>,
@@ -77,6 +79,7 @@ pub(crate) struct Outcome {
     pub(crate) paying: Option<String>,
     pub(crate) moving: Option<String>,
     pub(crate) racing: Option<String>,
+    pub(crate) leasing: Option<String>,
     pub(crate) restoring: Option<String>,
 }
 
@@ -199,6 +202,38 @@ impl Run {
         Outcome {
             virtual_time: self.world.now(),
             racing: racing.check(),
+            ..Outcome::default()
+        }
+    }
+
+    /// A whole run with only these clients.
+    fn lease(mut self, seed: u64, levels: Levels, mut faults: Faults, length: Duration) -> Outcome {
+        if levels != Levels::Present {
+            self.world.level = FeatureLevel::APPLICATIONS;
+        }
+        self.found();
+        if levels == Levels::Rising {
+            self.world.level = FeatureLevel::LEASES;
+        }
+        let mut leasing = Leasing::new(seed, levels);
+        let end = self.world.now() + length;
+        while self.world.now() < end && !trace::has_failed() {
+            faults.act(&mut self.world);
+            leasing.act(&self.world);
+            self.world.tick();
+        }
+        faults.stop(&mut self.world);
+        while !trace::has_failed() && !leasing.drain(&self.world) {
+            if self.world.now() > end + RECOVERY_MAX {
+                trace::fail(format_args!(
+                    "not in time: every lease ends, and all messages are finished"
+                ));
+            }
+            self.world.tick();
+        }
+        Outcome {
+            virtual_time: self.world.now(),
+            leasing: leasing.check(),
             ..Outcome::default()
         }
     }

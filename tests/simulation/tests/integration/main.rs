@@ -108,3 +108,21 @@ fn a_sick_node_stops_the_service_without_verdicts_and_not_with_them() {
         assert!(with.contains(" ok: "), "{with}");
     }
 }
+
+#[test]
+fn an_election_takes_a_renewed_lease_away_unless_leases_are_in_the_log() {
+    let run = |levels: &str, seed: u64| {
+        let flags = format!("--leasing={levels} --seed={seed} --nodes=3 --seconds=8 --faults=kill");
+        let output = Command::new(env!("CARGO_BIN_EXE_nsquorum-simulation"))
+            .args(flags.split(' '))
+            .output()
+            .expect("the simulation runs");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    let seed = (1..=20).find(|seed| run("held", *seed).contains("two workers hold one key"));
+    let printed = run("present", seed.expect("the checker finds an overlap"));
+    assert!(
+        printed.contains(" ok: ") && !printed.contains(" 0 inherited"),
+        "{printed}"
+    );
+}

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use nsquorum_ids::GroupId;
+use nsquorum_topic::{DeliveryId, PollId};
 
 use super::delivery::{DeliveryToken, LeaseOutcome};
 
@@ -28,6 +29,8 @@ pub enum LeaseStep {
         lease: Duration,
         /// How long it can be held with extensions.
         lease_max: Duration,
+        /// The poll's id. With one the lease goes into the log; without one only on an ordered channel.
+        poll: Option<PollId>,
     },
     /// The lease runs for at least so long from now, as far as its limit allows.
     Extend(Duration),
@@ -73,4 +76,20 @@ impl DeliveryToken {
     /// Set in the number of a delivery that the leader has taken over. So the end of its poll does not return it, and
     /// no receipt names the delivery of a connection.
     pub const LEASED: u64 = 1 << 63;
+
+    /// The token that the delivery has once the leader has taken it over.
+    pub(crate) const fn leased(self) -> Self {
+        Self {
+            delivery: self.delivery | Self::LEASED,
+            ..self
+        }
+    }
+
+    /// How the log names the delivery.
+    pub(crate) const fn id(&self) -> DeliveryId {
+        DeliveryId {
+            term: self.term,
+            number: self.delivery,
+        }
+    }
 }

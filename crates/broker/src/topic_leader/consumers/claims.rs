@@ -55,7 +55,8 @@ impl Consumers {
 
     /// The leadership ends: adds this node's own consumers, and what they hold, to `clients`.
     pub(in crate::topic_leader) fn hand_over(&mut self, channels: Channels, clients: &mut ClientState) {
-        for (channel, served) in channels.into_iter() {
+        for (channel, mut served) in channels.into_iter() {
+            served.forget_logged_leases();
             let local = served.in_flight.iter().filter(|(_, held)| held.consumer.node.is_none());
             clients
                 .held
@@ -284,7 +285,10 @@ fn return_unconfirmed(
     dispatcher: &mut Dispatcher,
 ) {
     for (channel, served) in dispatcher.channels_mut().iter_mut() {
-        let is_lost = |seq, held: &InFlight| held.consumer.node == node && !confirmed.contains(&(channel, seq));
+        let is_lost = |seq, held: &InFlight| {
+            let is_leased = held.consumer == ConsumerId::local(SubscriptionId::POLLED);
+            held.consumer.node == node && !is_leased && !confirmed.contains(&(channel, seq))
+        };
         count_redeliveries("lost_frame", served.take_back(is_lost));
     }
 }

@@ -8,30 +8,35 @@ use nsquorum_topic::{Channel, ChannelIncarnation, Event, Failure, Seq};
 
 use super::Consumers;
 use super::http_requests::{Arrived, CarriedOut};
-use super::lease_events::{has_room_for_requeue, lease_event, lease_events};
-use crate::administration::operation::{Answer, Consumption};
+use super::lease_events::{has_room_for_requeue, lease_event, lease_events, promises_order};
+use super::logged_leases::{confirm_grants, leases_to_log};
+use crate::administration::operation::Consumption;
 use crate::administration::refusals::{no_channel, unavailable};
 use crate::consuming::leases::{DeliveryToken, LeaseEvent, LeaseOutcome, LeaseStep, Settled, Settlement};
-use crate::topic_leader::delivery::Dispatcher;
+use crate::topic_leader::delivery::{Dispatcher, LeaseTerms};
 use crate::topic_leader::shared::Shared;
 
 impl Consumers {
-    /// Ends the leases that have run out, answers what is stored, and carries out what has arrived.
+    /// Answers what is stored, ends the leases that have run out, and carries out what has arrived.
     pub(super) fn step_http_leases(&mut self, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>, now: Monotonic) {
-        for channel in self.http_deadlines.due(now) {
-            let last_lockout = shared.context.last_lockout;
-            let served = dispatcher.channels_mut().get_mut(channel);
-            let expired = served.map(|served| served.polled.table.expire_after_lockout(now, last_lockout));
-            lease_events(&expired.unwrap_or_default(), dispatcher, shared, now);
-            self.renew_deadline(channel, dispatcher);
-        }
         while let Some(mut request) = self.http_requests.pop_stored() {
+            if let Some(channel) = request.channel {
+                confirm_grants(&mut request, dispatcher, shared, now);
+                self.renew_deadline(channel, dispatcher);
+            }
             // A seek or a deletion may have come before its events.
             let is_gone = request.channel.and_then(|id| shared.topic.state.channel(id)).is_none();
-            if is_gone && let Ok(Answer::Settled(done)) = &mut request.result {
+            if is_gone && let Ok(done) = &mut request.result {
                 done.fill(Settled::LOST);
             }
             self.http_requests.answer(request, shared.outputs);
+        }
+        for channel in self.http_deadlines.due(now) {
+            let last_lockout = shared.context.last_lockout;
+            let served = dispatcher.channels_mut().get_mut(channel);
+            let expired = served.map(|served| served.polled.expire(now, last_lockout));
+            lease_events(&expired.unwrap_or_default(), dispatcher, shared, now);
+            self.renew_deadline(channel, dispatcher);
         }
         // Before all claims are here, the leases of the last leader look lost.
         if dispatcher.awaits_claims() {
@@ -54,24 +59,30 @@ impl Consumers {
             Consumption::NoteFailure(id, reason) => {
                 note_failure_of(channel, *id, reason, shared).map(|()| vec![Settled::DONE])
             }
+            Consumption::Unanswered(polls) => {
+                self.return_unanswered(channel, polls, dispatcher, shared, now);
+                Ok(Vec::new())
+            }
         });
-        let is_sure = shared.topic.is_confirmed
-            && said.writes_nothing()
-            && result.as_ref().is_ok_and(|done| !done.contains(&Settled::LOST));
         let request = CarriedOut {
             asker: request.asker,
             channel,
-            result: result.map(Answer::Settled),
-            items: said.items(),
+            said,
+            result,
         };
+        let grant = leases_to_log(&request, dispatcher, shared);
+        let is_sure = shared.topic.is_confirmed
+            && grant.is_none()
+            && request.said.only_holds()
+            && request.result.as_ref().is_ok_and(|done| !done.contains(&Settled::LOST));
         if is_sure {
             self.http_requests.answer(request, shared.outputs);
         } else {
-            self.http_requests.answer_when_stored(request, shared.pipeline);
+            self.http_requests.answer_when_stored(request, grant, shared.pipeline);
         }
     }
 
-    fn renew_deadline(&mut self, channel: ChannelIncarnation, dispatcher: &Dispatcher) {
+    pub(super) fn renew_deadline(&mut self, channel: ChannelIncarnation, dispatcher: &Dispatcher) {
         let next = dispatcher
             .channels()
             .get(channel)
@@ -118,7 +129,9 @@ impl Consumers {
         let mut done = Vec::with_capacity(items.len());
         for item in items {
             let is_own = (item.group, item.token.channel) == own;
-            let settled = if is_own {
+            let is_given_up =
+                matches!(item.step, LeaseStep::Begin { poll: Some(poll), .. } if self.unanswered.contains(poll));
+            let settled = if is_own && !is_given_up {
                 take_step(item, dispatcher, shared, now)
             } else {
                 None
@@ -143,10 +156,7 @@ fn take_step(
     let state = &shared.topic.state;
     let served = dispatcher.channels_mut().get_mut(id)?;
     let channel = state.channel(id)?;
-    let leased = DeliveryToken {
-        delivery: item.token.delivery | DeliveryToken::LEASED,
-        ..item.token
-    };
+    let leased = item.token.leased();
     // The attempts are the leader's, whatever the receipt says.
     let held = served
         .in_flight
@@ -155,17 +165,24 @@ fn take_step(
         .map(|held| held.token(id, seq));
     let is_unfinished = !channel.is_finished(seq);
     match item.step {
-        LeaseStep::Begin { lease, lease_max } => {
+        LeaseStep::Begin { lease, lease_max, poll } => {
+            let terms = LeaseTerms {
+                poll,
+                length: lease,
+                length_max: lease_max,
+                latest_end: shared.topic.clock(now + lease_max),
+                is_logged: poll.is_some() || promises_order(channel, shared.context),
+            };
             let may_begin = is_unfinished && !channel.is_paused();
-            Some(Settled::of(
-                may_begin && served.lease(&item.token, leased, [lease, lease_max], now),
-            ))
+            Some(Settled::of(may_begin && served.lease(&item.token, terms, now)))
         }
         LeaseStep::Extend(lease) => {
             if held.is_none() || !is_unfinished {
                 return None;
             }
-            let deadline = served.polled.table.extend(seq, now + lease).ok()?;
+            let deadline = served
+                .polled
+                .renew(seq, now + lease, promises_order(channel, shared.context))?;
             Some(Settled::granting(deadline.since(now)))
         }
         LeaseStep::End(LeaseOutcome::Finished) => {

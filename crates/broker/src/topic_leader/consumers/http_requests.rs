@@ -1,15 +1,17 @@
 //! The requests of consumers over HTTP that wait at the leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
+use nsquorum_api::Error;
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::ChannelIncarnation;
+use nsquorum_topic::{ChannelIncarnation, Event};
 use tokio::sync::oneshot;
 
-use crate::administration::operation::{Consumption, OperationResult};
+use crate::administration::operation::{Answer, Consumption};
 use crate::administration::refusals::unavailable;
+use crate::consuming::leases::Settled;
 use crate::topic_leader::outputs::{Asker, Outputs};
-use crate::topic_leader::pipeline::{Mark, Pipeline};
+use crate::topic_leader::pipeline::{CommandResult, Mark, Pipeline};
 
 /// With a reason each they make an entry of 5 MiB.
 const ITEMS_MAX: usize = 16_384;
@@ -27,17 +29,33 @@ pub(super) struct Arrived {
 pub(super) struct CarriedOut {
     pub(super) asker: Asker,
     pub(super) channel: Option<ChannelIncarnation>,
-    pub(super) result: OperationResult,
-    pub(super) items: usize,
+    pub(super) said: Consumption,
+    pub(super) result: Result<Vec<Settled>, Error>,
+}
+
+/// What a request waits for. Also an answer without events is true only if this node still led.
+#[derive(Debug)]
+enum Awaited {
+    AnyBatch(oneshot::Receiver<()>),
+    Grant(oneshot::Receiver<CommandResult>),
+}
+
+impl Awaited {
+    /// Says so only once.
+    fn has_come(&mut self) -> bool {
+        match self {
+            Self::AnyBatch(confirmed) => confirmed.try_recv().is_ok(),
+            Self::Grant(applied) => matches!(applied.try_recv(), Ok(Ok(_))),
+        }
+    }
 }
 
 #[derive(Debug)]
 struct Storing {
     request: CarriedOut,
-    /// Whether its events are in the log.
+    /// Whether its FINs and requeues are in the log.
     is_stored: bool,
-    /// Also an answer without events is true only if this node still led.
-    confirmed: oneshot::Receiver<()>,
+    awaited: Awaited,
 }
 
 #[derive(Debug, Default)]
@@ -45,6 +63,8 @@ pub(super) struct HttpRequests {
     arrived: Vec<Arrived>,
     /// By their numbers.
     storing: BTreeMap<u64, Storing>,
+    /// Those that only begin or extend leases. They do not wait behind FINs, which a backup can hold back.
+    holding: VecDeque<Storing>,
     last_number: u64,
     /// Of all requests here.
     items: usize,
@@ -66,17 +86,26 @@ impl HttpRequests {
     }
 
     pub(super) fn answer(&mut self, request: CarriedOut, outputs: &mut Outputs) {
-        self.items -= request.items;
-        outputs.answer(request.asker, request.result);
+        self.items -= request.said.items();
+        outputs.answer(request.asker, request.result.map(Answer::Settled));
     }
 
-    pub(super) fn answer_when_stored(&mut self, request: CarriedOut, pipeline: &mut Pipeline) {
-        self.last_number += 1;
-        let storing = Storing {
-            request,
-            is_stored: pipeline.mark(Mark::Settled(self.last_number)).is_some(),
-            confirmed: pipeline.confirm(),
+    /// `grant` is the event with its leases. It shares a batch with the request's FINs.
+    pub(super) fn answer_when_stored(&mut self, request: CarriedOut, grant: Option<Event>, pipeline: &mut Pipeline) {
+        let awaited = match grant {
+            Some(event) => Awaited::Grant(pipeline.grant_leases(event)),
+            None => Awaited::AnyBatch(pipeline.confirm()),
         };
+        let mut storing = Storing {
+            request,
+            is_stored: true,
+            awaited,
+        };
+        if storing.request.said.only_holds() {
+            return self.holding.push_back(storing);
+        }
+        self.last_number += 1;
+        storing.is_stored = pipeline.mark(Mark::Settled(self.last_number)).is_some();
         self.storing.insert(self.last_number, storing);
     }
 
@@ -86,10 +115,15 @@ impl HttpRequests {
         }
     }
 
-    /// The oldest request, if it can be [answered](Self::answer).
+    /// The next request that can be [answered](Self::answer).
     pub(super) fn pop_stored(&mut self) -> Option<CarriedOut> {
+        if let Some(first) = self.holding.pop_front_if(|first| first.awaited.has_come()) {
+            return Some(first.request);
+        }
         let mut first = self.storing.first_entry().filter(|first| first.get().is_stored)?;
-        first.get_mut().confirmed.try_recv().ok()?;
+        if !first.get_mut().awaited.has_come() {
+            return None;
+        }
         Some(first.remove().request)
     }
 }

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_topic::{CLIENTS_ATTEMPTS_MAX, Channel, DropCause, Event, LogTime, RequeueCause, TopicState};
+use nsquorum_ids::FeatureLevel;
+use nsquorum_topic::{
+    CLIENTS_ATTEMPTS_MAX, Channel, DropCause, Event, LeaseChange, LogTime, RequeueCause, Seq, TopicState,
+};
 
 use crate::consuming::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::statistics::latency::LatencyWindow;
@@ -46,6 +49,10 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
         LeaseOutcome::Finished | LeaseOutcome::Dropped(_) | LeaseOutcome::Returned => Box::default(),
         _ => served.holder_name(token.seq).into(),
     };
+    let is_logged = served
+        .polled
+        .holding(token.seq)
+        .is_some_and(|holding| holding.is_logged);
     let released = served.release(&token, event.outcome);
     // A FIN counts while the message is unfinished, whoever holds it now; everything else only from the holder.
     let counts_late = event.outcome.is_final()
@@ -73,7 +80,13 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
                 .channel(token.channel)
                 .filter(|found| !found.is_finished(token.seq))
             {
-                if let Some(cause) = drop_cause(&event, channel) {
+                let is_by_consumer = matches!(event.outcome, LeaseOutcome::Finished | LeaseOutcome::HANDLED);
+                if released.is_none() && is_by_consumer && promises_order(channel, shared.context) {
+                    // Giving a message up is left to its present holder.
+                    if !may_give_up(&event, channel) {
+                        shared.pipeline.finish_late(token.channel, token.seq, now);
+                    }
+                } else if let Some(cause) = drop_cause(&event, channel) {
                     shared.pipeline.drop_message(token.channel, token.seq, cause, now);
                 } else {
                     shared.pipeline.finish(token.channel, token.seq, now);
@@ -91,7 +104,12 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
         LeaseOutcome::Buried => (RequeueCause::Buried, "requeue", 0),
         LeaseOutcome::TimedOut => (RequeueCause::Timeout, "timeout", 0),
         LeaseOutcome::Disconnected => (RequeueCause::Disconnect, "disconnect", 0),
-        LeaseOutcome::Returned => return,
+        LeaseOutcome::Returned => {
+            if is_logged {
+                end_logged_lease(&token, shared);
+            }
+            return;
+        }
     };
     count_redeliveries(label, 1);
     let schedule = topic
@@ -103,14 +121,40 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
     // Fibonacci hashing spreads neighbouring deliveries, and repeats from a seed.
     let jitter = (token.delivery.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as u32;
     let delay_ms = schedule.map_or(delay_ms, |schedule| schedule.delay_ms(token.attempts, jitter));
-    requeue(
-        &token,
-        holder,
-        (delay_ms > 0).then(|| clock.plus_ms(delay_ms)),
-        cause,
-        dispatcher,
-        shared,
-    );
+    let not_before = (delay_ms > 0).then(|| clock.plus_ms(delay_ms));
+    let is_recorded = requeue(&token, holder, not_before, cause, dispatcher, shared);
+    if is_logged && !is_recorded {
+        end_logged_lease(&token, shared);
+    }
+}
+
+/// Whether all leases of the channel go into the log, and each keeps its key until it ends.
+pub(super) fn promises_order(channel: &Channel, context: &TopicContext) -> bool {
+    let rules = channel.rules();
+    rules.is_ordered && rules.http_receive && context.feature_level >= FeatureLevel::LEASES
+}
+
+/// For a lease whose message is neither finished nor requeued in the log.
+pub(super) fn end_logged_lease(token: &DeliveryToken, shared: &mut Shared<'_>) {
+    let change = LeaseChange::End {
+        seq: token.seq,
+        delivery: token.id(),
+    };
+    shared.pipeline.requeue(Event::Leases {
+        channel: token.channel,
+        change,
+    });
+}
+
+/// Whether a FIN may come from a library that has not called its handler.
+fn may_give_up(event: &LeaseEvent, channel: &Channel) -> bool {
+    has_often_failed(event.token.seq, channel) && drop_cause(event, channel).is_none()
+}
+
+/// One more failure may be on its way into the log.
+fn has_often_failed(seq: Seq, channel: &Channel) -> bool {
+    let exception = channel.exception(seq);
+    exception.is_some_and(|exception| exception.attempts.next() >= CLIENTS_ATTEMPTS_MAX)
 }
 
 /// `None` for a plain FIN. The log takes that for giving up if the message has failed five times.
@@ -121,14 +165,12 @@ fn drop_cause(event: &LeaseEvent, channel: &Channel) -> Option<DropCause> {
         // A FIN that an earlier leader has passed on names attempt 0.
         _ => (1..=CLIENTS_ATTEMPTS_MAX.get()).contains(&event.token.attempts.get()),
     };
-    // One more failure may be on its way into the log.
-    let failures = channel.exception(event.token.seq)?.attempts.next();
-    (is_handled && failures >= CLIENTS_ATTEMPTS_MAX).then_some(DropCause::Handled)
+    (is_handled && has_often_failed(event.token.seq, channel)).then_some(DropCause::Handled)
 }
 
 /// A message goes back into its channel by way of the log. If the state has no room to remember more of them, only
 /// this leader knows of it: the next one delivers the message at once, as if it had never been delivered. A last
-/// attempt is always written. What comes back to a view never is.
+/// attempt is always written. What comes back to a view never is. Returns whether it is written.
 fn requeue(
     token: &DeliveryToken,
     holder: Box<str>,
@@ -136,7 +178,7 @@ fn requeue(
     cause: RequeueCause,
     dispatcher: &mut Dispatcher,
     shared: &mut Shared<'_>,
-) {
+) -> bool {
     let state = &shared.topic.state;
     let channels = dispatcher.channels_mut();
     let channel = state.channel(token.channel);
@@ -154,11 +196,14 @@ fn requeue(
             cause,
             consumer: if is_last { holder } else { Box::default() },
         });
-    } else if let Some(served) = channels.get_mut(token.channel) {
+        return true;
+    }
+    if let Some(served) = channels.get_mut(token.channel) {
         metrics::counter!("nsquorum_requeues_unrecorded_total").increment(u64::from(!is_view));
         served.queue.remember(token.seq, token.attempts, not_before);
         channels.renew_alarm(token.channel);
     }
+    false
 }
 
 /// Tells another node when its lease events up to this mark are in the log.

@@ -4,6 +4,7 @@
 //! - [`subscriptions`]: a consumer comes and goes.
 //! - [`lease_events`](mod@lease_events): a FIN, a requeue or a timeout.
 //! - [`http_leases`]: the same for consumers over HTTP, whose requests wait in [`http_requests`].
+//! - [`logged_leases`]: those of their leases that outlast a leader.
 //! - [`claims`]: what consumers hold when a leadership begins or ends, or a link is back.
 //! - [`ephemeral`]: when ephemeral topics and channels end, and which messages they drop.
 
@@ -12,7 +13,9 @@ mod ephemeral;
 mod http_leases;
 mod http_requests;
 mod lease_events;
+mod logged_leases;
 mod subscriptions;
+mod unanswered_polls;
 
 use std::collections::BTreeMap;
 
@@ -25,6 +28,7 @@ pub(super) use self::claims::{deliver_if_all_have_claimed, give_up_late_claims};
 pub(super) use self::ephemeral::{drop_overflow_of_ephemeral_channels, end_unused_ephemeral_topic};
 use self::http_requests::{Arrived, HttpRequests};
 pub(super) use self::lease_events::{acknowledge_events, lease_events};
+use self::unanswered_polls::UnansweredPolls;
 use super::delivery::{Dispatcher, Schedule};
 use super::outputs::{Asker, Outputs};
 use super::shared::Shared;
@@ -53,6 +57,7 @@ pub(super) struct Consumers {
     http_requests: HttpRequests,
     /// When the next lease over HTTP of each channel may run out.
     http_deadlines: Schedule<Monotonic>,
+    unanswered: UnansweredPolls,
     attaching: BTreeMap<ChannelName, Vec<Attaching>>,
     orphans: Vec<Orphans>,
 }

@@ -26,7 +26,7 @@ pub(super) use self::channel_limits::limit_refusal;
 pub(super) use self::channels::Channels;
 use self::published_deferrals::PublishedDeferrals;
 pub(super) use self::schedule::Schedule;
-pub(super) use self::served_channel::{Consumer, ConsumerId, InFlight, Recipient, ServedChannel};
+pub(super) use self::served_channel::{Consumer, ConsumerId, InFlight, LeaseTerms, Recipient, ServedChannel};
 use super::pipeline::Pipeline;
 use super::served_topic::ServedTopic;
 use super::shared::Shared;

@@ -106,6 +106,11 @@ impl TopicLeader {
         self.publishing.ask_for_channels(&mut self.common.lend());
         end_unused_ephemeral_topic(&mut self.common.lend());
         self.open_all(now);
+        if self.common.topic.state.has_leases() {
+            self.raise_feature_level(FeatureLevel::LEASES);
+        }
+        self.consumers
+            .inherit_leases(&mut self.dispatcher, &mut self.common.lend(), now);
         let publishes = std::mem::take(&mut clients.publishes);
         let newcomers = self
             .consumers

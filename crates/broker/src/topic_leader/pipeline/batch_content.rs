@@ -5,7 +5,8 @@ use nsquorum_ids::{FeatureLevel, Term};
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
 use nsquorum_topic::{
-    Attempts, BatchBuilder, Decision, Event, Keys, LogTime, RequestMark, RequeueCause, Seq, SeqRange, SessionId,
+    Attempts, BatchBuilder, Decision, Event, Keys, LeaseChange, LogTime, RequestMark, RequeueCause, Seq, SeqRange,
+    SessionId,
 };
 use tokio::sync::oneshot;
 
@@ -139,7 +140,7 @@ impl From<Mark> for Stored {
 pub(super) struct BatchContent {
     pub(in crate::topic_leader) requests: Vec<Request>,
     pub(super) finishes: FinishesByChannel,
-    /// With the failure reasons.
+    /// With the failure reasons, and the ends of leases.
     pub(in crate::topic_leader) requeues: Vec<Event>,
     /// With this batch, all events up to these are in the log.
     pub(in crate::topic_leader) marks: Vec<Mark>,
@@ -265,6 +266,10 @@ impl BatchContent {
             let channel = kind.channel;
             let ranges = ranges_of(seqs);
             builder.push_event(&match kind.drop_cause {
+                _ if kind.is_late => Event::Leases {
+                    channel,
+                    change: LeaseChange::LateFinish(ranges),
+                },
                 Some(cause) => Event::dropping(channel, cause, ranges, level),
                 None => Event::Finish { channel, ranges },
             });

@@ -26,6 +26,8 @@ pub(super) struct FinishKind {
     pub(super) channel: ChannelIncarnation,
     /// `None` for the FINs of consumers.
     pub(super) drop_cause: Option<DropCause>,
+    /// Whether it waits for the end of a later lease: see [`nsquorum_topic::LeaseChange::LateFinish`].
+    pub(super) is_late: bool,
 }
 
 pub(super) type FinishesByChannel = BTreeMap<FinishKind, Vec<Seq>>;
@@ -35,6 +37,7 @@ pub(super) fn of_channel(finishes: &FinishesByChannel, channel: ChannelIncarnati
     let first = FinishKind {
         channel,
         drop_cause: None,
+        is_late: false,
     };
     finishes
         .range(first..)

@@ -202,6 +202,17 @@ impl Pipeline {
         confirmed
     }
 
+    /// Resolves when the event is applied. It passes the publishes that await their verdicts, and waits for no FIN.
+    pub(in crate::topic_leader) fn grant_leases(&mut self, event: Event) -> oneshot::Receiver<CommandResult> {
+        let (answer, applied) = oneshot::channel();
+        self.requests.push_back(Request::Command {
+            event,
+            mark: None,
+            answer: Some(answer),
+        });
+        applied
+    }
+
     /// Resolves when the FINs that wait now are stored.
     pub(in crate::topic_leader) fn confirm_finishes(&mut self) -> oneshot::Receiver<()> {
         let (sender, confirmed) = oneshot::channel();
@@ -395,6 +406,7 @@ impl Pipeline {
             FinishKind {
                 channel,
                 drop_cause: None,
+                is_late: false,
             },
             seq,
             now,
@@ -413,10 +425,21 @@ impl Pipeline {
             FinishKind {
                 channel,
                 drop_cause: Some(cause),
+                is_late: false,
             },
             seq,
             now,
         );
+    }
+
+    /// The FIN of an earlier holder, which must not end a later lease. It waits for a batch as any FIN does.
+    pub(in crate::topic_leader) fn finish_late(&mut self, channel: ChannelIncarnation, seq: Seq, now: Monotonic) {
+        let kind = FinishKind {
+            channel,
+            drop_cause: Some(DropCause::Handled),
+            is_late: true,
+        };
+        self.finishes.add(kind, seq, now);
     }
 
     /// Finished numbers that are in no batch yet.
@@ -692,6 +715,7 @@ impl Pipeline {
                             | Event::DiscardGivenUp { .. }
                             | Event::Withdraw { .. }
                             | Event::RetryNow { .. }
+                            | Event::Leases { .. }
                     ) {
                         event.encoded_len()
                     } else {

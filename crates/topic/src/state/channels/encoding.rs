@@ -3,9 +3,10 @@
 use bytes::BufMut;
 
 use super::Channels;
+use crate::channel::leases::Leases;
 use crate::channel::milestones::Milestones;
 use crate::format::{Reader, read_name};
-use crate::state::versions::{VERSION_FAILURES, VERSION_FIRST, VERSION_HISTORIES, VERSION_SETTINGS};
+use crate::state::versions::{VERSION_FAILURES, VERSION_FIRST, VERSION_HISTORIES, VERSION_LEASES, VERSION_SETTINGS};
 use crate::{Channel, ChannelIncarnation, ChannelSettings, FormatError, Seq};
 
 impl Channels {
@@ -31,6 +32,9 @@ impl Channels {
             if version >= VERSION_HISTORIES {
                 channel.milestones.encode(out);
             }
+            if version >= VERSION_LEASES {
+                channel.leases.encode(out);
+            }
         }
     }
 
@@ -52,6 +56,9 @@ impl Channels {
             }
             if version >= VERSION_HISTORIES {
                 channel.milestones = Milestones::decode(reader)?;
+            }
+            if version >= VERSION_LEASES {
+                channel.leases = Leases::decode(reader)?;
             }
             self.insert(channel);
         }

@@ -26,7 +26,7 @@ pub(crate) struct Totals {
     pub(crate) exceptions: u64,
     /// Numbers finished above the floors.
     pub(crate) out_of_order: u64,
-    /// What those take in the encoded state.
+    /// What those and the leases take in the encoded state.
     pub(crate) out_of_order_bytes: u64,
     /// What the withdrawn numbers take there.
     pub(crate) withdrawn_bytes: u64,

@@ -104,6 +104,7 @@ impl Queue {
         (cause, consumer): (RequeueCause, Box<str>),
         step: &mut Step<'_>,
     ) {
+        self.end_lease(channel, seq, step);
         let behind = self.next_seq();
         let end = self.readable_end();
         let Some(found) = self.channels.get(channel).filter(|found| found.as_view().is_none()) else {

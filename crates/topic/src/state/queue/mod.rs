@@ -5,6 +5,7 @@ mod encoding;
 mod finishing;
 mod giving_up;
 mod keeping;
+mod leasing;
 mod withdrawing;
 
 use std::time::Duration;

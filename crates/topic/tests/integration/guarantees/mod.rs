@@ -11,6 +11,7 @@ mod forwarding;
 mod given_up;
 mod histories;
 mod kept_log;
+mod leases;
 mod order_keys;
 mod set_ups;
 mod term_starts;

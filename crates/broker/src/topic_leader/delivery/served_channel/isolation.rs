@@ -82,13 +82,11 @@ impl ServedChannel {
 
     /// Goes on with a lone attempt that an earlier leader has begun.
     pub(in crate::topic_leader) fn resume_isolation(&mut self, channel: &Channel) {
-        let mut attached = self
-            .in_flight
-            .iter()
-            .filter(|(_, held)| self.consumers.held_by(held.consumer).is_some());
-        if let Some((_, held)) = attached.find(|(seq, held)| channel.goes_alone(**seq, held.attempts_before())) {
-            self.consumers
-                .reserve(Some(self.consumers.name_of(held.consumer).into()));
+        let mut attached = self.in_flight.iter().filter(|(seq, held)| {
+            self.consumers.held_by(held.consumer).is_some() || self.polled.holding(**seq).is_some()
+        });
+        if let Some((seq, _)) = attached.find(|(seq, held)| channel.goes_alone(**seq, held.attempts_before())) {
+            self.consumers.reserve(Some(self.holder_name(*seq).into()));
             self.is_trying_alone = true;
         }
     }

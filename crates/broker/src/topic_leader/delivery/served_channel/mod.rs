@@ -6,6 +6,7 @@
 //!   [`fetched`] has the bodies of those that come next.
 //! - [`channel_consumers`] says who gets it.
 //! - [`in_flight`]: who holds which message; [`polled`]: until when, if it was received over HTTP.
+//!   [`leasing`] begins such leases.
 //! - [`pace`] keeps the rate, and [`isolation`] makes a last attempt alone.
 //!
 //! A message is in exactly one of these places, or on its way into the log (a FIN or a requeue in the pipeline).
@@ -16,6 +17,7 @@ mod fetched;
 mod in_flight;
 mod isolation;
 mod key_order;
+mod leasing;
 mod pace;
 mod polled;
 mod queue;
@@ -25,9 +27,7 @@ mod waiting_sets;
 mod workers;
 
 use std::collections::btree_map::Entry;
-use std::time::Duration;
 
-use nsquorum_environment::Monotonic;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Channel, GIVEN_UP_MAX, Seq, SeqSet, TopicState};
 
@@ -36,12 +36,12 @@ use self::pace::Pace;
 use self::polled::PolledLeases;
 use self::queue::ChannelQueue;
 use crate::consuming::leases::{DeliveryToken, LeaseOutcome, OrphanedLeases};
-use crate::consuming::subscription::SubscriptionId;
 use crate::limits::shared_budget::{BudgetShare, SharedBudget};
 use crate::statistics::latency::LatencyWindow;
 
 pub(in crate::topic_leader) use channel_consumers::{ChannelConsumers, Consumer, ConsumerId, Recipient};
 pub(in crate::topic_leader) use in_flight::InFlight;
+pub(in crate::topic_leader) use polled::LeaseTerms;
 pub(in crate::topic_leader) use queue::{Next, Room};
 
 #[derive(Debug)]
@@ -161,31 +161,11 @@ impl ServedChannel {
         is_there
     }
 
-    /// Takes a delivery over from a poll, under the token `leased`. False if the poll does not hold it.
-    pub(in crate::topic_leader) fn lease(
-        &mut self,
-        token: &DeliveryToken,
-        leased: DeliveryToken,
-        [lease, lease_max]: [Duration; 2],
-        now: Monotonic,
-    ) -> bool {
-        let Some(held) = self.in_flight.get_mut(&token.seq) else {
-            return false;
-        };
-        if held.is(token) {
-            self.polled.table.begin(leased, now, now + lease, now + lease_max);
-            self.polled
-                .add_holder(token.seq, self.consumers.name_of(held.consumer), lease);
-            self.consumers.handed_over(held.consumer);
-            (held.consumer, held.delivery) = (ConsumerId::local(SubscriptionId::POLLED), leased.delivery);
-        }
-        held.is(&leased)
-    }
-
     /// The `client_id` of whoever holds a message; empty if that is not known.
     pub(in crate::topic_leader) fn holder_name(&self, seq: Seq) -> &str {
         let connected = || Some(self.consumers.name_of(self.in_flight.get(&seq)?.consumer));
-        self.polled.holder(seq).or_else(connected).unwrap_or_default()
+        let polled = self.polled.holding(seq).map(|holding| &*holding.holder);
+        polled.or_else(connected).unwrap_or_default()
     }
 
     /// A delivery has ended, and its consumer has room for another. Returns it, unless the message is not held by it.

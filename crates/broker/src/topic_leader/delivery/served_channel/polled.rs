@@ -5,9 +5,35 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_topic::Seq;
+use nsquorum_environment::Monotonic;
+use nsquorum_topic::{LogTime, PollId, Seq};
 
-use crate::consuming::leases::LeaseTable;
+use crate::consuming::leases::{LeaseEvent, LeaseOutcome, LeaseTable};
+
+/// What a poll asks for.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::topic_leader) struct LeaseTerms {
+    pub(in crate::topic_leader) poll: Option<PollId>,
+    pub(in crate::topic_leader) length: Duration,
+    /// With all extensions.
+    pub(in crate::topic_leader) length_max: Duration,
+    /// When that is over, by the log clock.
+    pub(in crate::topic_leader) latest_end: LogTime,
+    pub(in crate::topic_leader) is_logged: bool,
+}
+
+/// What the leader knows of a lease beside its deadline.
+#[derive(Debug)]
+pub(in crate::topic_leader) struct Holding {
+    /// A `client_id`.
+    pub(in crate::topic_leader) holder: Arc<str>,
+    pub(in crate::topic_leader) poll: Option<PollId>,
+    pub(in crate::topic_leader) latest_end: LogTime,
+    /// Whether the log has the lease, or is about to.
+    pub(in crate::topic_leader) is_logged: bool,
+    /// It is from an earlier leader, and was not renewed since. Its worker may never have got the message.
+    pub(super) is_inherited: bool,
+}
 
 /// Bounded with the messages in flight.
 #[derive(Debug, Default)]
@@ -15,22 +41,29 @@ pub(in crate::topic_leader) struct PolledLeases {
     pub(in crate::topic_leader) table: LeaseTable,
     /// The longest lease that was asked for since there was none.
     pub(in crate::topic_leader) longest: Duration,
-    holders: BTreeMap<Seq, Arc<str>>,
+    holdings: BTreeMap<Seq, Holding>,
     /// How many messages each `client_id` holds.
     counts: BTreeMap<Arc<str>, u64>,
 }
 
 impl PolledLeases {
-    pub(super) fn add_holder(&mut self, seq: Seq, name: &str, lease: Duration) {
-        self.longest = self.longest.max(lease);
-        let count = self.counts.entry(name.into());
-        self.holders.insert(seq, Arc::clone(count.key()));
-        *count.or_default() += 1;
+    pub(super) fn add(&mut self, seq: Seq, holding: Holding, length: Duration) {
+        self.longest = self.longest.max(length);
+        *self.counts.entry(Arc::clone(&holding.holder)).or_default() += 1;
+        self.holdings.insert(seq, holding);
+    }
+
+    /// All leases of a worker share one copy of its name.
+    pub(super) fn shared_name(&self, name: &str) -> Arc<str> {
+        match self.counts.get_key_value(name) {
+            Some((known, _)) => Arc::clone(known),
+            None => name.into(),
+        }
     }
 
     pub(super) fn remove(&mut self, seq: Seq) {
-        if let Some(name) = self.holders.remove(&seq)
-            && let Entry::Occupied(mut count) = self.counts.entry(name)
+        if let Some(holding) = self.holdings.remove(&seq)
+            && let Entry::Occupied(mut count) = self.counts.entry(holding.holder)
         {
             // A lease that has run out has left the table already.
             _ = self.table.finish(seq);
@@ -38,14 +71,58 @@ impl PolledLeases {
             if *count.get() == 0 {
                 count.remove();
             }
-            if self.holders.is_empty() {
+            if self.holdings.is_empty() {
                 self.longest = Duration::ZERO;
             }
         }
     }
 
-    pub(super) fn holder(&self, seq: Seq) -> Option<&str> {
-        self.holders.get(&seq).map(|name| &**name)
+    /// The worker extends a lease, which `must_be_logged` from now on, or stays as it is. Returns its deadline.
+    pub(in crate::topic_leader) fn renew(
+        &mut self,
+        seq: Seq,
+        deadline: Monotonic,
+        must_be_logged: bool,
+    ) -> Option<Monotonic> {
+        let holding = self.holdings.get_mut(&seq)?;
+        holding.is_inherited = false;
+        holding.is_logged |= must_be_logged;
+        self.table.extend(seq, deadline).ok()
+    }
+
+    /// What becomes of the leases that have run out. An inherited one costs no attempt.
+    pub(in crate::topic_leader) fn expire(
+        &mut self,
+        now: Monotonic,
+        last_lockout: Option<Monotonic>,
+    ) -> Vec<LeaseEvent> {
+        let mut events = self.table.expire_after_lockout(now, last_lockout);
+        for event in &mut events {
+            if self
+                .holding(event.token.seq)
+                .is_some_and(|holding| holding.is_inherited)
+            {
+                event.outcome = LeaseOutcome::Returned;
+            }
+        }
+        events
+    }
+
+    pub(in crate::topic_leader) fn holding(&self, seq: Seq) -> Option<&Holding> {
+        self.holdings.get(&seq)
+    }
+
+    /// The messages that these polls have received.
+    pub(in crate::topic_leader) fn received_by(&self, polls: &[PollId]) -> Vec<Seq> {
+        let is_named = |holding: &Holding| holding.poll.is_some_and(|poll| polls.contains(&poll));
+        let received = self.holdings.iter().filter(|(_, holding)| is_named(holding));
+        received.map(|(seq, _)| *seq).collect()
+    }
+
+    /// The messages whose leases go into the log.
+    pub(super) fn logged(&self) -> Vec<Seq> {
+        let logged = self.holdings.iter().filter(|(_, holding)| holding.is_logged);
+        logged.map(|(seq, _)| *seq).collect()
     }
 
     pub(super) fn held_by(&self, name: &str) -> u64 {

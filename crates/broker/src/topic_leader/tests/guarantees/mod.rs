@@ -14,6 +14,7 @@ mod key_faults;
 mod keys;
 mod late_claims;
 mod limits;
+mod logged_leases;
 mod making_room;
 mod order;
 mod order_rule;

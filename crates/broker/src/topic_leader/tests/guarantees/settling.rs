@@ -12,10 +12,10 @@ use crate::consuming::leases::LeaseOutcome::{Buried, Delayed, Finished, Returned
 use crate::consuming::leases::LeaseStep::{self, Begin, End, Extend, LongDelay};
 use crate::consuming::leases::{DeliveryToken, Settled, Settlement};
 
-const LEASE: Duration = Duration::from_secs(10);
+pub(super) const LEASE: Duration = Duration::from_secs(10);
 
 impl Rig {
-    fn start_settle(&mut self, token: DeliveryToken, step: LeaseStep) -> oneshot::Receiver<OperationResult> {
+    pub(super) fn start_settle(&mut self, token: DeliveryToken, step: LeaseStep) -> oneshot::Receiver<OperationResult> {
         let reason = (step == End(Buried)).then(|| "ü".repeat(200));
         let items = vec![Settlement {
             group: GroupId::METADATA,
@@ -29,7 +29,7 @@ impl Rig {
         ))
     }
 
-    fn settled(&mut self, token: DeliveryToken, step: LeaseStep) -> Settled {
+    pub(super) fn settled(&mut self, token: DeliveryToken, step: LeaseStep) -> Settled {
         let mut answer = self.start_settle(token, step);
         self.settle();
         match answer.try_recv().unwrap().unwrap() {
@@ -38,26 +38,31 @@ impl Rig {
         }
     }
 
-    fn is_done(&mut self, token: DeliveryToken, step: LeaseStep) -> bool {
+    pub(super) fn is_done(&mut self, token: DeliveryToken, step: LeaseStep) -> bool {
         self.settled(token, step).is_done
     }
 
-    fn receive(&mut self) -> DeliveryToken {
+    pub(super) fn deliver_to_poll(&mut self) -> DeliveryToken {
         let poll = self.subscribe("billing", 1);
         self.ready(poll, 0);
-        let token = self.consumers[poll].held.remove(0).token;
+        self.consumers[poll].held.remove(0).token
+    }
+
+    fn receive(&mut self) -> DeliveryToken {
+        let token = self.deliver_to_poll();
         assert!(self.is_done(
             token,
             Begin {
                 lease: LEASE,
-                lease_max: 2 * LEASE
+                lease_max: 2 * LEASE,
+                poll: None,
             }
         ));
         token
     }
 }
 
-fn receiving(settings: &str) -> Rig {
+pub(super) fn receiving(settings: &str) -> Rig {
     let mut rig = Rig::new(&format!("http_receive=on&{settings}"));
     rig.publish("a/x b/x");
     rig
@@ -104,7 +109,7 @@ fn a_lease_is_extended_without_an_entry_up_to_its_cap_and_a_late_finish_counts()
 }
 
 #[test]
-fn the_next_leader_settles_a_lease_but_does_not_extend_it() {
+fn the_next_leader_settles_an_unlogged_lease_but_does_not_extend_it() {
     let mut rig = receiving("max_attempts=9");
     let (token, _) = (rig.receive(), rig.receive());
     rig.lead_again();

@@ -144,13 +144,15 @@ impl Paying {
             wait: self.dice.millis(0, 500),
             lease: LEASE,
             lease_max: LEASE,
+            id: None,
+            settlements: Vec::new(),
         };
         world.ask(node, |broker: Broker| async move {
             let answer = match items.is_empty() {
                 true => broker
                     .receive(&topic, &channel, poll, std::future::pending())
                     .await
-                    .map(Answer::Received),
+                    .map(|answer| Answer::Received(answer.messages)),
                 false => broker.settle(&topic, &channel, items).await.map(Answer::Settled),
             };
             answer.map_err(|error| error.code)

@@ -1,0 +1,80 @@
+//! The events about the leases of consumers over HTTP.
+
+use bytes::BufMut;
+
+use super::lease::{DeliveryId, Lease};
+use super::ranges::{RANGE_BYTES, read_ranges, write_ranges};
+use crate::format::{FormatError, Reader};
+use crate::{ChannelIncarnation, Seq, SeqRange};
+
+const GRANT: u8 = 1;
+const END: u8 = 2;
+const LATE_FINISH: u8 = 3;
+
+/// A change of a channel's [leases](Lease). Finishing or requeuing a message ends its lease too.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LeaseChange {
+    /// Leases begin, or get longer. A message that is finished, dead or waits for a retry gets none.
+    Grant(Vec<Lease>),
+    /// A lease ends, and its delivery does not count as an attempt.
+    End {
+        /// The message.
+        seq: Seq,
+        /// The lease of any other delivery stays.
+        delivery: DeliveryId,
+    },
+    /// Consumers are done with messages that they no longer hold. A leased one is finished when its lease ends, and
+    /// any other at once. At least one range.
+    LateFinish(Vec<SeqRange>),
+}
+
+impl LeaseChange {
+    pub(super) fn encoded_len(&self) -> usize {
+        9 + match self {
+            Self::Grant(leases) => leases.iter().map(Lease::encoded_len).sum(),
+            Self::End { .. } => 24,
+            Self::LateFinish(ranges) => ranges.len() * RANGE_BYTES,
+        }
+    }
+
+    /// `u64 channel, u8 kind`, then leases, or `u64 number, u64 term, u64 delivery`, or ranges.
+    pub(super) fn write(&self, channel: ChannelIncarnation, out: &mut Vec<u8>) {
+        out.put_u64_le(channel.get());
+        match self {
+            Self::Grant(leases) => {
+                out.put_u8(GRANT);
+                for lease in leases {
+                    lease.encode(out);
+                }
+            }
+            Self::End { seq, delivery } => {
+                out.put_u8(END);
+                out.put_u64_le(seq.get());
+                delivery.encode(out);
+            }
+            Self::LateFinish(ranges) => {
+                out.put_u8(LATE_FINISH);
+                write_ranges(ranges, out);
+            }
+        }
+    }
+
+    pub(super) fn read(content: &mut Reader<'_>) -> Result<Self, FormatError> {
+        let what = "change of a lease";
+        match content.u8(what)? {
+            GRANT => {
+                let mut leases = Vec::new();
+                while content.remaining() > 0 {
+                    leases.push(Lease::decode(content)?);
+                }
+                Ok(Self::Grant(leases))
+            }
+            END => Ok(Self::End {
+                seq: Seq::new(content.u64(what)?),
+                delivery: DeliveryId::decode(content)?,
+            }),
+            LATE_FINISH => Ok(Self::LateFinish(read_ranges(content)?)),
+            _ => Err(FormatError::Value { what }),
+        }
+    }
+}

@@ -1,0 +1,4 @@
+//! Workers that consume as over HTTP.
+
+pub(crate) mod leasing;
+pub(crate) mod paying;
