@@ -8,6 +8,8 @@ command -v openssl >/dev/null || install_packages openssl
 python_library
 java_library tests/clients/java
 export LIBRARY_CLASSPATH="${library_classpath:?}" LIBRARY_EXTRAS="${library_extras:?}"
+# The scenes mostly wait.
+export files_at_once=3
 if [[ "$*" = *prove_workers* ]]; then
     require_tools go
     go_client tests/clients/billing

@@ -18,7 +18,7 @@ def invoice(customer, number):
 class Faults(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        # Leaders keep moving after a fault, which would end the leases of other tests.
+        # Leaders keep moving after a fault, which would disturb other tests.
         cls.cluster = Cluster()
         cls.addClassCleanup(cls.cluster.close)
 
@@ -66,7 +66,7 @@ class Faults(unittest.TestCase):
         for worker in self.workers:
             expect(worker.end.take(), outcome="ok")
         for numbers in self.booked.values():
-            self.assertEqual(list(dict.fromkeys(numbers)), list(NUMBERS))
+            self.assertEqual(numbers, list(NUMBERS))
 
     def test_a_killed_leader(self):
         with self.cluster.killed(self.leader):
