@@ -2,8 +2,6 @@
 
 import asyncio
 import contextlib
-import ipaddress
-import socket
 import sys
 import time
 from collections.abc import AsyncIterator
@@ -118,21 +116,12 @@ class Connection(asyncio.Protocol):
             self._stream.abort()
 
 
-async def resolve(node: Node) -> list[str]:
-    # A lookup needs a thread of the loop's executor, which may be busy.
-    with contextlib.suppress(ValueError):
-        ipaddress.ip_address(node.host)
-        return [node.host]
-    found = await asyncio.get_running_loop().getaddrinfo(node.host, node.port, type=socket.SOCK_STREAM)
-    return [str(address[0]) for *_, address in found]
-
-
 async def connect(send: Send) -> Connection:
     """The addresses of a name share the time."""
     node = send.node
     deadline = send.connect_deadline()
     async with timeout(deadline - time.monotonic()):
-        addresses = node.addresses.in_order(await resolve(node))
+        addresses = node.addresses.in_order(await node.resolver.resolve(node.host, node.port))
     for address in addresses[:-1]:
         with contextlib.suppress(OSError):
             connection = await connect_tcp(node, address, (deadline - time.monotonic()) / len(addresses))

@@ -7,6 +7,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from ._addresses import Addresses
+from ._resolver import Resolver
 from ._tls import File, Tls
 from ._token import Token
 
@@ -22,6 +23,7 @@ class Node:
     tls: Tls | None
     token: Token
     addresses: Addresses = field(default_factory=Addresses)
+    resolver: Resolver = field(default_factory=Resolver)
 
 
 def find_nodes(

@@ -146,3 +146,22 @@ def test_a_tests_own_message_behaves_like_a_delivered_one():
     assert json.dumps(message.headers) == '{"documentType": "credit-note"}'
     assert pickle.loads(pickle.dumps(message)) == message
     assert message.timestamp is None
+
+
+def test_a_worker_looks_its_node_up_without_the_loops_executor(nsquorum_server):
+    async def work() -> None:
+        # Handlers can fill the executor, and Python shuts it down before `atexit` closes a worker.
+        await asyncio.get_running_loop().shutdown_default_executor()
+
+        async def book(message: nsquorum.Message) -> None:
+            bodies.append(message.body)
+            worker.stop()
+
+        queue = nsquorum.AsyncClient(nsquorum_server.url.replace("127.0.0.1", "localhost"))
+        worker = queue.worker("invoices", "billing", book)
+        await worker.run()
+
+    bodies = []
+    nsquorum_server.client.publish("invoices", "RE-1")
+    asyncio.run(work())
+    assert bodies == [b"RE-1"]
