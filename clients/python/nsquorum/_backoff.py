@@ -30,7 +30,9 @@ class Backoff:
             return count
         if time.monotonic() < self._resume_at:
             return 0
-        if self._trial and self._trial.is_running and not self._trial.is_stuck():
+        trial = self._trial
+        # A trial that hangs must not stop the worker for good.
+        if trial and trial.is_running and not trial.is_overdue and not trial.runs_without_lease():
             return 0
         return min(count, 1)
 

@@ -77,8 +77,12 @@ class Channel:
         """Outlasts any outage, until the worker stops."""
         call = replace(self._call(math.inf), is_cancelled=is_stopping)
         request = Request("POST", "/receive", self._poll_query(count), wait_s=POLL_S)
+
+        def read(response: Response) -> list[Message]:
+            return self._read_poll(json.loads(response.body), call.tried_at + POLL_S)
+
         try:
-            return (yield from call.ask(request, lambda response: self._read_poll(json.loads(response.body), call)))
+            return (yield from call.ask(request, read))
         except Unavailable:
             return []
         except Refused as refusal:
@@ -92,7 +96,7 @@ class Channel:
         def read(response: Response) -> list[Message]:
             answer = json.loads(response.body)
             grants = self._read_grants(answer, items)
-            messages = self._read_poll(answer, call)
+            messages = self._read_poll(answer, call.tried_at)
             self._warn_of_lost(settlements, grants)
             return messages
 
@@ -113,10 +117,9 @@ class Channel:
             return f". Use a token from: nsquorum token new NAME --consume {self.full_name}"
         return ""
 
-    def _read_poll(self, answer: Any, call: Call) -> list[Message]:
-        now = time.monotonic()
-        # The answer may have waited for a blocked event loop, while its leases ran.
-        extend_at = min(now, call.tried_at + POLL_S) + self._extension_interval_s
+    def _read_poll(self, answer: Any, due_at: float) -> list[Message]:
+        # A late answer may have waited for the network or a blocked event loop, while its leases ran.
+        began_at = min(time.monotonic(), due_at)
         messages = [
             Message(
                 body=base64.b64decode(item["body"]),
@@ -126,7 +129,7 @@ class Channel:
                 dedup_key=item.get("dedup_key"),
                 order_key=item.get("order_key"),
                 timestamp=read_timestamp(item["timestamp"]),
-                _lease=Lease(item["receipt"], now + self.lease_s, extend_at),
+                _lease=Lease(item["receipt"], began_at + self.lease_s, began_at + self._extension_interval_s),
             )
             for item in answer["messages"]
         ]
@@ -149,6 +152,7 @@ class Channel:
             if lease.receipt != item["receipt"]:
                 continue
             lease.ends_at = asked_at + granted_s
+            lease.is_end_final = milliseconds(granted_s) < milliseconds(self.lease_s)
             lease.extend_at = asked_at + self._extension_interval_s if granted_s else math.inf
 
     def settle(self, settlements: list[Settlement]) -> Steps[None]:

@@ -54,10 +54,10 @@ class Dispatcher:
         """Safe in any thread."""
         contact = self._channel.contact
         last_error = self.fatal or contact.last_error
-        if self._has_ended or (self._is_stopping and not self._has_begun):
+        if self._has_ended or self.fatal or (self._is_stopping and not self._has_begun):
             return Health("stopped", last_error)
         # An outage also ends all leases, but restarting the worker would not help.
-        if contact.state == "working" and self._is_every_place(Job.is_stuck):
+        if contact.state == "working" and self._is_every_place(Job.runs_without_lease):
             return Health("stuck", last_error)
         return Health(contact.state, last_error)
 
@@ -73,7 +73,7 @@ class Dispatcher:
             ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             ended.pop().result()
         except Exception as error:
-            self.fatal = error
+            self.fatal = self.fatal or error
         finally:
             self._has_ended = True
             for job in self._held:
@@ -190,11 +190,17 @@ class Dispatcher:
             for job in self._held:
                 if job.is_running:
                     self._handling.watch(job)
-            if self._is_every_place(self._is_overdue_by_a_lease):
+            if self._is_blocked_for_good():
                 detail = f"all handlers of {self.name} have been overdue for a whole lease: restart the process"
                 raise Stuck("STUCK", detail)
             # A pause may have ended, and `stop` cannot set the event from another thread.
             self._changed.set()
+
+    def _is_blocked_for_good(self) -> bool:
+        """Whether overdue handlers keep the worker from working, or from ending."""
+        if (self._is_stopping or self.fatal) and self._held and self._reserved == 0:
+            return all(map(self._is_overdue_by_a_lease, self._held))
+        return self._is_every_place(self._is_overdue_by_a_lease)
 
     def _is_overdue_by_a_lease(self, job: Job) -> bool:
         return job.is_running and time.monotonic() >= job.overdue_at + self._channel.lease_s

@@ -98,7 +98,7 @@ class Handling:
         """Logs a running handler's lost lease, and cancels the handler when it is overdue."""
         message = job.message
         topic = self._channel.topic
-        if message.is_lease_lost and not job.is_loss_logged:
+        if job.runs_without_lease() and not job.is_loss_logged:
             job.is_loss_logged = True
             log.warning("lost the lease of message %s of %s, so another worker may get it", message.id, topic)
         if time.monotonic() >= job.overdue_at and not job.is_overdue:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from ._outcomes import Error, Refused
+from ._settings import Node
 
 log = logging.getLogger("nsquorum")
 
@@ -30,8 +31,8 @@ class Contact:
         self._node_count = node_count
         self._is_patient = is_patient
         self._has_been_served = False
-        self._failures_in_a_row = 0
-        self._denials = 0
+        # Each node's latest failure since any node has answered.
+        self._failures: dict[Node, Error] = {}
 
     def outlasts_denials(self) -> bool:
         return self._is_patient and self._has_been_served
@@ -39,18 +40,16 @@ class Contact:
     def note_answer(self) -> None:
         self.state = "working"
         self._has_been_served = True
-        self._failures_in_a_row = 0
-        self._denials = 0
+        self._failures.clear()
 
-    def note_failure(self, error: Error) -> None:
+    def note_failure(self, node: Node, error: Error) -> None:
         """`Refused` stands for a denial. The failure of one node among several changes no state."""
         self.last_error = error
-        self._failures_in_a_row += 1
-        if isinstance(error, Refused):
-            self._denials += 1
-            if self._denials > self._node_count / 2 and self.state != "denied":
-                self.state = "denied"
-                if self.outlasts_denials():
-                    log.warning("the worker of %s is denied, and keeps trying: %s", self._name, error)
-        elif self._failures_in_a_row - self._denials >= self._node_count:
+        self._failures[node] = error
+        denial_count = sum(isinstance(failure, Refused) for failure in self._failures.values())
+        if denial_count > self._node_count / 2:
+            if self.state != "denied" and self.outlasts_denials():
+                log.warning("the worker of %s is denied, and keeps trying: %s", self._name, error)
+            self.state = "denied"
+        elif len(self._failures) == self._node_count:
             self.state = "unreachable"

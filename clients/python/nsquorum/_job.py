@@ -33,8 +33,10 @@ class Job:
     is_cancelled: bool = False
     is_loss_logged: bool = False
 
-    def is_stuck(self) -> bool:
-        return self.is_running and (self.is_overdue or self.message.is_lease_lost)
+    def runs_without_lease(self) -> bool:
+        """A lease that no node has answered for may still be held. But none is asked about an overdue handler's."""
+        is_end_final = self.is_overdue or self.message._lease.is_end_final
+        return self.is_running and is_end_final and self.message.is_lease_lost
 
 
 @dataclass

@@ -15,11 +15,14 @@ class Lease:
     receipt: str = ""
     ends_at: float = math.inf
     extend_at: float = math.inf
+    is_end_final: bool = False
+    """A node has answered that the lease is lost, or has reached its limit."""
 
     def adopt(self, newer: "Lease") -> None:
         self.receipt = newer.receipt
         self.ends_at = newer.ends_at
         self.extend_at = newer.extend_at
+        self.is_end_final = newer.is_end_final
 
 
 class Headers(dict[str, str]):

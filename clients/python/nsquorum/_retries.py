@@ -145,7 +145,7 @@ class Call:
         result = result_of(request, response, read)
         if isinstance(result, Failure):
             result.detail += f" (at {node.authority}{request.path})"
-            self._note_failure(request, result, names)
+            self._note_failure(node, request, result, names)
         else:
             self._note_answer(names)
         return result
@@ -156,15 +156,15 @@ class Call:
         if self.contact:
             self.contact.note_answer()
 
-    def _note_failure(self, request: Request, failure: Failure, names: PollNames) -> None:
+    def _note_failure(self, node: Node, request: Request, failure: Failure, names: PollNames) -> None:
         if failure.kind is Kind.UNKNOWN and request.method == "POST":
             self.may_be_stored = True
             if self.polls:
                 self.polls.note_unanswered(names)
         if self.contact and failure.kind is Kind.DENIED:
-            self.contact.note_failure(Refused(failure.code, failure.detail))
+            self.contact.note_failure(node, Refused(failure.code, failure.detail))
         elif self.contact and failure.kind is not Kind.REFUSED:
-            self.contact.note_failure(Unavailable(failure.code, failure.detail))
+            self.contact.note_failure(node, Unavailable(failure.code, failure.detail))
 
     def _wait_until(self, due: float) -> Steps[bool]:
         while True:

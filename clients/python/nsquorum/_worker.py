@@ -16,6 +16,7 @@ from ._durations import Duration, seconds
 from ._handling import NotStarted, Options
 from ._health import Health
 from ._message import Message
+from ._outcomes import Stuck
 from ._signals import stopping_on_signals
 
 log = logging.getLogger("nsquorum")
@@ -66,6 +67,9 @@ class AsyncWorker(BaseWorker):
                 self.stop()
                 await self._task
                 raise
+        # `asyncio.run` waits for handlers that ignore cancellation, so it may never show the exception.
+        if isinstance(self._dispatcher.fatal, Stuck):
+            self._log_fatal()
         self._raise_fatal()
 
     def start(self) -> None:

@@ -26,6 +26,7 @@ final class Call {
     private final Set<Node> denying = new HashSet<>();
     private final Map<Node, Long> notBefore = new HashMap<>();
     private Node lastTried;
+    private long lastTriedAt;
     private boolean mayBeStored;
 
     Call(Cluster cluster, Budget budget, Caller caller, long deadline, BooleanSupplier isCancelled) {
@@ -53,6 +54,10 @@ final class Call {
 
     Node lastTried() {
         return lastTried;
+    }
+
+    long lastTriedAt() {
+        return lastTriedAt;
     }
 
     /** {@code read} gets a node's 200, and throws if that has the wrong form. */
@@ -112,6 +117,7 @@ final class Call {
 
     private <T> T attempt(Node node, Request request, String token, Function<Response, T> read) throws Failure {
         lastTried = node;
+        lastTriedAt = Time.now();
         try {
             T result = interpret(request, cluster.transport().send(node, request, token, deadline), read);
             caller.answered(request);

@@ -41,7 +41,7 @@ final class Channel {
         var request = new Request("POST", "/receive", receiveQuery(count), Map.of(), new byte[0], POLL_MS);
         var call = new Call(cluster, budget, contact, Time.NEVER, isStopping);
         try {
-            return call.ask(request, response -> readDeliveries(response.json(), call.lastTried()));
+            return call.ask(request, response -> readDeliveries(response.json(), call, POLL_MS));
         } catch (Unavailable stopped) {
             return List.of();
         } catch (Refused refusal) {
@@ -65,7 +65,7 @@ final class Channel {
             return Optional.of(call.askOnce(request, response -> {
                 JsonObject answer = response.json();
                 warnOfLost(settlements, readGrants(answer, settlements.size()));
-                return readDeliveries(answer, call.lastTried());
+                return readDeliveries(answer, call, 0);
             }));
         } catch (QueueException error) {
             isDurable = false;
@@ -96,10 +96,12 @@ final class Channel {
         };
     }
 
-    private List<Delivery> readDeliveries(JsonObject answer, Node node) {
+    private List<Delivery> readDeliveries(JsonObject answer, Call call, long waitMs) {
+        // A late answer may have waited for the network or a paused JVM, while its leases ran.
+        long leasedAt = Math.min(Time.now(), call.lastTriedAt() + waitMs);
         List<Delivery> deliveries = new ArrayList<>();
         for (JsonElement element : answer.getAsJsonArray("messages")) {
-            deliveries.add(Delivery.read(element.getAsJsonObject(), node, settings.leaseMs()));
+            deliveries.add(Delivery.read(element.getAsJsonObject(), call.lastTried(), leasedAt, settings.leaseMs()));
         }
         isDurable = answer.has("durable") && answer.get("durable").getAsBoolean();
         return deliveries;

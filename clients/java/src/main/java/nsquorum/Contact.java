@@ -1,15 +1,17 @@
 package nsquorum;
 
-import java.util.HashSet;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.Map;
 import java.util.Optional;
-import java.util.Set;
 
 /** What a worker learns from the attempts of its requests: its health, and the polls that got no answer. */
 final class Contact implements Caller {
     private final WorkerSettings settings;
     private final int nodeCount;
     private final UnansweredPolls unanswered = new UnansweredPolls();
-    private final Set<Node> failingSinceAnswer = new HashSet<>();
+    // Each node's latest failure since any node has answered.
+    private final Map<Node, Failure.Kind> failures = new HashMap<>();
     private Health.State state = Health.State.STARTING;
     private Throwable lastError;
     private boolean hasBeenServed;
@@ -35,7 +37,7 @@ final class Contact implements Caller {
     @Override
     public synchronized void answered(Request sent) {
         unanswered.noteAnswered(sent);
-        failingSinceAnswer.clear();
+        failures.clear();
         hasBeenServed = true;
         state = Health.State.WORKING;
     }
@@ -49,10 +51,11 @@ final class Contact implements Caller {
         if (failure.kind == Failure.Kind.REFUSED) {
             return;
         }
-        failingSinceAnswer.add(node);
+        failures.put(node, failure.kind);
         if (failure.kind != Failure.Kind.DENIED) {
             lastError = new Unavailable(failure.code, failure.detail(node, sent), isUnknown);
-            if (failingSinceAnswer.size() == nodeCount) {
+            boolean isDenied = Collections.frequency(failures.values(), Failure.Kind.DENIED) > nodeCount / 2;
+            if (failures.size() == nodeCount && !isDenied) {
                 state = Health.State.UNREACHABLE;
             }
         }

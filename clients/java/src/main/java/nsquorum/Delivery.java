@@ -29,7 +29,7 @@ record Delivery(
         AtomicReference<Lease> lease)
         implements Message {
 
-    static Delivery read(JsonObject item, Node node, long leaseMs) {
+    static Delivery read(JsonObject item, Node node, long leasedAt, long leaseMs) {
         byte[] body = Base64.getDecoder().decode(item.get("body").getAsString());
         var checksum = new CRC32C();
         checksum.update(body);
@@ -49,7 +49,7 @@ record Delivery(
                 Optional.ofNullable(item.get("dedup_key")).map(JsonElement::getAsString),
                 Optional.ofNullable(item.get("order_key")).map(JsonElement::getAsString),
                 node,
-                new AtomicReference<>(new Lease(item.get("receipt").getAsString(), leaseMs)));
+                new AtomicReference<>(new Lease(item.get("receipt").getAsString(), leasedAt, leaseMs)));
     }
 
     /** The id alone is not enough, because another cluster at the same address reuses it. */

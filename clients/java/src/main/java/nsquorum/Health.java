@@ -20,7 +20,7 @@ public record Health(State state, Optional<Throwable> lastError) {
         DENIED,
         /** Every place has a running handler that has lost its lease. */
         STUCK,
-        /** The worker has ended. */
+        /** The worker has ended, or an error is ending it. */
         STOPPED
     }
 }

@@ -10,11 +10,11 @@ final class Lease {
     private long extendAt;
     private boolean isEndFinal;
 
-    Lease(String receipt, long lengthMs) {
+    Lease(String receipt, long beganAt, long lengthMs) {
         this.receipt = receipt;
         this.lengthMs = lengthMs;
-        this.endsAt = Time.now() + lengthMs;
-        this.extendAt = Time.now() + periodMs(lengthMs);
+        this.endsAt = beganAt + lengthMs;
+        this.extendAt = beganAt + periodMs(lengthMs);
     }
 
     /** The time between two extensions. */

@@ -87,10 +87,11 @@ final class WorkerThreads {
     }
 
     Health health() {
-        if (ended.getCount() == 0) {
-            return new Health(Health.State.STOPPED, Optional.ofNullable(fatal.get()));
-        }
         Health health = contact.health();
+        // After an error the worker takes no more messages, however long its last handlers run.
+        if (ended.getCount() == 0 || fatal.get() != null) {
+            return new Health(Health.State.STOPPED, Optional.ofNullable(fatal.get()).or(health::lastError));
+        }
         if (health.state() == Health.State.WORKING && places.haveAllLostLeases()) {
             return new Health(Health.State.STUCK, health.lastError());
         }
