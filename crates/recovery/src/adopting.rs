@@ -10,6 +10,7 @@ use nsquorum_storage::{
 
 /// Bytes that are written with one sync.
 const WRITE_BYTES_MAX: usize = 4 << 20;
+const ROWS_PER_READ: u64 = 4096;
 
 /// Runs an operation and waits until it is durable.
 pub(crate) fn durably(operation: impl FnOnce(Completion)) -> Result<(), StorageError> {
@@ -36,7 +37,6 @@ pub(crate) fn adopt(
         // If more was applied here than both logs have, this log is from another past: it is replaced.
         if let Some(common) = last_common(&log, &stored)?.filter(|common| applied <= Some(*common)) {
             durably(|done| log.truncate_after(Some(common.index), done))?;
-            stored.rows.retain(|row| row.index > common.index);
             stored.purged = Some(common);
             return copy_entries(&log, source, &stored);
         }
@@ -57,16 +57,18 @@ pub(crate) fn adopt(
 fn last_common(log: &RocksLog, stored: &StoredGroup) -> Result<Option<LogId>, StorageError> {
     let state = log.state();
     let Some(last) = state.last else { return Ok(None) };
-    let rows = log.rows(LogIndex::new(0), last.index.next())?;
-    let mine = state.last_purged.into_iter().chain(rows.iter().map(EntryRow::log_id));
-    let theirs: Vec<LogId> = stored
-        .purged
-        .into_iter()
-        .chain(stored.rows.iter().map(EntryRow::log_id))
-        .collect();
-    let is_common = |log_id: &LogId| theirs.binary_search_by_key(&log_id.index, |their| their.index);
-    let mut common = mine.filter(|log_id| is_common(log_id).is_ok_and(|at| theirs[at] == *log_id));
-    Ok(common.next_back())
+    let is_common = |own: &LogId| stored.purged == Some(*own) || stored.runs.first_from(own.index) == Some(*own);
+    let begin = state.last_purged.map_or(0, |purged| purged.index.next().get());
+    let mut end = last.index.next().get();
+    while end > begin {
+        let from = end.saturating_sub(ROWS_PER_READ).max(begin);
+        let rows = log.rows(LogIndex::new(from), LogIndex::new(end))?;
+        if let Some(common) = rows.iter().map(EntryRow::log_id).rfind(is_common) {
+            return Ok(Some(common));
+        }
+        end = from;
+    }
+    Ok(state.last_purged.filter(is_common))
 }
 
 fn copy_entries(log: &RocksLog, source: &Database, stored: &StoredGroup) -> Result<(), StorageError> {

@@ -9,7 +9,7 @@ use nsquorum_consensus::{RECORD_HEADER_BYTES, push_record};
 use nsquorum_ids::{FeatureLevel, GroupId, HELD_LEVEL_MIN};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_storage::inspect::{Database, GroupFindings, StoredGroup};
-use nsquorum_storage::{CheckpointSlot, ENTRY_HEADER_BYTES, EncryptionKeys, Entry, EntryKind, LogId, StorageError};
+use nsquorum_storage::{CheckpointSlot, ENTRY_HEADER_BYTES, EncryptionKeys, Entry, EntryKind, StorageError};
 use nsquorum_topic::{BatchBuilder, ChannelIncarnation, Event, LogTime, MessageIds, Seq, TopicState};
 
 use crate::error::RecoveryError;
@@ -138,12 +138,8 @@ impl TopicCopy {
         if !self.has_lasting_channels() {
             batch.push_event(&Event::PauseTopic);
         }
-        let last_row = self.stored.rows.last().map(|row| LogId {
-            term: row.term,
-            index: row.index,
-        });
         // A node refuses an upload without any entry.
-        if let Some(last) = last_row.max(self.stored.purged) {
+        if let Some(last) = self.stored.runs.last().max(self.stored.purged) {
             // The log's clock does not go back, so it stays where it is.
             let batch = batch.finish(last.term, self.next_seq, LogTime::default(), FeatureLevel::MOVING_IN);
             let group = self.stored.group;

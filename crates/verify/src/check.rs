@@ -141,7 +141,7 @@ fn check_topic(
     findings: &mut GroupFindings,
 ) -> GroupReport {
     let seq_base = named.map(|(_, topic)| topic.seq_base).or_else(|| seq_base_of(stored));
-    let mut topic = TopicReplay::new(seq_base.unwrap_or_default(), options.with_messages);
+    let mut topic = TopicReplay::new(seq_base.unwrap_or_default(), stored, options.with_messages);
     let replayed = if database.is_locked() {
         replay::without_key(database, stored, findings)
     } else {
@@ -160,7 +160,9 @@ fn check_topic(
 }
 
 fn run(database: &Database, stored: &StoredGroup, machine: &mut dyn Replay, findings: &mut GroupFindings) -> Replayed {
-    replay::run(stored, machine, findings, |visit| database.entries(stored, visit))
+    replay::run(stored, machine, findings, database.rows(stored), |visit| {
+        database.entries(stored, visit)
+    })
 }
 
 /// The number below a topic's first message, as a checkpoint has it.

@@ -10,6 +10,7 @@
 
 mod check;
 mod key_index;
+mod reading;
 mod replay;
 #[cfg(test)]
 mod replay_tests;

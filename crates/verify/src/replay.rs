@@ -19,7 +19,7 @@ use nsquorum_topic::Digest;
 
 /// A state machine that is replayed from a stored log. It begins with the state of an empty log.
 pub(crate) trait Replay: Machine {
-    /// Sees every intact entry, also while the state is not known.
+    /// Sees every intact entry after it is applied, and also while the state is not known.
     fn see(&mut self, _entry: &Entry, _findings: &mut GroupFindings) {}
 
     /// The digest of the state, if the report shows one.
@@ -51,11 +51,12 @@ enum Stand {
     After(Option<LogIndex>),
 }
 
-/// Checks a group. `entries` calls back with every stored entry in the order of the log.
+/// Checks a group. `rows` ascend, and `entries` calls back with every stored entry in the order of the log.
 pub(crate) fn run(
     stored: &StoredGroup,
     machine: &mut dyn Replay,
     findings: &mut GroupFindings,
+    rows: impl Iterator<Item = EntryRow>,
     entries: impl FnOnce(&mut dyn FnMut(LogIndex, Result<Bytes, String>)),
 ) -> Replayed {
     let mut replayed = Replayed {
@@ -64,7 +65,7 @@ pub(crate) fn run(
     };
     check_rows(stored, findings);
     let mut pass = Pass::new(stored, machine, findings);
-    let mut rows = stored.rows.iter().peekable();
+    let mut rows = rows.peekable();
     entries(&mut |index, bytes| {
         while let Some(row) = rows.next_if(|row| row.index < index) {
             pass.lost(row.index, "there is a row but no entry");
@@ -84,7 +85,7 @@ pub(crate) fn run(
             let what = format!("holds entry {} of group {}", header.index, header.group);
             return pass.lost(index, &what);
         }
-        if row.is_some_and(|row| *row != EntryRow::of(&entry)) {
+        if row.is_some_and(|row| row != EntryRow::of(&entry)) {
             pass.findings.entry(index, "its row says something else");
         }
         replayed.last = Some(entry.log_id());
@@ -107,20 +108,22 @@ pub(crate) fn without_key(database: &Database, stored: &StoredGroup, findings: &
             findings.entry(index, what);
         }
     });
-    if entries != stored.rows.len() as u64 {
-        findings.group(format!("{} rows have {entries} entries", stored.rows.len()));
+    let rows = stored.runs.row_count();
+    if entries != rows {
+        findings.group(format!("{rows} rows have {entries} entries"));
     }
     Replayed {
         entries,
-        entry_bytes: stored.rows.iter().map(|row| u64::from(row.encoded_bytes)).sum(),
-        last: stored.rows.last().map(EntryRow::log_id).or(stored.purged),
+        entry_bytes: stored.runs.as_slice().iter().map(|run| run.encoded_bytes).sum(),
+        last: stored.runs.last().or(stored.purged),
         ..Replayed::default()
     }
 }
 
 fn check_rows(stored: &StoredGroup, findings: &mut GroupFindings) {
     let mut before: Option<LogId> = stored.purged;
-    for row in &stored.rows {
+    for run in stored.runs.as_slice() {
+        let row = run.first;
         if let Some(before) = before {
             if row.index != before.index.next() {
                 findings.entry(row.index, format!("follows entry {}: the log has a hole", before.index));
@@ -132,7 +135,7 @@ fn check_rows(stored: &StoredGroup, findings: &mut GroupFindings) {
                 );
             }
         }
-        before = Some(row.log_id());
+        before = Some(run.last);
     }
     if let (Some(committed), Some(last)) = (stored.committed, before)
         && committed.index > last.index
@@ -200,7 +203,6 @@ impl<'a> Pass<'a> {
 
     fn entry(&mut self, entry: &Entry) {
         let index = entry.header().index;
-        self.machine.see(entry, self.findings);
         if self.stand != Stand::Unknown {
             match self.machine.apply(entry) {
                 Ok(()) => self.stand = Stand::After(Some(index)),
@@ -210,6 +212,7 @@ impl<'a> Pass<'a> {
                 }
             }
         }
+        self.machine.see(entry, self.findings);
         self.pass_checkpoints(index);
         if self.stored.committed.is_some_and(|committed| committed.index == index) {
             self.committed_digest = self.current_digest();

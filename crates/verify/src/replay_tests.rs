@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use nsquorum_ids::{FeatureLevel, GroupId, LogIndex, NodeId, NodeIncarnation, Term};
-use nsquorum_storage::inspect::{Finding, GroupFindings, Place, StoredGroup};
+use nsquorum_storage::inspect::{Finding, GroupFindings, Place, RowRuns, StoredGroup};
 use nsquorum_storage::{Checkpoint, CheckpointSlot, ENTRY_HEADER_BYTES, Entry, EntryKind, EntryRow, LogId};
 use nsquorum_topic::{
     Applied, BatchBuilder, BatchView, ChannelIncarnation, EntryPosition, Event, LeaderStart, LogTime, MedianTime,
@@ -140,10 +140,8 @@ impl History {
         )
     }
 
-    fn stored(&self) -> StoredGroup {
-        StoredGroup {
-            group: GROUP,
-            vote: None,
+    fn stored(&self) -> Stored {
+        Stored {
             committed: Some(self.log_id(self.entries.len() - 1)),
             purged: None,
             checkpoints: vec![],
@@ -159,14 +157,38 @@ impl History {
     }
 }
 
-fn run(stored: &StoredGroup, entries: &[(LogIndex, Bytes)]) -> (Replayed, TopicReport, Vec<Finding>) {
-    let mut machine = TopicReplay::new(Seq::new(0), true);
+/// What a database has of the log, beside its entries.
+struct Stored {
+    committed: Option<LogId>,
+    purged: Option<LogId>,
+    checkpoints: Vec<(CheckpointSlot, Checkpoint)>,
+    rows: Vec<EntryRow>,
+}
+
+fn run(stored: &Stored, entries: &[(LogIndex, Bytes)]) -> (Replayed, TopicReport, Vec<Finding>) {
+    let mut runs = RowRuns::default();
+    stored.rows.iter().for_each(|row| runs.push(*row));
+    let group = StoredGroup {
+        group: GROUP,
+        vote: None,
+        committed: stored.committed,
+        purged: stored.purged,
+        checkpoints: stored.checkpoints.clone(),
+        runs,
+    };
+    let mut machine = TopicReplay::new(Seq::new(0), &group, true);
     let mut findings = GroupFindings::new(GROUP);
-    let replayed = replay::run(stored, &mut machine, &mut findings, |visit| {
-        for (index, bytes) in entries {
-            visit(*index, Ok(bytes.clone()));
-        }
-    });
+    let replayed = replay::run(
+        &group,
+        &mut machine,
+        &mut findings,
+        stored.rows.iter().copied(),
+        |visit| {
+            for (index, bytes) in entries {
+                visit(*index, Ok(bytes.clone()));
+            }
+        },
+    );
     let purged = stored.purged.map(|purged| purged.index);
     let topic = machine.into_report(purged, replayed.committed_digest, &mut findings);
     (replayed, topic, findings.into_list())
@@ -349,4 +371,22 @@ fn an_entry_of_another_group_is_named() {
         .clone();
     let (_, _, findings) = run(&history.stored(), &entries);
     assert_eq!(findings[0].place, entry(12));
+}
+
+#[test]
+fn a_lost_batch_stops_the_readers_and_a_lost_index_point_is_named() {
+    let history = History::new();
+    let second = history.state.points.iter().nth(1).unwrap();
+    let at = second.index.get() as usize;
+    let mut stored = history.stored();
+    stored.checkpoints = vec![history.checkpoint(CheckpointSlot::Newest, history.entries.len() - 1)];
+    for (lost, is_point) in [(at, true), (6, false)] {
+        let mut entries = history.bytes();
+        entries.remove(lost);
+        let (_, _, findings) = run(&stored, &entries);
+        let says = |text: &str| findings.iter().any(|finding| finding.what.contains(text));
+        let read_to = if is_point { second.next_seq.get() } else { 6 };
+        assert!(says(&format!("from message 1 comes to {read_to},")), "{findings:?}");
+        assert_eq!(says("an index point says"), is_point, "{findings:?}");
+    }
 }

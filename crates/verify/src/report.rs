@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use nsquorum_consensus::MetadataState;
 use nsquorum_ids::{GroupId, NodeId, NodeIncarnation};
-use nsquorum_storage::inspect::{FileCounts, Finding, Place, StoredGroup};
-use nsquorum_storage::{CheckpointSlot, EntryKind, EntryRow, Identity, LogId, Vote};
+use nsquorum_storage::inspect::{FileCounts, Finding, Place, RowRun, StoredGroup};
+use nsquorum_storage::{CheckpointSlot, EntryKind, Identity, LogId, Vote};
 use nsquorum_topic::{Attempts, ChannelIncarnation, Digest, LogTime, MedianTime, Seq, SeqRange, TopicState};
 
 use crate::replay::Replayed;
@@ -113,11 +113,7 @@ impl GroupReport {
             last: replayed.last,
             last_before_recovery: last_before_recovery(stored).min(replayed.last),
             committed: stored.committed,
-            term_starts: stored
-                .rows
-                .chunk_by(|one, next| one.term == next.term)
-                .map(|rows| rows[0].log_id())
-                .collect(),
+            term_starts: terms(stored).map(|runs| runs[0].first).collect(),
             entries: replayed.entries,
             entry_bytes: replayed.entry_bytes,
             checkpoints: checkpoints.collect(),
@@ -138,18 +134,23 @@ impl GroupReport {
     }
 }
 
+/// The runs of each term. Only a hole makes more than one.
+fn terms(stored: &StoredGroup) -> impl DoubleEndedIterator<Item = &[RowRun]> {
+    stored
+        .runs
+        .as_slice()
+        .chunk_by(|one, next| one.first.term == next.first.term)
+}
+
 /// A recovery begins its term with a membership. An elected leader begins with a blank entry, and term 0 is genesis.
 fn last_before_recovery(stored: &StoredGroup) -> Option<LogId> {
-    let mut terms = stored.rows.chunk_by(|one, next| one.term == next.term).rev();
-    let is_elected = |rows: &&[EntryRow]| {
-        let goes_on_after_purge = stored.purged.is_some_and(|purged| purged.term == rows[0].term);
-        rows[0].kind != EntryKind::Membership || rows[0].term.get() == 0 || goes_on_after_purge
+    let is_elected = |runs: &&[RowRun]| {
+        let term = runs[0].first.term;
+        let goes_on_after_purge = stored.purged.is_some_and(|purged| purged.term == term);
+        runs[0].first_kind != EntryKind::Membership || term.get() == 0 || goes_on_after_purge
     };
-    terms
-        .find(is_elected)
-        .and_then(<[EntryRow]>::last)
-        .map(EntryRow::log_id)
-        .or(stored.purged)
+    let elected = terms(stored).rfind(is_elected);
+    elected.and_then(<[RowRun]>::last).map(|run| run.last).or(stored.purged)
 }
 
 /// A topic's state after the last entry of its log.

@@ -1,47 +1,30 @@
-//! Replaying a topic's log, and reading its messages the way a reader does.
-//!
-//! Apply decides which batches count while it folds them into the state. A reader decides it again, by the acceptance
-//! rule from an index point on. Both ways must come to the same end; a difference would be a message delivered that
-//! nobody was answered for, or one that was lost.
+//! Replaying a topic's log, and checking the bodies of its messages.
 
 use bytes::Bytes;
 use nsquorum_consensus::{Impossible, Machine};
-use nsquorum_ids::{LogIndex, Term};
-use nsquorum_storage::inspect::GroupFindings;
+use nsquorum_ids::LogIndex;
+use nsquorum_storage::inspect::{GroupFindings, StoredGroup};
 use nsquorum_storage::{Entry, EntryKind};
-use nsquorum_topic::{Acceptance, BatchHeader, BatchView, BatchWalk, Digest, MessageView, Seq, SeqRange, TopicState};
+use nsquorum_topic::{BatchView, Digest, MessageView, Seq, SeqRange, TopicState};
 
+use crate::reading::{BatchLine, Reading};
 use crate::replay::Replay;
 use crate::report::{ChannelReport, MessageLine, TopicReport};
 
-/// What a reader needs to know of one batch entry.
-#[derive(Debug)]
-struct BatchLine {
-    index: LogIndex,
-    term: Term,
-    header: BatchHeader,
-    /// Empty unless messages were asked for.
-    messages: Vec<MessageLine>,
-    /// Unfinished messages of earlier batches that this one has again.
-    retained: Vec<MessageLine>,
-}
-
-/// A topic's state under replay, and the batches passed so far.
+/// A topic's state under replay, and a reader beside it.
 #[derive(Debug)]
 pub(crate) struct TopicReplay {
     state: TopicState,
-    lines: Vec<BatchLine>,
-    with_messages: bool,
+    reading: Reading,
     accepted: u64,
     void: u64,
 }
 
 impl TopicReplay {
-    pub(crate) fn new(seq_base: Seq, with_messages: bool) -> Self {
+    pub(crate) fn new(seq_base: Seq, stored: &StoredGroup, with_messages: bool) -> Self {
         Self {
             state: TopicState::new(seq_base),
-            lines: Vec::new(),
-            with_messages,
+            reading: Reading::new(stored, with_messages),
             accepted: 0,
             void: 0,
         }
@@ -66,10 +49,8 @@ impl TopicReplay {
                  normal only while a replica is being copied"
             ));
         }
-        self.check_points(purged, findings);
-        self.check_retained(purged, findings);
-        let messages = self.read_as_readers_do(purged, findings);
         let state = &self.state;
+        self.reading.check(state, purged, findings);
         TopicReport {
             next_seq: state.next_seq(),
             written_at: state.clock().median_at(state.time()),
@@ -102,7 +83,7 @@ impl TopicReplay {
                         .collect(),
                 })
                 .collect(),
-            messages: self.with_messages.then_some(messages),
+            messages: self.reading.into_messages(state, purged),
         }
     }
 
@@ -110,83 +91,6 @@ impl TopicReplay {
         let ranges = self.state.unreadable_after_purge(purged).into_iter();
         let counts = ranges.map(|range| self.state.needed_within(range).len());
         counts.reduce(u64::saturating_add)
-    }
-
-    fn check_points(&self, purged: Option<LogIndex>, findings: &mut GroupFindings) {
-        let (from, next) = (self.state.original_from(), self.state.next_seq());
-        if from < next && self.state.points.at(from).is_none() {
-            findings.group(format!(
-                "no index point at or before message {from}, which is still needed"
-            ));
-        }
-        for point in self.state.points.iter().filter(|point| Some(point.index) > purged) {
-            let fits = self
-                .lines
-                .binary_search_by_key(&point.index, |line| line.index)
-                .is_ok_and(|at| {
-                    let BatchLine { term, header, .. } = &self.lines[at];
-                    *term == point.term
-                        && header.term == point.term
-                        && header.first_seq == point.next_seq
-                        && header.count > 0
-                });
-            if !fits {
-                let what = format!("an index point says that message {} begins here", point.next_seq);
-                findings.entry(point.index, format!("{what}; it does not"));
-            }
-        }
-    }
-
-    /// What was written into the log again must be where the state says.
-    fn check_retained(&self, purged: Option<LogIndex>, findings: &mut GroupFindings) {
-        for part in self.state.retained.iter().filter(|part| Some(part.index) > purged) {
-            let line = self.lines.binary_search_by_key(&part.index, |line| line.index);
-            let retained = line.map_or(&[][..], |at| &self.lines[at].retained);
-            for seq in self.state.needed_within(part.range).iter() {
-                if retained.binary_search_by_key(&seq, |message| message.seq).is_err() {
-                    findings.entry(part.index, format!("message {seq}, which is still needed, is not here"));
-                }
-            }
-        }
-    }
-
-    /// Messages whose original batches are gone.
-    fn retained_before(&self, first: Seq) -> Vec<MessageLine> {
-        let mut messages = Vec::new();
-        for part in self.state.retained.iter() {
-            if let Ok(at) = self.lines.binary_search_by_key(&part.index, |line| line.index) {
-                let retained = self.lines[at].retained.iter();
-                let is_here = |message: &&MessageLine| part.range.contains(message.seq) && message.seq < first;
-                messages.extend(retained.filter(is_here).copied());
-            }
-        }
-        messages
-    }
-
-    /// From the first index point to the end; the messages if they were asked for.
-    fn read_as_readers_do(&self, purged: Option<LogIndex>, findings: &mut GroupFindings) -> Vec<MessageLine> {
-        let mut messages = Vec::new();
-        let Some(point) = self.state.points.iter().find(|point| Some(point.index) > purged) else {
-            return self.retained_before(self.state.next_seq());
-        };
-        if self.with_messages {
-            messages = self.retained_before(point.next_seq);
-        }
-        let mut walk = BatchWalk::at_point(&point);
-        let begin = self.lines.partition_point(|line| line.index < point.index);
-        for line in &self.lines[begin..] {
-            if walk.step(line.term, &line.header) == Acceptance::Accepted {
-                messages.extend_from_slice(&line.messages);
-            }
-        }
-        if walk.next_seq() != self.state.next_seq() {
-            let (read, next) = (walk.next_seq(), self.state.next_seq());
-            findings.group(format!(
-                "reading on from message {} comes to {read}, the state to {next}",
-                point.next_seq
-            ));
-        }
-        messages
     }
 }
 
@@ -244,19 +148,20 @@ impl Replay for TopicReplay {
         };
         let retained = batch.retained().map(|message| check(message.into())).collect();
         let checked = batch.messages().map(check);
-        let messages = if self.with_messages {
+        let messages = if self.reading.lists_messages() {
             checked.collect()
         } else {
             checked.for_each(drop);
             Vec::new()
         };
-        self.lines.push(BatchLine {
+        let line = BatchLine {
             index: header.index,
             term: header.term,
             header: batch.header(),
             messages,
             retained,
-        });
+        };
+        self.reading.read(line, &self.state);
     }
 
     fn digest(&self) -> Option<Digest> {

@@ -13,6 +13,7 @@ use rocksdb::{ColumnFamily, DB, DBRecoveryMode, InfoLogger, LogLevel, Options, R
 
 use super::finding::{Finding, GroupFindings, Place};
 use super::manifest::Version;
+use super::row_runs::RowRuns;
 use crate::entry::EntryError;
 use crate::log::{Checkpoint, CheckpointSlot, EntryRow, KeyRow, LogId, Vote};
 use crate::rocks::layout::{self, KEYS, LOG, ROWS, STATE, SlotRecord, StateKey};
@@ -31,8 +32,8 @@ pub struct StoredGroup {
     pub purged: Option<LogId>,
     /// Those that could be read.
     pub checkpoints: Vec<(CheckpointSlot, Checkpoint)>,
-    /// The rows of the entries above the purge point, ascending.
-    pub rows: Vec<EntryRow>,
+    /// Of the entries above the purge point. [`Database::rows`] reads them one by one.
+    pub runs: RowRuns,
 }
 
 /// The database. Needs as much memory as the write-ahead logs are long.
@@ -149,7 +150,7 @@ impl Database {
             committed: self.log_id(StateKey::Committed(group), findings),
             purged,
             checkpoints: self.checkpoints(group, findings),
-            rows: self.rows(group, first_after(purged), findings),
+            runs: self.runs(group, first_after(purged), findings),
         }
     }
 
@@ -233,14 +234,14 @@ impl Database {
         })
     }
 
-    fn rows(&self, group: GroupId, from: LogIndex, findings: &mut GroupFindings) -> Vec<EntryRow> {
-        let mut rows = Vec::new();
-        let Some(family) = self.family(ROWS) else { return rows };
+    fn runs(&self, group: GroupId, from: LogIndex, findings: &mut GroupFindings) -> RowRuns {
+        let mut runs = RowRuns::default();
+        let Some(family) = self.family(ROWS) else { return runs };
         let mut cursor = self.db.raw_iterator_cf_opt(family, range(group, from));
         cursor.seek_to_first();
         while let Some((key, value)) = cursor.item() {
             match parse_row(key, value) {
-                Some((_, Ok(row))) => rows.push(row),
+                Some((_, Ok(row))) => runs.push(row),
                 Some((index, Err(error))) => findings.entry(index, format!("its row: {error}")),
                 None => match layout::parse_entry_key(key) {
                     Some((_, index)) => findings.entry(index, "checksum of its row does not match"),
@@ -252,7 +253,29 @@ impl Database {
         if let Err(error) = cursor.status() {
             findings.group(format!("rows from {from} on: {error}"));
         }
-        rows
+        runs
+    }
+
+    /// The intact rows above the purge point, ascending. [`group`](Self::group) has named the others.
+    pub fn rows(&self, stored: &StoredGroup) -> impl Iterator<Item = EntryRow> + '_ {
+        let mut cursor = self.family(ROWS).map(|family| {
+            let mut cursor = self
+                .db
+                .raw_iterator_cf_opt(family, range(stored.group, first_after(stored.purged)));
+            cursor.seek_to_first();
+            cursor
+        });
+        std::iter::from_fn(move || {
+            let cursor = cursor.as_mut()?;
+            loop {
+                let (key, value) = cursor.item()?;
+                let parsed = parse_row(key, value);
+                cursor.next();
+                if let Some((_, Ok(row))) = parsed {
+                    return Some(row);
+                }
+            }
+        })
     }
 
     /// Calls back with every entry above the purge point, in order. One that cannot be read does not hide those behind
@@ -276,8 +299,7 @@ impl Database {
                 cursor.next();
             }
             let Err(error) = cursor.status() else { return };
-            let unreadable = stored.rows.partition_point(|row| row.index < from);
-            let Some(row) = stored.rows.get(unreadable) else {
+            let Some(row) = stored.runs.first_from(from) else {
                 visit(from, Err(error.to_string()));
                 return;
             };

@@ -23,6 +23,7 @@ mod log_records;
 mod manifest;
 mod recovery;
 mod repair;
+mod row_runs;
 mod stopped_node;
 mod table;
 
@@ -36,5 +37,6 @@ pub use finding::{Finding, GroupFindings, Place};
 pub(crate) use manifest::{Manifest, read as read_manifest};
 pub use recovery::check_before_recovery;
 pub use repair::{Repair, RepairError, repair};
+pub use row_runs::{RowRun, RowRuns};
 pub use stopped_node::{CheckedFiles, FileCounts, StoppedNode};
 pub(crate) use table::check as check_table;
