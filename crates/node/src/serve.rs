@@ -239,7 +239,7 @@ async fn serve(
     report_serving(args, &addresses)?;
 
     let ending = wait_for_end(&mut signals, &node, args).await;
-    stop_serving(&node, stop, servers, statsd).await;
+    stop_serving(&node, stop, servers, statsd, args).await;
     stop_node(node, forwarding, args).await?;
     ending
 }
@@ -254,10 +254,19 @@ fn report_serving(args: &ServeArgs, addresses: &Addresses) -> anyhow::Result<()>
     Ok(())
 }
 
-async fn stop_serving(node: &Node, stop: StopSource, mut servers: JoinSet<()>, statsd: Option<statsd::Statsd>) {
+async fn stop_serving(
+    node: &Node,
+    stop: StopSource,
+    mut servers: JoinSet<()>,
+    statsd: Option<statsd::Statsd>,
+    args: &ServeArgs,
+) {
     let stopping = async {
         // First, because a supervisor may kill the process while it waits for its clients.
-        node.hand_over().await;
+        node.hand_over(args.consumer_drain.is_some()).await;
+        if let Some(up_to) = args.consumer_drain {
+            tracing::info!(?up_to, "waiting for consumers to finish the messages that they hold");
+        }
         stop.stop();
         while servers.join_next().await.is_some() {}
     };

@@ -71,8 +71,8 @@ impl StopMark {
     }
 
     /// The process has begun to stop, which may outlast its turn. No other node may count on it any more.
-    pub(crate) fn keep_until_exit(&self, now: Monotonic) {
-        self.replace(self.stage(now).max(StopStage::Claimed), None);
+    pub(crate) fn keep_until_exit(&self, at_least: StopStage, now: Monotonic) {
+        self.replace(self.stage(now).max(at_least), None);
     }
 
     fn replace(&self, stage: StopStage, until: Option<Monotonic>) {
@@ -124,11 +124,11 @@ mod tests {
         let with_turn = StopMark::default();
         with_turn.set(StopStage::Claimed, now, SECOND);
         assert!(with_turn.leave(now));
-        with_turn.keep_until_exit(now + SECOND * 25);
+        with_turn.keep_until_exit(StopStage::Claimed, now + SECOND * 25);
         assert_eq!(with_turn.stage(now + SECOND * 40), StopStage::Leaving);
 
         let without_turn = StopMark::default();
-        without_turn.keep_until_exit(now);
+        without_turn.keep_until_exit(StopStage::Claimed, now);
         without_turn.set(StopStage::Waiting, now, SECOND);
         assert_eq!(without_turn.stage(now + SECOND * 40), StopStage::Claimed);
     }

@@ -497,8 +497,18 @@ impl ClusterNode {
     }
 
     /// Begins the node's stop: hands every leadership over, for at most two seconds. The groups go on running.
-    pub async fn hand_over(&self) {
-        self.status.health.stop_mark().keep_until_exit(self.status.clock.now());
+    ///
+    /// If the stop `may_last`, the node is leaving from now on, so that it is not given leaderships again.
+    pub async fn hand_over(&self, may_last: bool) {
+        let stage = if may_last {
+            crate::StopStage::Leaving
+        } else {
+            crate::StopStage::Claimed
+        };
+        self.status
+            .health
+            .stop_mark()
+            .keep_until_exit(stage, self.status.clock.now());
         crate::elections::hand_over::hand_over_all(&self.status.registry, &self.status.quorum, &self.status.health)
             .await;
     }

@@ -28,10 +28,10 @@ fn parse_copy_rate(text: &str) -> Result<CopyRate, String> {
     CopyRate::new(bytes::parse(text)?).ok_or_else(|| "it has to be at least 1MiB".to_owned())
 }
 
-/// A shorter drain might end before the node has counted its messages, and a shorter keep would be of no use.
 /// The notification that systemd gets cannot name much more.
 const CONSUMER_DRAIN_MAX: Duration = Duration::from_secs(3600);
 
+/// A shorter drain might end before the node has counted its messages, and a shorter keep would be of no use.
 fn parse_forward_time(text: &str) -> Result<Duration, String> {
     let time = duration::parse(text)?;
     if time < Duration::from_secs(1) {

@@ -379,10 +379,10 @@ impl Node {
     }
 
     /// Gives the leaderships to other nodes. This one goes on serving through them.
-    pub(crate) async fn hand_over(&self) {
+    pub(crate) async fn hand_over(&self, may_last: bool) {
         // Waiting FINs first: the next leader may be stopping too.
         drop(tokio::time::timeout(FLUSH_BEFORE_HAND_OVER, self.broker.flush()).await);
-        self.cluster.hand_over().await;
+        self.cluster.hand_over(may_last).await;
     }
 
     /// Stops the groups and closes the store, or ends the process if the disk hangs. What was answered OK is on disk

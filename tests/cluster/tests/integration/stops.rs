@@ -1,12 +1,14 @@
-//! `node check --wait` lets nodes stop one after the other.
+//! `node check --wait` lets nodes stop one after the other, and `--consumer-drain` lets their consumers finish.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::process::Output;
+use std::time::Duration;
 
 use nsquorum_cluster_tests::{Fleet, Replica};
-use nsquorum_node_tests::{Disk, get, nsquorum_program};
+use nsquorum_node_tests::{Disk, get, nsquorum_program, post};
 use tokio::process::Command;
 
+use crate::guarantees::{next, subscribe};
 use crate::probes::until_answers;
 
 /// Asks a node about itself, as a `preStop` hook does.
@@ -45,4 +47,39 @@ async fn a_second_stop_waits_until_the_first_node_is_back() {
     fleet.nodes[0].start().unwrap();
     let patient = patient.await.unwrap();
     assert_eq!(patient.status.code(), Some(0), "{patient:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_draining_node_is_leaving_and_stores_the_last_finish_of_its_consumer() {
+    let flags = ["--consumer-drain=10m"];
+    let mut fleet = Fleet::found(Fleet::local_places(3).unwrap(), Disk::plain, &flags)
+        .await
+        .unwrap();
+    fleet.create("orders", &["billing"]).await.unwrap();
+    let other = http(&fleet.nodes[1]);
+    let mut consumer = subscribe(&fleet.nodes[0].place().tcp(), "orders", "billing", 1).await;
+    post(&other, "/pub?topic=orders", b"first").await.unwrap();
+    let held = next(&mut consumer).await;
+
+    fleet.nodes[0].terminate().unwrap();
+    let is_leaving = async || {
+        fleet.nodes[1]
+            .status()
+            .await
+            .unwrap()
+            .to_string()
+            .contains(":\"leaving\"")
+    };
+    let leaving = async {
+        while !is_leaving().await {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), leaving).await.unwrap();
+    consumer.fin(held.id).unwrap();
+    fleet.nodes[0].until_stopped().await.unwrap();
+
+    post(&other, "/pub?topic=orders", b"second").await.unwrap();
+    let mut successor = subscribe(&fleet.nodes[1].place().tcp(), "orders", "billing", 1).await;
+    assert_eq!(next(&mut successor).await.body, "second");
 }
