@@ -53,7 +53,7 @@ impl Present {
     fn of(seq: Seq, channel: &Channel, state: &TopicState) -> Self {
         if let Some(listed) = state.given_up().get(channel.incarnation(), seq) {
             Self::GivenUp { index: listed.index }
-        } else if channel.is_finished(seq) {
+        } else if channel.is_finished(seq) || channel.has_late_finish(seq) {
             Self::Finished
         } else if state
             .dead_letters(channel)

@@ -106,9 +106,15 @@ impl LeaseTable {
 
     /// Never shortens a lease. Returns when it ends now.
     pub(crate) fn extend(&mut self, seq: Seq, deadline: Monotonic) -> Result<Monotonic, NotHeld> {
+        let present = self.leases.get(&seq).ok_or(NotHeld)?.deadline;
+        self.set_deadline(seq, deadline.max(present))
+    }
+
+    /// At most the lease's latest end. Returns when it ends now.
+    pub(crate) fn set_deadline(&mut self, seq: Seq, deadline: Monotonic) -> Result<Monotonic, NotHeld> {
         let lease = self.leases.get_mut(&seq).ok_or(NotHeld)?;
         self.deadlines.remove(&(lease.deadline, seq));
-        lease.deadline = deadline.min(lease.deadline_max).max(lease.deadline);
+        lease.deadline = deadline.min(lease.deadline_max);
         self.deadlines.insert((lease.deadline, seq));
         Ok(lease.deadline)
     }

@@ -19,24 +19,11 @@ use crate::topic_leader::shared::Shared;
 impl Consumers {
     /// Answers what is stored, ends the leases that have run out, and carries out what has arrived.
     pub(super) fn step_http_leases(&mut self, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>, now: Monotonic) {
-        while let Some(mut request) = self.http_requests.pop_stored() {
-            if let Some(channel) = request.channel {
-                confirm_grants(&mut request, dispatcher, shared, now);
-                self.renew_deadline(channel, dispatcher);
-            }
-            // A seek or a deletion may have come before its events.
-            let is_gone = request.channel.and_then(|id| shared.topic.state.channel(id)).is_none();
-            if is_gone && let Ok(done) = &mut request.result {
-                done.fill(Settled::LOST);
-            }
-            self.http_requests.answer(request, shared.outputs);
+        while let Some(request) = self.http_requests.pop_stored() {
+            self.answer(request, dispatcher, shared, now);
         }
-        for channel in self.http_deadlines.due(now) {
-            let last_lockout = shared.context.last_lockout;
-            let served = dispatcher.channels_mut().get_mut(channel);
-            let expired = served.map(|served| served.polled.expire(now, last_lockout));
-            lease_events(&expired.unwrap_or_default(), dispatcher, shared, now);
-            self.renew_deadline(channel, dispatcher);
+        if self.stalls.look(shared.topic.is_confirmed, now) {
+            self.expire_http_leases(dispatcher, shared, now);
         }
         // Before all claims are here, the leases of the last leader look lost.
         if dispatcher.awaits_claims() {
@@ -45,6 +32,35 @@ impl Consumers {
         for request in self.http_requests.take_arrived() {
             self.carry_out(request, dispatcher, shared, now);
         }
+    }
+
+    fn expire_http_leases(&mut self, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>, now: Monotonic) {
+        for channel in self.http_deadlines.due(now) {
+            let last_lockout = shared.context.last_lockout;
+            let served = dispatcher.channels_mut().get_mut(channel);
+            let expired = served.map(|served| served.polled.expire(now, last_lockout));
+            lease_events(&expired.unwrap_or_default(), dispatcher, shared, now);
+            self.renew_deadline(channel, dispatcher);
+        }
+    }
+
+    fn answer(
+        &mut self,
+        mut request: CarriedOut,
+        dispatcher: &mut Dispatcher,
+        shared: &mut Shared<'_>,
+        now: Monotonic,
+    ) {
+        if let Some(channel) = request.channel {
+            confirm_grants(&mut request, dispatcher, shared, now);
+            self.renew_deadline(channel, dispatcher);
+        }
+        // A seek or a deletion may have come before its events.
+        let is_gone = request.channel.and_then(|id| shared.topic.state.channel(id)).is_none();
+        if is_gone && let Ok(done) = &mut request.result {
+            done.fill(Settled::LOST);
+        }
+        self.http_requests.answer(request, shared.outputs);
     }
 
     fn carry_out(&mut self, request: Arrived, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>, now: Monotonic) {
@@ -76,7 +92,7 @@ impl Consumers {
             && request.said.only_holds()
             && request.result.as_ref().is_ok_and(|done| !done.contains(&Settled::LOST));
         if is_sure {
-            self.http_requests.answer(request, shared.outputs);
+            self.answer(request, dispatcher, shared, now);
         } else {
             self.http_requests.answer_when_stored(request, grant, shared.pipeline);
         }
@@ -130,7 +146,7 @@ impl Consumers {
         for item in items {
             let is_own = (item.group, item.token.channel) == own;
             let is_given_up =
-                matches!(item.step, LeaseStep::Begin { poll: Some(poll), .. } if self.unanswered.contains(poll));
+                matches!(item.step, LeaseStep::Begin { poll: Some(poll), .. } if self.unanswered.contains(id, poll));
             let settled = if is_own && !is_given_up {
                 take_step(item, dispatcher, shared, now)
             } else {

@@ -46,7 +46,7 @@ impl Consumers {
         now: Monotonic,
     ) {
         for poll in polls {
-            self.unanswered.add(*poll);
+            self.unanswered.add(channel, *poll);
         }
         let Some(served) = dispatcher.channels().get(channel) else {
             return;
@@ -111,7 +111,7 @@ pub(super) fn leases_to_log(request: &CarriedOut, dispatcher: &Dispatcher, share
     })
 }
 
-/// A request's events are applied. A lease that it has begun or extended counts only if it still runs, and is in the
+/// A request is about to be answered. A lease that it has begun or extended counts only if it still runs, and is in the
 /// log where it should be. Otherwise it ends on both sides.
 pub(super) fn confirm_grants(
     request: &mut CarriedOut,
@@ -157,8 +157,7 @@ fn confirm_grant(item: &Settlement, dispatcher: &mut Dispatcher, shared: &mut Sh
         return false;
     }
     if let LeaseStep::Begin { lease, .. } = item.step {
-        // The worker counts from the answer.
-        _ = served.polled.table.extend(token.seq, now + lease);
+        served.polled.answered(token.seq, now + lease);
     }
     true
 }

@@ -4,7 +4,7 @@
 //! - [`subscriptions`]: a consumer comes and goes.
 //! - [`lease_events`](mod@lease_events): a FIN, a requeue or a timeout.
 //! - [`http_leases`]: the same for consumers over HTTP, whose requests wait in [`http_requests`].
-//! - [`logged_leases`]: those of their leases that outlast a leader.
+//! - [`logged_leases`]: those of their leases that outlast a leader. [`stalls`] delays their expiry.
 //! - [`claims`]: what consumers hold when a leadership begins or ends, or a link is back.
 //! - [`ephemeral`]: when ephemeral topics and channels end, and which messages they drop.
 
@@ -14,6 +14,7 @@ mod http_leases;
 mod http_requests;
 mod lease_events;
 mod logged_leases;
+mod stalls;
 mod subscriptions;
 mod unanswered_polls;
 
@@ -28,6 +29,7 @@ pub(super) use self::claims::{deliver_if_all_have_claimed, give_up_late_claims};
 pub(super) use self::ephemeral::{drop_overflow_of_ephemeral_channels, end_unused_ephemeral_topic};
 use self::http_requests::{Arrived, HttpRequests};
 pub(super) use self::lease_events::{acknowledge_events, lease_events};
+use self::stalls::Stalls;
 use self::unanswered_polls::UnansweredPolls;
 use super::delivery::{Dispatcher, Schedule};
 use super::outputs::{Asker, Outputs};
@@ -57,6 +59,7 @@ pub(super) struct Consumers {
     http_requests: HttpRequests,
     /// When the next lease over HTTP of each channel may run out.
     http_deadlines: Schedule<Monotonic>,
+    stalls: Stalls,
     unanswered: UnansweredPolls,
     attaching: BTreeMap<ChannelName, Vec<Attaching>>,
     orphans: Vec<Orphans>,
@@ -83,10 +86,15 @@ impl Consumers {
     pub(super) fn step(&mut self, dispatcher: &mut Dispatcher, shared: &mut Shared<'_>, now: Monotonic) {
         self.expire_orphans(dispatcher, shared, now);
         self.step_http_leases(dispatcher, shared, now);
+        self.stalls.plan(self.http_deadlines.first().is_some(), now);
     }
 
     pub(super) fn wake_at(&self) -> Option<Monotonic> {
         let orphans = self.orphans.iter().filter_map(|orphans| orphans.leases.next_deadline());
-        orphans.chain(self.http_deadlines.first()).min()
+        let over_http = self
+            .http_deadlines
+            .first()
+            .map(|deadline| self.stalls.wake_at(deadline));
+        orphans.chain(over_http).min()
     }
 }

@@ -8,7 +8,7 @@ use nsquorum_topic::{ChannelIncarnation, Lease, TopicState};
 use super::ServedChannel;
 use super::channel_consumers::ConsumerId;
 use super::in_flight::InFlight;
-use super::polled::{Holding, LeaseTerms};
+use super::polled::{Holding, LeaseTerms, Stage};
 use crate::consuming::leases::DeliveryToken;
 use crate::consuming::subscription::SubscriptionId;
 
@@ -28,12 +28,11 @@ impl ServedChannel {
                 poll: terms.poll,
                 latest_end: terms.latest_end,
                 is_logged: terms.is_logged,
-                is_inherited: false,
+                stage: Stage::Unanswered,
             };
             self.polled.add(token.seq, holding, terms.length);
-            self.polled
-                .table
-                .begin(leased, now, now + terms.length, now + terms.length_max);
+            let deadline_max = now + terms.length_max;
+            self.polled.table.begin(leased, now, deadline_max, deadline_max);
             self.consumers.handed_over(held.consumer);
             held.consumer = ConsumerId::local(SubscriptionId::POLLED);
             held.delivery = leased.delivery;
@@ -66,16 +65,16 @@ impl ServedChannel {
             poll: lease.poll,
             latest_end: lease.latest_end,
             is_logged: true,
-            is_inherited: true,
+            stage: Stage::Inherited,
         };
         self.polled.add(lease.seq, holding, lease.length);
-        let deadline = deadline_max.min(now + lease.length) + PREDECESSOR_MARGIN;
+        let deadline = deadline_max.min(now + lease.length + PREDECESSOR_MARGIN);
         self.polled.table.begin(token, now, deadline, deadline_max);
     }
 
     /// The leadership ends. The next leader finds these leases in the log, or their workers never got an answer.
     pub(in crate::topic_leader) fn forget_logged_leases(&mut self) {
-        for seq in self.polled.logged() {
+        for seq in self.polled.logged_or_unanswered() {
             self.in_flight.remove(&seq);
             self.polled.remove(seq);
         }

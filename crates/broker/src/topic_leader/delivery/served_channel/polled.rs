@@ -31,8 +31,17 @@ pub(in crate::topic_leader) struct Holding {
     pub(in crate::topic_leader) latest_end: LogTime,
     /// Whether the log has the lease, or is about to.
     pub(in crate::topic_leader) is_logged: bool,
-    /// It is from an earlier leader, and was not renewed since. Its worker may never have got the message.
-    pub(super) is_inherited: bool,
+    pub(super) stage: Stage,
+}
+
+/// What the leader knows of a lease's worker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// It waits for the answer, and the lease's time does not run yet.
+    Unanswered,
+    /// It has not renewed the lease at this leader, and may never have got the message.
+    Inherited,
+    Working,
 }
 
 /// Bounded with the messages in flight.
@@ -77,6 +86,19 @@ impl PolledLeases {
         }
     }
 
+    /// The poll is answered, and its worker counts from now on. A poll can be answered again.
+    pub(in crate::topic_leader) fn answered(&mut self, seq: Seq, deadline: Monotonic) {
+        let Some(holding) = self.holdings.get_mut(&seq) else {
+            return;
+        };
+        if holding.stage == Stage::Unanswered {
+            holding.stage = Stage::Working;
+            _ = self.table.set_deadline(seq, deadline);
+        } else {
+            _ = self.table.extend(seq, deadline);
+        }
+    }
+
     /// The worker extends a lease, which `must_be_logged` from now on, or stays as it is. Returns its deadline.
     pub(in crate::topic_leader) fn renew(
         &mut self,
@@ -85,12 +107,12 @@ impl PolledLeases {
         must_be_logged: bool,
     ) -> Option<Monotonic> {
         let holding = self.holdings.get_mut(&seq)?;
-        holding.is_inherited = false;
+        holding.stage = Stage::Working;
         holding.is_logged |= must_be_logged;
         self.table.extend(seq, deadline).ok()
     }
 
-    /// What becomes of the leases that have run out. An inherited one costs no attempt.
+    /// What becomes of the leases that have run out. One whose worker may not know of it costs no attempt.
     pub(in crate::topic_leader) fn expire(
         &mut self,
         now: Monotonic,
@@ -100,7 +122,7 @@ impl PolledLeases {
         for event in &mut events {
             if self
                 .holding(event.token.seq)
-                .is_some_and(|holding| holding.is_inherited)
+                .is_some_and(|holding| holding.stage != Stage::Working)
             {
                 event.outcome = LeaseOutcome::Returned;
             }
@@ -119,10 +141,11 @@ impl PolledLeases {
         received.map(|(seq, _)| *seq).collect()
     }
 
-    /// The messages whose leases go into the log.
-    pub(super) fn logged(&self) -> Vec<Seq> {
-        let logged = self.holdings.iter().filter(|(_, holding)| holding.is_logged);
-        logged.map(|(seq, _)| *seq).collect()
+    /// The messages whose leases go into the log, or are not known to their workers.
+    pub(super) fn logged_or_unanswered(&self) -> Vec<Seq> {
+        let is_one = |holding: &Holding| holding.is_logged || holding.stage == Stage::Unanswered;
+        let found = self.holdings.iter().filter(|(_, holding)| is_one(holding));
+        found.map(|(seq, _)| *seq).collect()
     }
 
     pub(super) fn held_by(&self, name: &str) -> u64 {

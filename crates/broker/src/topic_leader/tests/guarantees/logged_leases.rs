@@ -300,3 +300,50 @@ fn a_worker_stays_alone_with_a_last_attempt_that_an_earlier_leader_has_leased() 
     assert!(rig.is_done(last, End(Finished)));
     assert_eq!(rig.held(same), [2]);
 }
+
+#[test]
+fn a_leader_that_has_stood_still_or_lost_its_majority_waits_for_renewals() {
+    for has_majority in [true, false] {
+        let mut rig = receiving(ORDER);
+        let token = rig.receive_as(0);
+        if has_majority {
+            rig.now = rig.now + 2 * LEASE;
+        } else {
+            rig.roles.set_confirmed(false, false);
+            rig.pass_ms(2 * LEASE_MS);
+            rig.roles.set_confirmed(true, false);
+        }
+        rig.pass_ms(4000);
+        assert!(rig.is_done(token, Extend(LEASE)));
+        rig.pass_ms(LEASE_MS);
+        assert_eq!(rig.leased(), NOTHING);
+    }
+}
+
+#[test]
+fn the_time_of_a_lease_runs_from_its_answer() {
+    let mut rig = receiving(ORDER);
+    let token = rig.deliver_to_poll();
+    let mut answer = rig.start_settle(token, begin(0));
+    for _ in 0..2 * LEASE_MS / 100 {
+        rig.step();
+        rig.now = rig.now + Duration::from_millis(100);
+    }
+    rig.pass_ms(LEASE_MS - 1);
+    assert!(is_done(&mut answer));
+    assert_eq!(rig.leased(), [1]);
+    rig.pass_ms(1);
+    assert_eq!(rig.leased(), NOTHING);
+}
+
+#[test]
+fn a_report_on_another_channel_takes_nothing_from_a_poll() {
+    let mut rig = receiving(ORDER);
+    rig.operate("/channel/configure?channel=other&order=off").unwrap();
+    let polls = Vec::from_iter(PollId::new(7));
+    rig.start_operation(Operation::Consume(
+        "other".parse().unwrap(),
+        Consumption::Unanswered(polls),
+    ));
+    rig.receive_as(7);
+}

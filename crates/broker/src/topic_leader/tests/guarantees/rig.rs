@@ -40,6 +40,7 @@ pub(super) const NOTHING: [u64; 0] = [];
 
 /// More steps in a row are a loop.
 const STEPS_MAX: usize = 10_000;
+const LONGEST_SLEEP: Duration = Duration::from_millis(500);
 
 /// `a/x/2` has the dedup key `a` and the order key `x`; the rest only makes the body another.
 pub(super) fn body(keys: &str) -> String {
@@ -271,8 +272,21 @@ impl Rig {
 
     pub(super) fn pass_ms(&mut self, ms: u64) {
         self.settle();
-        self.now = self.now + Duration::from_millis(ms);
+        let end = self.now + Duration::from_millis(ms);
+        // A leader with leases over HTTP takes a long time between two steps for a stall.
+        while self.now + LONGEST_SLEEP < end && self.has_http_leases() {
+            self.now = self.now + LONGEST_SLEEP;
+            self.settle();
+        }
+        self.now = end;
         self.settle();
+    }
+
+    fn has_http_leases(&mut self) -> bool {
+        self.roles.leader().is_some_and(|leader| {
+            let mut channels = leader.dispatcher().channels().iter();
+            channels.any(|(_, served)| served.polled.holder_count() > 0)
+        })
     }
 
     /// Long enough for FINs to go without company, and for a refused proposal to go again.
