@@ -123,7 +123,10 @@ line_libraries() {
 line_libraries_workers() { tests/run tests/clients prove_workers; }
 line_libraries_python() { tests/run tests/clients prove_python_frameworks; }
 line_libraries_spring() { tests/run tests/clients prove_spring; }
-line_libraries_bench() { tests/run bench/libraries/main.py; }
+line_libraries_bench() {
+    tests/run bench/libraries/main.py
+    earlier=$(previous_release) && tests/run bench/libraries/workers.py "$earlier"
+}
 line_power_cut() { NSQUORUM_KILLS=50 node_test power_cut; }
 line_topic_histories() {
     NSQUORUM_HISTORIES=100000 cargo test --locked --release -p nsquorum-topic -- --nocapture
