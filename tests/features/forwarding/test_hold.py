@@ -7,6 +7,8 @@ from harness.waiting import wait_for
 
 from fixture import HOLD, Site, until_equal
 
+PRESENT = 16
+
 
 def levels(node):
     status = get_json(node.http, "/cluster/status")
@@ -31,16 +33,16 @@ class Hold(unittest.TestCase):
         for flags in ([], [HOLD]):
             node.kill()
             node.serve(*flags)
-            self.assertEqual(levels(node), (15, [15]))
+            self.assertEqual(levels(node), (PRESENT, [PRESENT]))
         wait_for("the advice", lambda: "has no effect" in node.advice().get("level_held", ""))
-        self.assertEqual(levels(self.join(node, HOLD)), (15, [15, 15]))
+        self.assertEqual(levels(self.join(node, HOLD)), (PRESENT, [PRESENT, PRESENT]))
 
     def test_a_restore_keeps_the_level_also_from_a_node_that_does_not_hold_it(self):
         first = self.site.cluster(HOLD)
         second = self.join(first, HOLD)
         first.kill()
         first.serve()
-        until_equal(lambda: levels(first), (14, [14, 15]))
+        until_equal(lambda: levels(first), (14, [14, PRESENT]))
         first.ask("backup", f"--to={self.site.folder / 'vault'}")
         second.kill()
         first.flags = [HOLD]
@@ -52,7 +54,7 @@ class Hold(unittest.TestCase):
         later.serve()
         later.publish("invoices", ["one"])
         later.ask("backup", f"--to={self.site.folder / 'vault'}")
-        held = self.site.cluster(HOLD)
+        held = self.site.cluster(f"--hold-feature-level={PRESENT - 1}")
         for flags in ([], ["--dry-run"]):
             refused = held.ask("restore", f"--from={self.site.folder / 'vault'}", "--topic=invoices", *flags, code=1)
             self.assertIn("--hold-feature-level", refused.stderr)
