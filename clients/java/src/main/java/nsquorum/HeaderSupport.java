@@ -44,7 +44,9 @@ final class HeaderSupport {
         if (Time.now() >= knownUntil) {
             try {
                 note(call.withHalfTheTime().askEachNodeOnce(STATUS, HeaderSupport::read));
-            } catch (QueueException error) {
+            } catch (Refused refusal) {
+                note(Finding.UNCONFIRMED);
+            } catch (Unavailable error) {
                 note(Finding.UNANSWERED);
             }
         }
