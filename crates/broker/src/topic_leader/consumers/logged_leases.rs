@@ -124,7 +124,12 @@ pub(super) fn confirm_grants(
     };
     let Ok(results) = &mut request.result else { return };
     for (item, settled) in items.iter().zip(results) {
-        if settled.is_done && asked_length(item).is_some() && !confirm_grant(item, dispatcher, shared, now) {
+        if !settled.is_done || asked_length(item).is_none() {
+            continue;
+        }
+        // An extension has taken effect also if its own request goes on to end the lease.
+        let ends_it = |other: &Settlement| other.token == item.token && asked_length(other).is_none();
+        if !confirm_grant(item, dispatcher, shared, now) && !items.iter().any(ends_it) {
             *settled = Settled::LOST;
         }
     }

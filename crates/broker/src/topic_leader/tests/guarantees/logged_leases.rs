@@ -347,3 +347,19 @@ fn a_report_on_another_channel_takes_nothing_from_a_poll() {
     ));
     rig.receive_as(7);
 }
+
+#[test]
+fn an_extension_is_done_also_if_its_request_finishes_the_message() {
+    let mut rig = receiving(ORDER);
+    let token = rig.receive_as(0);
+    let items = [Extend(LEASE), End(Finished)].map(|step| Settlement {
+        group: GroupId::METADATA,
+        token,
+        step,
+        reason: None,
+    });
+    let settle = Consumption::Settle(items.into());
+    let mut answer = rig.start_operation(Operation::Consume("billing".parse().unwrap(), settle));
+    rig.rest();
+    assert!(is_done(&mut answer));
+}
