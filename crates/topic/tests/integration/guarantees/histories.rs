@@ -1,16 +1,22 @@
 //! What a history says where the log proves little.
 
 use nsquorum_ids::{FeatureLevel, Term};
-use nsquorum_topic::{DropCause, Ending, Event, Seq, Trace};
+use nsquorum_topic::{DropCause, Ending, Event, History, Seq, Trace};
 
 use super::topic::{Topic, batch, create, range};
 
-fn ending(topic: &Topic, name: &str, seq: u64) -> Option<Ending> {
-    let mut trace = Trace::new(Seq::new(seq), &[name.parse().unwrap()], None, &topic.state).unwrap();
-    while let Some(index) = trace.wanted() {
-        trace.read(Term::new(1), topic.batches.get(&index));
+impl Topic {
+    pub(super) fn history(&self, name: &str, seq: u64) -> History {
+        let mut trace = Trace::new(Seq::new(seq), &[name.parse().unwrap()], None, &self.state).unwrap();
+        while let Some(index) = trace.wanted() {
+            trace.read(Term::new(1), self.batches.get(&index));
+        }
+        trace.into_histories().remove(0)
     }
-    trace.into_histories()[0].ending
+}
+
+fn ending(topic: &Topic, name: &str, seq: u64) -> Option<Ending> {
+    topic.history(name, seq).ending
 }
 
 #[test]

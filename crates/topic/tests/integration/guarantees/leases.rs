@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use nsquorum_ids::{FeatureLevel, Term};
-use nsquorum_topic::{Attempts, DeliveryId, Event, Lease, LeaseChange, LogTime, PollId, RequeueCause, SeekTarget, Seq};
+use nsquorum_topic::{
+    Attempts, DeliveryId, Ending, Event, Lease, LeaseChange, LogTime, PollId, RequeueCause, SeekTarget, Seq, StepKind,
+};
 
 use super::topic::{HOUR, Topic, batch, range};
 
@@ -102,6 +104,22 @@ fn no_lease_survives_a_restore_and_a_late_finish_counts_then() {
     topic.events(&[Event::ForgetSessions]);
     assert!(!topic.state.has_leases());
     assert_eq!(topic.unfinished("billing"), [1]);
+}
+
+#[test]
+fn a_late_finish_is_consumed_in_the_history_before_and_after_the_later_lease_ends() {
+    let mut topic = leased();
+    topic.change(LeaseChange::LateFinish(vec![range(1, 1)]));
+    let waiting = topic.history("billing", 1);
+    let steps: Vec<_> = waiting.steps.iter().map(|step| step.kind.clone()).collect();
+    assert_eq!(steps, [StepKind::Ended(Ending::Consumed)]);
+    assert_eq!(waiting.ending, Some(Ending::Consumed));
+    assert!(waiting.is_complete);
+    assert_eq!(topic.history("billing", 2).ending, None);
+
+    topic.fail("billing", 1, 2);
+    assert_eq!(topic.unfinished("billing"), [2, 3]);
+    assert_eq!(topic.history("billing", 1), waiting);
 }
 
 #[test]
