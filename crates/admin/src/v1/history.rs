@@ -86,6 +86,10 @@ impl Admin {
 /// The state and the history are read separately. If they disagree, the state wins.
 fn agree_with_state(place: &mut Whereabouts) {
     let history = &mut place.history;
+    // Both hold if a worker has finished it after its lease, and another worker has it by then.
+    if place.state == Some(MessageState::InFlight) && history.outcome == Some(MessageOutcome::Consumed) {
+        return;
+    }
     let is_finished = match place.state {
         Some(state) => state == MessageState::Finished,
         // Only a complete history then proves that it is unfinished.
@@ -100,4 +104,35 @@ fn agree_with_state(place: &mut Whereabouts) {
     } else {
         is_finished.then_some(MessageOutcome::Unknown)
     };
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn agreed(state: MessageState, outcome: MessageOutcome) -> Whereabouts {
+        let read = json!({"channel": "billing", "state": state, "outcome": outcome, "history_complete": true});
+        let mut place = serde_json::from_value(read).unwrap();
+        agree_with_state(&mut place);
+        place
+    }
+
+    #[test]
+    fn a_message_in_flight_may_be_consumed_by_a_late_finish() {
+        let history = agreed(MessageState::InFlight, MessageOutcome::Consumed).history;
+        assert_eq!(history.outcome, Some(MessageOutcome::Consumed));
+        assert!(history.is_complete);
+    }
+
+    #[test]
+    fn any_other_outcome_of_an_unfinished_message_yields_to_the_state() {
+        let waiting = agreed(MessageState::Waiting, MessageOutcome::Consumed);
+        let in_flight = agreed(MessageState::InFlight, MessageOutcome::Emptied);
+        for place in [waiting, in_flight] {
+            assert_eq!(place.history.outcome, None);
+            assert!(!place.history.is_complete);
+        }
+    }
 }
