@@ -49,6 +49,17 @@ enum Loss {
     RolledBack,
 }
 
+/// Whether a problem in the status is a warning that this test causes on purpose.
+fn is_expected(problem: &Value) -> bool {
+    // The backlogs of this test have no consumers, which is a warning after a minute.
+    let is_of_topic = problem["subject"]["topic"].is_string();
+    let is_rejoin = problem["code"] == "damaged";
+    // The founder has `--join` only from its second start on.
+    let text = problem["text"].as_str().unwrap_or_default();
+    let is_founder = text.contains("has neither --join nor --cluster-seeds");
+    is_of_topic || is_rejoin || is_founder
+}
+
 impl Campaign {
     async fn begin(seed: u64, flags: &[&str]) -> Self {
         let places = Fleet::local_places(5).unwrap();
@@ -231,8 +242,6 @@ impl Campaign {
                 .as_array()
                 .is_some_and(|topics| !topics.is_empty() && topics.iter().all(has_replicas));
             let nodes = last["nodes"].as_array().map_or(0, Vec::len);
-            // The backlogs of this test have no consumers, which is a warning after a minute. So is a rejoin.
-            let is_expected = |problem: &Value| problem["subject"]["topic"].is_string() || problem["code"] == "damaged";
             let is_quiet = last["details"]
                 .as_array()
                 .is_some_and(|all| all.iter().all(is_expected));
