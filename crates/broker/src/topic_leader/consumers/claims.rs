@@ -15,6 +15,7 @@ use nsquorum_topic::{Attempts, ChannelIncarnation, Seq, SessionId, TopicState};
 
 use super::ephemeral::delete_unused_ephemeral_channels;
 use super::lease_events::{acknowledge_events, count_redeliveries, lease_event};
+use super::logged_leases::end_lease_before;
 use super::{Attaching, Consumers, Orphans};
 use crate::consuming::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::consuming::subscription::SubscriptionId;
@@ -229,6 +230,7 @@ fn reclaim(
             node,
             subscription: *subscription,
         };
+        end_lease_before(token, dispatcher, shared, now);
         let served = dispatcher.channels_mut().get_mut(token.channel);
         let is_claimed = match served.and_then(|served| served.in_flight.get_mut(&token.seq)) {
             Some(held) if held.is(token) => {

@@ -134,6 +134,10 @@ impl Dispatcher {
             };
             burst += 1;
             let seq = message.seq;
+            // Its finish is about to free the key, so a consumer would hold it beside the key's next message.
+            if found.has_late_finish(seq) || shared.pipeline.is_finishing_late(channel, seq) {
+                continue;
+            }
             if rules.max_attempts.is_some_and(|limit| attempts >= limit) {
                 shared.pipeline.requeue(requeue_beyond_limit(channel, seq, attempts));
             } else if served.is_overtaken(seq, found) {

@@ -30,6 +30,16 @@ pub(super) struct FinishKind {
     pub(super) is_late: bool,
 }
 
+impl FinishKind {
+    pub(super) const fn late(channel: ChannelIncarnation) -> Self {
+        Self {
+            channel,
+            drop_cause: Some(DropCause::Handled),
+            is_late: true,
+        }
+    }
+}
+
 pub(super) type FinishesByChannel = BTreeMap<FinishKind, Vec<Seq>>;
 
 /// The finished and the dropped numbers of a channel.

@@ -434,12 +434,16 @@ impl Pipeline {
 
     /// The FIN of an earlier holder, which must not end a later lease. It waits for a batch as any FIN does.
     pub(in crate::topic_leader) fn finish_late(&mut self, channel: ChannelIncarnation, seq: Seq, now: Monotonic) {
-        let kind = FinishKind {
-            channel,
-            drop_cause: Some(DropCause::Handled),
-            is_late: true,
-        };
-        self.finishes.add(kind, seq, now);
+        self.finishes.add(FinishKind::late(channel), seq, now);
+    }
+
+    /// Whether a late finish of the message is decided but not applied.
+    pub(in crate::topic_leader) fn is_finishing_late(&self, channel: ChannelIncarnation, seq: Seq) -> bool {
+        let proposed = self.under_way.iter().map(|proposed| &proposed.content.finishes);
+        proposed
+            .chain([self.finishes.by_channel()])
+            .filter_map(|finishes| finishes.get(&FinishKind::late(channel)))
+            .any(|seqs| seqs.contains(&seq))
     }
 
     /// Finished numbers that are in no batch yet.

@@ -401,8 +401,7 @@ impl ChannelQueue {
 
     /// Whether a message that was set aside is finished, or has to wait for its turn.
     fn is_passed_over(&mut self, seq: Seq, attempts: Attempts, channel: &Channel) -> bool {
-        let is_done = channel.is_finished(seq) || channel.has_late_finish(seq);
-        is_done || self.order.as_mut().is_some_and(|order| order.holds_back(seq, attempts))
+        channel.is_finished(seq) || self.order.as_mut().is_some_and(|order| order.holds_back(seq, attempts))
     }
 
     /// Reads on until a message is the first of its key and may be delivered.

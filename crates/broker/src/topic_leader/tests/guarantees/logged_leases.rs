@@ -159,6 +159,81 @@ fn a_late_finish_waits_for_the_present_holder_however_that_one_ends() {
 }
 
 #[test]
+fn a_message_is_not_delivered_while_its_late_finish_is_on_its_way_into_the_log() {
+    for is_proposed in [false, true] {
+        for end in [Returned, REQ] {
+            let mut rig = receiving(ORDER);
+            let late = rig.receive_as(0);
+            rig.pass_ms(LEASE_MS);
+            let present = rig.receive_as(0);
+            let other = rig.subscribe("billing", 5);
+            rig.start_settle(late, End(Finished));
+            if is_proposed {
+                rig.propose();
+            }
+            rig.start_settle(present, End(end));
+            rig.rest();
+            assert_eq!(rig.held(other), [2], "{end:?}");
+        }
+    }
+}
+
+#[test]
+fn a_timeout_that_is_applied_before_the_late_finish_delivers_nothing() {
+    let mut rig = receiving(ORDER);
+    let late = rig.receive_as(0);
+    let other = rig.subscribe("billing", 5);
+    rig.pass_ms(LEASE_MS - 1);
+    rig.now = rig.now + Duration::from_millis(1);
+    rig.propose();
+    let mut finished = rig.start_settle(late, End(Finished));
+    rig.rest();
+    assert!(is_done(&mut finished));
+    assert_eq!(rig.held(other), [2]);
+}
+
+#[test]
+fn a_late_finish_is_lost_while_a_connection_holds_the_message_and_its_key() {
+    let mut rig = receiving(ORDER);
+    let late = rig.receive_as(0);
+    let connection = rig.subscribe("billing", 5);
+    rig.pass_ms(LEASE_MS);
+    assert!(!rig.is_done(late, End(Finished)));
+    rig.lead_again();
+    assert!(!rig.is_done(late, End(Finished)));
+    assert_eq!(rig.held(connection), [1]);
+    rig.finish(connection, 1);
+    assert_eq!(rig.held(connection), [2]);
+    assert!(rig.is_done(late, End(Finished)));
+}
+
+#[test]
+fn without_order_a_late_finish_counts_while_a_connection_holds_the_message() {
+    let mut rig = receiving("");
+    let late = rig.receive_as(7);
+    rig.subscribe("billing", 5);
+    rig.pass_ms(LEASE_MS);
+    assert!(rig.is_done(late, End(Finished)));
+    assert_eq!(rig.unfinished("billing"), [2]);
+}
+
+#[test]
+fn an_extension_that_a_late_finish_makes_lost_keeps_no_place() {
+    let mut rig = Rig::new("http_receive=on&max_in_flight=1");
+    rig.publish("a");
+    let late = rig.receive_as(7);
+    rig.pass_ms(LEASE_MS);
+    let present = rig.receive_as(8);
+    rig.publish("b");
+    let other = rig.subscribe("billing", 5);
+    let mut extended = rig.start_settle(present, Extend(2 * LEASE));
+    rig.start_settle(late, End(Finished));
+    rig.rest();
+    assert!(!is_done(&mut extended));
+    assert_eq!(rig.held(other), [2]);
+}
+
+#[test]
 fn the_late_fin_of_a_connection_waits_too() {
     let mut rig = receiving(ORDER);
     let connection = rig.subscribe("billing", 1);
@@ -211,6 +286,21 @@ fn a_lease_that_is_applied_after_its_end_is_ended_again() {
     rig.rest();
     assert!(!is_done(&mut answer));
     assert_eq!(rig.leased(), NOTHING);
+}
+
+#[test]
+fn a_connection_keeps_a_returned_message_if_the_end_of_its_lease_was_never_stored() {
+    let mut rig = receiving(ORDER);
+    let returned = rig.receive_as(0);
+    let connection = rig.subscribe("billing", 5);
+    rig.refusals = 1;
+    rig.start_settle(returned, End(Returned));
+    rig.settle();
+    assert_eq!(rig.leased(), [1]);
+    rig.lead_again();
+    assert!(!rig.is_done(returned, Extend(LEASE)));
+    rig.pass_ms(LEASE_MS + MARGIN_MS);
+    assert_eq!(rig.held(connection), [1]);
 }
 
 #[test]

@@ -13,6 +13,7 @@ mod history;
 mod key_faults;
 mod keys;
 mod late_claims;
+mod late_finish_histories;
 mod limits;
 mod logged_leases;
 mod making_room;

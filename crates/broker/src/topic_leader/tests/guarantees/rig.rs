@@ -84,6 +84,8 @@ pub(super) struct Rig {
     pub(super) program: Option<&'static str>,
     /// Whether the next consumers lack the right to create their channels.
     pub(super) may_not_create: bool,
+    /// Whether the next consumers are polls over HTTP.
+    pub(super) is_poll: bool,
     /// The connection of the next publishes, and the keys that they give.
     pub(super) publisher: Option<Publisher>,
     pub(super) given: GivenKeys,
@@ -131,6 +133,7 @@ impl Rig {
             timestamp: 1,
             program: None,
             may_not_create: false,
+            is_poll: false,
             publisher: None,
             given: GivenKeys::default(),
             forwarding: None,
@@ -391,6 +394,7 @@ impl Rig {
             client_id: self.program.map_or(format!("worker-{id}"), str::to_owned),
             sample_rate,
             may_not_create: self.may_not_create,
+            is_poll: self.is_poll,
             ..ClientDescription::default()
         };
         self.request(ClientRequest::Subscribe(Subscribe {

@@ -43,7 +43,9 @@ impl Rig {
     }
 
     pub(super) fn deliver_to_poll(&mut self) -> DeliveryToken {
+        self.is_poll = true;
         let poll = self.subscribe("billing", 1);
+        self.is_poll = false;
         self.ready(poll, 0);
         self.consumers[poll].held.remove(0).token
     }
