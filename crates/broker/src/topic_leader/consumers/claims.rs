@@ -2,7 +2,7 @@
 //!
 //! Consumers keep what they hold when leaders or links change. A new leader asks every node that may be alive what its
 //! consumers hold. It delivers nothing before all have answered, or 2 s have passed. A later claim counts for the
-//! messages that were not delivered to another consumer. No claim undoes what the log has, but a FIN always counts.
+//! messages that were not delivered to another consumer. No claim undoes what the log has, but a FIN can be late.
 //! A node whose link broke claims again when the link is back.
 //! What was on its way to it and is not in the claim was lost, and returns without an attempt. What this node's own
 //! clients hold comes from its role before.
@@ -15,7 +15,7 @@ use nsquorum_topic::{Attempts, ChannelIncarnation, Seq, SessionId, TopicState};
 
 use super::ephemeral::delete_unused_ephemeral_channels;
 use super::lease_events::{acknowledge_events, count_redeliveries, lease_event};
-use super::logged_leases::end_lease_before;
+use super::logged_leases::end_superseded_lease;
 use super::{Attaching, Consumers, Orphans};
 use crate::consuming::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::consuming::subscription::SubscriptionId;
@@ -230,7 +230,7 @@ fn reclaim(
             node,
             subscription: *subscription,
         };
-        end_lease_before(token, dispatcher, shared, now);
+        end_superseded_lease(token, dispatcher, shared, now);
         let served = dispatcher.channels_mut().get_mut(token.channel);
         let is_claimed = match served.and_then(|served| served.in_flight.get_mut(&token.seq)) {
             Some(held) if held.is(token) => {

@@ -206,9 +206,7 @@ fn take_step(
             if is_stale || !(channel.begin()..state.readable_end()).contains(&seq) {
                 return None;
             }
-            // A connection has no lease in the log that could keep the key, so the finish is left to it.
-            let is_late = held.is_none() && is_unfinished;
-            if is_late && promises_order(channel, shared.context) && served.is_held_by_connection(seq) {
+            if served.refuses_late_finish(seq, channel) {
                 return None;
             }
             if !served.in_flight.contains_key(&seq) {

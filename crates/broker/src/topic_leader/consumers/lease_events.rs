@@ -54,7 +54,7 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
         .holding(token.seq)
         .is_some_and(|holding| holding.is_logged);
     let released = served.release(&token, event.outcome);
-    // A FIN counts while the message is unfinished, whoever holds it now; everything else only from the holder.
+    // A FIN can count although its delivery has ended; everything else only from the holder.
     let counts_late = event.outcome.is_final()
         && !topic
             .state
@@ -81,6 +81,9 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
                 .filter(|found| !found.is_finished(token.seq))
             {
                 let is_by_consumer = matches!(event.outcome, LeaseOutcome::Finished | LeaseOutcome::HANDLED);
+                if is_by_consumer && served.refuses_late_finish(token.seq, channel) {
+                    return;
+                }
                 if released.is_none() && is_by_consumer && promises_order(channel, shared.context) {
                     // Giving a message up is left to its present holder.
                     if !may_give_up(&event, channel) {

@@ -64,14 +64,14 @@ impl Consumers {
 
 /// A returned message is delivered again before the end of its lease is stored. So if a consumer claims a later
 /// delivery, the lease in the log has ended.
-pub(super) fn end_lease_before(
+pub(super) fn end_superseded_lease(
     claimed: &DeliveryToken,
     dispatcher: &mut Dispatcher,
     shared: &mut Shared<'_>,
     now: Monotonic,
 ) {
     let served = dispatcher.channels().get(claimed.channel);
-    if let Some(token) = served.and_then(|served| served.lease_before(claimed)) {
+    if let Some(token) = served.and_then(|served| served.superseded_lease(claimed)) {
         let outcome = LeaseOutcome::Returned;
         lease_event(&LeaseEvent { token, outcome }, dispatcher, shared, now);
     }
@@ -170,6 +170,7 @@ fn confirm_grant(item: &Settlement, dispatcher: &mut Dispatcher, shared: &mut Sh
             .holding(token.seq)
             .is_some_and(|holding| holding.is_logged)
     {
+        // The lease of a finished message would only keep a place of `max_in_flight`.
         let is_finished = channel.is_some_and(|channel| channel.is_finished(token.seq));
         if is_finished || matches!(item.step, LeaseStep::Begin { .. }) {
             let outcome = LeaseOutcome::Returned;

@@ -134,7 +134,7 @@ impl Dispatcher {
             };
             burst += 1;
             let seq = message.seq;
-            // Its finish is about to free the key, so a consumer would hold it beside the key's next message.
+            // It leaves the queue for good: the log finishes it, at the latest when its lease ends.
             if found.has_late_finish(seq) || shared.pipeline.is_finishing_late(channel, seq) {
                 continue;
             }

@@ -288,10 +288,10 @@ impl ChannelConsumers {
         attached.or_else(departed).unwrap_or_default()
     }
 
-    /// Whether a consumer is attached, and is a poll over HTTP.
-    pub(super) fn is_poll(&self, id: ConsumerId) -> bool {
+    /// Whether a consumer is attached, and is no poll over HTTP.
+    pub(super) fn is_tcp(&self, id: ConsumerId) -> bool {
         let attached = self.consumers.get(&id);
-        attached.is_some_and(|consumer| consumer.options.client.is_poll)
+        attached.is_some_and(|consumer| !consumer.options.client.is_poll)
     }
 
     /// How many messages a consumer holds; `None` if it is not attached.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_topic::{ChannelIncarnation, Lease, Seq, TopicState};
+use nsquorum_topic::{ChannelIncarnation, Lease, TopicState};
 
 use super::ServedChannel;
 use super::channel_consumers::ConsumerId;
@@ -72,20 +72,13 @@ impl ServedChannel {
         self.polled.table.begin(token, now, deadline, deadline_max);
     }
 
-    /// The inherited lease of a claimed message, if it is of an earlier delivery and nobody has renewed it.
-    pub(in crate::topic_leader) fn lease_before(&self, claimed: &DeliveryToken) -> Option<DeliveryToken> {
+    /// The inherited lease of a claimed message, if it is of an earlier delivery. One that this leader has renewed
+    /// stays, because its worker was promised that time.
+    pub(in crate::topic_leader) fn superseded_lease(&self, claimed: &DeliveryToken) -> Option<DeliveryToken> {
         let holding = self.polled.holding(claimed.seq)?;
         let lease = self.in_flight.get(&claimed.seq)?.token(claimed.channel, claimed.seq);
         let is_earlier = lease.id() < claimed.leased().id();
         (holding.stage == Stage::Inherited && is_earlier).then_some(lease)
-    }
-
-    /// Whether a message is in flight, and neither under a lease over HTTP nor with a poll that may begin one.
-    pub(in crate::topic_leader) fn is_held_by_connection(&self, seq: Seq) -> bool {
-        let Some(held) = self.in_flight.get(&seq) else {
-            return false;
-        };
-        self.polled.holding(seq).is_none() && !self.consumers.is_poll(held.consumer)
     }
 
     /// The leadership ends. The next leader finds these leases in the log, or their workers never got an answer.

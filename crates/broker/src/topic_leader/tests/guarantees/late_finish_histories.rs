@@ -1,4 +1,4 @@
-//! Random histories of an ordered channel that has a connection and workers over HTTP, who use their receipts late.
+//! Random histories of an ordered channel that has a connection and workers over HTTP, who finish late.
 
 use std::time::Duration;
 
@@ -33,6 +33,8 @@ struct History {
     poll: usize,
     /// Of all leases that have begun, also those that have ended.
     receipts: Vec<DeliveryToken>,
+    /// Deliveries that the connection has lost or given back.
+    ended: Vec<DeliveryToken>,
     asked: Vec<Asked>,
     /// Messages whose finish was answered `done`.
     done: Vec<Seq>,
@@ -54,6 +56,7 @@ impl History {
             connection,
             poll,
             receipts: Vec::new(),
+            ended: Vec::new(),
             asked: Vec::new(),
             done: Vec::new(),
             lost_finishes: 0,
@@ -71,6 +74,7 @@ impl History {
             11 => self.rig.now = self.rig.now + Duration::from_millis(6),
             12 => self.rig.refusals = u32::from(self.dice.one_in(3)),
             13 if self.dice.one_in(4) => self.rig.lead_again(),
+            14 if self.dice.one_in(2) => self.send_late_fin(),
             13..=17 => self.rig.propose(),
             18..=20 => _ = self.rig.apply(),
             _ => _ = self.rig.hear(),
@@ -103,7 +107,16 @@ impl History {
     fn end_at_connection(&mut self) {
         if let Some(&seq) = self.rig.held(self.connection).first() {
             let outcome = [Finished, Returned, REQ, TimedOut][self.dice.below(4) as usize];
-            self.rig.start_end(self.connection, seq, outcome);
+            let token = self.rig.start_end(self.connection, seq, outcome);
+            if outcome != Finished {
+                self.ended.push(token);
+            }
+        }
+    }
+
+    fn send_late_fin(&mut self) {
+        if let Some(token) = self.ended.pop() {
+            self.rig.report(token, Finished);
         }
     }
 

@@ -12,8 +12,10 @@ use super::settling::{LEASE, receiving};
 use crate::administration::operation::{Answer, Consumption, Operation, OperationResult};
 use crate::consuming::leases::LeaseOutcome::{Buried, Finished, Returned};
 use crate::consuming::leases::LeaseStep::{self, Begin, End, Extend};
-use crate::consuming::leases::{DeliveryToken, Settled, Settlement};
+use crate::consuming::leases::{DeliveryToken, LeaseTable, Settled, Settlement};
+use crate::consuming::subscription::SubscriptionId;
 use crate::topic_shared::topic_context::LeaderLimits;
+use crate::topic_shared::topic_input::ClientRequest;
 
 const MARGIN_MS: u64 = 2000;
 const LEASE_MS: u64 = LEASE.as_millis() as u64;
@@ -205,6 +207,51 @@ fn a_late_finish_is_lost_while_a_connection_holds_the_message_and_its_key() {
     rig.finish(connection, 1);
     assert_eq!(rig.held(connection), [2]);
     assert!(rig.is_done(late, End(Finished)));
+}
+
+#[test]
+fn a_late_finish_counts_while_the_message_returns_from_a_poll_that_has_gone() {
+    let mut rig = receiving(ORDER);
+    let late = rig.receive_as(0);
+    rig.pass_ms(LEASE_MS);
+    let mut leases = LeaseTable::default();
+    leases.begin(rig.deliver_to_poll(), rig.now, rig.now + LEASE, rig.now + LEASE);
+    rig.request(ClientRequest::Disconnected {
+        subscription: SubscriptionId(rig.consumers.len() as u64),
+        leases: leases.disconnect(),
+    });
+    assert!(rig.is_done(late, End(Finished)));
+    assert_eq!(rig.unfinished("billing"), [2]);
+}
+
+#[test]
+fn a_late_fin_frees_no_key_under_another_connection() {
+    for settings in [ORDER, &format!("http_receive=on&{ORDER}")] {
+        let mut rig = Rig::new(settings);
+        rig.publish("a/x b/x");
+        let connection = rig.subscribe("billing", 5);
+        let late = rig.end(connection, 1, crate::LeaseOutcome::TimedOut);
+        rig.report(late, Finished);
+        rig.rest();
+        assert_eq!(rig.held(connection), [1], "{settings}");
+    }
+}
+
+#[test]
+fn a_new_leader_does_not_deliver_a_message_with_a_late_finish_when_it_reads_it() {
+    let mut rig = receiving(ORDER);
+    let late = rig.receive_as(0);
+    rig.pass_ms(LEASE_MS);
+    let present = rig.receive_as(0);
+    rig.crash();
+    let other = rig.subscribe("billing", 0);
+    rig.start_settle(late, End(Finished));
+    rig.step();
+    rig.refusals = 1;
+    rig.start_settle(present, End(Returned));
+    rig.ready(other, 5);
+    rig.rest();
+    assert_eq!(rig.held(other), [2]);
 }
 
 #[test]
