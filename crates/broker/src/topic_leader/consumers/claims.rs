@@ -2,7 +2,8 @@
 //!
 //! Consumers keep what they hold when leaders or links change. A new leader asks every node that may be alive what its
 //! consumers hold. It delivers nothing before all have answered, or 2 s have passed. A later claim counts for the
-//! messages that were not delivered to another consumer. No claim undoes what the log has, but a FIN can be late.
+//! messages that were not delivered to another consumer. No claim undoes what the log has.
+//! A FIN counts even then, unless a TCP consumer holds the message on an ordered channel.
 //! A node whose link broke claims again when the link is back.
 //! What was on its way to it and is not in the claim was lost, and returns without an attempt. What this node's own
 //! clients hold comes from its role before.

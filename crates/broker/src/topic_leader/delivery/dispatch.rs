@@ -134,7 +134,7 @@ impl Dispatcher {
             };
             burst += 1;
             let seq = message.seq;
-            // It leaves the queue for good: the log finishes it, at the latest when its lease ends.
+            // An earlier holder has finished this message. It only waits for the log, so it leaves the queue.
             if found.has_late_finish(seq) || shared.pipeline.is_finishing_late(channel, seq) {
                 continue;
             }

@@ -27,7 +27,7 @@ use tokio::sync::oneshot;
 use super::batch_content::{
     BatchContent, CommandResult, Mark, Request, Stored, Verdict, bytes_in, deferred_in, number_of,
 };
-use super::finishes::{FinishKind, WaitingFinishes, of_channel};
+use super::finishes::{FinishKind, FinishesByChannel, WaitingFinishes, of_channel};
 use super::throttle::Throttle;
 use crate::administration::refusals::{no_topic, unavailable};
 use crate::consuming::leases::LeaseEvent;
@@ -439,11 +439,15 @@ impl Pipeline {
 
     /// Whether a late finish of the message is decided but not applied.
     pub(in crate::topic_leader) fn is_finishing_late(&self, channel: ChannelIncarnation, seq: Seq) -> bool {
-        let proposed = self.under_way.iter().map(|proposed| &proposed.content.finishes);
-        proposed
-            .chain([self.finishes.by_channel()])
+        self.unapplied_finishes()
             .filter_map(|finishes| finishes.get(&FinishKind::late(channel)))
             .any(|seqs| seqs.contains(&seq))
+    }
+
+    /// The FINs of each batch that is under way, and then those that wait.
+    fn unapplied_finishes(&self) -> impl Iterator<Item = &FinishesByChannel> {
+        let proposed = self.under_way.iter().map(|proposed| &proposed.content.finishes);
+        proposed.chain([self.finishes.by_channel()])
     }
 
     /// Finished numbers that are in no batch yet.
@@ -552,9 +556,8 @@ impl Pipeline {
 
     /// Messages of a channel whose FIN is decided but not applied.
     pub(in crate::topic_leader) fn finishing(&self, channel: ChannelIncarnation) -> u64 {
-        let proposed = self.under_way.iter().map(|proposed| &proposed.content.finishes);
-        let numbers = proposed
-            .chain([self.finishes.by_channel()])
+        let numbers = self
+            .unapplied_finishes()
             .flat_map(|finishes| of_channel(finishes, channel));
         numbers.map(Vec::len).sum::<usize>() as u64
     }
@@ -562,10 +565,7 @@ impl Pipeline {
     /// Messages of a channel whose FIN or return is decided but not applied.
     pub(in crate::topic_leader) fn leaving(&self, channel: ChannelIncarnation) -> impl Iterator<Item = Seq> + '_ {
         let proposed = self.under_way.iter().map(|proposed| &proposed.content);
-        let finishes = proposed
-            .clone()
-            .map(|content| &content.finishes)
-            .chain([self.finishes.by_channel()]);
+        let finishes = self.unapplied_finishes();
         let requeues = proposed.flat_map(|content| &content.requeues).chain(&self.requeues);
         let requeued = requeues.filter_map(move |event| match event {
             Event::Requeue { channel: of, seq, .. } if *of == channel => Some(*seq),
