@@ -46,8 +46,9 @@ fn step_bytes(database: &Database, space: &Space, directory: &Path, spared_bytes
     let reader = database.reader()?;
     // The files of the step before may not be freed yet.
     let room = space.left_for_publishes().saturating_sub(spared_bytes) / 2;
-    let bytes = collected_bytes_max(&reader, database.memtable_bytes(), space)
-        .min(room.saturating_sub(reader.log_table_bytes()));
+    let table_bytes = reader.log_table_bytes();
+    let collected = collected_bytes_max(table_bytes, database.memtable_bytes(), space.left());
+    let bytes = collected.min(room.saturating_sub(table_bytes));
     // A compaction that finds no space ends the process.
     if bytes < reader.file_bytes().min(2 * database.memtable_bytes()).max(1) {
         return Err(failure("the disk has too little free space"));

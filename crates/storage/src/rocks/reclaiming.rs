@@ -18,7 +18,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use nsquorum_ids::{GroupId, LogIndex};
 use parking_lot::Mutex;
 
-use super::database::{Database, Reader};
+use super::database::Database;
 use crate::error::StorageError;
 use crate::janitor::Space;
 
@@ -35,9 +35,10 @@ const LOOKS_BETWEEN: u32 = 2400;
 const GARBAGE_SHARE: u64 = 3;
 /// The same when space is getting short.
 const GARBAGE_SHARE_WHEN_SHORT: u64 = 8;
-/// One collection copies at most so many times a memtable's size, or the size of the log's tables if that is more.
-/// Other compactions wait for it.
+/// One collection copies at most so many times a memtable's size. Other compactions wait for it.
 const MEMTABLES_COLLECTED: u64 = 16;
+/// Or so many times the size of the log's tables, if that is more, because each collection rewrites all of them.
+const TABLES_COLLECTED: u64 = 4;
 /// The most space that is reserved for rewriting tables. One compaction needs less.
 const COMPACTION_BYTES_MAX: u64 = 2 << 30;
 /// Looks without a collection after one that has freed nothing: ten seconds.
@@ -141,7 +142,7 @@ fn collect_garbage(database: &Database, space: &Space) -> Result<u32, StorageErr
     if garbage <= garbage_max {
         return Ok(0);
     }
-    let room = collected_bytes_max(&reader, memtable, space);
+    let room = collected_bytes_max(reader.log_table_bytes(), memtable, space.left());
     tracing::debug!(garbage, all, room, "copying unfinished messages out of old files");
     metrics::counter!("nsquorum_storage_reclaims_total").increment(1);
     reader.collect_garbage(room)?;
@@ -153,8 +154,22 @@ fn collect_garbage(database: &Database, space: &Space) -> Result<u32, StorageErr
 }
 
 /// How much one collection may copy.
-pub(super) fn collected_bytes_max(reader: &Reader<'_>, memtable_bytes: u64, space: &Space) -> u64 {
-    let tables = reader.log_table_bytes();
-    let room = space.left().saturating_sub(tables.min(COMPACTION_BYTES_MAX)) / 2;
-    (MEMTABLES_COLLECTED * memtable_bytes).max(tables).min(room)
+pub(super) fn collected_bytes_max(table_bytes: u64, memtable_bytes: u64, free_bytes: u64) -> u64 {
+    let room = free_bytes.saturating_sub(table_bytes.min(COMPACTION_BYTES_MAX)) / 2;
+    let wanted = (MEMTABLES_COLLECTED * memtable_bytes).max(TABLES_COLLECTED * table_bytes);
+    wanted.min(room)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn rewritten_tables_are_a_small_part_of_a_collection_that_has_room() {
+        assert_eq!(collected_bytes_max(MIB, 8 * MIB, 10_000 * MIB), 128 * MIB);
+        assert_eq!(collected_bytes_max(160 * MIB, 8 * MIB, 10_000 * MIB), 640 * MIB);
+        assert_eq!(collected_bytes_max(160 * MIB, 8 * MIB, 360 * MIB), 100 * MIB);
+    }
 }
