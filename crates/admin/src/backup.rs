@@ -2,6 +2,15 @@
 //!
 //! What the node deletes meanwhile keeps its space. So a backup is given up when its client has gone silent, or before
 //! publishes would be refused.
+//!
+//! | route | parameters | effect |
+//! |---|---|---|
+//! | `POST` | optional `node`, which other nodes refuse | freezes the files; answers an `id` and lists them |
+//! | `GET /:id` | `file`; optional `offset` | answers up to 1 MiB of a frozen file |
+//! | `PUT /:id` | `sources=NODE:ID,…` | takes a cut for these backups; answers its `number`, `time` and `held_ms` |
+//! | `PUT /:id` | optional `cut` | goes on with the files of that cut, or else of this moment; answers like `POST` |
+//! | `DELETE /:id` | | releases the files |
+//! | `POST /complete` | optional `point` and its `backup`, both times | notes that a backup or point is stored |
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

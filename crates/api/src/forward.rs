@@ -20,6 +20,9 @@
 //!   u16  only with "NSQF" and "NSQR": bytes of the encoded [`Headers`], those bytes
 //!   u32  bytes of the body, the body
 //! ```
+//!
+//! The route needs feature level 13, or 15 with headers. It makes the checks of `/mpub`, but a bad message does not
+//! fail the others, and it skips messages that it has accepted before.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,17 @@
 //! What a backup or a restore point consists of. It is written last.
+//!
+//! A backup's folder is named after the time at which it began.
+//!
+//! | path in it | content |
+//! |---|---|
+//! | `NODE/` | the data directory of a node that is backed up |
+//! | `backup.json` | the backup's manifest |
+//! | `parts/TIME/NODE/` | the new files of one restore point, and the new ends of growing files |
+//! | `points/TIME.json`, `points/TIME-uncut.json` | a restore point's manifest, with or without a consistent snapshot |
+//!
+//! A point lists all its files, so it needs no other point's manifest. A last part below 256 KiB is sent again with
+//! what follows, so parts stay few. `restore` prints `as_of`, and `--keep` counts ages by it. `--until` goes by
+//! `frozen_at`, which is also a point's `TIME`.
 
 use std::path::{Component, Path};
 
@@ -20,7 +33,7 @@ pub struct FileEntry {
     pub name: String,
     /// Its length.
     pub bytes: u64,
-    /// As the node gave it: tells the file from others of its name and length.
+    /// The CRC32C of its last 64 KiB, as the node gave it: tells the file from others of its name and length.
     mark: u32,
     /// Of all of it.
     pub crc32c: u32,

@@ -1,4 +1,7 @@
 //! A compressed payload: one zstd frame, padded with zeros so that it expands at most [`EXPANSION_MAX`] times.
+//!
+//! A reader checks that ratio and the CRC of the compressed bytes before it allocates. The result must have the length
+//! and the CRC that the header names. Leaders compress only topic batches, from feature level 12 on.
 
 use std::cell::RefCell;
 use std::io::Cursor;

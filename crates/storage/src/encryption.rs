@@ -2,6 +2,17 @@
 //!
 //! Each value has an AES-256-GCM key of its own, derived from the salt. A counter would not do as a nonce, because
 //! copies of a directory repeat it.
+//!
+//! | bytes | field |
+//! |---|---|
+//! | 1 | version, 1 |
+//! | 24 | salt |
+//! | n | cipher text, with a nonce of zeros |
+//! | 16 | tag |
+//!
+//! Keys are derived with HKDF-SHA256. The info is the first 25 bytes for an envelope's key, and `names` for the key of
+//! HMAC-SHA256. A key's fingerprint is the first 8 bytes of its HMAC of `fingerprint`. The key file's key encrypts only
+//! the directory's data key, which is 32 random bytes.
 
 use std::fmt;
 use std::path::Path;

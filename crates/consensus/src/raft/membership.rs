@@ -2,6 +2,8 @@
 //!
 //! `version u8 = 1 | configs u8 | per config: count u32, node ids u64... | all nodes (voters and learners): count u32,
 //! ids u64...`, little-endian, ids ascending.
+//!
+//! The entry at index 0 of every log is a membership.
 
 use std::collections::BTreeSet;
 

@@ -2,6 +2,9 @@
 //!
 //! Every entry is applied before it is stored, so the group can only begin with a log that adds up. The index of dedup
 //! keys is made on the way. Nothing here waits: the caller flushes the store.
+//!
+//! Every membership is replaced by one of this node alone. A new term then adds a blank entry, that membership, and a
+//! batch with `ForgetSessions`.
 
 use std::sync::Arc;
 

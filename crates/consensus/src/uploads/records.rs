@@ -1,6 +1,8 @@
 //! The bytes of an upload: records, each `u32 length, u32 CRC32C, content`, little-endian.
 //!
 //! The first record is the topic's state before the first entry. Each further one is an entry, as it was stored.
+//!
+//! They travel decrypted, in parts of at most 1 MiB. A record has at most 1 GiB, and may span parts.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use nsquorum_storage::log::CHECKPOINT_STATE_BYTES_MAX;

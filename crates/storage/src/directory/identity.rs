@@ -1,4 +1,14 @@
 //! The identity of a data directory. Its incarnation rises at every start.
+//!
+//! | format | difference |
+//! |---|---|
+//! | 1 | lacks `life`, `has_database`, `retired` and `unfinished`, also in its checksum; a start writes format 2 |
+//! | 2 | the plain one |
+//! | 3 | may have compressed entries; synced just before the first one is written, and never taken back |
+//! | 4 | encrypted from its creation on, and has `data_key` |
+//!
+//! Format 1 is read with `life` 0. It has a database if it has a cluster, unless it is a member's that was started only
+//! once. Everywhere else an incarnation is one `u64`, with the starts in its upper half and `life` in the lower.
 
 use std::path::Path;
 
@@ -84,10 +94,11 @@ pub struct Member {
 struct Record {
     product: String,
     format: u32,
-    /// Empty before the node has a cluster.
+    /// 32 hex digits, random. `restore` and `recover` make it of 4 random bytes, their `ids_used` (big-endian), and
+    /// `bac40f01`, or `bac4d111` for a drill. Empty before the node has a cluster.
     cluster: String,
     node: u64,
-    /// Starts.
+    /// Starts. Once the node has had a peer, only those count that another node may have seen.
     incarnation: u32,
     /// The random part of the incarnation.
     #[serde(rename = "life")]

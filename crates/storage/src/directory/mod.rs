@@ -3,7 +3,7 @@
 //! | name | content |
 //! |---|---|
 //! | `nsquorum.json` | identity: product, format, cluster, node, incarnation, checksum |
-//! | `nsquorum.json.spare` | a member's copy of it, to find its cluster if the identity is damaged |
+//! | `nsquorum.json.spare` | a copy of it, which has the cluster and the data key if the identity is damaged |
 //! | `LOCK` | locked while a process holds the directory; names the process |
 //! | `db/` | the database |
 //! | `graveyard/` | second names of the database's files, so that none is ever freed at full size |
@@ -14,6 +14,14 @@
 //! | `damage` | what was found to be damaged: the directory should become that of a new node |
 //! | `findings.json` | what the node has found of loss and damage, until that is repaired |
 //! | `former/NODE/` | what the directory had when it was that node's, until the cluster does without it |
+//! | `erased.json` | how far the node has erased. Without it the time begins anew; if unreadable it causes a rewrite |
+//! | `nsquorum.removed` | cluster and node, once the node has learnt of its removal; only `serve --check` reads it |
+//! | `nsquorum.forwarding` | left by `--forward-keep`: while it exists, the node starts only with `--forward-to` |
+//! | `nsquorum-download/` | the backup that `restore` reads; a start removes what is left |
+//! | `repaired-N` | bytes that `repair` has cut off, synced before the cut |
+//!
+//! A power cut may take `LOCK`, `graveyard/`, `backup-in-progress/`, `ballast` and the download, which does no harm.
+//! The identity is replaced by writing `nsquorum.json.tmp`, syncing it, renaming it and syncing the directory.
 //!
 //! A directory that holds anything else is refused before anything in it is touched: the default is the current
 //! directory, and nobody's home directory should become a database by accident. Under nsqd's name other files may lie

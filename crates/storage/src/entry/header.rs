@@ -17,6 +17,9 @@
 //! The header has a CRC of its own, apart from the payload's: a scan can trust lengths and positions without reading
 //! bodies, and Raft can assign term and index after the payload was built without touching (or summing) the payload
 //! again. A flag changes how an entry is to be read, so unknown flags are refused.
+//!
+//! Replicas exchange the same bytes. Every read from the disk checks all CRCs, and reports damage before an unknown
+//! version, kind or flag.
 
 use nsquorum_ids::{GroupId, LogIndex, Term};
 use thiserror::Error;

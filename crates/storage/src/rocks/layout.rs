@@ -1,4 +1,4 @@
-//! Keys and values in the database. docs/internals/format.md describes the same bytes.
+//! Keys and values in the database.
 //!
 //! Four column families. `log` and `rows` have the same keys, group and index, big-endian, so that a group's log is
 //! one range in order. `state` has one-byte kinds in front, so that listing the groups is one short range.
@@ -18,6 +18,17 @@
 //! Numbers in keys are big-endian, in values little-endian. Every value except entries ends with a CRC32C of key and
 //! value: the database checks its blocks, but a value that was written to the wrong key, or damaged before it got
 //! there, would pass.
+//!
+//! Above the purge mark, indexes have no holes, each entry has its row, and terms never fall. So a start reads rows,
+//! and never a body. The row of a dedup key is never written before its entry, and is on disk before any later
+//! checkpoint of its group. A compaction drops it once that entry is purged.
+//!
+//! Each of these is written in one atomic batch:
+//!
+//! - an entry and its row, and all that one `append` brings;
+//! - a checkpoint's slot record and the removal of what it no longer refers to, after all its chunks are on disk;
+//! - a purge mark and the removal of the entries below it;
+//! - the marker of a group and the first change of that group.
 
 use std::time::Duration;
 

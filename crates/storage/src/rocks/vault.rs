@@ -3,6 +3,9 @@
 //!
 //! Of a topic, entries and checkpoint chunks become an envelope with a checksum. A dedup key's row lies under the group
 //! and a hash, and is its entry's index, an envelope of row and key, and a checksum.
+//!
+//! An envelope's associated data are the family's name and the stored key. The hash is the HMAC of the plain key. All
+//! other values, and the metadata group, stay plain. Once the data key has opened, a wrong tag is damage.
 
 use std::borrow::Cow;
 use std::path::Path;

@@ -1,4 +1,17 @@
 //! The events of a forwarding node that keeps copies.
+//!
+//! An acknowledgement is the cluster's lineage in 16 bytes, and a mark: u64 epoch, u64 term, u64 next id. A gap is the
+//! acknowledgement after which it begins, and u64 its last id. Each event begins with its kind as a u8:
+//!
+//! ```text
+//! 1 Keep        u64 channel incarnation, acknowledgement, u64 bytes, ranges
+//! 2 Release     u64 age in nanoseconds, u64 bytes
+//! 3 Resend      u64 channel incarnation, gap
+//! 4 Stored      ranges
+//! 5 Ignored     ranges
+//! 6 Strand      16 bytes of the other cluster's id, gap
+//! 7 Duplicates  16 bytes of the lineage, u32 count, each u64 number, u64 id of its original
+//! ```
 
 use std::time::Duration;
 

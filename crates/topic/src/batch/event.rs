@@ -24,6 +24,9 @@ use super::retained_message::RetainedMessage;
 ///
 /// Events of a batch are applied in order, before its messages. One that names a channel that does not exist (any more)
 /// does nothing: a late FIN for a deleted channel must not stop a replica, nor finish messages of a successor.
+///
+/// No correct leader finishes, drops, withdraws or requeues a number that the topic never gave out, or writes a range
+/// again without a message that a channel needs. Such an event does nothing, and is counted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// Creates a channel, or does nothing if the name exists.
@@ -111,7 +114,7 @@ pub enum Event {
         /// The channel that gets them.
         name: ChannelName,
     },
-    /// A delivered message comes back.
+    /// A delivered message comes back. At the channel's `max_attempts` it becomes a dead letter.
     Requeue {
         /// The channel.
         channel: ChannelIncarnation,
@@ -211,7 +214,8 @@ pub enum Event {
         /// Also if consumers have finished it on every channel.
         force: bool,
     },
-    /// Changes the topic and its channels together, or nothing. New channels get what the topic was holding back.
+    /// Changes the topic and its channels together, or nothing. New channels get what the topic was holding back,
+    /// and are created in the order of their names.
     SetUp(SetUp),
     /// A message of this batch is stored although `refuse` would have refused it.
     KeyFault {
@@ -232,7 +236,8 @@ pub enum Event {
         /// Its id from now on.
         new: RunId,
     },
-    /// Messages of a forwarding node are accepted: stored with this batch, or found to be duplicates.
+    /// Messages of a forwarding node are accepted: stored with this batch, or found to be duplicates. The forwarding
+    /// node writes it too, with its `Finish`, to remember the fingerprint of the newest one.
     Forwarded {
         /// Their run.
         run: RunId,

@@ -54,8 +54,8 @@
 //!   8 EmptyTopic      -
 //!   9 DeleteTopic     -  (the last event of a batch without messages)
 //!  10 Finish          u64 channel incarnation, then ranges of u64 first, u64 last (inclusive), at least one
-//!  11 Requeue         u64 channel incarnation, u64 number, u16 attempts, u8 cause (0 REQ, 1 timeout, 2 disconnect),
-//!                     u8 1 if "not before" is set, u64 not before (log clock, 0 if not set)
+//!  11 Requeue         u64 channel incarnation, u64 number, u16 attempts, u8 cause (0 REQ, 1 timeout, 2 disconnect,
+//!                     3 buried), u8 1 if "not before" is set, u64 not before (log clock, 0 if not set)
 //!  12 EndSession      u64 node, u64 incarnation: the sessions of this start of the node and of all earlier ones end
 //!  13 SetClocks       u64 median of the wall clocks, which were set
 //!  14 Retain          u64 first number, u64 last number (inclusive), then all messages of these that are unfinished,
@@ -67,9 +67,33 @@
 //!  17 Redrive         as Finish
 //!  18 Seek            u64 number (0 the oldest kept, all ones the end), u8 1 to drop, the channel's name
 //!  19 Release         u64 first number that stays kept
+//!  20 Request         u64 id, u64 node that was asked, u8 1 if it is the request's last event, u8 bytes of the click,
+//!                     the click: `empty`, `empty CHANNEL` or `delete CHANNEL` for those routes of nsqd, else nothing
+//!  21 Withdraw        as Finish
+//!  22 RetryNow        as Finish
+//!  23 NoteFailure     u64 channel incarnation, u64 number, u8 bytes of the reason, the reason in UTF-8
+//!  24 Seek            as 18, with the withdrawn messages: first clears their marks from the target on
+//!  25 ReleaseKey      u64 number
+//!  26 SetUp           see `settings::set_up`
+//!  27 KeyFault        u64 number, u8 cause (`keys::key_faults`)
+//!  28 BeginRun        u64 run
+//!  29 Forwarded       u64 run, u64 account (the CRC32C of its name; 0 without one), u64 number and u64 fingerprint of
+//!                     the run's newest accepted message, then ranges as in Finish
+//!  30 OpenChannel     as CreateChannel
+//!  31 ReleaseKey      as 25, by force
+//!  32 RenameRun       u64 old run, u64 new run
+//!  33 ForgetSessions  -
+//!  34 Copies          see `copy_event`
+//!  35 Drop            u64 channel incarnation, u8 cause (`drop_cause`), then ranges as in Finish
+//!  36 Revive          as Finish
+//!  37 DiscardGivenUp  as Finish
+//!  38 ForgetGivenUp   u64 first ordinal that stays
+//!  39 Resent          one range
+//!  40 Sweep           u64 the leader's count of ended messages and void batches
+//!  41 ForChannel      one range, then the channel's name
+//!  42 Leases          u64 channel incarnation, u8 kind, then for 1 (grant) leases (`lease`), for 2 (end) u64 number,
+//!                     u64 term, u64 delivery, and for 3 (late finish) ranges as in Finish
 //! ```
-//!
-//! `docs/internals/format.md` has the later kinds.
 //!
 //! Extension fields (of messages, events and leader starts): `u16 tag, u32 length, value`, one after the other. Unknown
 //! tags are skipped, so that a field can be added without a new version; whatever changes the meaning of apply needs a
@@ -82,24 +106,25 @@
 //!   3 OrderKey        (messages) 1 to 255 bytes
 //!   4 Consumer        (Requeue) 1 to 255 bytes of UTF-8: who had the last attempt
 //!   5 Headers         (messages) as `nsquorum_protocol::Headers` encodes them
+//!   6 Delay           (messages that are written again) the delay with which it was published; from level 16 on
 //! ```
 //!
 //! # Leader start (entry kind `LeaderStart`), format version 1
 //!
 //! ```text
 //!    0  u16  version = 1
-//!    2  u16  0
+//!    2  u16  margin in milliseconds
 //!    4  u32  bytes of extension fields
 //!    8  u64  node
 //!   16  u64  node incarnation
 //!   24  u64  term
-//!   32  u64  clock: log clock at which the leader starts, nanoseconds since 1970
+//!   32  u64  median of the nodes' wall clocks when the leader starts, nanoseconds since 1970
 //!   40  ...  extension fields
 //! ```
 //!
 //! Rows hold the end of a body and not its length, so that message *i* is found without adding up the *i* before it.
-//! Bodies stand together at the end, so that a reader of the table touches few pages. Nothing is compressed: bodies are
-//! handed to sockets as slices of the stored bytes.
+//! Bodies stand together at the end, so that a reader of the table touches few pages. Storage may compress a whole
+//! payload, but never a part of it, so bodies are handed to sockets as slices of these bytes.
 
 pub(crate) mod acceptance;
 mod builder;

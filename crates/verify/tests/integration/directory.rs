@@ -24,7 +24,7 @@ pub(crate) const ORDERS: GroupId = GroupId::new(1);
 pub(crate) const INVOICES: GroupId = GroupId::new(2);
 pub(crate) const TERM: Term = Term::new(3);
 
-/// One configuration with node 1, and node 1 as the only replica (docs/internals/format.md, section 7).
+/// One configuration with node 1, and node 1 as the only replica.
 const MEMBERSHIP_OF_ONE: [u8; 26] = [
     1, 1, // version, configurations
     1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, // voters

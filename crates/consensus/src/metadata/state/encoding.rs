@@ -1,4 +1,13 @@
 //! The state as one JSON object, in which the fields of its parts stand side by side.
+//!
+//! It has version 2, or 3 after a recovery, which earlier releases refuse. An entry is JSON too, with at most 256
+//! commands: `{"version":2,"commands":[{"create_topic":{"name":"greetings","at":1}}]}`.
+//!
+//! - Only a tombstone makes a node delete a group's data. A group that the metadata do not name stays.
+//! - `id_steps` has pairs of a message's number and its id, from which that topic's ids count on.
+//! - A recovery keeps the pins, but not what each node has announced.
+//! - A deletion that would leave more than 10,000 names in `retired` empties that list, and raises `ids_used` and
+//!   `ids_forgotten` to its highest number.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
