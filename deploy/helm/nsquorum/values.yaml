@@ -50,7 +50,8 @@ accounts:
 
 encryption:
   # Encrypts new volumes, which then do not open without this value. Needs the Secret nsquorum-encryption, with the
-  # key file under the key keys. Keep a copy outside Kubernetes.
+  # key file under the key keys. Keep a copy outside Kubernetes. The chart generates no key, because the only copy
+  # would be in the namespace.
   enabled: false
 
 zones:

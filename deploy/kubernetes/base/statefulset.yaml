@@ -43,7 +43,7 @@ spec:
         - name: POD_NAMESPACE
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
         # `kubectl exec` and `port-forward`. Not `cluster`: the address of a deleted pod goes to some other pod.
-        # Not `local`: a service mesh's proxy connects from the pod itself.
+        # Not `local`: Istio's proxy connects from 127.0.0.6, and Linkerd's from the pod's address.
         - {name: NSQUORUM_ADMIN_NETWORKS, value: localhost}
         - {name: NSQUORUM_ADMIN_TOKENS_FILE, value: /etc/nsquorum/tokens}
         - {name: NSQUORUM_AUDIT_TOPIC, value: nsquorum-audit}

@@ -1,6 +1,7 @@
 {{- /*
 Once the nodes of a restore run, each earlier generation has a ConfigMap that stops its nodes: see _settings.tpl.
 The revision that only begins a restore has none, so that a failed restore can be given up.
+A rollback runs only the old manifests, so the guard must be an object that the restored generation leaves behind.
 */}}
 {{- if not (.Values.restore).enabled }}
 {{- range $generation := until (int (.Values.restore).generation) }}

@@ -1,3 +1,8 @@
+{{- /*
+A restore is a Job and not an init container, so a restarting pod never repeats it. It fills a claim with a new name,
+because values cannot delete the old claims. Kubernetes cannot change a StatefulSet's claims, so the first step removes
+the StatefulSet, and the second creates it again.
+*/ -}}
 {{- define "nsquorum.restorePod" -}}
 {{- $restore := (.Values.restore).enabled | default false | ternary .Values.restore dict -}}
 metadata:

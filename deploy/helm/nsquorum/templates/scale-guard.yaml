@@ -1,5 +1,6 @@
 {{- if .Values.scaleGuard.enabled }}
 # Refuses fewer pods also where the chart's own checks do not run: in `helm rollback`, Argo CD and kubectl.
+# It allows zero pods, which a restore by hand needs.
 # Both objects are cluster-wide, so their names include the namespace.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
