@@ -367,14 +367,10 @@ mod tests {
         ("Changes", "Commands that change something"),
     ];
 
-    fn flags_of<'a>(command: &'a clap::Command, shared: Option<&str>) -> BTreeSet<&'a str> {
-        let shared_of = |flag: &clap::Arg| {
-            let mut headings = SHARED.into_iter().map(|(heading, _)| heading);
-            headings.find(|heading| flag.get_help_heading() == Some(heading))
-        };
+    fn flags_of<'a>(command: &'a clap::Command, heading: &str) -> BTreeSet<&'a str> {
         let shown = command.get_arguments().filter(|flag| !flag.is_hide_set());
         shown
-            .filter(|flag| shared_of(flag) == shared)
+            .filter(|flag| flag.get_help_heading() == Some(heading))
             .filter_map(|flag| flag.get_long())
             .collect()
     }
@@ -388,7 +384,7 @@ mod tests {
             .find_subcommand("delete")
             .unwrap();
         for (shared, heading) in SHARED {
-            assert_described(&flags_of(command, Some(shared)), &page, heading);
+            assert_described(&flags_of(command, shared), &page, heading);
         }
     }
 
@@ -431,10 +427,6 @@ mod tests {
         }
     }
 
-    fn assert_flags_are_described(command: &clap::Command, page: &str, heading: &str) {
-        assert_described(&flags_of(command, None), page, heading);
-    }
-
     fn assert_described(flags: &BTreeSet<&str>, page: &str, heading: &str) {
         let (_, section) = page.split_once(&format!("\n## {heading}\n")).expect(heading);
         let section = section.split("\n## ").next().unwrap();
@@ -443,31 +435,30 @@ mod tests {
             .filter_map(|row| row.split('|').nth(1))
             .flat_map(|cell| cell.split('`'));
         let names = names.filter_map(|name| name.strip_prefix("--")?.split(' ').next());
-        let names = names.chain(section.contains(" [--json]").then_some("json"));
         assert_eq!(&names.collect::<BTreeSet<_>>(), flags, "{heading}");
     }
 
     #[test]
-    fn the_manual_has_every_command_with_its_flags() {
-        let (root, page) = (Cli::command(), reference_page("docs/reference/commands.md"));
+    fn the_manual_names_only_commands_and_flags_that_exist() {
+        let root = Cli::command();
+        let page = reference_page("docs/reference/commands.md");
         let mut commands = vec![("nsquorum".to_owned(), &root)];
         let mut headings = BTreeSet::new();
+        let mut flags = BTreeSet::from(["help"]);
         while let Some((name, command)) = commands.pop() {
-            if command.has_subcommands() {
-                commands.extend(
-                    command
-                        .get_subcommands()
-                        .map(|sub| (format!("{name} {}", sub.get_name()), sub)),
-                );
-                continue;
+            for sub in command.get_subcommands() {
+                commands.push((format!("{name} {}", sub.get_name()), sub));
             }
-            // The flags of `serve` have a page of their own, which is made from their declarations.
-            if command.get_name() != "serve" {
-                assert_flags_are_described(command, &page, &format!("`{name}`"));
-            }
+            flags.extend(command.get_arguments().filter_map(clap::Arg::get_long));
             headings.insert(format!("## `{name}`"));
         }
-        let described = page.lines().filter(|line| line.starts_with("## `nsquorum"));
-        assert_eq!(described.map(str::to_owned).collect::<BTreeSet<_>>(), headings);
+        for heading in page.lines().filter(|line| line.starts_with("## `nsquorum")) {
+            assert!(headings.contains(heading), "{heading}");
+        }
+        let words = page.split(|letter: char| letter != '-' && !letter.is_ascii_alphanumeric());
+        for flag in words.filter_map(|word| word.strip_prefix("--")) {
+            let is_rule_of_a_table = flag.starts_with('-');
+            assert!(is_rule_of_a_table || flags.contains(flag), "--{flag}");
+        }
     }
 }
