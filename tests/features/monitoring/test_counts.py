@@ -11,12 +11,23 @@ import time
 import unittest
 
 from harness.nodes import seed_flags, start_nodes
-from harness.repository import ROOT
 from harness.waiting import until, wait_for
 
 from prometheus import DEPLOY, NO_LOOKUP, Prometheus, ask, promtool, until_ready
 
-QUERY = re.search(r"```promql\n(.*?)```", (ROOT / "docs/reference/metrics.md").read_text(), re.S)[1]
+
+def dashboard_query():
+    """The highest total in the range, minus the total at its start, plus the total of a topic that was created again.
+
+    The total at the start is 0 if a working cluster did not show the topic then. If nothing is known of that time, it
+    is the first sample.
+    """
+    panels = json.loads((DEPLOY / "dashboard.json").read_text())["panels"]
+    [panel] = [panel for panel in panels if panel["title"] == "Stored: $topic"]
+    return panel["targets"][0]["expr"].replace("$job", "nsquorum").replace("$topic", "invoices")
+
+
+QUERY = dashboard_query()
 SERIES = {
     "a": 'nsquorum_topic_messages_total{job="nsquorum",topic="invoices",instance="a"}',
     "b": 'nsquorum_topic_messages_total{job="nsquorum",topic="invoices",instance="b"}',
@@ -28,7 +39,8 @@ SERIES = {
 def history(name, count, **values):
     """A case for promtool with one value a minute. The counted range is from minute 20 to minute 40."""
     values.setdefault("up", "1x40")
-    check = {"expr": QUERY.replace("1d", "20m"), "eval_time": "40m", "exp_samples": [{"labels": "{}", "value": count}]}
+    query = QUERY.replace("$__range", "20m")
+    check = {"expr": query, "eval_time": "40m", "exp_samples": [{"labels": "{}", "value": count}]}
     series = [{"series": SERIES[key], "values": text} for key, text in values.items()]
     return {"name": name, "interval": "1m", "input_series": series, "promql_expr_test": [check]}
 
@@ -87,15 +99,10 @@ class Counts(unittest.TestCase):
     def publish(self, count):
         ask(self.nodes[0].http, "POST", "/mpub?topic=invoices", "invoice\n" * count)
 
-    def test_the_manuals_query_counts_awkward_histories(self):
+    def test_the_dashboards_query_counts_awkward_histories(self):
         cases = self.folder / "counts.yaml"
         cases.write_text(json.dumps({"tests": HISTORIES}))
         promtool("test", "rules", cases)
-
-    def test_the_dashboard_has_the_manuals_query(self):
-        query = " ".join(re.sub("#.*", "", QUERY).split())
-        query = query.replace('"nsquorum"', '"$job"').replace("invoices", "$topic").replace("1d", "$__range")
-        self.assertIn(json.dumps(query), (DEPLOY / "dashboard.json").read_text())
 
     def test_a_rolling_restart_changes_no_total(self):
         self.start(3, push_every="1s")
@@ -108,7 +115,7 @@ class Counts(unittest.TestCase):
 
         def today():
             seconds = int(time.time() - midnight) + 1
-            found = prometheus.get("query", query=QUERY.replace("1d", f"{seconds}s"), time=midnight + seconds)
+            found = prometheus.get("query", query=QUERY.replace("$__range", f"{seconds}s"), time=midnight + seconds)
             return [int(sample["value"][1]) for sample in found["result"]]
 
         def until_counted(count):

@@ -8,6 +8,13 @@
 //!
 //! The command [`costs`] has no faults, and counts what messages, topics and nodes cost. The command [`overload`]
 //! has slow disks, and callers that retry.
+//!
+//! A run with `--joining` ends with one action of an operator on the idle cluster. Meanwhile the checker compares "in
+//! sync" and "ready" with what the disks hold, because a backup relies on "in sync".
+//!
+//! A run with `--sick` checks liveness. After the random faults, one node stays sick. Within 60 simulated seconds a
+//! majority must be ready, and every ready node must publish, deliver a quiet backlog and create a topic. If all nodes
+//! are equally slow, all must stay in service. Each run ends with stops that must take turns.
 
 mod arguments;
 mod changes;
