@@ -19,6 +19,8 @@ from library_load import WARM_UP_SECONDS, LibraryLoad
 # Each pass follows the one before, so all nodes scrub all the time. With the default interval they take turns.
 SCRUBBING = "--scrub-interval=1s"
 PATHS = ["tcp", "library"]
+# A restore point of an idle cluster uploads less.
+QUIET_POINT_BYTES = 4 << 20
 
 Measure = Callable[[int, float], Figures]
 
@@ -72,14 +74,23 @@ def uploaded_bytes(aged: AgedCluster) -> int:
     return sum(sizes())
 
 
+def uploaded_until_quiet(aged: AgedCluster) -> int:
+    """The first point copies everything, and the next ones the compactions that the fast writing of the store left."""
+    uploaded = uploaded_bytes(aged)
+    while True:
+        before = uploaded
+        uploaded = uploaded_bytes(aged)
+        if uploaded - before < QUIET_POINT_BYTES:
+            return uploaded
+
+
 def measure(folder: Path, name: str, program: str, kept: Path, plan: Plan) -> None:
     with contextlib.ExitStack() as stack:
         stack.callback(shutil.rmtree, folder / "backups", ignore_errors=True)
         flags = [SCRUBBING] if plan.age.invoices else []
         aged = stack.enter_context(aged_cluster(folder, program, kept, *flags))
         follow(aged, folder / "backups")
-        # The first point copies everything.
-        uploaded_before = uploaded_bytes(aged)
+        uploaded_before = uploaded_until_quiet(aged)
         stack.enter_context(scraping(aged.addresses["https"], kept / "ca.pem", aged.token("prometheus")))
         settle(aged.cluster)
         for path in plan.paths:
