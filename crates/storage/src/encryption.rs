@@ -10,9 +10,9 @@
 //! | n | cipher text, with a nonce of zeros |
 //! | 16 | tag |
 //!
-//! Keys are derived with HKDF-SHA256. The info is the first 25 bytes for an envelope's key, and `names` for the key of
-//! HMAC-SHA256. A key's fingerprint is the first 8 bytes of its HMAC of `fingerprint`. The key file's key encrypts only
-//! the directory's data key, which is 32 random bytes.
+//! Keys are derived with HKDF-SHA256 and the fixed salt `nsquorum encryption 1`. The info is an envelope's first 25
+//! bytes for its key, and `names` for the key of HMAC-SHA256. A key's fingerprint is the first 8 bytes of its HMAC of
+//! `fingerprint`. The key file's key encrypts only the directory's data key, which is 32 random bytes.
 
 use std::fmt;
 use std::path::Path;

@@ -17,10 +17,11 @@ from prometheus import DEPLOY, NO_LOOKUP, Prometheus, ask, promtool, until_ready
 
 
 def dashboard_query():
-    """The highest total in the range, minus the total at its start, plus the total of a topic that was created again.
+    """The query of the panel "Stored", for the topic invoices.
 
-    The total at the start is 0 if a working cluster did not show the topic then. If nothing is known of that time, it
-    is the first sample.
+    It takes the highest total in the range, minus the total at its start, plus the total of a topic that was created
+    again. The total at the start is 0 if a working cluster did not show the topic then. If nothing is known of that
+    time, it is the first sample.
     """
     panels = json.loads((DEPLOY / "dashboard.json").read_text())["panels"]
     [panel] = [panel for panel in panels if panel["title"] == "Stored: $topic"]

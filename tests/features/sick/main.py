@@ -1,7 +1,7 @@
 """Plays the chosen scenes in turn, each in a process and in namespaces of its own.
 
-Run it as root, behind `./dev test --`. A scene has three nodes, with go-nsq producers and consumers at each. Several
-runs can share a machine, and a failed scene keeps its logs.
+It needs root, and the program in NSQUORUM_BIN. A scene has three nodes, with go-nsq clients at each. Several runs
+can share a machine, and a failed scene keeps its logs.
 
 Service is back after the last publish or delivery that takes over a second at a healthy node, so a busy machine can
 fail sick-nodes. From the 15th second on, those nodes' producers must reach 80 percent of their rate. false-verdicts

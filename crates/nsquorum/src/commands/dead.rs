@@ -69,7 +69,7 @@ enum DeadCommand {
         #[arg(long, conflicts_with = "id")]
         key: Option<String>,
     },
-    /// Deliver dead letters again, with all their attempts. Without a flag: all of them.
+    /// Deliver dead letters again, with new attempts. Without a flag: all of them.
     Redrive {
         #[command(flatten)]
         named: Named,

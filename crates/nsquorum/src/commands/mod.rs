@@ -457,8 +457,8 @@ mod tests {
         }
         let words = page.split(|letter: char| letter != '-' && !letter.is_ascii_alphanumeric());
         for flag in words.filter_map(|word| word.strip_prefix("--")) {
-            let is_rule_of_a_table = flag.starts_with('-');
-            assert!(is_rule_of_a_table || flags.contains(flag), "--{flag}");
+            let is_table_separator = flag.starts_with('-');
+            assert!(is_table_separator || flags.contains(flag), "--{flag}");
         }
     }
 }

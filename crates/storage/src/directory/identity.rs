@@ -1,4 +1,4 @@
-//! The identity of a data directory. Its incarnation rises at every start.
+//! The identity of a data directory.
 //!
 //! | format | difference |
 //! |---|---|
@@ -8,7 +8,7 @@
 //! | 4 | encrypted from its creation on, and has `data_key` |
 //!
 //! Format 1 is read with `life` 0. It has a database if it has a cluster, unless it is a member's that was started only
-//! once. Everywhere else an incarnation is one `u64`, with the starts in its upper half and `life` in the lower.
+//! once. Outside the record, an incarnation is one `u64`, with the starts in its upper half and `life` in the lower.
 
 use std::path::Path;
 

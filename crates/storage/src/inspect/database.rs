@@ -19,7 +19,7 @@ use crate::log::{Checkpoint, CheckpointSlot, EntryRow, KeyRow, LogId, Vote};
 use crate::rocks::layout::{self, KEYS, LOG, ROWS, STATE, SlotRecord, StateKey};
 use crate::rocks::vault::Vault;
 
-/// Each table that is opened loads its index into the cache, so a long log fills a cache of any size.
+/// Small, because each table that is opened loads its index: a long log would fill any cache.
 const BLOCK_CACHE_BYTES: usize = 4 << 20;
 
 /// What the database says about a group, entries apart.

@@ -20,7 +20,7 @@
 //! there, would pass.
 //!
 //! Above the purge mark, indexes have no holes, each entry has its row, and terms never fall. So a start reads rows,
-//! and never a body. The row of a dedup key is never written before its entry, and is on disk before any later
+//! and never a body. The value of a dedup key is never written before its entry, and is on disk before any later
 //! checkpoint of its group. A compaction drops it once that entry is purged.
 //!
 //! Each of these is written in one atomic batch:

@@ -35,9 +35,9 @@ const LOOKS_BETWEEN: u32 = 2400;
 const GARBAGE_SHARE: u64 = 3;
 /// The same when space is getting short.
 const GARBAGE_SHARE_WHEN_SHORT: u64 = 8;
-/// One collection copies at most so many times a memtable's size. Other compactions wait for it.
+/// One collection may copy so many times a memtable's size. Other compactions wait for it.
 const MEMTABLES_COLLECTED: u64 = 16;
-/// Or so many times the size of the log's tables, if that is more, because each collection rewrites all of them.
+/// One collection may also copy so many times the size of the log's tables, because it rewrites all of them too.
 const TABLES_COLLECTED: u64 = 4;
 /// The most space that is reserved for rewriting tables. One compaction needs less.
 const COMPACTION_BYTES_MAX: u64 = 2 << 30;
@@ -167,7 +167,7 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     #[test]
-    fn rewritten_tables_are_a_small_part_of_a_collection_that_has_room() {
+    fn a_collection_grows_with_the_tables_until_space_is_short() {
         assert_eq!(collected_bytes_max(MIB, 8 * MIB, 10_000 * MIB), 128 * MIB);
         assert_eq!(collected_bytes_max(160 * MIB, 8 * MIB, 10_000 * MIB), 640 * MIB);
         assert_eq!(collected_bytes_max(160 * MIB, 8 * MIB, 360 * MIB), 100 * MIB);

@@ -25,8 +25,8 @@ use super::retained_message::RetainedMessage;
 /// Events of a batch are applied in order, before its messages. One that names a channel that does not exist (any more)
 /// does nothing: a late FIN for a deleted channel must not stop a replica, nor finish messages of a successor.
 ///
-/// No correct leader finishes, drops, withdraws or requeues a number that the topic never gave out, or writes a range
-/// again without a message that a channel needs. Such an event does nothing, and is counted.
+/// No correct leader finishes, drops, withdraws or requeues a number that the topic never gave out, or omits a needed
+/// message when it writes a range again. Such an event does nothing, and is counted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// Creates a channel, or does nothing if the name exists.

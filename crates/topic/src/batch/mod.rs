@@ -67,8 +67,8 @@
 //!  17 Redrive         as Finish
 //!  18 Seek            u64 number (0 the oldest kept, all ones the end), u8 1 to drop, the channel's name
 //!  19 Release         u64 first number that stays kept
-//!  20 Request         u64 id, u64 node that was asked, u8 1 if it is the request's last event, u8 bytes of the click,
-//!                     the click: `empty`, `empty CHANNEL` or `delete CHANNEL` for those routes of nsqd, else nothing
+//!  20 Request         u64 id, u64 node that was asked, u8 1 if it is the request's last event, u8 bytes of the action
+//!                     that nsqadmin may repeat, that action: `empty`, `empty CHANNEL`, `delete CHANNEL` or nothing
 //!  21 Withdraw        as Finish
 //!  22 RetryNow        as Finish
 //!  23 NoteFailure     u64 channel incarnation, u64 number, u8 bytes of the reason, the reason in UTF-8
@@ -113,7 +113,7 @@
 //!
 //! ```text
 //!    0  u16  version = 1
-//!    2  u16  margin in milliseconds
+//!    2  u16  margin of the log clock in milliseconds (decision 0044)
 //!    4  u32  bytes of extension fields
 //!    8  u64  node
 //!   16  u64  node incarnation
@@ -123,8 +123,8 @@
 //! ```
 //!
 //! Rows hold the end of a body and not its length, so that message *i* is found without adding up the *i* before it.
-//! Bodies stand together at the end, so that a reader of the table touches few pages. Storage may compress a whole
-//! payload, but never a part of it, so bodies are handed to sockets as slices of these bytes.
+//! Bodies stand together at the end, so that a reader of the table touches few pages. Storage decompresses a payload as
+//! a whole, so bodies are handed to sockets as slices of these bytes.
 
 pub(crate) mod acceptance;
 mod builder;

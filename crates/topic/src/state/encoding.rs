@@ -46,19 +46,19 @@
 //!
 //! The version never falls, and some versions change what apply does:
 //!
-//! - Leaders of version 1 have incarnations below 2^32. Their leader starts set the log clock to the leader's wall
-//!   clock if that is ahead, and their late finishes are not counted.
+//! - Leaders that wrote version 1 have incarnations below 2^32. Their leader starts set the log clock to the leader's
+//!   wall clock if that is ahead, and their late finishes are not counted.
 //! - From version 5 on, kept messages make apply refuse another `order_key` without force.
 //! - When a topic moves to version 6, each earlier message counts as the average body plus its table row. From then on,
 //!   emptying a view withdraws its dead letters.
 //! - From version 8 on, a change of `order_key` applies to stored messages, unless the new rule takes given keys.
-//!   Settings without any `store` clear the key faults, except the number of the last second key.
+//!   Settings without any `store` clear the key faults, except the number of the last message with a reused key.
 //! - From version 10 on, a sweep makes the next batch with messages an index point. If the topic has kept messages, the
-//!   sweep names the index point of the first one. A merge of lots prefers lots of one run, then lots that together
-//!   span at most a sixteenth of the time of all lots, and then the fewest bytes. Earlier versions lack the second
-//!   rule.
-//! - From version 11 on, a grant passes over a message that has the lease of a later delivery. A message that a late
-//!   finish has marked gets no other lease. What is finished when a topic moves to that version has an unknown ending.
+//!   sweep names the index point of the first one. A merge of lots (`copies`) prefers lots of one run, then lots that
+//!   together span at most a sixteenth of the time of all lots, and then the fewest bytes. Earlier versions lack the
+//!   second rule.
+//! - From version 11 on, no lease is granted on a message that a later delivery holds, or that a late finish has
+//!   marked. What is finished when a topic moves to that version has an unknown ending.
 
 use bytes::BufMut;
 use nsquorum_ids::{LogIndex, NodeId, NodeIncarnation, Term};

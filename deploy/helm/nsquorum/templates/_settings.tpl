@@ -52,7 +52,7 @@ NSQUORUM_ADMIN_NETWORKS: {value: none}
 NSQUORUM_ADMIN_TOKENS_FILE: {value: /etc/nsquorum-accounts/tokens}
 {{- else }}
 # `kubectl exec` and `port-forward`. Not `cluster`: the address of a deleted pod goes to some other pod.
-# Not `local`: a service mesh's proxy connects from the pod itself.
+# Not `local`: Istio's proxy connects from 127.0.0.6, and Linkerd's from the pod's address.
 NSQUORUM_ADMIN_NETWORKS: {value: localhost}
 NSQUORUM_ADMIN_TOKENS_FILE: {value: /etc/nsquorum/tokens}
 {{- end }}

@@ -1,6 +1,5 @@
 {{- if .Values.scaleGuard.enabled }}
 # Refuses fewer pods also where the chart's own checks do not run: in `helm rollback`, Argo CD and kubectl.
-# It allows zero pods, which a restore by hand needs.
 # Both objects are cluster-wide, so their names include the namespace.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -19,7 +18,7 @@ spec:
   - {name: mark, expression: "object.metadata.?annotations[?'nsquorum/scaled-down'].orValue('')"}
   - {name: oldMark, expression: "oldObject.metadata.?annotations[?'nsquorum/scaled-down'].orValue('')"}
   validations:
-  # Zero stops the whole cluster, which is never a side effect.
+  # Zero stops the whole cluster, which is never a side effect. A restore by hand needs it.
   - expression: >-
       variables.wanted == 0 || variables.wanted >= oldObject.spec.?replicas.orValue(0)
       || !(variables.mark in ['', variables.oldMark])

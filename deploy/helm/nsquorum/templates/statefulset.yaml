@@ -2,7 +2,7 @@
 {{- /*
 Kubernetes stops a container as soon as its hook ends, even with an error. So the stop hook asks 127.0.0.1, which needs
 no DNS. 0.4.0 can send the hook on to HTTPS, which needs a name that the certificate's wildcard covers. Kubernetes
-expands no variables in a hook, so that name is a host alias of 127.0.0.1. Kustomize cannot put the namespace into it.
+expands no variables in a hook, so that name is a host alias of 127.0.0.1.
 
 A pod that a pin refuses keeps its port open, so the liveness probe leaves it voting. It answers the hook as a starting
 node, which ends the hook without a wait.

@@ -1,6 +1,6 @@
 //! The state as one JSON object, in which the fields of its parts stand side by side.
 //!
-//! It has version 2, or 3 after a recovery, which earlier releases refuse. An entry is JSON too, with at most 256
+//! Its version is 2, or 3 after a recovery. Releases that know only 2 refuse 3. An entry is JSON too, with at most 256
 //! commands: `{"version":2,"commands":[{"create_topic":{"name":"greetings","at":1}}]}`.
 //!
 //! - Only a tombstone makes a node delete a group's data. A group that the metadata do not name stays.
