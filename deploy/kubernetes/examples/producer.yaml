@@ -31,7 +31,7 @@ spec:
         - --forward-to=http://nsquorum.nsquorum:4151
         - --forward-keep=48h
         - --forward-drain=15s
-        # To keep the way back to 0.4.0, add this line when you change the image. Remove it to finish the upgrade.
+        # To keep the way back, add this line when you change the image. Remove it to finish the upgrade.
         # env: [{name: NSQUORUM_HOLD_FEATURE_LEVEL, value: "14"}]
         startupProbe: # a command, because the node listens only on 127.0.0.1; it succeeds without the cluster
           exec: {command: [nsquorum, topic, list]}

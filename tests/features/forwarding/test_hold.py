@@ -37,6 +37,15 @@ class Hold(unittest.TestCase):
         wait_for("the advice", lambda: "has no effect" in node.advice().get("level_held", ""))
         self.assertEqual(levels(self.join(node, HOLD)), (PRESENT, [PRESENT, PRESENT]))
 
+    def test_a_hold_below_the_level_of_the_data_keeps_that_level(self):
+        previous = PRESENT - 1
+        first = self.site.cluster(f"--hold-feature-level={previous}")
+        first.kill()
+        first.serve(HOLD)
+        self.assertEqual(levels(first), (previous, [previous]))
+        wait_for("the advice", lambda: f"level {previous} is held" in first.advice().get("level_held", ""))
+        self.assertEqual(levels(self.join(first, HOLD)), (previous, [previous, previous]))
+
     def test_a_restore_keeps_the_level_also_from_a_node_that_does_not_hold_it(self):
         first = self.site.cluster(HOLD)
         second = self.join(first, HOLD)

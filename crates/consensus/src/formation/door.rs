@@ -81,8 +81,10 @@ impl Doorkeeper for ClusterDoor {
             former,
             guards,
         } = newcomer;
-        if level < self.metadata.borrow().feature_level() {
-            level = level_max;
+        // A hold that the cluster has passed holds the cluster's level.
+        let reached = self.metadata.borrow().feature_level();
+        if level < reached {
+            level = reached.min(level_max);
         }
         let reason = former.and_then(|former| {
             let silence = self.quorum.silent_for(former.node);

@@ -3,6 +3,7 @@
 use nsquorum_api::Severity::Warning;
 use nsquorum_api::{Problem, ProblemCode};
 use nsquorum_broker::{ClusterStatus, NodeStatus, StopStage};
+use nsquorum_ids::FEATURE_LEVEL;
 
 use super::cluster::Naming;
 use super::{listed, problem};
@@ -17,7 +18,8 @@ pub(crate) fn held_level(status: &ClusterStatus, table: &Table, now: Now, name: 
         Vec::from_iter(holders.map(|(node, _)| name(node)))
     };
     let late = holders_of(&|held| held < level);
-    if !late.is_empty() {
+    // Below the highest level, a late hold still keeps the level where it is.
+    if !late.is_empty() && status.feature_level >= FEATURE_LEVEL {
         let text = format!(
             "--hold-feature-level has no effect at {}: the data have level {level}",
             listed(&late)
@@ -25,7 +27,7 @@ pub(crate) fn held_level(status: &ClusterStatus, table: &Table, now: Now, name: 
         let advice = "A release with a lower level cannot open them. Remove the setting.";
         return Some(problem(ProblemCode::LevelHeld, Warning, text, advice));
     }
-    let holders = holders_of(&|held| held == level);
+    let holders = holders_of(&|held| held <= level);
     if holders.is_empty() {
         return held_by_missing_nodes(status, name);
     }

@@ -20,22 +20,23 @@ pub(crate) fn parse(text: &str) -> Result<FeatureLevel, String> {
     Ok(level)
 }
 
-/// Announces the held level, unless the cluster has passed it. Returns what the node has announced.
+/// Announces the held level, or the cluster's if that is higher: a hold never lets the level rise further. Returns what
+/// the node has announced.
 pub(crate) async fn announce(
     cluster: &ClusterNode,
     held: Option<FeatureLevel>,
 ) -> Result<FeatureLevel, ConsensusError> {
-    if let Some(held) = held {
-        match cluster.announce_level(held).await {
-            Ok(()) => return Ok(held),
-            Err(ConsensusError::OldRelease { .. }) => {
-                tracing::warn!("--hold-feature-level has no effect: the data have a higher level already");
+    let mut level = held.unwrap_or(FEATURE_LEVEL);
+    loop {
+        match cluster.announce_level(level).await {
+            Ok(()) => return Ok(level),
+            Err(ConsensusError::OldRelease { cluster: reached, .. }) if level < FEATURE_LEVEL => {
+                tracing::warn!(%reached, "the data have passed --hold-feature-level, and stay at their level");
+                level = reached.min(FEATURE_LEVEL);
             }
             Err(error) => return Err(error),
         }
     }
-    cluster.announce_level(FEATURE_LEVEL).await?;
-    Ok(FEATURE_LEVEL)
 }
 
 #[cfg(test)]
