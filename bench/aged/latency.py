@@ -21,6 +21,8 @@ SCRUBBING = "--scrub-interval=1s"
 PATHS = ["tcp", "library"]
 # A restore point of an idle cluster uploads less.
 QUIET_POINT_BYTES = 4 << 20
+# Beyond this p99 a path is overloaded, and its higher rates are left out.
+OVERLOADED_MS = 250
 
 Measure = Callable[[int, float], Figures]
 
@@ -93,6 +95,7 @@ def measure(folder: Path, name: str, program: str, kept: Path, plan: Plan) -> No
         uploaded_before = uploaded_until_quiet(aged)
         stack.enter_context(scraping(aged.addresses["https"], kept / "ca.pem", aged.token("prometheus")))
         settle(aged.cluster)
+        published = 0.0
         for path in plan.paths:
             load = over_tcp if path == "tcp" else through_library
             with load(aged, plan.age.topics) as measure_at:
@@ -100,8 +103,10 @@ def measure(folder: Path, name: str, program: str, kept: Path, plan: Plan) -> No
                     figures = measure_at(rate, plan.seconds)
                     cells = f"{figures['p50_ms']:.1f} | {figures['p99_ms']:.0f} | {figures['cpu_us'] / 1000:.2f}"
                     print(f"| {name} | {path} | {rate} | {cells} |", flush=True)
+                    published += rate * (WARM_UP_SECONDS + plan.seconds)
+                    if figures["p99_ms"] > OVERLOADED_MS:
+                        break
         uploaded = uploaded_bytes(aged) - uploaded_before
-        published = len(plan.paths) * sum(plan.rates) * (WARM_UP_SECONDS + plan.seconds)
         print(f"{name}: restore points have uploaded {uploaded / published:.0f} bytes per message", file=sys.stderr)
 
 
