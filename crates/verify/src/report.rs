@@ -95,7 +95,7 @@ pub struct GroupReport {
     /// The topic's state at the end of the log. `None` for the metadata group, and where damage left nothing to begin
     /// at.
     pub topic: Option<TopicReport>,
-    /// Whether the index of dedup keys is known to have the log's rows and no others.
+    /// Whether the index of dedup keys is known to have the log's rows and no others, of those that still hold a key.
     pub has_exact_key_index: bool,
 }
 

@@ -120,6 +120,7 @@ impl Node {
             log,
             state: TopicState::new(Seq::new(0)),
             term: Term::new(0),
+            level: FeatureLevel::FIRST,
         };
         topic.append(EntryKind::Membership, &self.membership());
         topic.term = Term::new(1);
@@ -141,6 +142,7 @@ pub(crate) struct Topic {
     pub(crate) log: RocksLog,
     pub(crate) state: TopicState,
     pub(crate) term: Term,
+    pub(crate) level: FeatureLevel,
 }
 
 impl Topic {
@@ -168,7 +170,7 @@ impl Topic {
     pub(crate) fn batch(&mut self, fill: impl FnOnce(&mut BatchBuilder)) {
         let mut batch = BatchBuilder::with_header_room(0);
         fill(&mut batch);
-        let payload = batch.finish(self.term, self.state.next_seq(), LogTime::new(9), FeatureLevel::FIRST);
+        let payload = batch.finish(self.term, self.state.next_seq(), LogTime::new(9), self.level);
         self.append(EntryKind::TopicBatch, &payload);
     }
 

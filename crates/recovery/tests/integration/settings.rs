@@ -120,6 +120,40 @@ fn settings_dead_letters_and_keys_are_those_of_the_log_that_counts() {
     }
 }
 
+fn has_exact_index(path: &Path) -> bool {
+    let options = VerifyOptions {
+        key_check: KeyCheck::Sum,
+        ..VerifyOptions::default()
+    };
+    let report = verify(path, options).unwrap();
+    let topic = report.groups.iter().find(|found| found.group == ORDERS).unwrap();
+    topic.has_exact_key_index
+}
+
+#[test]
+fn a_key_that_is_used_again_after_its_release_or_expiry_leaves_the_index_exact() {
+    let first = Seq::new(1);
+    let release = Event::ReleaseKey {
+        seq: first,
+        force: false,
+    };
+    let expiry = Event::Release { below: first.next() };
+    for end in [release, expiry] {
+        let folder = tempfile::tempdir().unwrap();
+        stopped(folder.path(), 1, |topic| {
+            topic.level = FeatureLevel::KEYS;
+            ["first", "second"].into_iter().for_each(|key| publish(topic, key));
+            fail_last_attempt(topic, 1);
+            topic.batch(|batch| batch.push_event(&end));
+            publish(topic, "first");
+            topic.put_checkpoint_in(&[CheckpointSlot::Newest]);
+        });
+        assert!(has_exact_index(folder.path()), "{end:?}");
+        let (_, rows) = recovered(&[folder.path()]);
+        assert_eq!(rows, [Some(3), Some(2), None, None], "{end:?}");
+    }
+}
+
 #[test]
 fn only_an_exact_index_is_kept() {
     let faults: [fn(&mut Topic); 3] = [
@@ -137,13 +171,7 @@ fn only_an_exact_index_is_kept() {
             fault(topic);
             topic.put_checkpoint_in(&[CheckpointSlot::Newest]);
         });
-        let options = VerifyOptions {
-            key_check: KeyCheck::Sum,
-            ..VerifyOptions::default()
-        };
-        let report = verify(folder.path(), options).unwrap();
-        let topic = report.groups.iter().find(|found| found.group == ORDERS).unwrap();
-        assert_eq!(topic.has_exact_key_index, number == 0);
+        assert_eq!(has_exact_index(folder.path()), number == 0);
         let (_, rows) = recovered(&[folder.path()]);
         assert_eq!(rows, [Some(1), Some(2), None, None], "fault {number}");
     }
