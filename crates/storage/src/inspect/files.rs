@@ -246,11 +246,13 @@ fn check_logs(
         } else if let Some(tail) = scan.tail {
             let bytes = scan.file_bytes - tail.offset;
             let kind = match tail.kind {
-                TailKind::Torn => "a record that a crash cut off",
+                TailKind::Torn => "a record that is cut off, as after a crash",
                 TailKind::Zeros => "zeros",
                 TailKind::Recycled => "records of the file's earlier life",
             };
-            check.note(&name, tail.offset, format!("unsynced tail of {bytes} bytes: {kind}"));
+            // The mark of what is synced is up to a second old.
+            let what = format!("tail of {bytes} bytes that is not known to be synced: {kind}");
+            check.note(&name, tail.offset, what);
         }
         check.logs.push(LogCheck {
             number: *number,

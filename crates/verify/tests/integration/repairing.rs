@@ -112,7 +112,7 @@ fn a_torn_record_is_no_damage_and_may_be_cut() {
             offset: good.len() as u64
         }
     );
-    assert!(report.notes[0].what.contains("unsynced tail of 12 bytes"), "{report}");
+    assert!(report.notes[0].what.contains("tail of 12 bytes"), "{report}");
     assert!(matches!(repair(dir.path()).unwrap(), Repair::Cut { bytes: 12, .. }));
     assert_eq!(fs::read(&log).unwrap(), good);
 }
