@@ -106,6 +106,18 @@ def recover(aged: AgedCluster) -> Cost:
     return cost
 
 
+def backup_corrected(aged: AgedCluster) -> Cost:
+    """Right after a key was released and used again, so that the backup's check must look each key up."""
+    invoice = json.dumps({"seller": "1", "number": "corrected", "customer": "1"})
+    first = json.loads(output(aged.program, "pub", TOPIC, invoice, "--json", *aged.server()))["id"]
+    output(aged.program, "topic", "set", TOPIC, "protect=off", *aged.server())
+    output(aged.program, "channel", "finish", TOPIC, "c", f"--id={first}", "--release-key", *aged.server())
+    output(aged.program, "pub", TOPIC, invoice, *aged.server())
+    cost = backup(aged)
+    shutil.rmtree(backups_of(aged))
+    return cost
+
+
 def erase(aged: AgedCluster) -> Cost:
     aged.kill(0)
     aged.start_all(1, "--erase-within=1m")
@@ -180,6 +192,7 @@ WORKS: dict[str, Callable[[AgedCluster], Cost]] = {
     "verify": verify,
     "restore": restore,
     "recover": recover,
+    "backup-corrected": backup_corrected,
     "erase": erase,
     "replicas": replicas,
     "failover": failover,
