@@ -9,7 +9,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use nsquorum_ids::{GroupId, LogIndex};
-use rocksdb::{BlockBasedOptions, Cache, ColumnFamily, DB, DBRecoveryMode, InfoLogger, LogLevel, Options, ReadOptions};
+use rocksdb::{ColumnFamily, DB, DBRecoveryMode, InfoLogger, LogLevel, Options, ReadOptions};
 
 use super::finding::{Finding, GroupFindings, Place};
 use super::manifest::Version;
@@ -18,9 +18,6 @@ use crate::entry::EntryError;
 use crate::log::{Checkpoint, CheckpointSlot, EntryRow, KeyRow, LogId, Vote};
 use crate::rocks::layout::{self, KEYS, LOG, ROWS, STATE, SlotRecord, StateKey};
 use crate::rocks::vault::Vault;
-
-/// Small, because each table that is opened loads its index: a long log would fill any cache.
-const BLOCK_CACHE_BYTES: usize = 4 << 20;
 
 /// What the database says about a group, entries apart.
 #[derive(Debug)]
@@ -61,17 +58,13 @@ impl Database {
         options.set_track_and_verify_wals_in_manifest(true);
         options.set_max_open_files(512);
         options.set_info_logger(InfoLogger::new_callback_logger(LogLevel::Fatal, |_, _| {}));
-        let mut table = BlockBasedOptions::default();
-        table.set_block_cache(&Cache::new_lru_cache(BLOCK_CACHE_BYTES));
-        let mut family_options = Options::default();
-        family_options.set_block_based_table_factory(&table);
         // A first start that was cut off may have made only some families: the others are empty.
         let families = version
             .families
             .values()
             .map(|family| family.name.as_str())
             .filter(|name| [KEYS, LOG, ROWS, STATE].contains(name))
-            .map(|name| (name, family_options.clone()));
+            .map(|name| (name, Options::default()));
         let db = DB::open_cf_with_opts_for_read_only(&options, folder, families, false)
             .map_err(|error| error.to_string())?;
         Ok(Self { db, vault })
