@@ -106,14 +106,15 @@ def recover(aged: AgedCluster) -> Cost:
     return cost
 
 
-def backup_corrected(aged: AgedCluster) -> Cost:
-    """Right after a key was released and used again, so that the backup's check must look each key up."""
+def verify_corrected(aged: AgedCluster) -> Cost:
+    """Right after a key was released and used again, so that `verify` must look each key up."""
     invoice = json.dumps({"seller": "1", "number": "corrected", "customer": "1"})
     first = json.loads(output(aged.program, "pub", TOPIC, invoice, "--json", *aged.server()))["id"]
     output(aged.program, "topic", "set", TOPIC, "protect=off", *aged.server())
     output(aged.program, "channel", "finish", TOPIC, "c", f"--id={first}", "--release-key", *aged.server())
     output(aged.program, "pub", TOPIC, invoice, *aged.server())
-    cost = backup(aged)
+    backup(aged)
+    cost = verify(aged)
     shutil.rmtree(backups_of(aged))
     return cost
 
@@ -192,7 +193,7 @@ WORKS: dict[str, Callable[[AgedCluster], Cost]] = {
     "verify": verify,
     "restore": restore,
     "recover": recover,
-    "backup-corrected": backup_corrected,
+    "verify-corrected": verify_corrected,
     "erase": erase,
     "replicas": replicas,
     "failover": failover,
