@@ -106,19 +106,6 @@ def recover(aged: AgedCluster) -> Cost:
     return cost
 
 
-def verify_corrected(aged: AgedCluster) -> Cost:
-    """Right after a key was released and used again, so that `verify` must look each key up."""
-    invoice = json.dumps({"seller": "1", "number": "corrected", "customer": "1"})
-    first = json.loads(output(aged.program, "pub", TOPIC, invoice, "--json", *aged.server()))["id"]
-    output(aged.program, "topic", "set", TOPIC, "protect=off", *aged.server())
-    output(aged.program, "channel", "finish", TOPIC, "c", f"--id={first}", "--release-key", *aged.server())
-    output(aged.program, "pub", TOPIC, invoice, *aged.server())
-    backup(aged)
-    cost = verify(aged)
-    shutil.rmtree(backups_of(aged))
-    return cost
-
-
 def erase(aged: AgedCluster) -> Cost:
     aged.kill(0)
     aged.start_all(1, "--erase-within=1m")
@@ -193,7 +180,6 @@ WORKS: dict[str, Callable[[AgedCluster], Cost]] = {
     "verify": verify,
     "restore": restore,
     "recover": recover,
-    "verify-corrected": verify_corrected,
     "erase": erase,
     "replicas": replicas,
     "failover": failover,
