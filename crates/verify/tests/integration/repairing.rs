@@ -112,7 +112,8 @@ fn a_torn_record_is_no_damage_and_may_be_cut() {
             offset: good.len() as u64
         }
     );
-    assert!(report.notes[0].what.contains("tail of 12 bytes"), "{report}");
+    let expected = "tail of 12 bytes that is not known to be synced";
+    assert!(report.notes[0].what.contains(expected), "{report}");
     assert!(matches!(repair(dir.path()).unwrap(), Repair::Cut { bytes: 12, .. }));
     assert_eq!(fs::read(&log).unwrap(), good);
 }
