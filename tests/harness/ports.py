@@ -34,12 +34,22 @@ def usable_bases(nodes):
     return bases
 
 
+def check_unused(port: int) -> None:
+    """Raises OSError if something listens on the port, at any address.
+
+    The probe must not listen: a child that another thread starts holds a copy of it for a moment.
+    """
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        probe.bind(("0.0.0.0", port))
+
+
 def claim_block(first):
     """Returns the socket that holds the claim. Raises OSError if another test or program uses the block."""
     claim = socket.create_server(("127.0.0.1", first + BLOCK_SIZE - 1))
     try:
         for port in range(first, first + BLOCK_SIZE - 1):
-            socket.create_server(("127.0.0.1", port)).close()
+            check_unused(port)
     except OSError:
         claim.close()
         raise

@@ -35,10 +35,25 @@ class PortsTest(unittest.TestCase):
             Ports()
 
     def test_a_block_with_a_foreign_server_is_passed_over(self):
-        with Ports() as owned, socket.create_server(("127.0.0.1", owned.port("peer"))):
-            owned.close()
-            with self.only(owned.base), self.assertRaisesRegex(Failed, "no free"):
-                Ports()
+        for address in ("127.0.0.1", "127.0.0.2"):
+            with self.subTest(address), Ports() as owned, socket.create_server((address, owned.port("peer"))):
+                owned.close()
+                with self.only(owned.base), self.assertRaisesRegex(Failed, "no free"):
+                    Ports()
+
+    def test_a_port_is_free_while_a_starting_child_holds_copies_of_the_probes(self):
+        close = socket.socket.close
+        copies = []
+
+        def copy_and_close(probe):
+            copies.append(probe.dup())
+            self.addCleanup(copies[-1].close)
+            close(probe)
+
+        with mock.patch.object(socket.socket, "close", copy_and_close):
+            owned = self.enterContext(Ports())
+        self.assertTrue(copies)
+        socket.create_server(("127.0.0.1", owned.port("http"))).close()
 
     def test_no_port_lies_in_the_range_of_the_kernel(self):
         with tempfile.NamedTemporaryFile("w") as file:

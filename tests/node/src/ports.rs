@@ -4,7 +4,7 @@
 //! and a test owns a block while it listens on the block's last port. `tests/harness/ports.py` follows the same rules.
 
 use std::io;
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, TcpListener};
 use std::ops::{Range, RangeInclusive};
 
 use anyhow::{Context, Result, bail};
@@ -53,7 +53,7 @@ impl Ports {
             for port in first..last {
                 let probe = tokio::net::TcpSocket::new_v4()?;
                 probe.set_reuseaddr(true)?;
-                probe.bind(([127, 0, 0, 1], port).into())?;
+                probe.bind((Ipv4Addr::UNSPECIFIED, port).into())?;
             }
         }
         Ok(Self { base, _claims: claims })
@@ -97,11 +97,13 @@ mod tests {
 
     #[test]
     fn a_block_with_a_foreign_server_is_passed_over() {
-        let owned = Ports::claim(1).unwrap();
-        let base = owned.first_of(0);
-        let _foreign = TcpListener::bind(("127.0.0.1", base + 20)).unwrap();
-        drop(owned);
-        assert!(Ports::claim_at(base, 1).is_err());
+        for address in ["127.0.0.1", "127.0.0.2"] {
+            let owned = Ports::claim(1).unwrap();
+            let base = owned.first_of(0);
+            let _foreign = TcpListener::bind((address, base + 20)).unwrap();
+            drop(owned);
+            assert!(Ports::claim_at(base, 1).is_err(), "{address}");
+        }
     }
 
     #[test]
