@@ -8,11 +8,8 @@ use nsquorum_topic::{BatchView, Seq, TopicState};
 
 /// Reports the first row that is missing or wrong. Damage of the log itself ends the comparison; others report it.
 pub(crate) fn check(database: &Database, stored: &StoredGroup, seq_base: Seq, findings: &mut GroupFindings) {
-    let begin = stored
-        .checkpoints
-        .iter()
-        .find(|(slot, _)| *slot == CheckpointSlot::Purge);
-    let begin = begin.map(|(_, begin)| TopicState::decode(&begin.state));
+    let begin = stored.checkpoint(CheckpointSlot::Purge);
+    let begin = begin.map(|begin| TopicState::decode(&begin.state));
     let Ok(mut state) = begin.unwrap_or(Ok(TopicState::new(seq_base))) else {
         return;
     };

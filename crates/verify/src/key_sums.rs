@@ -25,10 +25,9 @@ impl EndedRows {
             purged: stored.checkpoint_position(CheckpointSlot::Purge),
             ..Self::default()
         };
-        let mut checkpoints = stored.checkpoints.iter();
-        let newest = checkpoints.find(|(slot, _)| *slot == CheckpointSlot::Newest);
+        let newest = stored.checkpoint(CheckpointSlot::Newest);
         // The replay reports a checkpoint that cannot be read.
-        if let Some(Ok(state)) = newest.map(|(_, newest)| TopicState::decode(&newest.state)) {
+        if let Some(Ok(state)) = newest.map(|newest| TopicState::decode(&newest.state)) {
             ended.kept_from = state.kept_from();
             ended.released = state.queue.released().clone();
         }

@@ -37,10 +37,15 @@ pub struct StoredGroup {
 }
 
 impl StoredGroup {
+    /// The checkpoint in a place, if it could be read.
+    pub fn checkpoint(&self, slot: CheckpointSlot) -> Option<&Checkpoint> {
+        let (_, checkpoint) = self.checkpoints.iter().find(|(of, _)| *of == slot)?;
+        Some(checkpoint)
+    }
+
     /// The last entry that the checkpoint in a place covers.
     pub fn checkpoint_position(&self, slot: CheckpointSlot) -> Option<LogIndex> {
-        let (_, checkpoint) = self.checkpoints.iter().find(|(of, _)| *of == slot)?;
-        checkpoint.log_id.map(|at| at.index)
+        self.checkpoint(slot)?.log_id.map(|at| at.index)
     }
 }
 
