@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from cluster import Failure
 from comparison import Figures, settle
 from paced_load import paced_load
 from production import RESTORE_POINTS, scraping
@@ -21,6 +22,7 @@ SCRUBBING = "--scrub-interval=1s"
 PATHS = ["tcp", "library"]
 # A restore point of an idle cluster uploads less.
 QUIET_POINT_BYTES = 4 << 20
+BUSY_POINTS_MAX = 100
 # Beyond this p99 a path is overloaded, and its higher rates are left out.
 OVERLOADED_MS = 250
 
@@ -79,11 +81,12 @@ def uploaded_bytes(aged: AgedCluster) -> int:
 def uploaded_until_quiet(aged: AgedCluster) -> int:
     """The first point copies everything, and the next ones the compactions that the fast writing of the store left."""
     uploaded = uploaded_bytes(aged)
-    while True:
+    for _ in range(BUSY_POINTS_MAX):
         before = uploaded
         uploaded = uploaded_bytes(aged)
         if uploaded - before < QUIET_POINT_BYTES:
             return uploaded
+    raise Failure(f"the idle cluster's restore points are still large after {BUSY_POINTS_MAX} of them")
 
 
 def measure(folder: Path, name: str, program: str, kept: Path, plan: Plan) -> None:
