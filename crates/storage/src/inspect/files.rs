@@ -170,7 +170,8 @@ fn current_version(
         // RocksDB writes a manifest record in one call and syncs it before it counts, so a torn one never counted.
         Some(tail) => {
             let bytes = manifest.scan.file_bytes - tail.offset;
-            check.note(&name, tail.offset, format!("unsynced tail of {bytes} bytes"));
+            let what = format!("tail of {bytes} bytes that is not known to be synced");
+            check.note(&name, tail.offset, what);
         }
         None if manifest.scan.records == 0 => check.damaged(&name, 0, "holds no version"),
         None => {}

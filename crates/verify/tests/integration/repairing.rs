@@ -119,6 +119,19 @@ fn a_torn_record_is_no_damage_and_may_be_cut() {
 }
 
 #[test]
+fn a_torn_record_of_the_manifest_is_noted_without_a_claim_about_its_sync() {
+    let dir = tempfile::tempdir().unwrap();
+    directory::make(dir.path());
+    let current = fs::read_to_string(dir.path().join("db/CURRENT")).unwrap();
+    let manifest = dir.path().join("db").join(current.trim_end());
+    let good = fs::read(&manifest).unwrap();
+    fs::write(&manifest, [&good[..], &good[..12]].concat()).unwrap();
+    let report = directory::check(dir.path());
+    assert_eq!(report.outcome(), Outcome::Clean, "{report}");
+    assert_eq!(report.notes[0].what, "tail of 12 bytes that is not known to be synced");
+}
+
+#[test]
 fn a_bad_record_below_the_mark_is_never_cut() {
     let (dir, log, name) = setup();
     let mut bytes = fs::read(&log).unwrap();
