@@ -27,6 +27,7 @@ class Hold(unittest.TestCase):
     def test_the_level_rises_only_without_the_flag_and_a_late_hold_says_so(self):
         node = self.site.cluster(HOLD)
         wait_for("the advice", lambda: "level 14 is held" in node.advice().get("level_held", ""))
+        self.assertNotIn("too late", node.advice()["level_held"])
         self.assertEqual(levels(node), (14, [14]))
         node.ask("status", "--strict")
         self.assertIn("--hold-feature-level", node.ask("pub", "t", "body", "--header=a=b", code=1).stderr)
@@ -44,6 +45,7 @@ class Hold(unittest.TestCase):
         first.serve(HOLD)
         self.assertEqual(levels(first), (previous, [previous]))
         wait_for("the advice", lambda: f"level {previous} is held" in first.advice().get("level_held", ""))
+        self.assertIn(f"too late for a release below level {previous}", first.advice()["level_held"])
         self.assertEqual(levels(self.join(first, HOLD)), (previous, [previous, previous]))
 
     def test_a_restore_keeps_the_level_also_from_a_node_that_does_not_hold_it(self):

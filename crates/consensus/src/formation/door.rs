@@ -81,7 +81,7 @@ impl Doorkeeper for ClusterDoor {
             former,
             guards,
         } = newcomer;
-        // A hold that the cluster has passed holds the cluster's level.
+        // If the newcomer holds a lower level than the cluster has, it keeps the cluster at the present one.
         let reached = self.metadata.borrow().feature_level();
         if level < reached {
             level = reached.min(level_max);

@@ -31,7 +31,10 @@ pub(crate) fn held_level(status: &ClusterStatus, table: &Table, now: Now, name: 
     if holders.is_empty() {
         return held_by_missing_nodes(status, name);
     }
-    let text = format!("feature level {level} is held by {}", listed(&holders));
+    let mut text = format!("feature level {level} is held by {}", listed(&holders));
+    if !late.is_empty() {
+        text += &format!("; the hold came too late for a release below level {level}");
+    }
     let mut advice = "Features of later levels wait. To finish the upgrade, restart all nodes without \
                       --hold-feature-level; there is no way back then."
         .to_owned();

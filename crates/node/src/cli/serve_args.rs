@@ -139,8 +139,8 @@ pub struct ServeArgs {
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::parse,
         help_heading = heading::CLUSTER)]
     pub close_consumers_after: Duration,
-    /// Keeps the data at this feature level, so that the release with that level can still open them. Restart all nodes
-    /// without it to finish the upgrade.
+    /// Keeps the data at this feature level, or at their own if that is higher. The release with the kept level can
+    /// still open them. Restart all nodes without it to finish the upgrade.
     #[arg(long, value_name = "LEVEL", value_parser = crate::cli::held_level::parse, help_heading = heading::CLUSTER)]
     pub hold_feature_level: Option<FeatureLevel>,
     /// Once all nodes have this flag, the cluster remembers their accounts, TLS, audit, encryption, erasing and limits.

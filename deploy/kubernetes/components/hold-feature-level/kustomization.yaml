@@ -1,5 +1,5 @@
-# Keeps the data at the feature level that they have, 14 or 15, so that you can go back to 0.4.0 or 0.5.0. List it when
-# you change the image, and remove it to finish the upgrade.
+# Keeps the data at the feature level that they have, so that you can go back: to 0.4.0 from level 14, and to 0.5.0 from
+# level 15. List it when you change the image, and remove it to finish the upgrade.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
