@@ -2,7 +2,8 @@
 //!
 //! The index is read once in its own order, and the log's side rides on the replay. Both sums leave out the rows that
 //! hold no key any more, because the index has only the last row of a key that was used again. Sums that differ prove
-//! no damage: a key may have been released after the newest checkpoint. [`crate::key_index`] then looks each row up.
+//! no damage: a key may have been used again while its first message is still retained, after its window or after a
+//! release that no checkpoint has yet. [`crate::key_index`] then looks each row up.
 
 use nsquorum_consensus::key_rows;
 use nsquorum_ids::LogIndex;
@@ -10,7 +11,7 @@ use nsquorum_storage::inspect::{Database, KeyRowSum, StoredGroup};
 use nsquorum_storage::{CheckpointSlot, KeyRow};
 use nsquorum_topic::{BatchView, Seq, SeqSet, TopicState};
 
-/// The rows that hold no key, now or later.
+/// The rows whose keys are free for good.
 #[derive(Debug, Default)]
 struct EndedRows {
     /// Compactions drop the rows up to this entry at any time.
