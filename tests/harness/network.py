@@ -9,6 +9,7 @@ import subprocess
 import sys
 
 from harness.checks import Failed
+from harness.ports import check_unused
 
 MARK = "HARNESS_PRIVATE_NETWORK"
 SIOCSIFFLAGS, IFF_UP, IFF_RUNNING = 0x8914, 0x1, 0x40
@@ -33,9 +34,7 @@ def enter_private() -> None:
 def require_free(ports: range) -> None:
     """Keeps a run on a shared network from talking to another program's server."""
     for port in ports:
-        with socket.socket() as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError as error:
-                raise Failed(f"ports {ports[0]} to {ports[-1]} must be free, but {port} is not: {error}") from error
+        try:
+            check_unused("127.0.0.1", port)
+        except OSError as error:
+            raise Failed(f"ports {ports[0]} to {ports[-1]} must be free, but {port} is not: {error}") from error

@@ -21,6 +21,7 @@ BLOCK_SIZE = 30
 NODE_DISTANCE = 100
 # Where `nsquorum up` puts a node's ports in its block.
 OFFSETS = {"tcp": 0, "http": 1, "https": 2, "lookup-tcp": 10, "lookup-http": 11, "peer": 20}
+EVERY_ADDRESS = "0.0.0.0"
 KERNEL_RANGE = Path("/proc/sys/net/ipv4/ip_local_port_range")
 
 
@@ -34,14 +35,14 @@ def usable_bases(nodes):
     return bases
 
 
-def check_unused(port: int) -> None:
-    """Raises OSError if something listens on the port, at any address.
+def check_unused(host: str, port: int) -> None:
+    """Raises OSError if something listens there.
 
     The probe must not listen: a child that another thread starts holds a copy of it for a moment.
     """
     with socket.socket() as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        probe.bind(("0.0.0.0", port))
+        probe.bind((host, port))
 
 
 def claim_block(first):
@@ -49,7 +50,7 @@ def claim_block(first):
     claim = socket.create_server(("127.0.0.1", first + BLOCK_SIZE - 1))
     try:
         for port in range(first, first + BLOCK_SIZE - 1):
-            check_unused(port)
+            check_unused(EVERY_ADDRESS, port)
     except OSError:
         claim.close()
         raise
