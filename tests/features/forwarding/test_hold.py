@@ -45,7 +45,7 @@ class Hold(unittest.TestCase):
         first.serve(HOLD)
         self.assertEqual(levels(first), (previous, [previous]))
         wait_for("the advice", lambda: f"level {previous} is held" in first.advice().get("level_held", ""))
-        self.assertIn(f"too late for a release below level {previous}", first.advice()["level_held"])
+        self.assertIn(f"too late: a release below level {previous} cannot open the data", first.advice()["level_held"])
         self.assertEqual(levels(self.join(first, HOLD)), (previous, [previous, previous]))
 
     def test_a_restore_keeps_the_level_also_from_a_node_that_does_not_hold_it(self):

@@ -33,10 +33,13 @@ pub(crate) fn held_level(status: &ClusterStatus, table: &Table, now: Now, name: 
     }
     let mut text = format!("feature level {level} is held by {}", listed(&holders));
     if !late.is_empty() {
-        text += &format!("; the hold came too late for a release below level {level}");
+        text += &format!(
+            ". The lower hold at {} came too late: a release below level {level} cannot open the data",
+            listed(&late)
+        );
     }
-    let mut advice = "Features of later levels wait. To finish the upgrade, restart all nodes without \
-                      --hold-feature-level; there is no way back then."
+    let mut advice = "The level cannot rise while it is held. To finish an upgrade, restart all nodes without \
+                      --hold-feature-level; there is no way back once it rises."
         .to_owned();
     let ahead = status
         .nodes
