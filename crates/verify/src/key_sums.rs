@@ -1,9 +1,9 @@
 //! Whether a topic's index of dedup keys has exactly the rows that its log gives, by a sum over each.
 //!
 //! The index is read once in its own order, and the log's side rides on the replay. Both sums leave out the rows that
-//! hold no key any more, because the index has only the last row of a key that was used again. Sums that differ prove
-//! no damage: a key may have been used again while its first message is still retained, after its window or after a
-//! release that no checkpoint has yet. [`crate::key_index`] then looks each row up.
+//! hold no key any more, because the index has only the last row of a key that was used again. Sums also differ without
+//! damage, if a key was used again while its first message is still retained. That happens when the key's window has
+//! ended, or when it was released after the newest checkpoint. [`crate::key_index`] then looks each row up.
 
 use nsquorum_consensus::key_rows;
 use nsquorum_ids::LogIndex;

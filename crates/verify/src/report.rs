@@ -30,7 +30,7 @@ pub struct Report {
     pub identity: Option<NodeReport>,
     /// Damage. Empty for a clean directory.
     pub findings: Vec<Finding>,
-    /// What is worth knowing and no damage: tails of files, and files that no longer count.
+    /// What is worth knowing and no damage: incomplete writes at the end of a file, and files that no longer count.
     pub notes: Vec<Finding>,
     /// It is encrypted, and there was no key: its messages were not replayed.
     pub is_locked: bool,

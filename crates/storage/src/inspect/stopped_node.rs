@@ -55,7 +55,7 @@ pub struct FileCounts {
 pub struct CheckedFiles {
     /// Damage.
     pub findings: Vec<Finding>,
-    /// What is worth knowing and no damage: tails of files, and files that no longer count.
+    /// What is worth knowing and no damage: incomplete writes at the end of a file, and files that no longer count.
     pub notes: Vec<Finding>,
     /// Files read.
     pub counts: FileCounts,
