@@ -104,7 +104,7 @@ func (c *call) attempt(ctx context.Context, target *node, token string, req requ
 		failed = failureOfResponse(req.path, answer)
 	}
 	failed.detail += fmt.Sprintf(" (at %s%s)", target.authority, req.path)
-	if failed.kind == unknown && req.method == http.MethodPost {
+	if failed.kind == unknown {
 		c.mayBeStored = true
 	}
 	// Neither a refusal nor an occasional cancellation is the node's fault.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"strconv"
 	"sync/atomic"
@@ -150,7 +149,7 @@ func (c *channel) post(ctx context.Context, items []item, timeout time.Duration)
 
 // ask sends the items unless they are nil, and polls for count messages unless that is 0.
 func (c *channel) ask(ctx context.Context, call *call, items []item, count int) (result channelAnswer, err error) {
-	req := request{method: http.MethodPost, path: "/settle", query: url.Values{"topic": {c.topic}, "channel": {c.name}}}
+	req := request{path: "/settle", query: url.Values{"topic": {c.topic}, "channel": {c.name}}}
 	if count > 0 {
 		req.path = "/receive"
 		req.query.Set("count", strconv.Itoa(count))

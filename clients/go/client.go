@@ -42,7 +42,6 @@ type Client struct {
 	timeout time.Duration
 	tracer  Tracer
 	budget  budget
-	support headerSupport
 	warned  warnedTopics
 }
 

@@ -17,7 +17,7 @@ func (c *confirmation) read(answer *response) error {
 	if string(answer.body) != "OK" {
 		return errors.New("the body is not OK")
 	}
-	c.id = valueOr(answer.Header.Get("X-Nsq-Id"), answer.Header.Get("X-Nsq-Message-Id"))
+	c.id = answer.Header.Get("X-Nsq-Id")
 	// A missing header counts as 0.
 	c.headerCount, _ = strconv.Atoi(answer.Header.Get("X-Nsq-Headers"))
 	count, err := strconv.Atoi(answer.Header.Get("X-Nsq-Duplicates"))

@@ -12,9 +12,9 @@ import (
 )
 
 type request struct {
-	method, path string
-	query        url.Values
-	body         []byte
+	path  string
+	query url.Values
+	body  []byte
 	// How long a healthy node may hold the request.
 	wait time.Duration
 }
@@ -24,8 +24,8 @@ func (r request) encode(authority, token, headers string) []byte {
 	if token != "" {
 		headers += "Authorization: Bearer " + token + "\r\n"
 	}
-	const form = "%s %s?%s HTTP/1.1\r\nHost: %s\r\n%sUser-Agent: nsquorum-go\r\nContent-Length: %d\r\n\r\n%s"
-	return fmt.Appendf(nil, form, r.method, r.path, r.query.Encode(), authority, headers, len(r.body), r.body)
+	const form = "POST %s?%s HTTP/1.1\r\nHost: %s\r\n%sUser-Agent: nsquorum-go\r\nContent-Length: %d\r\n\r\n%s"
+	return fmt.Appendf(nil, form, r.path, r.query.Encode(), authority, headers, len(r.body), r.body)
 }
 
 type response struct {

@@ -54,7 +54,7 @@ func TestATLSConnectionIsReusedUnlessItHoldsASurplusAnswer(t *testing.T) {
 		target := &node{tls: &tls.Config{InsecureSkipVerify: true}}
 		target.host, target.port, _ = net.SplitHostPort(server.Listener.Addr().String())
 		defer target.close()
-		encoded := request{method: http.MethodPost, path: "/pub"}.encode("node", "", "")
+		encoded := request{path: "/pub"}.encode("node", "", "")
 		for i := 0; i < 2; i++ {
 			if _, failed := target.send(context.Background(), encoded, silenceMax); failed != nil {
 				t.Fatal(failed.detail)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"net/url"
 	"strings"
 	"sync"
@@ -52,7 +51,7 @@ type PublishedBatch struct {
 // It returns within about 50 ms after the end of ctx.
 func (c *Client) Publish(ctx context.Context, topic string, body []byte, options *PublishOptions) (Published, error) {
 	options = valueOr(options, &PublishOptions{})
-	req := request{method: http.MethodPost, path: "/pub", query: options.query(topic), body: body}
+	req := request{path: "/pub", query: options.query(topic), body: body}
 	stored, err := c.store(ctx, req, options.Headers, 0)
 	return Published{ID: stored.id, IsDuplicate: stored.duplicates == 1}, err
 }
@@ -67,7 +66,7 @@ func (c *Client) PublishBatch(ctx context.Context, topic string, bodies [][]byte
 	if len(bodies) == 0 {
 		return PublishedBatch{}, nil
 	}
-	req := request{method: http.MethodPost, path: "/mpub", query: options.query(topic)}
+	req := request{path: "/mpub", query: options.query(topic)}
 	req.query.Set("binary", "true")
 	req.body = binary.BigEndian.AppendUint32(nil, uint32(len(bodies)))
 	for _, body := range bodies {
@@ -111,7 +110,13 @@ func (c *Client) store(ctx context.Context, req request, headers map[string]stri
 			trace = nil
 		}
 	}
-	stored, err := c.send(ctx, call, req, headers, trace)
+	for _, given := range []map[string]string{headers, trace} {
+		for name, value := range given {
+			req.query.Set("header."+name, value)
+		}
+	}
+	var stored confirmation
+	err = call.ask(ctx, req, stored.read)
 	var refusal *Refused
 	if errors.As(err, &refusal) && call.mayBeStored {
 		detail := refusal.Detail + ", but an earlier attempt may have stored the message"
@@ -121,43 +126,13 @@ func (c *Client) store(ctx context.Context, req request, headers map[string]stri
 		return confirmation{}, err
 	}
 	if stored.headerCount < len(headers) {
-		c.support.forget()
-		detail := "the message is stored, but the node did not confirm its headers: upgrade all nodes"
+		detail := "the message is stored, but its headers may be lost: check the server and proxies"
 		return confirmation{}, &Unavailable{Code: "HEADERS_NOT_CONFIRMED", Detail: detail, MayBeStored: true}
 	}
 	if call.mayBeStored && stored.duplicates < 0 && c.warned.add(topic) {
 		c.cluster.log.Warn("a retried publish may be stored twice, unless the topic has a dedup_key", "topic", topic)
 	}
 	return stored, nil
-}
-
-// send adds the trace context only if the cluster certainly takes headers, because they could stop a forwarding node.
-func (c *Client) send(ctx context.Context, call *call, req request, own, trace map[string]string) (stored confirmation, err error) {
-	var found support
-	if len(own) > 0 {
-		if found, err = c.support.require(ctx, call); err != nil {
-			return stored, err
-		}
-	} else if len(trace) > 0 {
-		found = c.support.inquire(ctx, call)
-	}
-	if found != supported {
-		trace = nil
-	}
-	for _, headers := range []map[string]string{own, trace} {
-		for name, value := range headers {
-			req.query.Set("header."+name, value)
-		}
-	}
-	err = call.ask(ctx, req, stored.read)
-	var refusal *Refused
-	if len(own) == 0 && len(trace) > 0 && errors.As(err, &refusal) && refusal.Code == "UPGRADE_NOT_FINISHED" {
-		for name := range trace {
-			req.query.Del("header." + name)
-		}
-		err = call.ask(ctx, req, stored.read)
-	}
-	return stored, err
 }
 
 // hasRoomFor says whether a trace context fits beside the caller's headers, which take precedence.

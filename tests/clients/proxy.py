@@ -81,8 +81,6 @@ class Request(http.server.BaseHTTPRequestHandler):
                 self.end_headers()
                 self.wfile.write(answer.body)
 
-    do_GET = do_POST
-
     def forward(self):
         cluster = self.server.cluster
         with contextlib.closing(http.client.HTTPSConnection(self.server.node.https, context=cluster.tls)) as node:

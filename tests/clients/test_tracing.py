@@ -4,9 +4,8 @@ import unittest
 
 from harness.nodes import Node
 
-from cluster import BINARY, Cluster, new_folder, shared_cluster
+from cluster import BINARY, new_folder, shared_cluster
 from drivers import expect, play, shared_drivers
-from without_headers import headers_are_refused_and_the_rest_works
 
 
 class Tracing(unittest.TestCase):
@@ -92,14 +91,8 @@ class Tracing(unittest.TestCase):
 
         play(self, scene, is_traced=True)
 
-    def test_a_cluster_without_headers_gets_the_message_without_the_context(self):
-        cluster = Cluster(count=1, flags=["--hold-feature-level=14"])
-        self.addCleanup(cluster.close)
-        play(self, lambda driver: headers_are_refused_and_the_rest_works(driver, cluster), is_traced=True)
-
-    def test_the_context_does_not_stop_a_forwarding_node_in_front_of_a_cluster_without_headers(self):
-        cluster = Cluster(count=1, flags=["--hold-feature-level=14"])
-        self.addCleanup(cluster.close)
+    def test_the_context_passes_a_forwarding_node(self):
+        cluster = shared_cluster()
         host = Node(BINARY, new_folder(), "host")
         self.addCleanup(host.stop)
         credentials = [f"--forward-token-file={cluster.folder / 'shop.token'}", f"--tls-root-ca-file={cluster.ca_file}"]
@@ -112,5 +105,9 @@ class Tracing(unittest.TestCase):
             expect(shop.publish(topic, "a"), outcome="ok")
             expect(shop.publish_batch(topic, ["b", "c"]), outcome="ok")
             cluster.until_states(topic, *["waiting"] * 3)
+            sent = [span for span in driver.do("spans").spans if span["name"] == f"send {topic}"]
+            single, batch = (span["id"] for span in sent)
+            parents = [message["headers"]["traceparent"].split("-")[2] for message in cluster.unfinished(topic)]
+            self.assertEqual(parents, [single, batch, batch])
 
         play(self, scene, is_traced=True)

@@ -76,7 +76,7 @@ class Channel:
     def receive(self, count: int, is_stopping: Callable[[], bool]) -> Steps[list[Message]]:
         """Outlasts any outage, until the worker stops."""
         call = replace(self._call(math.inf), is_cancelled=is_stopping)
-        request = Request("POST", "/receive", self._poll_query(count), wait_s=POLL_S)
+        request = Request("/receive", self._poll_query(count), wait_s=POLL_S)
 
         def read(response: Response) -> list[Message]:
             return self._read_poll(json.loads(response.body), call.tried_at + POLL_S)
@@ -101,7 +101,7 @@ class Channel:
             return messages
 
         try:
-            return (yield from call.ask(Request("POST", "/receive", self._poll_query(count), body_of(items)), read))
+            return (yield from call.ask(Request("/receive", self._poll_query(count), body_of(items)), read))
         except Error:
             self.is_durable = False
         yield from self.settle(settlements)
@@ -185,7 +185,7 @@ class Channel:
                 log.warning("%s of message %s of %s found no lease", settlement.action, message.id, self.topic)
 
     def _post(self, items: Items, timeout_s: float) -> Steps[list[float]]:
-        request = Request("POST", "/settle", self._query, body_of(items))
+        request = Request("/settle", self._query, body_of(items))
         return self._call(timeout_s).ask(request, lambda response: self._read_grants(json.loads(response.body), items))
 
     def _read_grants(self, answer: Any, items: Items) -> list[float]:

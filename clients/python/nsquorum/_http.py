@@ -20,7 +20,6 @@ RESPONSE_BYTES_MAX = 256 << 20
 
 @dataclass
 class Request:
-    method: str
     path: str
     query: Mapping[str, str]
     body: bytes = b""
@@ -29,7 +28,7 @@ class Request:
 
     def encode(self, node: Node, headers: Mapping[str, str]) -> bytes:
         query = "&".join(f"{quote(name)}={quote(value)}" for name, value in self.query.items())
-        head = f"{self.method} {self.path}?{query} HTTP/1.1\r\nHost: {node.authority}\r\n"
+        head = f"POST {self.path}?{query} HTTP/1.1\r\nHost: {node.authority}\r\n"
         if node.token.text:
             head += f"Authorization: Bearer {node.token.text}\r\n"
         for name, value in headers.items():

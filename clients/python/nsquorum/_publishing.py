@@ -6,7 +6,6 @@ from dataclasses import dataclass, replace
 
 from . import _tracing
 from ._durations import Duration, milliseconds, seconds
-from ._header_support import HeaderSupport
 from ._http import Request, Response, Steps
 from ._outcomes import Published, PublishedBatch, Refused, Unavailable
 from ._retries import Call
@@ -37,7 +36,7 @@ def read_receipt(response: Response) -> Receipt:
     if "x-nsq-duplicates" in headers:
         duplicates = int(headers["x-nsq-duplicates"])
     return Receipt(
-        id=headers.get("x-nsq-id") or headers.get("x-nsq-message-id"),
+        id=headers.get("x-nsq-id"),
         duplicates=duplicates,
         header_count=int(headers.get("x-nsq-headers", 0)),
     )
@@ -78,7 +77,6 @@ def with_context(headers: dict[str, str], context: dict[str, str], message_count
 
 class Publisher:
     def __init__(self) -> None:
-        self._support = HeaderSupport()
         self._warned_topics: set[str] = set()
 
     def publish(
@@ -94,7 +92,7 @@ class Publisher:
         query = query_of(topic, dedup_key=dedup_key, order_key=order_key)
         if delay is not None:
             query["defer"] = str(milliseconds(seconds("delay", delay)))
-        request = Request("POST", "/pub", query, bytes_of(body))
+        request = Request("/pub", query, bytes_of(body))
         receipt = yield from self._store(call, request, checked_texts(headers or {}), None)
         return Published(id=receipt.id, is_duplicate=receipt.duplicates == 1)
 
@@ -112,7 +110,7 @@ class Publisher:
         if not parts:
             return PublishedBatch(duplicates=0)
         query = query_of(topic, binary="true", order_key=order_key)
-        request = Request("POST", "/mpub", query, len(parts).to_bytes(4, "big") + b"".join(parts))
+        request = Request("/mpub", query, len(parts).to_bytes(4, "big") + b"".join(parts))
         receipt = yield from self._store(call, request, checked_texts(headers or {}), len(parts))
         return PublishedBatch(duplicates=receipt.duplicates)
 
@@ -120,34 +118,20 @@ class Publisher:
         topic = request.query["topic"]
         with _tracing.sending(topic, call, batch_count) as context:
             traced = with_context(headers, context, batch_count or 1)
+            query = dict(request.query) | {f"header.{name}": value for name, value in traced.items()}
             try:
-                receipt = yield from self._send(call, request, headers, traced)
+                receipt = yield from call.ask(replace(request, query=query), read_receipt)
             except Refused as refusal:
                 if not call.may_be_stored:
                     raise
                 detail = f"{refusal.detail}, but an earlier attempt may have stored the message"
                 raise Unavailable(refusal.code, detail, may_be_stored=True) from None
             if receipt.header_count < len(headers):
-                self._support.forget()
-                detail = "the message is stored, but the node did not confirm its headers: upgrade all nodes"
+                detail = "the message is stored, but its headers may be lost: check the server and proxies"
                 raise Unavailable("HEADERS_NOT_CONFIRMED", detail, may_be_stored=True)
         if call.may_be_stored and receipt.duplicates is None:
             self._warn_once(topic)
         return receipt
-
-    def _send(self, call: Call, request: Request, own: dict[str, str], traced: dict[str, str]) -> Steps[Receipt]:
-        if own:
-            yield from self._support.require(call)
-        elif traced:
-            yield from self._support.inquire(call)
-        headers = traced if self._support.is_certain() else own
-        query = dict(request.query) | {f"header.{name}": value for name, value in headers.items()}
-        try:
-            return (yield from call.ask(replace(request, query=query), read_receipt))
-        except Refused as refusal:
-            if own or not headers or refusal.code != "UPGRADE_NOT_FINISHED":
-                raise
-        return (yield from call.ask(request, read_receipt))
 
     def _warn_once(self, topic: str) -> None:
         if topic not in self._warned_topics and len(self._warned_topics) < WARNED_TOPICS_MAX:

@@ -190,7 +190,7 @@ class Call:
         if isinstance(result, Failure):
             result.detail += f" (at {node.authority}{request.path})"
             self.cluster.note_failure(node, result)
-            self._note_failure(node, request, result, names)
+            self._note_failure(node, result, names)
         else:
             assert isinstance(response, Response)
             self.cluster.note_answer(request.query.get("topic"), node, response, is_retry)
@@ -203,8 +203,8 @@ class Call:
         if self.contact:
             self.contact.note_answer()
 
-    def _note_failure(self, node: Node, request: Request, failure: Failure, names: PollNames) -> None:
-        if failure.kind is Kind.UNKNOWN and request.method == "POST":
+    def _note_failure(self, node: Node, failure: Failure, names: PollNames) -> None:
+        if failure.kind is Kind.UNKNOWN:
             self.may_be_stored = True
             if self.polls:
                 self.polls.note_unanswered(names)

@@ -42,12 +42,6 @@ final class Call {
         return new Call(cluster, budget, caller, Time.now() + timeoutMs, Thread.currentThread()::isInterrupted);
     }
 
-    /** A call for a question on which this call does not depend. */
-    Call withHalfTheTime() {
-        long now = Time.now();
-        return new Call(cluster, budget, caller, now + (deadline - now) / 2, isCancelled);
-    }
-
     boolean mayBeStored() {
         return mayBeStored;
     }
@@ -69,15 +63,10 @@ final class Call {
         return ask(request, read, 1);
     }
 
-    <T> T askEachNodeOnce(Request request, Function<Response, T> read) throws Refused, Unavailable {
-        return ask(request, read, cluster.nodes().size());
-    }
-
     private <T> T ask(Request request, Function<Response, T> read, long attemptsMax) throws Refused, Unavailable {
         if (Time.now() >= deadline || isCancelled.getAsBoolean()) {
             throw new Unavailable("NO_ANSWER", "timed out or interrupted before the request was sent", mayBeStored);
         }
-        denying.clear();
         Node node = cluster.firstFor(request);
         long pauseMs = PAUSE_FIRST_MS;
         for (long attempts = 1; ; attempts++) {
@@ -96,7 +85,7 @@ final class Call {
                     case DENIED -> noteDenial(node, token, new Refused(failure.code, detail));
                     case NOT_STORED, UNKNOWN -> cluster.preferred().compareAndSet(node, cluster.after(node));
                 }
-                if (failure.kind == Failure.Kind.UNKNOWN && request.method().equals("POST")) {
+                if (failure.kind == Failure.Kind.UNKNOWN) {
                     mayBeStored = true;
                 }
                 if (attempts % FAILURES_PER_WARNING == 0) {

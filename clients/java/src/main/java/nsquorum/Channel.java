@@ -38,7 +38,7 @@ final class Channel {
 
     /** Outlasts any outage, until the worker stops. */
     List<Delivery> receive(int count, BooleanSupplier isStopping) throws Refused {
-        var request = new Request("POST", "/receive", receiveQuery(count), Map.of(), new byte[0], POLL_MS);
+        var request = new Request("/receive", receiveQuery(count), Map.of(), new byte[0], POLL_MS);
         var call = new Call(cluster, budget, contact, Time.NEVER, isStopping);
         try {
             return call.ask(request, response -> readDeliveries(response.json(), call, POLL_MS));

@@ -19,7 +19,6 @@ final class Publisher {
 
     private final Tracing tracing;
     private final Set<String> warnedTopics = ConcurrentHashMap.newKeySet();
-    private final HeaderSupport headerSupport = new HeaderSupport();
 
     Publisher(Tracing tracing) {
         this.tracing = tracing;
@@ -59,10 +58,10 @@ final class Publisher {
         String topic = request.query().get("topic");
         Tracing.Active span = tracing.sending(topic, batchSize);
         try {
-            Receipt receipt = send(call, request, headers, withContext(headers, span.headers(), batchSize.orElse(1)));
+            Map<String, String> traced = withContext(headers, span.headers(), batchSize.orElse(1));
+            Receipt receipt = call.ask(withHeaders(request, traced), Receipt::read);
             if (receipt.headerCount() < headers.size()) {
-                headerSupport.forget();
-                String detail = "the message is stored, but the node did not confirm its headers: upgrade all nodes";
+                String detail = "the message is stored, but its headers may be lost: check the server and proxies";
                 throw new Unavailable("HEADERS_NOT_CONFIRMED", detail, true);
             }
             if (call.mayBeStored() && receipt.duplicates().isEmpty()) {
@@ -80,23 +79,6 @@ final class Publisher {
             span.server(call.lastTried());
             span.end();
         }
-    }
-
-    private Receipt send(Call call, Request request, Map<String, String> own, Map<String, String> traced)
-            throws Refused, Unavailable {
-        if (!own.isEmpty()) {
-            headerSupport.require(call);
-        }
-        if (!traced.equals(own) && headerSupport.isConfirmed(call)) {
-            try {
-                return call.ask(withHeaders(request, traced), Receipt::read);
-            } catch (Refused refusal) {
-                if (!own.isEmpty() || !refusal.code().equals("UPGRADE_NOT_FINISHED")) {
-                    throw refusal;
-                }
-            }
-        }
-        return call.ask(withHeaders(request, own), Receipt::read);
     }
 
     private static Request withHeaders(Request request, Map<String, String> headers) {

@@ -18,7 +18,7 @@ record Receipt(Optional<String> id, OptionalInt duplicates, int headerCount) {
         if (headers.containsKey("x-nsq-duplicates")) {
             duplicates = OptionalInt.of(Integer.parseInt(headers.get("x-nsq-duplicates")));
         }
-        String id = headers.getOrDefault("x-nsq-id", headers.get("x-nsq-message-id"));
+        String id = headers.get("x-nsq-id");
         int headerCount = Integer.parseInt(headers.getOrDefault("x-nsq-headers", "0"));
         return new Receipt(Optional.ofNullable(id), duplicates, headerCount);
     }

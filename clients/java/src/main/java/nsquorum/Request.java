@@ -8,22 +8,15 @@ import java.util.Optional;
 import java.util.StringJoiner;
 
 /** {@code waitMs} is how long a healthy node may hold the request. */
-record Request(
-        String method,
-        String path,
-        Map<String, String> query,
-        Map<String, String> headers,
-        byte[] body,
-        long waitMs) {
-
+record Request(String path, Map<String, String> query, Map<String, String> headers, byte[] body, long waitMs) {
     static Request post(String path, Map<String, String> query, byte[] body) {
-        return new Request("POST", path, query, Map.of(), body, 0);
+        return new Request(path, query, Map.of(), body, 0);
     }
 
     Request withHeader(String name, String value) {
         Map<String, String> more = new HashMap<>(headers);
         more.put(name, value);
-        return new Request(method, path, query, more, body, waitMs);
+        return new Request(path, query, more, body, waitMs);
     }
 
     Optional<String> topic() {
