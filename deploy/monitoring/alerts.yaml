@@ -2,7 +2,7 @@
 # Forwarding nodes have a job of their own, whose name begins with "nsquorum-forwarding".
 # Every node reports nsquorum_problems for the whole cluster, so rules take the maximum and not the sum.
 # nsquorum_affected names a problem's topic, channel or host. The part of a rule with `unless` fires without those
-# labels: for a problem that has no subject, and for nodes of 0.4.0, which lack that metric.
+# labels, for a problem that has no subject.
 # If the targets have a label `host`, Prometheus renames a forwarding node's name to `exported_host`. A member's own
 # `host` must not get into these alerts.
 # After a change, make the copy for Kubernetes again: see the program prometheus-rule.

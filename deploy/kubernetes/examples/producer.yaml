@@ -32,7 +32,7 @@ spec:
         - --forward-keep=48h
         - --forward-drain=15s
         # To keep the way back, add this line when you change the image. Remove it to finish the upgrade.
-        # env: [{name: NSQUORUM_HOLD_FEATURE_LEVEL, value: "14"}]
+        # env: [{name: NSQUORUM_HOLD_FEATURE_LEVEL, value: "16"}]
         startupProbe: # a command, because the node listens only on 127.0.0.1; it succeeds without the cluster
           exec: {command: [nsquorum, topic, list]}
           periodSeconds: 1

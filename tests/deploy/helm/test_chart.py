@@ -43,7 +43,7 @@ class Refusals(unittest.TestCase):
             ("replicas", {"replicas": 0}),
             ("replicas", {"replicas": "three"}),
             ("replicas", {"replicas": None}),
-            ("holdFeatureLevel", {"holdFeatureLevel": "0.4.0"}),
+            ("holdFeatureLevel", {"holdFeatureLevel": "0.6.0"}),
             ("eraseWithin", {"eraseWithin": 24}),
             ("pinSettings", {"pinSettings": "true"}),
             ("unpin", {"unpin": "require-accounts"}),
@@ -96,8 +96,8 @@ class Safety(unittest.TestCase):
         self.assertEqual(node_pod({"replicas": 3}), node_pod({"replicas": 5}))
 
     def test_a_hold_adds_only_a_variable(self):
-        pod = node_pod({"holdFeatureLevel": 14})
-        pod["spec"]["containers"][0]["env"].remove({"name": "NSQUORUM_HOLD_FEATURE_LEVEL", "value": "14"})
+        pod = node_pod({"holdFeatureLevel": 16})
+        pod["spec"]["containers"][0]["env"].remove({"name": "NSQUORUM_HOLD_FEATURE_LEVEL", "value": "16"})
         self.assertEqual(node_pod({"holdFeatureLevel": 0}), pod)
 
     def test_a_drain_adds_its_variable_and_lengthens_the_stop(self):
@@ -114,11 +114,9 @@ class Safety(unittest.TestCase):
     def test_the_stop_hook_needs_neither_dns_nor_a_client_certificate(self):
         tls = {"tls": {"enabled": True, "required": True}}
         plain_check = {"name": "NSQUORUM_PLAIN_NODE_CHECK", "value": "true"}
-        name = f"localhost.nsquorum-headless.{NAMESPACE}.svc"
         pod = node_pod(PRODUCTION | tls)["spec"]
         servers = [word for word in stop_hook(pod) if word.startswith("--server")]
-        self.assertEqual(["--server=127.0.0.1:4151", f"--server={name}:4151"], servers)
-        self.assertEqual([{"ip": "127.0.0.1", "hostnames": [name]}], pod["hostAliases"])
+        self.assertEqual(["--server=127.0.0.1:4151"], servers)
         self.assertIn(plain_check, pod["containers"][0]["env"])
         self.assertNotIn(plain_check, node_pod(tls)["spec"]["containers"][0]["env"])
 

@@ -15,7 +15,6 @@ from rendering import (
     merged,
     mounted_claims,
     pod_specs,
-    stop_hook,
     template,
     variable_sources,
 )
@@ -34,7 +33,7 @@ COMPONENTS = {
     "accounts": {"accounts": {"enabled": True}},
     "encryption": {"encryption": {"enabled": True}},
     "other-secret": {"secret": {"acceptOther": True}},
-    "hold-feature-level": {"holdFeatureLevel": 14},
+    "hold-feature-level": {"holdFeatureLevel": 16},
 }
 BASES = {"one": {"replicas": 1}, "three": {}}
 RESTORED_CLAIM = "PersistentVolumeClaim/data-2-nsquorum-0"
@@ -58,10 +57,6 @@ def without_helm_details(objects):
         del job["metadata"]["annotations"]
     if deployment := objects.get("Deployment/nsquorum-backup"):
         del deployment["spec"]["template"]["metadata"]["annotations"]
-    # The stop hook's second address, for the image of 0.4.0. Kustomize cannot put the namespace into it.
-    for pod in pod_specs(objects):
-        for alias in pod.pop("hostAliases", []):
-            stop_hook(pod).remove(f"--server={alias['hostnames'][0]}:4151")
     # Each release has its own guard. Kustomize has one for all namespaces.
     guard = "nsquorum-scale-guard"
     if policy := objects.pop(f"ValidatingAdmissionPolicy/{guard}-{NAMESPACE}", None):

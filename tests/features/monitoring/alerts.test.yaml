@@ -758,14 +758,14 @@ tests:
         exp_samples:
           - {labels: '{job="nsquorum",severity="ticket"}', value: 1}
 
-  - name: a named subject hides neither another code nor the problem of a node of 0.4.0
+  - name: a named subject hides neither another code nor another node's problem without a subject
     interval: 1m
     input_series:
       - series: 'nsquorum_affected{job="nsquorum",instance="a",code="producer_refused",topic="t"}'
         values: '1x5'
       - series: 'nsquorum_problems{job="nsquorum",instance="a",code="refuses_publishes",severity="degraded"}'
         values: '1x2 stale'
-      - series: 'nsquorum_problems{job="nsquorum",instance="old",code="producer_refused",severity="warning"}'
+      - series: 'nsquorum_problems{job="nsquorum",instance="b",code="producer_refused",severity="warning"}'
         values: '_x3 1x2'
     promql_expr_test:
       - expr: sum without (alertname, alertstate) (ALERTS{alertname="NsquorumProducerRefused",alertstate="firing"})

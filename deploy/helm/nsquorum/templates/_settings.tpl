@@ -21,7 +21,6 @@ CLUSTER_SEEDS:
 {{- end }}
 
 {{- with .Values.holdFeatureLevel }}
-# 0.4.0 ignores the variable, but would refuse the flag.
 NSQUORUM_HOLD_FEATURE_LEVEL: {value: "{{ int . }}"}
 {{- end }}
 

@@ -1,13 +1,11 @@
 {{- define "nsquorum.nodePod" -}}
 {{- /*
 Kubernetes stops a container as soon as its hook ends, even with an error. So the stop hook asks 127.0.0.1, which needs
-no DNS. 0.4.0 can send the hook on to HTTPS, which needs a name that the certificate's wildcard covers. Kubernetes
-expands no variables in a hook, so that name is a host alias of 127.0.0.1.
+no DNS. The node answers it on the plain port even if it requires TLS: see _settings.tpl.
 
 A pod that a pin refuses keeps its port open, so the liveness probe leaves it voting. It answers the hook as a starting
 node, which ends the hook without a wait.
 */ -}}
-{{- $certifiedLocalhost := printf "localhost.nsquorum-headless.%s.svc" .Release.Namespace -}}
 metadata:
   labels: {app.kubernetes.io/name: nsquorum}
   {{- with .Values.podAnnotations }}
@@ -20,9 +18,6 @@ spec:
   {{- end }}
   {{- with add (.Values.nodes).stopWaitSeconds (.Values.nodes).consumerDrainSeconds }}
   terminationGracePeriodSeconds: {{ add . 30 }}
-  {{- end }}
-  {{- if and (.Values.nodes).stopWaitSeconds .Values.tls.enabled }}
-  hostAliases: [{ip: 127.0.0.1, hostnames: [{{ $certifiedLocalhost }}]}]
   {{- end }}
   # A machine that dies takes one node along, not two.
   {{- include "nsquorum.awayFromNodes" . | nindent 2 }}
@@ -80,9 +75,6 @@ spec:
           - check
           - --wait={{ int . }}s
           - --server=127.0.0.1:4151
-          {{- if $.Values.tls.enabled }}
-          - --server={{ $certifiedLocalhost }}:4151 # with https://, the first address would not get the token
-          {{- end }}
       {{- else }}
       preStop: {sleep: {seconds: 3}} # until Services no longer send clients here
       {{- end }}
