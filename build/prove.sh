@@ -33,10 +33,11 @@ stock_nsqd() (
     echo "$stock_bin/nsqd"
 )
 
-# release_program FOLDER: the program of a release in tests/releases, built once, beside the other builds.
-release_program() (
+previous_commit() { cat "$(printf '%s\n' tests/releases/format-* | sort -V | tail -n1)/commit"; }
+# The path of the previous release's program, built once, beside the other builds.
+previous_release() (
     set -e
-    before="$(cat "$1/commit")"
+    before="$(previous_commit)"
     program="$CARGO_TARGET_DIR/releases/$before/nsquorum"
     if [ ! -x "$program" ]; then
         tree="$(mktemp -d)"
@@ -49,7 +50,6 @@ release_program() (
     fi
     echo "$program"
 )
-previous_release() { release_program "$(printf '%s\n' tests/releases/format-* | sort -V | tail -n1)"; }
 # with_optimised_program COMMAND...: built like the programs of releases, so that their speeds can be compared.
 with_optimised_program() {
     local target=$CARGO_TARGET_DIR/optimised
@@ -59,11 +59,6 @@ with_optimised_program() {
 # with_previous_release COMMAND...
 with_previous_release() {
     other=${NSQUORUM_OTHER_BINARY:-$(previous_release)} && NSQUORUM_OTHER_BINARY=$other "$@"
-}
-# with_level_14 COMMAND...: 0.4.0 is the last release without headers, and the oldest to which a hold leads back.
-with_level_14() {
-    local release=$PWD/tests/releases/format-3-level-14
-    other=$(release_program "$release") && NSQUORUM_OTHER_RELEASE=$release NSQUORUM_OTHER_BINARY=$other "$@"
 }
 
 # Where a line's log and result are: the name says what it ran on.
@@ -115,17 +110,19 @@ line_helm() { tests/kubernetes/run --chart; }
 line_kubernetes_production() { # also upgrades the last release's chart and manifests
     with_previous_release tests/kubernetes/run --production
 }
-line_kubernetes_rollback() {
-    with_previous_release tests/kubernetes/run --rollback
-    with_level_14 tests/kubernetes/run --rollback
-}
+line_kubernetes_rollback() { with_previous_release tests/kubernetes/run --rollback; }
 line_fuzz() { build/fuzz.sh --runs 10000000; }
 line_invoices() { examples/invoices/run --count 5000; }
 line_ledger() { examples/ledger/tests/run --count 200000; }
 line_libraries() {
     tests/run tests/clients prove_manual
-    with_previous_release tests/run tests/clients prove_old_release.WithHeaders
-    with_level_14 tests/run tests/clients prove_old_release.WithoutHeaders
+    with_previous_release tests/run tests/clients prove_old_release
+    # The previous release's libraries, in that release's own scenes, against this program.
+    tree="$(mktemp -d "$work/libraries-XXXXXX")"
+    trap 'rm -rf "$tree"' EXIT
+    git archive "$(previous_commit)" | tar --extract --directory "$tree"
+    "$tree/tests/run" "$tree/tests/clients" test_publishing test_working test_leases test_rounds test_leaders \
+        test_tracing.Tracing.test_one_trace_leads_through_a_failed_attempt_and_a_redrive
 }
 line_libraries_workers() { tests/run tests/clients prove_workers; }
 line_libraries_python() { tests/run tests/clients prove_python_frameworks; }
@@ -194,23 +191,11 @@ line_leader_kills() { NSQUORUM_LEADER_KILLS=100 cluster_test leader_death killed
 line_leader_pauses() { NSQUORUM_LEADER_PAUSES=20 cluster_test leader_death paused; }
 line_rolling_restarts() { NSQUORUM_ROLLING_RESTARTS=20 cluster_test rolling; }
 line_upgrade() { # two releases in one cluster
-    # The assignments are commands of their own, so that a failed build fails the line. Forwarding and the key of
-    # receipts begin at feature level 13, and a host's copies at 14, so their tests need a release below that level.
-    previous=$(previous_release) && level_12=$(release_program tests/releases/format-3) &&
-        level_13=$(release_program tests/releases/format-3-level-13) &&
-        NSQUORUM_OTHER_BINARY=$previous cluster_test upgrade &&
-        NSQUORUM_OTHER_BINARY=$previous tests/run tests/features/teams prove_upgrade &&
-        NSQUORUM_OTHER_BINARY=$previous tests/run tests/features/forwarding prove_releases.Resends &&
-        with_level_14 cluster_test upgrade &&
-        with_level_14 tests/run tests/features/forwarding prove_releases.Resends &&
-        NSQUORUM_OTHER_BINARY=$level_13 tests/run tests/features/forwarding prove_releases.Releases &&
-        NSQUORUM_OTHER_BINARY=$level_12 tests/run tests/features/teams prove_upgrade &&
-        NSQUORUM_OTHER_BINARY=$level_12 tests/run tests/features/forwarding prove_upgrade
+    with_previous_release cluster_test upgrade
+    with_previous_release tests/run tests/features/teams prove_upgrade
+    with_previous_release tests/run tests/features/forwarding prove_releases
 }
-line_way_back() {
-    with_previous_release tests/run tests/features/forwarding prove_way_back
-    with_level_14 tests/run tests/features/forwarding prove_way_back
-}
+line_way_back() { with_previous_release tests/run tests/features/forwarding prove_way_back; }
 line_previous_suites() { tests/releases/previous-suites; }
 line_slips() { tests/run tests/features/teams prove_slips; }
 line_erasing() { tests/run tests/features/erasing/prove.py; }

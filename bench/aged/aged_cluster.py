@@ -23,7 +23,7 @@ from systems import cores_of_a_node, output
 
 ADDRESS_KINDS = ["http", "https", "lookup-tcp", "lookup-http"]
 # The last release opens a store of this feature level.
-HELD_LEVEL = 15
+HELD_LEVEL = 16
 WAIT_SECONDS_MAX = 3600
 
 
@@ -153,7 +153,7 @@ def make_store(kept: Path, program: str, age: Age) -> None:
     # Below the ports that `free_addresses` gives.
     peers = [f"127.0.0.1:{port}" for port in random.sample(range(9000, 10000), 3)]
     (kept / "peers").write_text(" ".join(peers))
-    # The held level does not know `fair`.
+    # The figures in the manual are of topics without `fair`.
     (kept / "topics.toml").write_text(topic_settings(age.topics, without=("fair",)))
     with Cluster(kept / "founding") as cluster:
         aged = AgedCluster(cluster, program, kept)

@@ -2,12 +2,10 @@
 
 import json
 import shutil
-import time
 
-from fixture import ENVIRONMENT, HOLD, KEEP, until_equal
+from fixture import ENVIRONMENT, KEEP, until_equal
 from harness.http_client import answers, call
 from harness.waiting import wait_for
-
 from scene import DEADLINE_S, ERASE, Scene, create, overdue, restart_overdue, settle
 
 
@@ -35,17 +33,6 @@ class Topics(Scene):
         node.serve(ERASE)
         self.until_overdue(node, "of invoices: unfinished messages keep older log: they exceed 256 MiB")
         node.ask("channel", "empty", "invoices", "billing", "--yes")
-        self.until_erased(node)
-
-    def test_kept_messages_from_before_the_upgrade(self):
-        node = self.site.cluster(HOLD)
-        self.pay(node, "keep=40s")
-        time.sleep(30)
-        self.publish(node, "invoices", "kept")
-        settle(node, "invoices")
-        wait_for("the first messages to expire", lambda: len(node.rows("peek", "invoices")) == 2, pause_s=1)
-        restart_overdue(node)
-        self.until_overdue(node, "of invoices: expired messages share a part of the log")
         self.until_erased(node)
 
 

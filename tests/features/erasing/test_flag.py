@@ -1,9 +1,8 @@
 """What --erase-within refuses and shows."""
 
-from fixture import HOLD, nsquorum, until_equal
+from fixture import nsquorum, until_equal
 from harness.http_client import get_json
-
-from scene import ERASE, Scene, create
+from scene import Scene, create
 
 DAY_S = 24 * 3600
 
@@ -26,10 +25,3 @@ class Flag(Scene):
         self.assertEqual(seconds("invoices", "given_up_erased_within_seconds"), 22.75 * DAY_S)
         shown = node.ask("topic", "show", "invoices").stdout
         self.assertRegex(shown, "erased within +16 days once finished, 23 days once given up")
-
-    def test_under_a_held_feature_level_it_says_that_it_waits_and_promises_nothing(self):
-        node = self.site.cluster(ERASE, HOLD)
-        create(node, "invoices")
-        self.until_overdue(node, "erasing waits until all nodes are upgraded, and none has --hold-feature-level")
-        self.assertNotIn("erased within", node.ask("topic", "show", "invoices").stdout)
-        self.assertFalse((node.data / "erased.json").exists())

@@ -33,7 +33,6 @@ FLAGS = [
     "--disk-refuse-all-below=32MiB",
 ]
 ONE_DISK = "means one disk until the cluster has the message"
-HOLD = "--hold-feature-level=14"
 KEEP = "--forward-keep=48h"
 CERT, KEY = CERTIFICATE_FOLDER / "cert.pem", CERTIFICATE_FOLDER / "key.pem"
 

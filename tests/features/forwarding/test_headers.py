@@ -4,9 +4,7 @@ import json
 import secrets
 import unittest
 
-from harness.waiting import wait_for
-
-from fixture import HOLD, KEEP, Site, invoice, until_equal
+from fixture import KEEP, Site, invoice, until_equal
 
 ODD = "ü\x1b[2J\n<b>&"
 
@@ -18,18 +16,14 @@ class Headers(unittest.TestCase):
     def headers_at(self, node):
         return [message.get("headers") for message in node.messages("invoices")]
 
-    def test_they_wait_for_the_level_and_outlast_a_restore(self):
-        cluster = self.site.cluster(HOLD)
+    def test_they_are_forwarded_and_outlast_a_restore(self):
+        cluster = self.site.cluster()
         cluster.create("invoices", "dedup_key=json:/number")
         host = self.site.host(f"http://{cluster.http}", KEEP)
         host.ask("pub", "invoices", invoice(1))
         host.ask("pub", "invoices", invoice(2), f"--header=Note={ODD}")
         host.ask("pub", "invoices", invoice(2), "--header=note=retry")
         host.ask("pub", "invoices", invoice(3))
-        wait_for("the cause", lambda: "headers need feature level 15" in host.process.text())
-        self.assertEqual(self.headers_at(cluster), [None])
-        cluster.kill()
-        cluster.serve()
         host.until_forwarded("invoices")
         cluster.ask("backup", f"--to={self.site.folder / 'vault'}")
         host.ask("pub", "invoices", invoice(4), "--header=late=")

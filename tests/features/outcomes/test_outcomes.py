@@ -33,7 +33,6 @@ class Outcomes(unittest.TestCase):
         self.addCleanup(stop_all)
         self.ask("topic", "create", "invoices")
         self.ask("channel", "create", "invoices", "billing")
-        wait_for("the newest feature level", lambda: self.command("dead", "list", *GIVEN_UP).returncode == 0)
 
     def command(self, *arguments, node=0):
         line = [BINARY, *arguments, f"--server={self.nodes[node].http}"]

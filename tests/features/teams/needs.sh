@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Accounts, the topics file, changing secrets, encryption and the log, on real nodes. NSQUORUM_OTHER_BINARY may name an
-# earlier release, which then founds the plain cluster that becomes an encrypted one, and that of prove_upgrade.
+# Accounts, the topics file, changing secrets, encryption and the log, on real nodes. NSQUORUM_OTHER_BINARY may name the
+# previous release, which then founds the plain cluster that becomes an encrypted one, and that of prove_upgrade.
 use_nsquorum
 require_tools node go
 python_client tests/nsq/interop/python/requirements.txt

@@ -1,6 +1,6 @@
 """Receipts of HTTP workers count across an upgrade.
 
-`./dev prove upgrade` builds the earlier release and runs this file. Its name keeps it out of unittest's discovery.
+`./dev prove upgrade` builds the previous release and runs this file. Its name keeps it out of unittest's discovery.
 """
 
 import base64
@@ -12,7 +12,7 @@ import threading
 from harness.waiting import until
 
 from fixture import ACCOUNTS, BINARY, NODES
-from test_receipts import TOPICS, ReceiptsTest, signed_with_id
+from test_receipts import TOPICS, ReceiptsTest
 
 ITEMS_MAX = 100
 
@@ -94,21 +94,15 @@ class Upgrade(ReceiptsTest):
             self.assert_all_count_at_every_node("invoices", self.held)
             self.assert_all_count_at_every_node("orders", traffic.receipts[::10])
 
-    def signs_with_the_id(self, node):
-        receipt = self.take_receipt(node)
-        self.assertEqual(self.finish("invoices", [receipt], (node + 1) % len(NODES)), ["done"])
-        return receipt == signed_with_id(receipt, self.cluster_id())
-
     def test_no_receipt_is_lost_while_a_cluster_is_upgraded_and_its_secret_is_changed(self):
         earlier = os.environ["NSQUORUM_OTHER_BINARY"]
-        self.assertNotEqual(earlier, BINARY, "NSQUORUM_OTHER_BINARY must name an earlier release")
+        self.assertNotEqual(earlier, BINARY, "NSQUORUM_OTHER_BINARY must name the previous release")
         self.start_cluster(ACCOUNTS, binary=earlier)
         self.write("topics.toml", TOPICS)
         self.ask("apply topics.toml", binary=earlier)
         self.held = []
         with Traffic(self) as traffic:
             self.roll(traffic, ACCOUNTS, "secret")
-            until(lambda: not any(self.signs_with_the_id(node) for node in NODES), "all nodes sign with the key")
             self.roll(traffic, f"{ACCOUNTS} --cluster-other-secret-file new-secret", "secret")
             self.roll(traffic, f"{ACCOUNTS} --cluster-other-secret-file secret", "new-secret")
             self.roll(traffic, ACCOUNTS, "new-secret")

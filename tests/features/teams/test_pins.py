@@ -148,7 +148,7 @@ class Losses(StatusTest):
         self.ask("topic dismiss-loss invoices", code=1)
 
     def test_the_removal_of_the_last_holder_of_the_level_is_announced(self):
-        self.start_cluster(TOKENS, own=("", "", "--hold-feature-level 15"))
+        self.start_cluster(TOKENS, own=("", "", "--hold-feature-level 16"))
         holder = self.status(2)["asked"]["node"]
         other = self.status(1)["asked"]["node"]
         self.assertNotIn("way back", self.ask(f"node remove {other} --dry-run").stdout)

@@ -30,7 +30,7 @@ def crc32c(data):
 
 
 def signed_with_id(receipt, cluster_id):
-    """The receipt for the same delivery of invoices/work, as releases below feature level 13 sign it."""
+    """The receipt for the same delivery of invoices/work, signed with the cluster's id instead of its key."""
     numbers = base64.urlsafe_b64decode(receipt)[:NUMBERS_BYTES]
     signed = numbers + hashlib.sha256(bytes.fromhex(cluster_id) + numbers).digest()[:SIGNATURE_BYTES]
     return base64.urlsafe_b64encode(signed + struct.pack("<I", crc32c(signed + b"invoices/work"))).decode()

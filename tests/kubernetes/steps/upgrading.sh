@@ -9,7 +9,6 @@ image_of_chart() { echo "registry.example/nsquorum:$(sed -n 's/^appVersion: //p'
 step_previous_release() {
     local release i
     release=$(printf '%s\n' "$here"/../releases/format-* | sort -V | tail -n 1)
-    release=${NSQUORUM_OTHER_RELEASE:-$release}
     rm -rf "$previous"
     mkdir -p "$previous"
     git -C "$here/../.." archive "$(cat "$release/commit"):deploy" | tar --extract --directory "$previous"
