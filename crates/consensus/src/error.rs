@@ -23,14 +23,6 @@ pub enum ConsensusError {
     /// Nobody leads, or no majority answers; a retry may help.
     #[error("no leader with a majority")]
     NoLeader,
-    /// Some node runs a release that could not apply this. It is possible when all are upgraded.
-    #[error("this needs feature level {needed}, and the cluster has {cluster}: upgrade all nodes first")]
-    OldNodes {
-        /// What the command needs.
-        needed: FeatureLevel,
-        /// What all nodes know.
-        cluster: FeatureLevel,
-    },
     /// Leaders write what this release cannot apply.
     #[error(
         "this release knows feature level {own}, and the cluster uses {cluster}: start the later release again that \

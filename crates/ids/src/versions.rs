@@ -30,6 +30,10 @@ pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 2..=13;
 
 /// What each level adds to [`FeatureLevel::FIRST`].
 impl FeatureLevel {
+    /// The level of the previous release, and the lowest at which a cluster serves.
+    pub const PREVIOUS: Self = Self::new(16);
+    /// The highest level that this release can apply.
+    pub const CURRENT: Self = Self::new(16);
     /// The metadata command `announce_topic_limit`.
     pub const TOPIC_LIMIT: Self = Self::new(2);
     /// The event `Retain`: unfinished messages are written into a topic's log again.

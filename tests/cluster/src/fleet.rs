@@ -56,14 +56,27 @@ impl Fleet {
         disk: impl Fn() -> Result<Disk>,
         flags: &[&str],
     ) -> Result<Self> {
+        let mut fleet = Self::of_founders(program, places, disk, flags)?;
+        fleet.start_all()?;
+        fleet.until_serving().await?;
+        Ok(fleet)
+    }
+
+    /// Nodes that found a cluster together when they are started.
+    ///
+    /// # Errors
+    /// If their disks cannot be made.
+    pub fn of_founders(
+        program: &Path,
+        places: Vec<Place>,
+        disk: impl Fn() -> Result<Disk>,
+        flags: &[&str],
+    ) -> Result<Self> {
         let peers: Vec<String> = places.iter().map(Place::peer).collect();
         let (seeds, count) = (peers.join(","), peers.len().to_string());
         let founding = ["--cluster-seeds", &seeds, "--cluster-expect", &count];
         let flags = [founding.as_slice(), flags].concat();
-        let mut fleet = Self::prepare(program, places, disk, &flags)?;
-        fleet.start_all()?;
-        fleet.until_serving().await?;
-        Ok(fleet)
+        Self::prepare(program, places, disk, &flags)
     }
 
     /// A node alone, which serves when this returns, and others that ask to join it when they are started.

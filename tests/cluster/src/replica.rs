@@ -61,6 +61,7 @@ pub struct Replica {
     disk: Disk,
     log: PathBuf,
     argv: Vec<String>,
+    held_level: Option<u16>,
     may_exit: bool,
 }
 
@@ -93,6 +94,7 @@ impl Replica {
             disk,
             log,
             argv,
+            held_level: None,
             may_exit: false,
         })
     }
@@ -133,6 +135,11 @@ impl Replica {
             .extend(["--cluster-seeds", &self.place.peer(), "--cluster-expect", "1"].map(str::to_owned));
     }
 
+    /// Its `--hold-feature-level` from its next start on.
+    pub const fn hold_feature_level(&mut self, level: Option<u16>) {
+        self.held_level = level;
+    }
+
     /// What its directory is on.
     #[must_use]
     pub fn disk(&self) -> &Disk {
@@ -149,6 +156,7 @@ impl Replica {
         }
         let mut command = Command::new(&self.argv[0]);
         command.args(&self.argv[1..]).stdout(Stdio::null());
+        command.args(self.held_level.map(|level| format!("--hold-feature-level={level}")));
         let name = format!("the node at {}", self.place.http());
         let process = Process::start(&name, &mut command, &self.log)?;
         if self.may_exit {

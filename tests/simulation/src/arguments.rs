@@ -55,9 +55,6 @@ pub(crate) struct Arguments {
     /// After the random faults one node stays sick, and the others must serve. Without a value the seed chooses how.
     #[arg(long, value_name = "KIND", conflicts_with_all = ["joining", "moving", "racing", "restoring"])]
     pub(crate) sick: Option<Option<sickness::Kind>>,
-    /// Nodes announce the feature level before verdicts, at which most runs with --sick must fail.
-    #[arg(long, requires = "sick")]
-    pub(crate) without_verdicts: bool,
     /// Hosts keep copies, while their cluster and its topic are restored and recovered again and again.
     #[arg(long, conflicts_with_all = ["joining", "moving", "racing", "restoring", "sick"])]
     pub(crate) resending: bool,
@@ -112,7 +109,6 @@ impl Arguments {
             line.push("--restoring".to_owned());
         } else if let Some(kind) = self.sick {
             line.push(kind.map_or_else(|| "--sick".to_owned(), |kind| format!("--sick={kind}")));
-            line.extend(self.without_verdicts.then(|| "--without-verdicts".to_owned()));
         } else {
             line.push(format!("--joining={}", self.joining));
         }

@@ -87,7 +87,6 @@ fn main() -> ExitCode {
         sick: arguments
             .sick
             .map(|kind| kind.unwrap_or_else(|| faults::sickness::Kind::of_seed(arguments.seed))),
-        without_verdicts: arguments.without_verdicts,
         length: Duration::from_secs(arguments.seconds),
         faults: arguments.faults.map(|faults| faults.into_iter().flatten().collect()),
     };

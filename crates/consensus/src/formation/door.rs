@@ -81,6 +81,10 @@ impl Doorkeeper for ClusterDoor {
             former,
             guards,
         } = newcomer;
+        if !self.metadata.borrow().may_serve() {
+            let reason = "the cluster waits for some of its members; its nodes' logs name them".to_owned();
+            return Box::pin(std::future::ready(Err(reason)));
+        }
         // If the newcomer holds a lower level than the cluster has, it keeps the cluster at the present one.
         let reached = self.metadata.borrow().feature_level();
         if level < reached {
@@ -129,10 +133,6 @@ impl Doorkeeper for ClusterDoor {
                     // gone by the time that the cluster decides, and the other one back.
                     replaces: None,
                 };
-                let (needed, cluster) = (command.feature_level(), metadata.borrow().feature_level());
-                if cluster < needed {
-                    return Err("some node of the cluster runs an older release: upgrade all of them first".to_owned());
-                }
                 commands.submit(command).await.map_err(|error| error.to_string())?;
             }
             let metadata = metadata.borrow();

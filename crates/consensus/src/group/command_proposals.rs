@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_ids::{FeatureLevel, LogIndex, NodeIncarnation};
-use tokio::sync::{mpsc, oneshot, watch};
+use nsquorum_ids::{LogIndex, NodeIncarnation};
+use tokio::sync::{mpsc, oneshot};
 
 use super::RunningGroup;
 use crate::error::{ConsensusError, Refusal};
-use crate::metadata::{MetadataBatch, MetadataState, PendingCommand};
+use crate::metadata::{MetadataBatch, PendingCommand};
 
 /// Metadata commands in one entry.
 const COMMANDS_PER_ENTRY_MAX: usize = 256;
@@ -19,14 +19,12 @@ const PROPOSAL_MAX: Duration = Duration::from_millis(900);
 pub(crate) async fn propose_commands(
     group: Arc<RunningGroup>,
     me: NodeIncarnation,
-    metadata: watch::Receiver<Arc<MetadataState>>,
     mut waiting: mpsc::Receiver<PendingCommand>,
 ) {
     let mut gathered = Vec::new();
     while waiting.recv_many(&mut gathered, COMMANDS_PER_ENTRY_MAX).await > 0 {
         // Leave out commands whose callers have given up. They may ask again.
         gathered.retain(|pending: &PendingCommand| !pending.answer.is_closed());
-        refuse_unknown(&mut gathered, metadata.borrow().feature_level());
         let (commands, answers): (Vec<_>, Vec<_>) = gathered
             .drain(..)
             .map(|pending| (pending.command, pending.answer))
@@ -35,9 +33,7 @@ pub(crate) async fn propose_commands(
             continue;
         }
         let mut batch = MetadataBatch::new(commands);
-        if metadata.borrow().feature_level() >= FeatureLevel::HEALTH {
-            batch.leader = Some(me.get());
-        }
+        batch.leader = Some(me.get());
         // openraft does not answer on a leader that was cut off. The outcome is unknown then, and the commands are sent
         // again.
         let result = tokio::time::timeout(PROPOSAL_MAX, propose_batch(&group, batch))
@@ -47,16 +43,6 @@ pub(crate) async fn propose_commands(
             // The receiver may be gone; ignore the error.
             drop(answer.send(result.clone()));
         }
-    }
-}
-
-/// Answers the commands that some node could not apply, and leaves the others.
-fn refuse_unknown(gathered: &mut Vec<PendingCommand>, cluster: FeatureLevel) {
-    let unknown = gathered.extract_if(.., |pending| pending.command.feature_level() > cluster);
-    for PendingCommand { command, answer } in unknown {
-        let needed = command.feature_level();
-        // Whoever asked may have given up.
-        drop(answer.send(Err(ConsensusError::OldNodes { needed, cluster })));
     }
 }
 
@@ -75,22 +61,4 @@ async fn propose_batch(group: &RunningGroup, batch: MetadataBatch) -> Result<Log
             Refusal::LeaseExpired | Refusal::NotLeader => ConsensusError::NoLeader,
             Refusal::Stopped => ConsensusError::Stopped,
         })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::metadata::MetadataCommand;
-
-    #[test]
-    fn what_a_node_could_not_apply_is_not_proposed() {
-        let (pending, mut outcome) = PendingCommand::new(MetadataCommand::Barrier);
-        let mut gathered = vec![pending];
-        refuse_unknown(&mut gathered, FeatureLevel::FIRST);
-        assert_eq!(gathered.len(), 1);
-        // No cluster has this level; no command needs a later one than the first yet.
-        refuse_unknown(&mut gathered, FeatureLevel::new(0));
-        assert!(gathered.is_empty());
-        assert!(matches!(outcome.try_recv(), Ok(Err(ConsensusError::OldNodes { .. }))));
-    }
 }

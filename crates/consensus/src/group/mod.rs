@@ -16,6 +16,7 @@ mod leading;
 mod proposing;
 mod purging;
 mod running;
+pub(crate) mod serving_level;
 mod supervisor;
 pub(crate) mod topic_groups;
 mod topic_log;

@@ -9,6 +9,7 @@ use nsquorum_protocol::TopicName;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
+use super::serving_level::wait_for_serving_level;
 use super::{GroupContext, RunningGroup, TopicGroup, TopicHost, lost_topic, open_topic, topic_elsewhere};
 use crate::elections::hand_over::hand_over_all;
 use crate::error::ConsensusError;
@@ -101,7 +102,15 @@ impl TopicGroups {
         }
     }
 
-    pub(crate) async fn run(mut self, mut stop: watch::Receiver<bool>, stopped: watch::Sender<bool>) {
+    pub(crate) async fn run(mut self, stop: watch::Receiver<bool>, stopped: watch::Sender<bool>) {
+        if wait_for_serving_level(self.metadata.clone(), stop.clone()).await {
+            self.follow_until(stop).await;
+        }
+        self.stop_all().await;
+        stopped.send_replace(true);
+    }
+
+    async fn follow_until(&mut self, mut stop: watch::Receiver<bool>) {
         let metadata = self.commands.clone().until_applied(MetadataCommand::Barrier);
         tokio::select! {
             () = signalled(&mut stop) => {}
@@ -135,6 +144,9 @@ impl TopicGroups {
             }
             self.open_next();
         }
+    }
+
+    async fn stop_all(mut self) {
         self.opening.shutdown().await;
         // While heartbeats go on, so that nobody campaigns against a leader that is just handing over.
         hand_over_all(&self.context.registry, &self.context.quorum, &self.context.health).await;
@@ -146,7 +158,6 @@ impl TopicGroups {
             }
         }
         self.metadata_group.stop().await;
-        stopped.send_replace(true);
     }
 
     async fn follow_metadata(&mut self) {

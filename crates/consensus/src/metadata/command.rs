@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU8;
 
 use bytes::{BufMut, BytesMut};
-use nsquorum_ids::{ClusterId, FeatureLevel};
+use nsquorum_ids::ClusterId;
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::{ENTRY_HEADER_BYTES, EntryKind};
 use serde::{Deserialize, Serialize};
@@ -182,7 +182,7 @@ pub(crate) struct UploadedTopic {
     pub(crate) gets_new_ids: bool,
     /// The number of replicas, if an operator had set one for this topic.
     pub(crate) replicas: Option<NonZeroU8>,
-    /// If hosts should resend: the term of the log's last leader. From [`FeatureLevel::HEALTH`] on.
+    /// If hosts should resend: the term of the log's last leader. From feature level 14 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) resend_after_term: Option<u64>,
 }
@@ -211,46 +211,6 @@ impl MetadataCommand {
                 command: Box::new(self),
             },
             None => self,
-        }
-    }
-
-    /// The level that the cluster must have before this is proposed: a node that does not know the command could not
-    /// read the log any more.
-    pub(crate) fn feature_level(&self) -> FeatureLevel {
-        match self {
-            Self::CreateTopic { avoid, .. } if !avoid.is_empty() => FeatureLevel::MOVING_REPLICAS,
-            Self::Barrier
-            | Self::CreateTopic { .. }
-            | Self::DeleteTopic { .. }
-            | Self::AnnounceNode { .. }
-            | Self::AnnounceLevel { .. }
-            | Self::TombstoneReplica { .. }
-            | Self::ForgetGroup { .. } => FeatureLevel::FIRST,
-            // Never proposed: a stopped node's directory gets it, when no other node is left.
-            Self::BeginAnew(_) => FeatureLevel::FIRST,
-            Self::AnnounceTopicLimit { .. } => FeatureLevel::TOPIC_LIMIT,
-            Self::Once { command, .. } => command.feature_level().max(FeatureLevel::REQUESTS),
-            Self::CreateWithSetUp { set_up, .. } if set_up.is_whole => FeatureLevel::HEALTH,
-            Self::CreateWithSetUp { .. }
-            | Self::ForgetSetUp { .. }
-            | Self::MoveReplicas { .. }
-            | Self::ReserveGroup { .. }
-            | Self::DiscardUpload { .. }
-            | Self::AddUploadedTopic(_)
-            | Self::DrawReceiptKey { .. } => FeatureLevel::MOVING_IN,
-            Self::AdmitNode { .. }
-            | Self::DrainNode { .. }
-            | Self::RemoveNode { .. }
-            | Self::ForgetNode { .. }
-            | Self::SetReplicas { .. }
-            | Self::PlaceTopic { .. }
-            | Self::SettleTopic { .. }
-            | Self::ForgetReplica { .. }
-            | Self::ReplaceDamaged { .. } => FeatureLevel::MOVING_REPLICAS,
-            Self::NoteDamage { .. } | Self::ForgetDamage { .. } => FeatureLevel::DAMAGE_NOTES,
-            Self::NoteLostCommits { .. } => FeatureLevel::HEALTH,
-            Self::ChangeHosts(change) => change.feature_level(),
-            Self::AnnounceGuards { .. } | Self::DismissLoss { .. } => FeatureLevel::GUARDS,
         }
     }
 
@@ -333,7 +293,7 @@ impl MetadataCommand {
 pub(crate) struct MetadataBatch {
     pub(crate) version: u32,
     pub(crate) commands: Vec<MetadataCommand>,
-    /// The incarnation of the leader that has proposed it, from [`FeatureLevel::HEALTH`] on.
+    /// The incarnation of the leader that has proposed it. Entries below feature level 14 may lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) leader: Option<u64>,
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use nsquorum_ids::{ClusterId, ClusterIdentity, FeatureLevel};
+use nsquorum_ids::{ClusterId, ClusterIdentity};
 use serde::{Deserialize, Serialize};
 
 const HOSTS_MAX: usize = 4096;
@@ -53,7 +53,7 @@ pub enum HostsChange {
     Forget(Vec<String>),
     /// The hosts of another cluster may forward here.
     Adopt(Adoption),
-    /// At a forwarding node: this is its cluster from now on.
+    /// At a forwarding node: this is its cluster from now on. Only logs of feature level 14 have it.
     Follow(ClusterIdentity),
     /// Like `Follow`, and the node remembers the cluster that it leaves.
     Move {
@@ -71,19 +71,6 @@ pub enum HostsChange {
         /// Where it has answered.
         addresses: BTreeSet<String>,
     },
-}
-
-impl HostsChange {
-    pub(super) const fn feature_level(&self) -> FeatureLevel {
-        match self {
-            Self::Note(HostRecord { process: Some(_), .. } | HostRecord { must_erase: true, .. })
-            | Self::Adopt(Adoption { resends: true, .. })
-            | Self::Move { .. }
-            | Self::Processes(_) => FeatureLevel::APPLICATIONS,
-            Self::Addresses { .. } => FeatureLevel::HOST_ADDRESSES,
-            Self::Note(_) | Self::Forget(_) | Self::Adopt(_) | Self::Follow(_) => FeatureLevel::HEALTH,
-        }
-    }
 }
 
 /// What the metadata know of forwarding.

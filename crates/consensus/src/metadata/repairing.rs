@@ -109,8 +109,7 @@ impl MetadataState {
                 is_new.then_some(MetadataCommand::NoteDamage { name, group, replica })
             }
         });
-        let known_to_all = news.filter(|command| command.feature_level() <= self.feature_level());
-        known_to_all.take(NEWS_MAX).collect()
+        news.take(NEWS_MAX).collect()
     }
 }
 

@@ -109,6 +109,11 @@ impl MetadataState {
         })
     }
 
+    /// Whether all storage nodes have announced [`FeatureLevel::PREVIOUS`] or more. Until then no topic runs.
+    pub fn may_serve(&self) -> bool {
+        self.feature_level() >= FeatureLevel::PREVIOUS
+    }
+
     /// The feature level at which leaders write: what the releases of all storage nodes can apply.
     pub const fn feature_level(&self) -> FeatureLevel {
         self.nodes.feature_level()

@@ -140,7 +140,7 @@ impl Mover {
 
     fn look(&mut self) {
         let metadata = Arc::clone(&self.metadata.borrow());
-        // Without addresses, some node still has a release that cannot move replicas.
+        // The cluster has just begun, and no node has announced its address yet.
         if metadata.nodes.addresses().next().is_none() {
             return;
         }

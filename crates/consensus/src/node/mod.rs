@@ -28,6 +28,7 @@ use crate::group::channels::ChannelNames;
 use crate::group::command_proposals::propose_commands;
 use crate::group::findings;
 use crate::group::leaderless::watch_leaderless;
+use crate::group::serving_level::{spawn_at_serving_level, wait_for_serving_level};
 use crate::group::topic_groups::TopicGroups;
 use crate::group::{GroupContext, KeptLeases, PeerContext, TopicHost, open_metadata};
 use crate::health::{Echoes, HealthBoard, HealthSampler, Verdict};
@@ -129,8 +130,9 @@ pub struct ClusterNode {
 }
 
 impl ClusterNode {
-    /// Starts a cluster of one. Opens the metadata group, recovers it, and starts every topic's group in the
-    /// background; `host` hears of each that runs. The metadata is complete when this returns.
+    /// Starts a cluster of one. Opens the metadata group and recovers it; the metadata are complete when this returns.
+    /// Every topic's group starts in the background once the cluster [may serve](MetadataState::may_serve), and `host`
+    /// hears of each that runs.
     ///
     /// # Errors
     /// If the metadata group cannot be opened.
@@ -140,8 +142,9 @@ impl ClusterNode {
         Ok(cluster)
     }
 
-    /// Starts this node of a cluster of several. Start the links when this has returned. The groups that this node
-    /// knows of run then, and serve as soon as a majority of the nodes does; [`ClusterNode::ready`] waits for that.
+    /// Starts this node of a cluster of several. Start the links when this has returned. The metadata group serves as
+    /// soon as a majority of the nodes runs; [`ClusterNode::ready`] waits for that. The topics' groups start once the
+    /// cluster [may serve](MetadataState::may_serve).
     ///
     /// # Errors
     /// If the metadata group cannot be opened.
@@ -204,12 +207,7 @@ impl ClusterNode {
         }
         let machine = MetadataMachine::new(published, applied_sender);
         let group = Arc::new(open_metadata(&context, founders, machine).await?);
-        let proposals = propose_commands(
-            Arc::clone(&group),
-            options.identity.incarnation,
-            metadata.clone(),
-            asked,
-        );
+        let proposals = propose_commands(Arc::clone(&group), options.identity.incarnation, asked);
         environment.spawn.spawn(Box::pin(proposals));
         let (elections_stop, cuts) = (watch::channel(false), Cuts::new(context.clone()));
         let reporters = peers
@@ -317,9 +315,21 @@ impl ClusterNode {
         self.knows_cluster_level(own)
     }
 
+    /// Resolves when the cluster [may serve](MetadataState::may_serve). Until then a node only announces itself and its
+    /// level.
+    ///
+    /// # Errors
+    /// When the node is stopping.
+    pub async fn wait_for_serving_level(&self) -> Result<(), ConsensusError> {
+        if wait_for_serving_level(self.metadata.clone(), self.stop.subscribe()).await {
+            Ok(())
+        } else {
+            Err(ConsensusError::Stopped)
+        }
+    }
+
     /// Lets every node know where peers reach this one, up to which feature level it can apply entries, and how many
-    /// replicas topics should have, as it was started. Waits until all nodes know this kind of message, and for a
-    /// majority, as long as it takes.
+    /// replicas topics should have, as it was started. Waits for a majority as long as it takes.
     ///
     /// # Errors
     /// When the node is stopping.
@@ -330,25 +340,19 @@ impl ClusterNode {
         replication_factor: u8,
     ) -> Result<(), ConsensusError> {
         let node = self.identity.node;
-        let is_known = |metadata: &MetadataState| {
-            metadata.nodes.address_of(node) == Some(&address)
-                && metadata.nodes.factor_of(node) == Some(replication_factor)
-        };
+        let metadata = Arc::clone(&self.metadata.borrow());
+        if metadata.nodes.address_of(node) == Some(&address)
+            && metadata.nodes.factor_of(node) == Some(replication_factor)
+        {
+            return Ok(());
+        }
         let command = MetadataCommand::AdmitNode {
             node: node.get(),
-            address: address.clone(),
+            address,
             level: own.get(),
             replication_factor: Some(replication_factor),
             replaces: None,
         };
-        let is_known = {
-            let mut metadata = self.metadata.clone();
-            let known = metadata.wait_for(|metadata| metadata.feature_level() >= command.feature_level());
-            is_known(&*known.await.map_err(|_| ConsensusError::Stopped)?)
-        };
-        if is_known {
-            return Ok(());
-        }
         self.commands.clone().until_applied(command).await
     }
 
@@ -452,46 +456,29 @@ impl ClusterNode {
     }
 
     /// Lets every node know how many topics there may be for clients to create another one by using it: this node was
-    /// started with that number, and the lowest of all storage nodes counts. 0: clients create none. Waits until all
-    /// nodes know this kind of setting, and for a majority, as long as it takes.
+    /// started with that number, and the lowest of all storage nodes counts. 0: clients create none. Waits for a
+    /// majority as long as it takes.
     ///
     /// # Errors
     /// When the node is stopping.
     pub async fn announce_topic_limit(&self, topics: u64) -> Result<(), ConsensusError> {
         let node = self.identity.node;
-        let command = MetadataCommand::AnnounceTopicLimit {
-            node: node.get(),
-            topics,
-        };
-        let said = {
-            let mut metadata = self.metadata.clone();
-            let known = metadata.wait_for(|metadata| metadata.feature_level() >= command.feature_level());
-            known
-                .await
-                .map_err(|_| ConsensusError::Stopped)?
-                .nodes
-                .topic_limit_of(node)
-        };
-        if said == Some(topics) {
+        if self.metadata.borrow().nodes.topic_limit_of(node) == Some(topics) {
             return Ok(());
         }
+        let node = node.get();
+        let command = MetadataCommand::AnnounceTopicLimit { node, topics };
         self.commands.clone().until_applied(command).await
     }
 
-    /// Tells the metadata with which settings this node was started, which may raise or remove pins. Waits for
-    /// [`FeatureLevel::GUARDS`], and for a majority, as long as it takes.
+    /// Tells the metadata with which settings this node was started, which may raise or remove pins. Waits for a
+    /// majority as long as it takes.
     ///
     /// # Errors
     /// When the node is stopping.
     pub async fn announce_guards(&self, guards: NodeGuards) -> Result<(), ConsensusError> {
         let node = self.identity.node.get();
-        let is_news = {
-            let mut metadata = self.metadata.clone();
-            let known = metadata.wait_for(|metadata| metadata.feature_level() >= FeatureLevel::GUARDS);
-            let known = known.await.map_err(|_| ConsensusError::Stopped)?;
-            known.pins().is_news(node, &guards)
-        };
-        if !is_news {
+        if !self.metadata.borrow().pins().is_news(node, &guards) {
             return Ok(());
         }
         let command = MetadataCommand::AnnounceGuards { node, guards };
@@ -499,7 +486,7 @@ impl ClusterNode {
     }
 
     /// Proposes this key of receipts, unless the cluster has its own already. Waits for a majority, as long as it
-    /// takes. The cluster must have [`FeatureLevel::MOVING_IN`].
+    /// takes.
     ///
     /// # Errors
     /// When the node is stopping.
@@ -893,11 +880,10 @@ fn status_sources(
 /// want.
 fn start_repairs(context: &GroupContext, commands: &Commands, stop: &watch::Receiver<bool>, replace_after: Duration) {
     let following = findings::follow(context.clone(), commands.clone(), stop.clone());
-    context.environment.spawn.spawn(Box::pin(following));
+    spawn_at_serving_level(context, stop, following);
     if context.peers.is_some() {
         let mover = Mover::new(context, commands.clone(), context.metadata.clone(), replace_after);
-        let moving = mover.run(stop.clone());
-        context.environment.spawn.spawn(Box::pin(moving));
+        spawn_at_serving_level(context, stop, mover.run(stop.clone()));
     }
 }
 

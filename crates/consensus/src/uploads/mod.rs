@@ -20,6 +20,7 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use crate::error::ConsensusError;
 use crate::group::GroupContext;
+use crate::group::serving_level::spawn_at_serving_level;
 use crate::metadata::{MetadataCommand, MetadataState};
 use crate::peers::command_submission::Commands;
 use error::RUNNING_MAX;
@@ -70,7 +71,10 @@ impl Uploads {
             running: Mutex::default(),
             ended: Notify::new(),
         }));
-        uploads.spawn(uploads.clone().discard_abandoned());
+        let discarding = uploads.clone();
+        spawn_at_serving_level(&uploads.0.context, &uploads.0.stop, async move {
+            discarding.spawn(discarding.clone().discard_abandoned());
+        });
         uploads
     }
 
@@ -122,7 +126,7 @@ impl Uploads {
     }
 
     /// Begins an upload, and returns its group. It ends an earlier upload for the name at this node, whose command may
-    /// have been interrupted. The cluster must have [`MOVING_IN`](nsquorum_ids::FeatureLevel::MOVING_IN).
+    /// have been interrupted.
     ///
     /// # Errors
     /// See [`UploadError`].

@@ -1,12 +1,11 @@
 //! One thing at a time.
 
 use std::collections::BTreeMap;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_consensus::{Cluster as _, ConsensusError};
-use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
+use nsquorum_consensus::Cluster as _;
+use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_links::{Lane, Service};
 use nsquorum_storage::NodeStore as _;
 use nsquorum_virtual_time::{environment, in_virtual_time};
@@ -538,82 +537,6 @@ fn everything_survives_when_all_nodes_lose_power_at_once() {
         }
         cluster.write(group, "after", &mut ledger).await;
         ledger.settle(&mut cluster, group).await;
-    });
-}
-
-/// An upgrade, node by node, and an attempt to take it back when it is too late.
-#[test]
-fn leaders_write_at_a_new_feature_level_when_the_last_node_knows_it() {
-    in_virtual_time(async {
-        let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
-        let (old, new) = (FeatureLevel::FIRST, FeatureLevel::new(2));
-        for id in cluster.ids() {
-            within(cluster.cluster(id).announce_level(old)).await.unwrap();
-        }
-        for id in cluster.ids() {
-            let level = cluster.cluster(id).metadata().borrow().feature_level();
-            assert_eq!(level, old, "before node {id} is upgraded");
-            cluster.kill(id);
-            cluster.boot(id).await;
-            within(cluster.cluster(id).ready()).await.unwrap();
-            within(cluster.cluster(id).announce_level(new)).await.unwrap();
-        }
-        for id in cluster.ids() {
-            until("every node knows the new level", || {
-                (cluster.cluster(id).metadata().borrow().feature_level() == new).then_some(())
-            })
-            .await;
-        }
-        let status = within(cluster.cluster(node(1)).status()).await;
-        assert_eq!(status.feature_level, new);
-        assert!(status.nodes.iter().all(|node| node.feature_level == Some(new)));
-        let refused = within(cluster.cluster(node(2)).announce_level(old)).await;
-        assert!(matches!(refused, Err(ConsensusError::OldRelease { .. })), "{refused:?}");
-    });
-}
-
-#[test]
-fn a_leader_begins_with_a_margin_when_all_nodes_know_margins() {
-    in_virtual_time(async {
-        let cluster = TestCluster::<MemoryDisk>::start(3).await;
-        let before = FeatureLevel::new(FeatureLevel::CLOCK_MARGIN.get() - 1);
-        for (topic, level, margin_ms) in [("before", before, 0), ("after", FeatureLevel::CLOCK_MARGIN, 250)] {
-            for id in cluster.ids() {
-                within(cluster.cluster(id).announce_level(level)).await.unwrap();
-            }
-            for id in cluster.ids() {
-                until("every node knows the level", || {
-                    (cluster.cluster(id).metadata().borrow().feature_level() == level).then_some(())
-                })
-                .await;
-            }
-            let group = cluster.create(node(1), topic).await.group;
-            let led = cluster.topic(cluster.leader(group).await, group).unwrap();
-            let lag_ms = led.seen.lock().clock_lag.as_millis();
-            // Each leader adds a margin, so the lag may exceed 250 ms.
-            assert_eq!(lag_ms.min(250), margin_ms, "at level {level:?}");
-        }
-    });
-}
-
-/// One node goes back to its old release while the last one is upgraded, and does not know of that.
-#[test]
-fn an_old_release_that_is_announced_too_late_is_refused() {
-    in_virtual_time(async {
-        let cluster = TestCluster::<MemoryDisk>::start(3).await;
-        let (old, new) = (FeatureLevel::FIRST, FeatureLevel::new(2));
-        for id in [node(1), node(2)] {
-            within(cluster.cluster(id).announce_level(new)).await.unwrap();
-        }
-        cluster.mesh.isolate(node(2));
-        let late = cluster.cluster(node(2));
-        let mut announcing = pin!(late.announce_level(old));
-        let announced = tokio::time::timeout(Duration::ZERO, announcing.as_mut()).await;
-        assert!(announced.is_err(), "it takes a majority");
-        within(cluster.cluster(node(3)).announce_level(new)).await.unwrap();
-        cluster.mesh.heal_all();
-        let refused = within(announcing).await;
-        assert!(matches!(refused, Err(ConsensusError::OldRelease { .. })), "{refused:?}");
     });
 }
 

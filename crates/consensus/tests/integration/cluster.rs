@@ -125,6 +125,18 @@ impl<D: Disk> TestCluster<D> {
     }
 
     pub(crate) async fn start_with(count: u64, checkpoint_bytes: u64) -> Self {
+        let cluster = Self::start_unannounced(count, checkpoint_bytes).await;
+        for id in cluster.ids() {
+            within(cluster.cluster(id).announce_level(FEATURE_LEVEL)).await.unwrap();
+        }
+        for id in cluster.ids() {
+            within(cluster.cluster(id).wait_for_serving_level()).await.unwrap();
+        }
+        cluster
+    }
+
+    /// No node has announced a feature level, so the cluster does not serve.
+    pub(crate) async fn start_unannounced(count: u64, checkpoint_bytes: u64) -> Self {
         // With RUST_LOG set a failure can be followed; several tests at once cannot be told apart.
         drop(
             tracing_subscriber::fmt()

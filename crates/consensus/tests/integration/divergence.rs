@@ -19,7 +19,7 @@ const LONG_BODY_BYTES: usize = 1_234_567;
 
 /// Three nodes that can replace replicas, with a topic that has a checkpoint. None of them runs.
 async fn stopped_cluster(ledger: &mut Ledger) -> (TestCluster<MemoryDisk>, GroupId) {
-    let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+    let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
     cluster.describe_all().await;
     cluster.announce_addresses().await;
     let group = cluster.create(node(1), "orders").await.group;

@@ -63,7 +63,7 @@ fn a_full_node_hands_its_leaderships_to_one_that_has_space() {
 #[test]
 fn a_full_node_hands_nothing_to_a_damaged_replica() {
     in_virtual_time(async {
-        let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
         cluster.describe_all().await;
         cluster.announce_addresses().await;
         let mut ledger = Ledger::default();

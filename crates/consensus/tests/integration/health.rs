@@ -18,7 +18,7 @@ async fn until_judged(cluster: &TestCluster<MemoryDisk>, at: u64, of: u64, verdi
 #[test]
 fn a_node_that_is_removed_is_leaving_before_it_is_forgotten_and_never_fit_again() {
     in_virtual_time(async {
-        let cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let cluster = TestCluster::<MemoryDisk>::start(3).await;
         cluster.announce_addresses().await;
         within(cluster.cluster(node(1)).change_node(NodeChange::Remove(node(3)), None))
             .await
@@ -34,7 +34,7 @@ fn a_node_that_is_removed_is_leaving_before_it_is_forgotten_and_never_fit_again(
 #[test]
 fn a_node_that_has_stopped_its_groups_is_silent_although_its_links_last() {
     in_virtual_time(async {
-        let cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let cluster = TestCluster::<MemoryDisk>::start(3).await;
         within(cluster.cluster(node(3)).stop()).await;
         until_judged(&cluster, 1, 3, Verdict::Silent).await;
     });
@@ -43,7 +43,7 @@ fn a_node_that_has_stopped_its_groups_is_silent_although_its_links_last() {
 #[test]
 fn a_node_without_a_majority_keeps_its_consumers_only_if_the_others_are_gone() {
     in_virtual_time(async {
-        let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
         cluster.create(node(1), "orders").await;
         cluster.kill(node(2));
         cluster.kill(node(3));
@@ -60,7 +60,7 @@ fn a_node_without_a_majority_keeps_its_consumers_only_if_the_others_are_gone() {
 #[test]
 fn in_a_partial_partition_only_the_end_that_is_out_may_stop() {
     in_virtual_time(async {
-        let cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let cluster = TestCluster::<MemoryDisk>::start(3).await;
         let record = cluster.create(node(1), "orders").await;
         cluster.mesh.cut(node(1), node(2));
         for asked in 1..=3 {
@@ -76,7 +76,7 @@ fn in_a_partial_partition_only_the_end_that_is_out_may_stop() {
 #[test]
 fn the_voters_of_the_metadata_spread_into_a_new_zone() {
     in_virtual_time(async {
-        let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
         cluster.announce_addresses().await;
         cluster.join(node(4)).await;
         for (id, zone) in (1..).zip(["x", "x", "y", "z"]) {
@@ -98,7 +98,7 @@ fn the_voters_of_the_metadata_spread_into_a_new_zone() {
 #[test]
 fn a_drain_does_not_make_a_group_depend_on_a_node_that_has_its_turn_to_stop() {
     in_virtual_time(async {
-        let cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let cluster = TestCluster::<MemoryDisk>::start(3).await;
         cluster.announce_addresses().await;
         let asked = cluster.cluster(node(1));
         within(async { while asked.ask_to_stop(node(2), true).await != StopTurn::Granted {} }).await;
@@ -123,7 +123,7 @@ fn a_drain_does_not_make_a_group_depend_on_a_node_that_has_its_turn_to_stop() {
 #[test]
 fn a_cut_is_made_beside_a_node_that_is_out_and_still_answers_heartbeats() {
     in_virtual_time(async {
-        let cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let cluster = TestCluster::<MemoryDisk>::start(3).await;
         // Its echoes to node 1 never arrive.
         let echoes = Lane::new(Service::Node, GroupId::new(1));
         cluster.mesh.hold(node(3), node(1), Some(echoes));

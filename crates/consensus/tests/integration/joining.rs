@@ -18,15 +18,6 @@ use crate::ledger::Ledger;
 const REFUSED_FOR: Duration = Duration::from_secs(6);
 
 impl<D: Disk> TestCluster<D> {
-    /// A cluster that others can join.
-    pub(crate) async fn open(count: u64) -> Self {
-        let cluster = Self::start(count).await;
-        for id in cluster.ids() {
-            within(cluster.cluster(id).announce_level(FEATURE_LEVEL)).await.unwrap();
-        }
-        cluster
-    }
-
     /// Replicas move only in a cluster that knows the addresses of its nodes.
     pub(crate) async fn announce_addresses(&self) {
         for id in self.ids() {
@@ -108,7 +99,7 @@ impl<D: Disk> TestCluster<D> {
 }
 
 async fn one_becomes_three<D: Disk>() {
-    let mut cluster = TestCluster::<D>::open(1).await;
+    let mut cluster = TestCluster::<D>::start(1).await;
     let mut ledger = Ledger::default();
     let group = cluster.create(node(1), "orders").await.group;
     cluster.write(group, "alone", &mut ledger).await;
@@ -169,7 +160,7 @@ async fn one_node_becomes_three_by_one_joint_change_on_rocksdb() {
 #[test]
 fn five_of_seven_nodes_vote_and_all_know_the_metadata() {
     in_virtual_time(async {
-        let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
         for id in 4..=7 {
             cluster.join(node(id)).await;
         }
@@ -194,7 +185,7 @@ fn a_kill_at_any_moment_does_not_keep_nodes_from_joining() {
         for seed in seeds("") {
             println!("NSQUORUM_SEED={seed}");
             let random = SeededRandom::new(seed);
-            let mut cluster = TestCluster::<MemoryDisk>::open(1).await;
+            let mut cluster = TestCluster::<MemoryDisk>::start(1).await;
             cluster.join(node(2)).await;
             cluster.join(node(3)).await;
             for _ in 0..4 {
@@ -216,7 +207,7 @@ fn a_kill_at_any_moment_does_not_keep_nodes_from_joining() {
 #[test]
 fn a_topic_of_one_node_survives_it_once_others_have_joined() {
     in_virtual_time(async {
-        let mut cluster = TestCluster::<MemoryDisk>::open(1).await;
+        let mut cluster = TestCluster::<MemoryDisk>::start(1).await;
         let mut ledger = Ledger::default();
         let group = cluster.create(node(1), "orders").await.group;
         for message in 0..20 {
@@ -240,7 +231,7 @@ fn a_topic_of_one_node_survives_it_once_others_have_joined() {
 /// Replicas move one after the other between five nodes, back as well, while somebody writes and nodes are killed.
 async fn move_about(seed: u64) {
     let random = SeededRandom::new(seed);
-    let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+    let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
     let mut ledger = Ledger::default();
     let group = cluster.create(node(1), "orders").await.group;
     cluster.join(node(4)).await;
@@ -287,7 +278,7 @@ fn replicas_move_between_nodes_and_leave_nothing_behind() {
 #[test]
 fn a_node_is_drained_and_removed_and_another_one_takes_its_place() {
     in_virtual_time(async {
-        let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
         let mut ledger = Ledger::default();
         let group = cluster.create(node(1), "orders").await.group;
         cluster.join(node(4)).await;
@@ -342,7 +333,7 @@ fn a_node_is_drained_and_removed_and_another_one_takes_its_place() {
 #[test]
 fn a_node_that_stays_away_is_removed_when_another_can_take_its_place() {
     in_virtual_time(async {
-        let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
         cluster.replace_after = Duration::from_secs(1);
         for id in [1, 2].map(node) {
             cluster.kill(id);
@@ -372,7 +363,7 @@ fn a_node_that_stays_away_is_removed_when_another_can_take_its_place() {
 #[test]
 fn a_node_whose_data_a_topic_needs_cannot_join_as_a_new_one() {
     in_virtual_time(async {
-        let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
         let mut ledger = Ledger::default();
         let group = cluster.create(node(1), "orders").await.group;
         cluster.announce_addresses().await;
@@ -399,7 +390,7 @@ fn a_node_whose_data_a_topic_needs_cannot_join_as_a_new_one() {
 #[test]
 fn the_status_names_a_dead_node_that_has_the_only_copy_and_is_to_give_it_away() {
     in_virtual_time(async {
-        let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
         cluster.describe_all().await;
         cluster.announce_addresses().await;
         let group = cluster.create(node(1), "orders").await.group;
@@ -425,7 +416,7 @@ fn the_status_names_a_dead_node_that_has_the_only_copy_and_is_to_give_it_away() 
 #[test]
 fn no_topic_is_created_on_a_living_and_a_dead_node_while_the_third_drains() {
     in_virtual_time(async {
-        let mut cluster = TestCluster::<MemoryDisk>::open(3).await;
+        let mut cluster = TestCluster::<MemoryDisk>::start(3).await;
         cluster.kill(node(3));
         let asked = cluster.cluster(node(2));
         until("the node is missed", || {

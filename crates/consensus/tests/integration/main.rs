@@ -13,6 +13,7 @@ mod cluster;
 mod damage;
 mod disk;
 mod divergence;
+mod feature_levels;
 mod full_disks;
 mod health;
 mod histories;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_consensus::{Cluster as _, ClusterStatus};
-use nsquorum_ids::{FEATURE_LEVEL, GroupId, NodeId};
+use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_storage::NodeStore as _;
 use nsquorum_virtual_time::in_virtual_time;
 
@@ -83,11 +83,7 @@ const AWAY: u64 = 3;
 
 /// Three nodes at the latest feature level that purge their logs soon.
 async fn with_short_logs() -> Nodes {
-    let cluster = Nodes::start_with(3, 16 << 10).await;
-    for id in cluster.ids() {
-        within(cluster.cluster(id).announce_level(FEATURE_LEVEL)).await.unwrap();
-    }
-    cluster
+    Nodes::start_with(3, 16 << 10).await
 }
 
 /// Two nodes run without entries that only the witness has. The witness is down.

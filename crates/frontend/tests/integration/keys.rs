@@ -1,6 +1,5 @@
 //! Keys and searches, through the ports.
 
-use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::Frame;
 use serde_json::{Value, json};
 
@@ -54,22 +53,6 @@ async fn a_search_goes_by_keys_ids_and_bodies_and_is_complete_only_at_its_end() 
     assert_eq!(
         hits(&get(&node, "/api/v1/find?q=01").await)[..2],
         ["t 1a text", "0 1 id"]
-    );
-}
-
-#[tokio::test]
-async fn during_an_upgrade_a_search_comes_to_its_end_and_the_later_rules_wait() {
-    let node = TestNode::start().await;
-    node.cluster.announce_level(FeatureLevel::FAILURES).await.unwrap();
-    post(&node, "/mpub?topic=t", &("y\n".repeat(2000) + "x")).await;
-    let page = get(&node, "/api/v1/find?q=x").await;
-    assert_eq!(
-        (hits(&page), &page["complete"]),
-        (vec!["t 7d1 text".to_owned()], &json!(true))
-    );
-    assert_eq!(
-        post(&node, "/topic/configure?topic=t&dedup_key=einvoice", "").await.1["message"],
-        "UPGRADE_NOT_FINISHED"
     );
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use nsquorum_broker::{Broker, BrokerConfig, Topology};
-use nsquorum_consensus::{Cluster, ClusterNode, ConsensusOptions, NodeIdentity};
+use nsquorum_consensus::{Cluster, ClusterNode, ConsensusOptions, NodeIdentity, ReceiptKey};
 use nsquorum_environment::Environment;
 use nsquorum_frontend::tls::ServerTls;
 use nsquorum_frontend::{
@@ -16,7 +16,7 @@ use nsquorum_frontend::{
     LogLevel, Setting, TcpServer,
 };
 use nsquorum_http::{Access, StopSignal, StopSource};
-use nsquorum_ids::{ClusterId, NodeId, NodeIncarnation};
+use nsquorum_ids::{ClusterId, FeatureLevel, NodeId, NodeIncarnation};
 use nsquorum_monitor::Monitor;
 use nsquorum_protocol::{Frame, FrameDecoder, Limits, ServerFeatures, TopicName, encode, frame};
 use nsquorum_storage::memory::Durability;
@@ -116,6 +116,13 @@ impl TestNode {
         let cluster = ClusterNode::start(options, Arc::new(broker.clone()))
             .await
             .expect("a new cluster");
+        cluster.announce_level(FeatureLevel::CURRENT).await.expect("announced");
+        let receipt_key = ReceiptKey {
+            bytes: [7; 32],
+            cluster: String::new(),
+            used_from_ns: None,
+        };
+        cluster.offer_receipt_key(receipt_key).await.expect("offered");
         let cluster = Arc::new(cluster);
         broker.connect(Arc::clone(&cluster) as Arc<dyn Cluster>);
 

@@ -1,6 +1,5 @@
 use std::time::Duration;
 
-use nsquorum_ids::FEATURE_LEVEL;
 use nsquorum_protocol::Frame;
 use tokio::io::AsyncWriteExt as _;
 
@@ -338,9 +337,6 @@ async fn a_channel_that_only_looks_never_takes_the_backlog_of_a_topic() {
 #[tokio::test]
 async fn clients_make_no_topics_beyond_the_clusters_limit() {
     let node = TestNode::start().await;
-    within(node.cluster.announce_level(FEATURE_LEVEL))
-        .await
-        .expect("replicated");
     node.warm_up().await;
     for (limit, status, code) in [(1, 503, "TOO_MANY_TOPICS"), (0, 404, "TOPIC_NOT_FOUND")] {
         within(node.cluster.announce_topic_limit(limit))

@@ -21,10 +21,6 @@ pub(crate) async fn post(node: &TestNode, path: &str, body: &str) -> (u16, Value
 
 pub(crate) async fn start() -> TestNode {
     let node = TestNode::start().await;
-    node.cluster
-        .announce_level(nsquorum_ids::FEATURE_LEVEL)
-        .await
-        .expect("it runs");
     assert_eq!(
         post(&node, "/channel/configure?topic=t&channel=c&http_receive=on", "")
             .await

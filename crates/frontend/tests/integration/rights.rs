@@ -120,16 +120,11 @@ async fn node_that_grants_with(authorizations: &Value, access: AccessSettings) -
     let server = AuthServer::start().await;
     server.grant(600, &authorizations.to_string());
     let authority = HttpAuthority::new(server.settings().expect("an auth server"), Environment::system());
-    let node = node_with(AccessSettings {
+    node_with(AccessSettings {
         auth_server: Some(Arc::new(authority)),
         ..access
     })
-    .await;
-    node.cluster
-        .announce_level(nsquorum_ids::FEATURE_LEVEL)
-        .await
-        .expect("it runs");
-    node
+    .await
 }
 
 const OWN: [&str; 3] = ["", "topic=t", "topic=t&channel=c"];
@@ -194,10 +189,6 @@ fn with_tokens(file: &str, requires_accounts: bool) -> AccessSettings {
 /// Topics `t` and `other` have a channel `c` and a message.
 async fn node_with_account(rights: &str) -> TestNode {
     let node = node_with(with_tokens(&format!("root operator {HASH}"), true)).await;
-    node.cluster
-        .announce_level(nsquorum_ids::FEATURE_LEVEL)
-        .await
-        .expect("it runs");
     for path in [
         "/pub?topic=t",
         "/pub?topic=other",

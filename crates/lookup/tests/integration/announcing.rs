@@ -9,7 +9,7 @@ use nsquorum_broker::{Broker, BrokerConfig, ChannelSource, TopicChange};
 use nsquorum_consensus::{ClusterNode, ConsensusOptions, NodeIdentity};
 use nsquorum_environment::Environment;
 use nsquorum_http::{Access, StopSource};
-use nsquorum_ids::{NodeId, NodeIncarnation};
+use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation};
 use nsquorum_lookup::{Announcer, Lifetimes, LookupService, LookupSettings, ProducerDescription, QuestionTimeouts};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::{Durability, MemoryStore, SpaceState};
@@ -57,6 +57,7 @@ async fn node_knowing(known_channels: Option<Arc<dyn ChannelSource>>) -> Broker 
         busy_from_topics: nsquorum_consensus::BUSY_FROM_TOPICS,
     };
     let cluster = ClusterNode::start(options, Arc::new(broker.clone())).await.unwrap();
+    cluster.announce_level(FeatureLevel::CURRENT).await.unwrap();
     broker.connect(Arc::new(cluster));
     broker
 }

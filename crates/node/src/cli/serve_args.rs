@@ -359,10 +359,6 @@ impl ServeArgs {
                 "--forward-to has an http:// address, so the token travels in clear text",
             ),
             (
-                self.pin_settings && self.hold_feature_level.is_some_and(|held| held < FeatureLevel::GUARDS),
-                "--pin-settings pins nothing while --hold-feature-level holds an earlier level",
-            ),
-            (
                 has_port,
                 "--broadcast-address is a host; its port belongs in --broadcast-tcp-port",
             ),

@@ -18,10 +18,11 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use nsquorum_consensus::{
-    Cluster as _, ClusterNode, FoundCluster, Founded, Newcomer, NodeGuards, PeerPlace, find_cluster, join_cluster,
+    Cluster as _, ClusterNode, FoundCluster, Founded, MetadataState, Newcomer, NodeGuards, PeerPlace, find_cluster,
+    join_cluster,
 };
 use nsquorum_environment::{Environment, Spawn};
-use nsquorum_ids::{ClusterId, FEATURE_LEVEL, FeatureLevel, GroupId, NodeId, NodeIncarnation};
+use nsquorum_ids::{ClusterId, FeatureLevel, GroupId, NodeId, NodeIncarnation};
 use nsquorum_links::{
     ClusterSecret, GrpcLinks, GrpcOptions, IncarnationRecord, KnownIncarnations, Links, PeerAddress, PeerIdentity,
     PeerState,
@@ -96,9 +97,9 @@ impl PeerSetup {
 
     pub(crate) fn newcomer(&self) -> Newcomer {
         Newcomer {
-            level: self.held_level.unwrap_or(FEATURE_LEVEL),
+            level: self.held_level.unwrap_or(FeatureLevel::CURRENT),
             guards: self.guards.clone(),
-            ..Newcomer::new(self.address.clone(), FEATURE_LEVEL)
+            ..Newcomer::new(self.address.clone(), FeatureLevel::CURRENT)
         }
     }
 
@@ -383,27 +384,42 @@ impl Peering {
         }
     }
 
+    /// The peer addresses of the founders, and of all nodes that the metadata know.
+    fn addresses<'a>(&'a self, metadata: &'a MetadataState) -> BTreeMap<NodeId, &'a str> {
+        let known = self
+            .known
+            .iter()
+            .map(|member| (NodeId::new(member.node), member.address.as_str()));
+        known.chain(metadata.nodes.addresses()).collect()
+    }
+
+    /// Lists nodes for an operator, by peer address and host name as far as those are known.
+    pub(crate) fn names_of(&self, nodes: impl Iterator<Item = NodeId>, metadata: &MetadataState) -> String {
+        let addresses = self.addresses(metadata);
+        let mut names = Vec::new();
+        for node in nodes {
+            let mut name = match addresses.get(&node) {
+                Some(address) => (*address).to_owned(),
+                None => format!("node {node}"),
+            };
+            if let Some(described) = metadata.nodes.node(node) {
+                name += &format!(" ({})", nsquorum_display::visible(&described.hostname));
+            }
+            names.push(name);
+        }
+        names.join(", ")
+    }
+
     /// Says in the log, to HTTP clients and to systemd which nodes this one does not reach.
     pub(crate) async fn say_who_is_awaited(&self, cluster: &ClusterNode, setup: &PeerSetup) -> Infallible {
         tokio::time::sleep(WAITING_AFTER).await;
         loop {
             let (metadata, peers) = (cluster.metadata().borrow().clone(), self.links.peers().borrow().clone());
-            let known = self
-                .known
-                .iter()
-                .map(|member| (NodeId::new(member.node), member.address.as_str()));
-            let mut missing: BTreeMap<NodeId, &str> = known.chain(metadata.nodes.addresses()).collect();
-            missing.retain(|node, _| {
+            let missing = self.addresses(&metadata).into_keys().filter(|node| {
                 let is_linked = peers.get(node).is_some_and(|peer| peer.epoch().is_some());
                 !is_linked && *node != cluster.identity().node && !metadata.nodes.is_removed(*node)
             });
-            let named = missing
-                .into_iter()
-                .map(|(node, address)| match metadata.nodes.node(node) {
-                    Some(described) => format!("{address} ({})", nsquorum_display::visible(&described.hostname)),
-                    None => address.to_owned(),
-                });
-            let status = match Vec::from_iter(named).join(", ").as_str() {
+            let status = match self.names_of(missing, &metadata).as_str() {
                 "" => "waiting for the cluster's metadata; all known nodes are linked".to_owned(),
                 missing => format!("waiting for a majority of the nodes; no link to {missing}"),
             };

@@ -1,5 +1,6 @@
 //! Putting a node together: store, links, groups, broker.
 
+mod feature_level;
 mod hanging_disk;
 mod pins;
 mod turning_away;
@@ -25,7 +26,6 @@ use nsquorum_storage::{
 use self::hanging_disk::{HANGS_AFTER, until_disk_hangs};
 use self::turning_away::{turn_clients_away_while_opening, turn_clients_away_while_out};
 use crate::cli::ServeArgs;
-use crate::cli::held_level;
 use crate::cluster::beginning::refuse_member;
 use crate::cluster::rejoining::{DamageNotes, delete_former_nodes, rejoin_as_new_node};
 use crate::cluster::retiring::retire_now;
@@ -288,19 +288,30 @@ impl Node {
             }
         };
         broker.connect(Arc::clone(&cluster) as Arc<dyn nsquorum_consensus::Cluster>);
-        if let Some((peering, setup)) = peering.as_ref().zip(peers) {
+        if let Some((peering, setup)) = peering.as_ref().zip(peers.as_ref()) {
             peering.start();
             tokio::select! {
                 announced = cluster.announce(description) => announced?,
                 () = removed(&cluster, peering) => return Err(was_removed()),
-                never = peering.say_who_is_awaited(&cluster, &setup) => match never {},
+                never = peering.say_who_is_awaited(&cluster, setup) => match never {},
                 never = turn_clients_away_while_out(&cluster, clients) => match never {},
             }
             peering.confirm(&cluster, environment.spawn.as_ref()).await;
         }
-        let level = held_level::announce(&cluster, settings.held_level).await?;
+        let level = feature_level::announce(&cluster, settings.held_level).await?;
+        if let Some((peering, setup)) = peering.as_ref().zip(peers.as_ref()) {
+            tokio::select! {
+                () = feature_level::wait_for_members(&cluster, peering, clients, &setup.explain) => {}
+                () = removed(&cluster, peering) => return Err(was_removed()),
+            }
+            let address = setup.address.clone();
+            cluster
+                .announce_address(address, level, settings.replication_factor)
+                .await?;
+        }
+        cluster.announce_topic_limit(settings.topics_max).await?;
         broker.note_old_topics();
-        receipt_key::ensure(&cluster, store.identity().cluster, &broker).await?;
+        receipt_key::ensure(&cluster, store.identity().cluster).await?;
         if let Some((peering, id)) = peering.as_ref().zip(store.identity().cluster) {
             second_cluster::guard(&peering.links, id, &cluster, &broker, &monitor).await;
         }
@@ -309,23 +320,6 @@ impl Node {
             cluster.erase(erasing);
         }
         delete_former_nodes(&store, &cluster, environment.spawn.as_ref()).await;
-        let (announcing, topics_max) = (Arc::clone(&cluster), settings.topics_max);
-        let replication_factor = settings.replication_factor;
-        let address = peering.as_ref().map(|peering| peering.place().address);
-        // In the background: while a cluster is upgraded, this waits for the last node.
-        environment.spawn.spawn(Box::pin(async move {
-            let limit = announcing.announce_topic_limit(topics_max).await;
-            let placed = match address {
-                Some(address) => {
-                    let announced = announcing.announce_address(address, level, replication_factor);
-                    announced.await
-                }
-                None => Ok(()),
-            };
-            if let Err(error) = limit.and(placed) {
-                tracing::debug!(%error, "this node's settings are not announced before the next start");
-            }
-        }));
         Ok(Self {
             broker,
             cluster,
@@ -348,10 +342,7 @@ impl Node {
             return Ok(());
         }
         let guards = shared_settings::guards(args, self.encryption_key().is_none());
-        let spawn = self.broker.environment().spawn.as_ref();
-        pins::announce(&self.cluster, guards.clone(), spawn).await?;
-        pins::until_met(&self.cluster, &guards, clients, explain).await;
-        Ok(())
+        Ok(pins::meet(&self.cluster, &guards, clients, explain).await?)
     }
 
     /// All zeros for a directory that names no cluster.

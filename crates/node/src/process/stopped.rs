@@ -44,7 +44,7 @@ impl From<ConsensusError> for Stopped {
         let exit = match &error {
             ConsensusError::Storage(error) => Exit::of_storage(error),
             ConsensusError::Quarantined { .. } | ConsensusError::OldRelease { .. } => Exit::ImpossibleData,
-            ConsensusError::Stopped | ConsensusError::NoLeader | ConsensusError::OldNodes { .. } => Exit::Failed,
+            ConsensusError::Stopped | ConsensusError::NoLeader => Exit::Failed,
         };
         Self {
             exit,

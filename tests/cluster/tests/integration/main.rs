@@ -3,6 +3,7 @@
 mod deferred;
 mod disasters;
 mod discovery;
+mod feature_level;
 mod growth;
 mod guarantee_costs;
 mod guarantees;

@@ -15,17 +15,14 @@ use nsquorum_node_tests::{Disk, get, nsquorum_program, post, seed};
 
 use crate::guarantees::{self, ask, must};
 
-/// From this feature level on topics take settings.
-const SETTINGS_LEVEL: u64 = 8;
-
 /// Publishes that must succeed after each restart, whoever answers them.
 const OKS_BETWEEN_RESTARTS: u64 = 300;
 
-/// The level at which leaders write. The first release that had one said nothing of it.
+/// The level at which leaders write.
 async fn feature_level(fleet: &Fleet) -> u64 {
     let status = get(&fleet.nodes[0].place().http(), "/cluster/status").await.unwrap();
     let status: serde_json::Value = serde_json::from_str(&status.text).unwrap();
-    status["feature_level"].as_u64().unwrap_or(1)
+    status["feature_level"].as_u64().unwrap()
 }
 
 async fn restart_with(program: &Path, fleet: &mut Fleet, load: &Clients, nodes: &[usize]) {
@@ -98,14 +95,7 @@ async fn nothing_is_lost_while_nodes_change_their_release_one_by_one() {
     restart_with(&new, &mut fleet, &load, &[0, 1]).await;
     assert_eq!(feature_level(&fleet).await, level, "an old node is left");
     let http = fleet.nodes[0].place().http();
-    if level < SETTINGS_LEVEL {
-        for path in ["/topic/configure?topic=early&keep=1h", "/pub?topic=early&dedup_key=1"] {
-            let answer = post(&http, path, b"x").await.unwrap();
-            assert!(answer.text.contains("UPGRADE_NOT_FINISHED"), "{path}: {answer:?}");
-        }
-    } else {
-        administer_through_each_node(&fleet).await;
-    }
+    administer_through_each_node(&fleet).await;
     restart_with(&old, &mut fleet, &load, &[1, 0]).await;
 
     restart_with(&new, &mut fleet, &load, &[0, 1, 2]).await;

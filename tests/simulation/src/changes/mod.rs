@@ -12,7 +12,7 @@ use nsquorum_api::{
     Change, ChangeOptions, ChannelSetUp, Effect, ErrorCode, Id, Position, Selection, SetUp, TopicChange,
 };
 use nsquorum_consensus::Cluster as _;
-use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
+use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::{GroupLog as _, NodeStore as _};
 use nsquorum_topic::{LogTime, NewMessage};
@@ -59,8 +59,6 @@ impl Changes {
         (world.now() >= self.next_at).then(|| self.next_at = world.now() + self.dice.millis(0, 120))?;
         let node: NodeId = *self.dice.pick(&world.nodes());
         let metadata = Arc::clone(&world.running(node)?.cluster()?.metadata().borrow());
-        // A real node serves only when its metadata are current.
-        (metadata.feature_level() >= FeatureLevel::FAILURES).then_some(())?;
         let group = metadata.topic(&topic()).map_or(0, |record| record.group.get());
         let (place, asked) = (self.requests.len(), self.aim(self.choose(group), node, world)?);
         trace::line(format_args!("changing/{place} goes to {node}: {asked:?}"));

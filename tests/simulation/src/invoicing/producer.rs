@@ -1,7 +1,6 @@
 //! Producers with one outbox: each repeats what any of them is unsure of, so one invoice goes through several nodes.
 
 use nsquorum_broker::{PublishError, PublishTicket, Publisher, Receipt};
-use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::Headers;
 use nsquorum_topic::{LogTime, NewMessage};
 
@@ -114,7 +113,7 @@ fn send(connection: &Connection, invoices: Vec<Invoice>, publisher: Option<&mut 
     trace::line(format_args!("invoices/{place} is sent: {invoices:?}"));
     record.outbox.extend(&invoices);
     // A retry has other headers, as it has a new trace id.
-    if place % 3 != 0 && broker.cluster().feature_level() >= FeatureLevel::APPLICATIONS {
+    if place % 3 != 0 {
         given.headers = Headers::new([(&b"publish"[..], place.to_string().as_bytes())]).expect("they are valid");
     }
     let headers = given.headers.clone();

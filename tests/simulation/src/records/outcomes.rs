@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, ensure};
-use nsquorum_ids::{FeatureLevel, LogIndex};
+use nsquorum_ids::LogIndex;
 use nsquorum_protocol::ChannelName;
 use nsquorum_storage::{Entry, EntryKind};
 use nsquorum_topic::{
@@ -30,13 +30,11 @@ struct Life {
     steps: Vec<StepKind>,
     /// Whether the channel began behind the message.
     was_never_there: bool,
-    /// Whether its last step was made at a level at which the state stores endings.
-    is_ending_stored: bool,
 }
 
 pub(crate) struct Outcomes {
     state: TopicState,
-    /// Earlier messages were published before the record began, or before the log said why a message ends.
+    /// Earlier messages were published before the record began.
     recorded_from: Seq,
     lives: BTreeMap<ChannelName, BTreeMap<Seq, Life>>,
 }
@@ -59,9 +57,8 @@ fn findable(state: &TopicState) -> impl Iterator<Item = Seq> {
     })
 }
 
-fn ending(event: &Event, level: FeatureLevel, old: Standing, new: Standing) -> Ending {
+fn ending(event: &Event, old: Standing, new: Standing) -> Ending {
     match event {
-        Event::Finish { .. } if level < FeatureLevel::HEALTH => Ending::Unknown,
         Event::Finish { .. } if new.is_listed => Ending::GivenUp,
         Event::Finish { .. }
         | Event::Drop {
@@ -77,10 +74,10 @@ fn ending(event: &Event, level: FeatureLevel, old: Standing, new: Standing) -> E
 }
 
 /// The steps that have led from one standing to the other, except for failures.
-fn change(event: &Event, level: FeatureLevel, old: Standing, new: Standing) -> Option<StepKind> {
+fn change(event: &Event, old: Standing, new: Standing) -> Option<StepKind> {
     let is_open = !new.is_finished && !new.is_dead;
     if new.is_finished && !old.is_finished {
-        Some(StepKind::Ended(ending(event, level, old, new)))
+        Some(StepKind::Ended(ending(event, old, new)))
     } else if old.is_listed
         && !new.is_listed
         && matches!(event, Event::DiscardGivenUp { .. } | Event::ReleaseKey { .. })
@@ -113,16 +110,13 @@ impl Outcomes {
             let mut alone = BatchBuilder::with_header_room(0);
             alone.push_event(&event);
             self.apply(alone, batch)?;
-            self.note_changes(&event, batch.header().feature_level, &before);
+            self.note_changes(&event, &before);
         }
         let mut messages = BatchBuilder::with_header_room(0);
         for message in batch.messages() {
             messages.push_message(&NewMessage::new("body".into(), message.published_at));
         }
         self.apply(messages, batch)?;
-        if !self.state.has_histories() {
-            self.recorded_from = self.state.next_seq();
-        }
         Ok(())
     }
 
@@ -139,7 +133,7 @@ impl Outcomes {
         Ok(())
     }
 
-    fn note_changes(&mut self, event: &Event, level: FeatureLevel, before: &TopicState) {
+    fn note_changes(&mut self, event: &Event, before: &TopicState) {
         self.lives.retain(|name, _| self.state.channel_by_name(name).is_some());
         for channel in self.state.channels().filter(|channel| channel.as_view().is_none()) {
             let earlier = before.channel_by_name(channel.name());
@@ -154,7 +148,6 @@ impl Outcomes {
                     Some(earlier) => standing(seq, earlier, before),
                     None => {
                         life.was_never_there = seq < before.readable_end();
-                        life.is_ending_stored = level >= FeatureLevel::BILLING;
                         let channel = if matches!(event, Event::Seek { .. }) {
                             ChannelIncarnation::default()
                         } else {
@@ -181,9 +174,8 @@ impl Outcomes {
                         cause,
                     });
                 }
-                if let Some(step) = change(event, level, old, new) {
+                if let Some(step) = change(event, old, new) {
                     life.steps.push(step);
-                    life.is_ending_stored = level >= FeatureLevel::BILLING;
                 }
             }
         }
@@ -228,7 +220,7 @@ impl Outcomes {
                     .channel_by_name(&history.channel)
                     .context("a history has no channel")?;
                 let stored = state.ending_of(channel, seq);
-                let may_be_unknown = ending.is_some() && !(life.is_ending_stored && channel.takes_settings());
+                let may_be_unknown = ending.is_some() && !channel.takes_settings();
                 ensure!(
                     stored == ending || may_be_unknown && stored == Some(Ending::Unknown),
                     "the state has the ending {stored:?} for message {seq} on {}, but the record has {:?}",

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use nsquorum_api::{ChangeOptions, Id, Position, TopicChange};
 use nsquorum_consensus::Cluster as _;
-use nsquorum_ids::{FeatureLevel, NodeId};
+use nsquorum_ids::NodeId;
 use nsquorum_storage::{GroupLog as _, NodeStore as _};
 use nsquorum_topic::{Channel, MessageIds, Seq};
 
@@ -26,12 +26,7 @@ impl Run {
         };
         trace::line(format_args!("{:?}", invoicing.setup));
         self.create(through, invoicing::topic(), None);
-        for mut operation in invoicing.setup.operations() {
-            if self.world.level < FeatureLevel::BILLING
-                && let TopicChange::Configure { settings, .. } = &mut operation
-            {
-                settings.retain(|(name, _)| name != "fair");
-            }
+        for operation in invoicing.setup.operations() {
             self.carry_out(through, &operation);
         }
         for client in invoicing.clients() {

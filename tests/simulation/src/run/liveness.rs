@@ -11,7 +11,7 @@ use nsquorum_broker::{
     TopicChange, Verdict,
 };
 use nsquorum_consensus::Cluster as _;
-use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
+use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{LogTime, NewMessage};
 
@@ -40,9 +40,6 @@ const RETURN_MAX: Duration = Duration::from_secs(660);
 
 pub(super) fn run(mut run: Run, seed: u64, kind: Kind, plan: Plan) -> Outcome {
     let dice = Dice::new(seed, "liveness");
-    if plan.without_verdicts {
-        run.world.level = FeatureLevel::MOVING_IN;
-    }
     run.clients.slow_down();
     run.found();
     // Damage, for one, would be a second lasting fault.

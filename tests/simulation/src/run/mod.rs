@@ -63,7 +63,6 @@ pub(crate) struct Plan {
     pub(crate) restoring: bool,
     /// The fault that follows the random ones, and stays.
     pub(crate) sick: Option<Kind>,
-    pub(crate) without_verdicts: bool,
     pub(crate) length: Duration,
     pub(crate) faults: Option<Vec<Fault>>,
 }
@@ -208,14 +207,12 @@ impl Run {
 
     /// A whole run with only these clients.
     fn lease(mut self, seed: u64, levels: Levels, mut faults: Faults, length: Duration) -> Outcome {
-        if levels != Levels::Present {
-            self.world.level = FeatureLevel::APPLICATIONS;
+        if levels == Levels::Rising {
+            self.world.level = FeatureLevel::PREVIOUS;
         }
         self.found();
-        if levels == Levels::Rising {
-            self.world.level = FeatureLevel::LEASES;
-        }
-        let mut leasing = Leasing::new(seed, levels);
+        self.world.level = FeatureLevel::CURRENT;
+        let mut leasing = Leasing::new(seed);
         let end = self.world.now() + length;
         while self.world.now() < end && !trace::has_failed() {
             faults.act(&mut self.world);

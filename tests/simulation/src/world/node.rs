@@ -235,9 +235,14 @@ impl RunningNode {
                     broker.connect(Arc::clone(&cluster) as Arc<dyn Cluster>);
                     links.start();
                     trace::line(format_args!("runs"));
-                    _ = serving.0.set(broker);
                     _ = serving.1.set(Arc::clone(&cluster));
-                    if let Err(error) = cluster.announce_level(start.level).await {
+                    // Unlike a real node, it takes clients before it has heard from a majority.
+                    let serve = async {
+                        if cluster.wait_for_serving_level().await.is_ok() {
+                            _ = serving.0.set(broker);
+                        }
+                    };
+                    if let ((), Err(error)) = tokio::join!(serve, cluster.announce_level(start.level)) {
                         trace::line(format_args!("does not announce its feature level: {error}"));
                     }
                     if grows {

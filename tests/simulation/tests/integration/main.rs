@@ -87,7 +87,7 @@ fn a_cut_loses_no_order_and_files_frozen_without_the_hold_do() {
 }
 
 #[test]
-fn a_sick_node_stops_the_service_without_verdicts_and_not_with_them() {
+fn a_sick_node_does_not_stop_the_service() {
     for kind in [
         "hung-syncs",
         "hung-reads",
@@ -95,34 +95,29 @@ fn a_sick_node_stops_the_service_without_verdicts_and_not_with_them() {
         "narrow-links",
         "partial-partition",
     ] {
-        let run = |more: &[&str]| {
-            let mut command = Command::new(env!("CARGO_BIN_EXE_nsquorum-simulation"));
-            command
-                .args(["--sick", kind, "--nodes=3", "--seconds=1", "--faults=none"])
-                .args(more);
-            String::from_utf8_lossy(&command.output().expect("the simulation runs").stdout).into_owned()
-        };
-        let without = run(&["--without-verdicts"]);
-        assert!(without.contains(&format!("no service beside {kind}")), "{without}");
-        let with = run(&[]);
-        assert!(with.contains(" ok: "), "{with}");
+        let output = Command::new(env!("CARGO_BIN_EXE_nsquorum-simulation"))
+            .args(["--sick", kind, "--nodes=3", "--seconds=1", "--faults=none"])
+            .output()
+            .expect("the simulation runs");
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert!(printed.contains(" ok: "), "{printed}");
     }
 }
 
 #[test]
-fn an_election_takes_a_renewed_lease_away_unless_leases_are_in_the_log() {
-    let run = |levels: &str, seed: u64| {
-        let flags = format!("--leasing={levels} --seed={seed} --nodes=3 --seconds=8 --faults=kill");
+fn a_new_leader_inherits_renewed_leases() {
+    let run = |seed: u64| {
+        let flags = format!("--leasing=present --seed={seed} --nodes=3 --seconds=8 --faults=kill");
         let output = Command::new(env!("CARGO_BIN_EXE_nsquorum-simulation"))
             .args(flags.split(' '))
             .output()
             .expect("the simulation runs");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
-    let seed = (1..=20).find(|seed| run("held", *seed).contains("two workers hold one key"));
-    let printed = run("present", seed.expect("the checker finds an overlap"));
-    assert!(
-        printed.contains(" ok: ") && !printed.contains(" 0 inherited"),
-        "{printed}"
-    );
+    let has_inherited = |seed| {
+        let printed = run(seed);
+        assert!(printed.contains(" ok: "), "{printed}");
+        !printed.contains(" 0 inherited")
+    };
+    assert!((1..=20).any(has_inherited), "no leader has changed during a lease");
 }

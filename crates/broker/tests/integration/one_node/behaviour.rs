@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use nsquorum_broker::{ErrorCode, Health, PublishError, ReplicaFault, SubscribeError, SubscriptionEvent, TopicChange};
 use nsquorum_consensus::Cluster as _;
-use nsquorum_ids::FEATURE_LEVEL;
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::{Durability, GroupLog as _, MemoryStore, NodeStore as _, SpaceState};
 use nsquorum_topic::Seq;
@@ -360,9 +359,6 @@ async fn many_publishers_and_many_topics_at_once() {
 
 /// Limits the topics that clients may create by using them.
 async fn limit_topics(node: &Node, topics: u64) {
-    within(node.cluster.announce_level(FEATURE_LEVEL))
-        .await
-        .expect("replicated");
     within(node.cluster.announce_topic_limit(topics))
         .await
         .expect("replicated");
@@ -475,8 +471,6 @@ async fn a_topic_defers_more_than_a_million_messages_if_the_node_has_room() {
 async fn a_single_node_is_not_healthy_while_its_disk_hangs() {
     let store = store();
     let node = Node::start(&store, 1).await;
-    let announced = node.cluster.announce_level(nsquorum_ids::FEATURE_LEVEL);
-    within(announced).await.unwrap();
     let until_health_is = async |expected: Health| {
         let waiting = async {
             while node.broker.health() != expected {

@@ -8,7 +8,6 @@ use nsquorum_api::{Count, Id, TopicSettings};
 use nsquorum_broker::{PublishError, Receipt};
 use nsquorum_consensus::Cluster as _;
 use nsquorum_environment::{Environment, TokioClock};
-use nsquorum_ids::FEATURE_LEVEL;
 use nsquorum_storage::{Durability, GroupLog as _, MemoryStore, NodeStore as _};
 use tokio::time::sleep;
 
@@ -24,18 +23,14 @@ fn paused() -> Environment {
 }
 
 async fn start(environment: &Environment, store: &MemoryStore, incarnation: u64) -> Node {
-    let node = Node::start_in(
+    Node::start_in(
         environment.clone(),
         store,
         incarnation,
         CHECKPOINT_BYTES,
         RETAIN_BYTES_MIN,
     )
-    .await;
-    within(node.cluster.announce_level(FEATURE_LEVEL))
-        .await
-        .expect("announced");
-    node
+    .await
 }
 
 /// `path` is that of the HTTP API, with a query that lacks the topic.

@@ -10,7 +10,7 @@ use nsquorum_broker::{
 };
 use nsquorum_consensus::{ClusterNode, ConsensusOptions, NodeIdentity};
 use nsquorum_environment::{Environment, Monotonic};
-use nsquorum_ids::{NodeId, NodeIncarnation};
+use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_storage::{MemoryStore, SpaceState};
 use nsquorum_topic::{LogTime, NewMessage};
@@ -75,6 +75,9 @@ impl Node {
             .expect("a node starts");
         let cluster = Arc::new(cluster);
         broker.connect(cluster.clone());
+        within(cluster.announce_level(FeatureLevel::CURRENT))
+            .await
+            .expect("announced");
         Self { broker, cluster, space }
     }
 

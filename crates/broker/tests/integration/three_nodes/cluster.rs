@@ -53,6 +53,14 @@ impl TestCluster {
         for node in NODES {
             cluster.boot(node).await;
         }
+        for node in cluster.nodes.values() {
+            within(node.cluster.announce_level(FEATURE_LEVEL))
+                .await
+                .expect("announced");
+        }
+        for node in cluster.nodes.values() {
+            within(node.cluster.wait_for_serving_level()).await.expect("it runs");
+        }
         let first = &cluster.nodes[&NODES[0]];
         within(async { while first.broker.create_topic(&topic()).await.is_err() {} }).await;
         cluster
@@ -232,15 +240,6 @@ impl TestCluster {
         within(self.nodes[&node].broker.cluster().catch_up())
             .await
             .expect("a majority answers");
-    }
-
-    /// All nodes say what their release knows. Settings need that.
-    pub(crate) async fn announce_levels(&self) {
-        for node in self.nodes.values() {
-            within(node.cluster.announce_level(FEATURE_LEVEL))
-                .await
-                .expect("announced");
-        }
     }
 
     /// `path` is that of the HTTP API, with a query that lacks the topic.

@@ -10,7 +10,6 @@ use super::cluster::{NODES, TestCluster, within};
 /// With the leader and the two followers.
 pub(super) async fn configured(settings: &str) -> (TestCluster, NodeId, Vec<NodeId>) {
     let cluster = TestCluster::start().await;
-    cluster.announce_levels().await;
     let leader = cluster.leader().await;
     let followers: Vec<NodeId> = NODES.into_iter().filter(|node| *node != leader).collect();
     let path = format!("/topic/configure?{settings}");

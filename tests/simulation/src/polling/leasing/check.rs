@@ -73,32 +73,17 @@ impl Held {
     }
 }
 
+#[derive(Default)]
 pub(super) struct Record {
     /// In the order in which they were received.
     pub(super) held: Vec<Held>,
-    /// The promise holds for the polls that were sent from then on.
-    pub(super) promised_from: Option<Duration>,
     /// Polls whose workers have said that they got no answer.
     pub(super) reported: usize,
 }
 
 impl Record {
-    /// `expects_promise` at once, whatever the feature level is.
-    pub(super) fn new(expects_promise: bool) -> Self {
-        Self {
-            held: Vec::new(),
-            promised_from: expects_promise.then_some(Duration::ZERO),
-            reported: 0,
-        }
-    }
-
-    fn promised(&self) -> impl Iterator<Item = &Held> {
-        let from = self.promised_from.unwrap_or(Duration::MAX);
-        self.held.iter().filter(move |held| held.asked >= from)
-    }
-
     pub(super) fn check(&self, log: &ReplicatedLog) -> Result<String, String> {
-        for held in self.promised() {
+        for held in self.held.iter() {
             self.check_promise(held)?;
         }
         for held in &self.held {
@@ -114,7 +99,7 @@ impl Record {
         };
         Ok(format!(
             "{} promised, {inherited} inherited, {} states with late finishes, {} reported",
-            self.promised().count(),
+            self.held.len(),
             log.steps.iter().filter(has_late_finish).count(),
             self.reported,
         ))
@@ -122,7 +107,7 @@ impl Record {
 
     fn check_promise(&self, held: &Held) -> Result<(), String> {
         let mut in_flight = 0;
-        for other in self.promised().filter(|other| other.holds_at(held.received)) {
+        for other in self.held.iter().filter(|other| other.holds_at(held.received)) {
             in_flight += 1;
             // An answer may have been on its way for longer than its lease.
             if other.token != held.token && other.key == held.key && held.holds_at(held.received) {

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use nsquorum_api::{Change, ChangeOptions, ChannelSetUp, SetUp, TopicChange};
 use nsquorum_consensus::Cluster as _;
-use nsquorum_ids::FeatureLevel;
 use nsquorum_topic::{LogTime, NewMessage};
 
 use self::check::{IN_FLIGHT_MAX, Record};
@@ -31,12 +30,10 @@ const BACKLOG_MAX: u64 = 30;
 /// At which feature level a run begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Levels {
-    /// The one with leases in the log.
+    /// This release's.
     Present,
-    /// The one before it. Nodes announce the next from their first restart on.
+    /// The previous release's. Nodes announce the present one from their first restart on.
     Rising,
-    /// The one before it, for good. Most runs must fail.
-    Held,
 }
 
 pub(crate) struct Leasing {
@@ -74,15 +71,14 @@ fn set_up(is_fair: bool) -> Change {
 }
 
 impl Leasing {
-    pub(crate) fn new(seed: u64, levels: Levels) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self {
             dice: Dice::new(seed, "leasing"),
             workers: (0..WORKERS).map(|number| Worker::new(seed, number)).collect(),
-            record: Record::new(levels == Levels::Held),
+            record: Record::default(),
             log: None,
             is_set_up: false,
-            // Lower levels do not know the setting.
-            is_fair: levels == Levels::Present && seed.is_multiple_of(2),
+            is_fair: seed.is_multiple_of(2),
             request: None,
             next_request_at: Duration::ZERO,
             is_draining: false,
@@ -109,10 +105,6 @@ impl Leasing {
         };
         for (node, machine) in world.machines() {
             log.follow(node, &machine.disk.store());
-        }
-        // Only a batch shows that the topic's leader knows the level.
-        if !log.state().suits_level(FeatureLevel::APPLICATIONS) {
-            self.record.promised_from.get_or_insert(world.now());
         }
     }
 
