@@ -7,6 +7,7 @@ import time
 from fixture import KEEP, until_equal
 from harness.http_client import call, get_json
 from harness.nsq_tcp import Client
+
 from scene import (
     DEADLINE_S,
     ERASE,

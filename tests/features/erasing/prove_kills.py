@@ -4,6 +4,7 @@ import os
 
 from fixture import nsquorum
 from harness.waiting import attempts
+
 from scene import Scene, create, restart_overdue, rewrites, settle
 
 KILLS = int(os.environ.get("NSQUORUM_KILLS", "20"))

@@ -6,6 +6,7 @@ import shutil
 from fixture import ENVIRONMENT, KEEP, until_equal
 from harness.http_client import answers, call
 from harness.waiting import wait_for
+
 from scene import DEADLINE_S, ERASE, Scene, create, overdue, restart_overdue, settle
 
 

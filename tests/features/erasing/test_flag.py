@@ -2,6 +2,7 @@
 
 from fixture import nsquorum, until_equal
 from harness.http_client import get_json
+
 from scene import Scene, create
 
 DAY_S = 24 * 3600

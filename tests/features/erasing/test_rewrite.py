@@ -1,6 +1,7 @@
 """One rewrite, without waiting for a deadline."""
 
 from harness.http_client import call
+
 from scene import Scene, create, restart_overdue, settle
 
 
