@@ -84,8 +84,10 @@ class Answer(NamedTuple):
     headers: HTTPMessage
 
 
-def ask(port: int, method: str, path: str, body: bytes | None = None, token: str = "") -> Answer:
-    headers = {"Accept": "application/vnd.nsq; version=1.0"}
+def ask(
+    port: int, method: str, path: str, body: bytes | None = None, token: str = "", headers: dict[str, str] | None = None
+) -> Answer:
+    headers = {"Accept": "application/vnd.nsq; version=1.0", **(headers or {})}
     if token:
         headers["Authorization"] = f"Bearer {token}"
     with closing(HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S)) as connection:

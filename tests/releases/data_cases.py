@@ -33,6 +33,10 @@ Holds = Literal[
     "headers",
     "erasing",
     "held",
+    "leases",
+    "fair",
+    "pins",
+    "addresses",
 ]
 
 
@@ -64,9 +68,13 @@ CASES = {
     "forwarding": Case("serve", 1, "kill", 27170, holds="forwarding"),
     "resending": Case("serve", 1, "kill", 27800, holds="resending"),
     "headers": Case("serve", 1, "kill", 27840, holds="headers"),
+    "leases": Case("serve", 1, "kill", 27890, holds="leases"),
+    "pins": Case("serve", 1, "kill", 27910, holds="pins"),
+    "addresses": Case("serve", 1, "kill", 27920, holds="addresses"),
     "moving": Case("serve", 1, "kill", 27190, holds="moving"),
     "outcomes": Case("serve", 1, "kill", 27820, holds="outcomes"),
     "held": Case("serve", 1, "kill", 27880, holds="held"),
+    "fair": Case("serve", 1, "kill", 27900, holds="fair"),
     "export": Case("serve", 1, "stop", 27150, holds="export"),
     "accounts": Case("serve", 1, "stop", 27160, holds="accounts"),
 }
@@ -108,7 +116,7 @@ def key_flags(case: Case, folder: Path) -> list[str]:
 
 
 class Nodes:
-    """Starts the nodes of a case on its folder, and waits until all replicas are in sync."""
+    """Starts all nodes of a case together on its folder, and waits until all replicas are in sync."""
 
     def __init__(self, programs: Programs, case: Case, folder: Path, *flags: str) -> None:
         self.programs = programs

@@ -12,24 +12,31 @@ from harness.checks import Failed, named_if_slow, print_repeat
 from harness.ports import port_of
 
 import data_accounts
+import data_addresses
 import data_archive
 import data_erasing
 import data_export
 import data_failures
+import data_fair
 import data_forwarding
 import data_headers
 import data_held
 import data_keys
+import data_leases
 import data_moving
 import data_outcomes
+import data_pins
 import data_points
 import data_resending
 import data_settings
-import fact_list
 from data_archive import Contents
 from data_cases import CASES, PORTS, Case, Nodes, key_flags, node_directories
 from data_compare import compare_messages, compare_stats
 from programs import Programs, expect_equal, side_by_side
+
+# The ports of `up`, counted from a node's first port.
+UP_PORTS = {"tcp": 0, "http": 1, "lookup_tcp": 10, "lookup_http": 11, "peer": 20}
+UP_PORTS_OF_FORMAT_1 = {"tcp": 0, "http": 1, "lookup_tcp": 2, "lookup_http": 3, "peer": 4}
 
 
 def fingerprint(directory: Path) -> set[tuple[str, int, bytes]]:
@@ -56,11 +63,11 @@ def stored_peer_address(directory: Path) -> str:
 def compare_up_ports(nodes: Nodes, release: Path, base_port: int, peers: list[str]) -> None:
     """A directory of `up` keeps the ports of the release that made it, whatever ports a new directory gets."""
     expect_equal("the peer addresses of `up`", [node["peer"] for node in nodes.listed], peers)
-    recorded = fact_list.read(release)
-    for node in nodes.listed:
-        for kind in ("tcp", "http", "lookup_tcp", "lookup_http", "peer"):
-            if fact_list.up_port(kind, node["id"], port_of(node[kind]) - base_port) not in recorded:
-                raise Failed(f"`up` has moved the {kind} port of node {node['id']} to {node[kind]}")
+    offsets, ports_per_node = (UP_PORTS_OF_FORMAT_1, 10) if release.name == "format-1" else (UP_PORTS, 100)
+    for number, node in enumerate(nodes.listed):
+        first_port = base_port + number * ports_per_node
+        found = {kind: port_of(node[kind]) - first_port for kind in offsets}
+        expect_equal(f"the ports of node {node['id']} of `up`, counted from {first_port}", found, offsets)
 
 
 def check_topics(programs: Programs, release: Path, case: Case, folder: Path, contents: Contents) -> str:
@@ -131,6 +138,18 @@ def check_case(programs: Programs, release: Path, case: Case, folder: Path, expe
         case "held":
             verify(programs, folder / "node-1")
             return data_held.compare(programs, case, folder, expected)
+        case "leases":
+            verify(programs, folder / "node-1")
+            return data_leases.compare(programs, case, folder, expected)
+        case "fair":
+            verify(programs, folder / "node-1")
+            return data_fair.compare(programs, case, folder, expected)
+        case "pins":
+            verify(programs, folder / "node-1")
+            return data_pins.compare(programs, case, folder, expected)
+        case "addresses":
+            verify(programs, folder / "host" / "node-1")
+            return data_addresses.compare(programs, case, folder, expected)
 
 
 def report_case(release: Path, folder: Path, expected: Any, scratch: Path) -> bool:

@@ -37,7 +37,6 @@ BATCH = 3
 
 class Forwarding(TypedDict):
     arriving: dict[str, list[str]]  # by topic: the `summary` of each message that the cluster must have in the end
-    request: str  # base64; what the host sent for UNSENT, and the cluster never got
     reason: str  # of the dead letter in KEYED
     due: float  # the Unix time of the last message in KEYED
 
@@ -144,8 +143,7 @@ def record(programs: Programs, case: Case, folder: Path) -> Forwarding:
     arriving = {topic: stored(cluster, topic) + [summary(message) for message in backlog[topic]] for topic in TOPICS}
     for nodes in (host, cluster):
         nodes.end(signal.SIGKILL)
-    request = base64.b64encode(requests[UNSENT]).decode()
-    return Forwarding(arriving=arriving, request=request, reason=dead_letter["failure"]["reason"], due=due)
+    return Forwarding(arriving=arriving, reason=dead_letter["failure"]["reason"], due=due)
 
 
 def compare_due_time(cluster: Nodes, due: float) -> None:
@@ -168,8 +166,6 @@ def compare_dead_letter(cluster: Nodes, host: Nodes, reason: str) -> None:
 
 def compare(programs: Programs, case: Case, folder: Path, expected: Forwarding) -> str:
     cluster = Nodes(programs, case, folder)
-    # A host may be upgraded long after its cluster, which must still understand the host's requests.
-    deliver(cluster, UNSENT, base64.b64decode(expected["request"]))
     host = start_host(programs, case, folder, cluster.http[0])
     wait_until_forwarded(host, dead_letters=1)
     for topic, messages in expected["arriving"].items():

@@ -1,4 +1,4 @@
-"""Records and compares the topics of `data_outcomes` at a node that holds an earlier feature level."""
+"""Records the topics of `data_outcomes` under a hold of the feature level, and compares them without the hold."""
 
 import json
 import signal
@@ -12,7 +12,7 @@ from client import get
 from data_cases import Case, Nodes
 from programs import SMALL_BUDGET, Programs, expect_equal
 
-HELD_LEVEL = 14
+HELD_LEVEL = 15  # the level of the release before the recorded one
 
 
 class Held(TypedDict):
@@ -27,15 +27,13 @@ def feature_level(nodes: Nodes) -> int:
 def record(programs: Programs, case: Case, folder: Path) -> Held:
     nodes = Nodes(programs, case, folder, *SMALL_BUDGET, f"--hold-feature-level={HELD_LEVEL}")
     outcomes = data_outcomes.record_topics(nodes)
+    expect_equal("the feature level under the hold", feature_level(nodes), HELD_LEVEL)
     nodes.end(signal.SIGKILL)
     return Held(level=HELD_LEVEL, outcomes=outcomes)
 
 
 def compare(programs: Programs, case: Case, folder: Path, expected: Held) -> str:
     level = expected["level"]
-    nodes = Nodes(programs, case, folder, f"--hold-feature-level={level}")
-    expect_equal("the feature level under the hold", feature_level(nodes), level)
-    nodes.end()
     nodes = Nodes(programs, case, folder)
     wait_for(f"a feature level above {level}", lambda: feature_level(nodes) > level)
     compared = data_outcomes.compare_topics(nodes, expected["outcomes"])

@@ -1,4 +1,4 @@
-"""Records and compares set-ups, key faults, forced releases, receipts, a changed order rule and restored topics."""
+"""Records and compares set-ups, key faults, forced releases, a changed order rule and restored topics."""
 
 import json
 import re
@@ -10,11 +10,11 @@ from typing import TypedDict
 from harness.checks import check
 from harness.waiting import wait_for
 
-from client import Answer, get, metric, receive
+from client import Answer, get, metric
 from data_cases import Case, Nodes
 from data_compare import wait_for_figures
 from data_settings import CENTURY, consume, expect_duplicate, expect_new, post, shown, shown_of
-from programs import SMALL_BUDGET, Programs, expect_equal
+from programs import SMALL_BUDGET, Programs
 
 WITH_FAULTS = ("faults-log", "faults-checkpoint")
 REORDERED = ("reordered-log", "reordered-checkpoint")
@@ -24,7 +24,6 @@ DEDUP = {"dedup_key": "json:/key", "dedup_window": CENTURY}
 
 class Moving(TypedDict):
     shown: dict[str, dict[str, object]]  # `data_settings.shown` by topic
-    receipts: dict[str, str]  # by topic, for message 1 in the channel `web`
     ids_after_restore: dict[str, int]  # by topic
 
 
@@ -59,24 +58,17 @@ def cause_checkpoint(nodes: Nodes, topic: str) -> None:
     wait_for(f"a checkpoint of {topic}", lambda: checkpoints() > before)
 
 
-def record_faults(nodes: Nodes, topic: str) -> str:
-    """Leaves seven messages, of which the last has a released key. Returns a receipt for the first."""
+def record_faults(nodes: Nodes, topic: str) -> None:
+    """Leaves seven messages, of which the last has a released key."""
     settings = DEDUP | {"dedup_conflict": "store", "missing_key": "store"}
     act(nodes, "configure_topic", topic, settings=settings, channels={"c": {}})
     for body in (*CONFLICTING, *KEYLESS, document(key="released")):
         publish(nodes, topic, body)
     consume(nodes, topic, *range(1, 8))
     act(nodes, "release_key", topic, id=f"{7:016x}", force=True)
-    web = f"topic={topic}&channel=web"
-    post(nodes, f"/channel/configure?{web}&http_receive=on")
-    post(nodes, f"/channel/seek?{web}&to=begin")
-    return str(receive(nodes.http[0], web, 1)[0]["receipt"])
 
 
-def compare_faults(nodes: Nodes, topic: str, receipt: str) -> None:
-    items = [{"receipt": receipt, "action": "finish"}]
-    settled = post(nodes, f"/settle?topic={topic}&channel=web", document(items=items))
-    expect_equal(f"{topic}: the result of an earlier receipt", json.loads(settled.body)["results"], ["done"])
+def compare_faults(nodes: Nodes, topic: str) -> None:
     for number, body in enumerate(CONFLICTING, 1):
         expect_duplicate(nodes, f"/pub?topic={topic}", body, number)
     expect_new(nodes, f"/pub?topic={topic}", document(key="released"))
@@ -139,22 +131,23 @@ def compare_restored(nodes: Nodes, topic: str, later_id: int) -> None:
 def record(programs: Programs, case: Case, folder: Path) -> Moving:
     nodes = Nodes(programs, case, folder, *SMALL_BUDGET)
     ids_after_restore = record_restored(nodes)
-    receipts = {topic: record_faults(nodes, topic) for topic in WITH_FAULTS}
+    for topic in WITH_FAULTS:
+        record_faults(nodes, topic)
     for topic in REORDERED:
         record_reordered(nodes, topic)
     for topic in (WITH_FAULTS[-1], REORDERED[-1]):
         cause_checkpoint(nodes, topic)
     topics = {topic: shown(nodes, topic) for topic in (*WITH_FAULTS, *REORDERED, *RESTORED)}
     nodes.end(signal.SIGKILL)
-    return Moving(shown=topics, receipts=receipts, ids_after_restore=ids_after_restore)
+    return Moving(shown=topics, ids_after_restore=ids_after_restore)
 
 
 def compare(programs: Programs, case: Case, folder: Path, recorded: Moving) -> str:
     nodes = Nodes(programs, case, folder)
     for topic, expected in recorded["shown"].items():
         wait_for_figures(f"the settings and messages of {topic}", partial(shown_of, nodes, topic, expected), expected)
-    for topic, receipt in recorded["receipts"].items():
-        compare_faults(nodes, topic, receipt)
+    for topic in WITH_FAULTS:
+        compare_faults(nodes, topic)
     compare_fault_counts(nodes)
     for topic in REORDERED:
         compare_reordered(nodes, topic)

@@ -5,7 +5,7 @@ import signal
 from contextlib import closing
 from functools import partial
 from pathlib import Path
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 from client import Connection, get
 from data_cases import Case, Nodes
@@ -34,6 +34,7 @@ STEP_FIELDS = ("event", "attempt", "cause", "reason", "outcome")
 
 class Outcomes(TypedDict):
     histories: dict[str, dict[str, object]]  # `histories` by topic
+    endings: NotRequired[dict[str, dict[str, object]]]  # `endings` by topic; from feature level 16 on
 
 
 def body(number: int) -> bytes:
@@ -58,6 +59,16 @@ def histories(nodes: Nodes, topic: str) -> dict[str, object]:
             found[f"{key} outcome"] = channel["outcome"]
             found[f"{key} complete"] = channel["history_complete"]
             found[f"{key} steps"] = [{name: step.get(name) for name in STEP_FIELDS} for step in channel["history"]]
+    return found
+
+
+def endings(nodes: Nodes, topic: str) -> dict[str, object]:
+    """The outcomes that `peek --outcomes` lists. They come from the channels' states, and not from the log."""
+    found: dict[str, object] = {}
+    for channel in ("c", *ENDED_CHANNELS):
+        command = ["peek", topic, channel, "--outcomes", "--count", str(len(LAST_ATTEMPT)), *nodes.server_flags]
+        *messages, _totals = nodes.programs.json_lines(*command)
+        found |= {f"{channel} {int(message['id'], 16)}": message.get("outcome") for message in messages}
     return found
 
 
@@ -128,6 +139,7 @@ def record_topics(nodes: Nodes) -> Outcomes:
 def record(programs: Programs, case: Case, folder: Path) -> Outcomes:
     nodes = Nodes(programs, case, folder, *SMALL_BUDGET)
     recorded = record_topics(nodes)
+    recorded["endings"] = {topic: endings(nodes, topic) for topic in (KEPT_IN_LOG, KEPT_IN_CHECKPOINT)}
     nodes.end(signal.SIGKILL)
     return recorded
 
@@ -146,6 +158,8 @@ def compare_redrive(nodes: Nodes, topic: str) -> None:
 
 
 def compare_topics(nodes: Nodes, recorded: Outcomes) -> str:
+    for topic, expected in recorded.get("endings", {}).items():
+        wait_for_figures(f"the endings in {topic}", partial(endings, nodes, topic), expected)
     for topic, expected in recorded["histories"].items():
         wait_for_figures(f"the histories in {topic}", partial(histories, nodes, topic), expected)
         compare_redrive(nodes, topic)

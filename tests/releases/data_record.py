@@ -10,16 +10,20 @@ from harness.checks import Failed
 from harness.waiting import wait_for
 
 import data_accounts
+import data_addresses
 import data_archive
 import data_erasing
 import data_export
 import data_failures
+import data_fair
 import data_forwarding
 import data_headers
 import data_held
 import data_keys
+import data_leases
 import data_moving
 import data_outcomes
+import data_pins
 import data_points
 import data_resending
 import data_settings
@@ -145,6 +149,10 @@ def record_case(name: str, data: Path, scratch: Path) -> object:
         "headers": data_headers.record,
         "erasing": data_erasing.record,
         "held": data_held.record,
+        "leases": data_leases.record,
+        "fair": data_fair.record,
+        "pins": data_pins.record,
+        "addresses": data_addresses.record,
     }
     folder.mkdir()
     if case.is_encrypted:
