@@ -1,4 +1,4 @@
-"""`main.py interface`: what an earlier release offered is still offered."""
+"""`main.py interface`: what the previous release documented is still offered."""
 
 import re
 from collections.abc import Callable
@@ -8,11 +8,13 @@ from pathlib import Path
 from harness import network
 from harness.checks import Failed, named_if_slow, print_repeat
 
+import documented
 import fact_list
 import survey_accounts
 import survey_admin
 import survey_applications
 import survey_backups
+import survey_billing
 import survey_cluster
 import survey_commands
 import survey_export
@@ -37,6 +39,7 @@ GROUPS: dict[str, list[Part]] = {
     "backups": [survey_backups.encrypted_points],
     "moving": [survey_moving.moving, survey_moving.forwarding],
     "resending": [survey_resending.resending],
+    "billing": [survey_billing.billing, survey_billing.pins],
     "outcomes": [survey_outcomes.outcomes],
     "admin": [survey_admin.administration],
     "failures": [survey_failures.failures],
@@ -74,10 +77,10 @@ def run_group(name: str, scratch: Path) -> set[str]:
     return run_parts(GROUPS[name], set(), set(), scratch)
 
 
-def gather(releases: list[Path], scratch: Path) -> set[str]:
-    """Surveys the program."""
+def gather(release: Path, scratch: Path) -> set[str]:
+    """Surveys the program, and waits for the gauges of `release`."""
     network.require_free(PORTS)
-    awaited = {fact for release in releases for fact, reason in fact_list.read(release).items() if not reason}
+    awaited = fact_list.read(release) - fact_list.accepted(release)
     facts = set().union(*side_by_side(partial(run_group, scratch=scratch), list(GROUPS)))
     return run_parts(last_parts(), facts, awaited, scratch)
 
@@ -103,34 +106,32 @@ def with_present_value(fact: str, facts: set[str]) -> str:
     return f"{fact}   (found: {', '.join(values)})" if values else fact
 
 
-def compare(release: Path, facts: set[str]) -> bool:
+def check(release: Path, scratch: Path) -> bool:
     recorded = fact_list.read(release)
     if not network.is_private():
-        recorded = {fact: reason for fact, reason in recorded.items() if not fact.startswith("default-port ")}
-    withdrawn = {fact for fact, reason in recorded.items() if reason}
-    absent = recorded.keys() - withdrawn - facts
+        print("NOT RUN: the previous release's default ports: needs kernel feature network-namespaces")
+        recorded = {fact for fact in recorded if not fact.startswith("default-port ")}
+    accepted = fact_list.accepted(release) & recorded
+    facts = gather(release, scratch)
+    absent = recorded - accepted - facts
     unseen = {fact for fact in absent if awaits_first_event(fact, facts)}
     for fact in sorted(unseen):
         print(f"{release.name}: had no event in this run, but the program has the name: {fact}")
     faults = [f"gone: {with_present_value(fact, facts)}" for fact in sorted(absent - unseen)]
-    faults += [f"marked as withdrawn, but holds: {fact}" for fact in sorted(withdrawn & facts)]
+    faults += [f"accepted as a difference, but holds: {fact}" for fact in sorted(accepted & facts)]
     for fault in faults:
         print(f"FAILED: {release.name}: {fault}")
     if faults:
-        print_repeat("tests/run", "tests/releases/main.py", "interface", release.name)
-    print(f"{release.name}: {len(recorded)} facts, {len(withdrawn)} withdrawn, {len(absent - unseen)} gone")
+        print_repeat("tests/run", "tests/releases/main.py", "interface")
+    print(f"{release.name}: {len(recorded)} facts, {len(accepted)} accepted differences, {len(absent - unseen)} gone")
     return not faults
 
 
-def check(releases: list[Path], scratch: Path) -> bool:
-    if not network.is_private():
-        print("NOT RUN: the default ports of earlier releases: needs kernel feature network-namespaces")
-    facts = gather(releases, scratch)
-    return all([compare(release, facts) for release in releases])
-
-
-def record(release: Path, earlier: list[Path], scratch: Path) -> None:
+def record(release: Path, previous: Path, scratch: Path) -> None:
     # What only one of two surveys shows depends on timing, and is no promise.
-    facts = gather(earlier, scratch / "first") & gather(earlier, scratch / "second")
-    fact_list.write(release, facts)
-    print(f"{len(facts)} facts recorded")
+    facts = gather(previous, scratch / "first") & gather(previous, scratch / "second")
+    promised = documented.of_program(facts)
+    for fact in sorted(facts - promised):
+        print(f"not in the docs: {fact}")
+    fact_list.write(release, promised)
+    print(f"{len(promised)} facts recorded")

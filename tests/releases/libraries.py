@@ -1,47 +1,51 @@
-"""`main.py libraries`: a program that was written for the libraries of an earlier release still fits those in clients/.
+"""`main.py libraries`: a program that follows the previous release's docs still fits the libraries in clients/.
 
 Most facts are offers, which must stay. A fact `SUBJECT requires WHAT` is a demand on the program: a parameter without a
 default, or an abstract method. A demand may go, but a subject that the release had may not get another demand.
 """
 
+import subprocess
 from pathlib import Path
 
-from harness.checks import Failed
+from harness.repository import ROOT
 
+import documented
 import fact_list
 import library_java
 import library_python
 
 FILE = "libraries.txt"
 REQUIRES = " requires "
+GO_PACKAGES = [ROOT / "clients/go" / folder for folder in (".", "nsquorumotel", "nsquorumtest")]
+
+
+def go_facts() -> set[str]:
+    lister = Path(__file__).resolve().parent / "library_go"
+    return set(subprocess.check_output(["go", "run", ".", *GO_PACKAGES], cwd=lister, text=True).splitlines())
 
 
 def gather() -> set[str]:
-    return library_python.facts() | library_java.facts()
+    return library_python.facts() | library_java.facts() | go_facts()
 
 
-def compare(release: Path, facts: set[str]) -> bool:
+def check(release: Path) -> bool:
     recorded = fact_list.read(release, FILE)
-    faults = []
-    for fact, reason in recorded.items():
-        if fact not in facts and not reason and REQUIRES not in fact:
-            faults.append(f"gone: {fact}")
-    for fact in sorted(facts - recorded.keys()):
+    accepted = fact_list.accepted(release)
+    facts = gather()
+    faults = [f"gone: {fact}" for fact in sorted(recorded - facts - accepted) if REQUIRES not in fact]
+    for fact in sorted(facts - recorded - accepted):
         if REQUIRES in fact and fact.partition(REQUIRES)[0] in recorded:
             faults.append(f"new demand: {fact}")
+    faults += [f"accepted as a difference, but holds: {fact}" for fact in sorted(accepted & recorded & facts)]
     for fault in faults:
         print(f"FAILED: {release.name}: {fault}")
     print(f"{release.name}: {len(recorded)} facts of the libraries, {len(faults)} broken")
     return not faults
 
 
-def check(releases: list[Path]) -> bool:
-    with_libraries = [release for release in releases if (release / FILE).exists()]
-    if releases[-1] not in with_libraries:
-        raise Failed(f"{releases[-1]} lacks {FILE}")
-    facts = gather()
-    return all([compare(release, facts) for release in with_libraries])
-
-
 def record(release: Path) -> None:
-    fact_list.write(release, gather(), FILE)
+    facts = gather()
+    promised = documented.of_libraries(facts)
+    for fact in sorted(facts - promised):
+        print(f"not in the docs: {fact}")
+    fact_list.write(release, promised, FILE)

@@ -2,8 +2,8 @@
 
 data [RELEASE [CASE]]    open the directories that each earlier release wrote, and compare their contents
 data newest|older        the same for only the newest release, or for all others
-interface [RELEASE]      check that all that each earlier release offered is still offered
-libraries                check that the libraries still have the names and signatures of each earlier release
+interface                check that the program still offers what the newest release documented
+libraries                check that the libraries still have the names and signatures of the newest release
 survey PART              print the facts that one part of the survey finds
 record DIR COMMIT        record PROGRAM, built from COMMIT, and the libraries into the new folder DIR
 """
@@ -18,6 +18,7 @@ from typing import NoReturn
 
 from harness import network
 from harness.checks import Failed
+from harness.repository import ROOT
 
 import data_check
 import data_record
@@ -25,19 +26,20 @@ import interface
 import libraries
 
 HERE = Path(__file__).resolve().parent
+RECORDED_SOURCES = ("clients", "README.md", "docs")
 
 
 def record(release: Path, revision: str, scratch: Path) -> bool:
     if release.exists() or not network.is_private():
         raise Failed("recording needs a folder that does not exist yet, and a network namespace")
-    earlier = releases()
+    previous = releases()[-1]
     commit = subprocess.check_output(["git", "-C", str(HERE), "rev-parse", f"{revision}^{{commit}}"], text=True)
-    if subprocess.run(["git", "-C", str(HERE), "diff", "--quiet", revision, "--", ":/clients"]).returncode != 0:
-        raise Failed(f"clients/ differs from {revision}: record in a checkout that has the release's libraries")
+    if subprocess.run(["git", "-C", str(ROOT), "diff", "--quiet", revision, "--", *RECORDED_SOURCES]).returncode != 0:
+        raise Failed(f"the libraries or the docs differ from {revision}: record in a checkout that has the release's")
     release.mkdir()
     (release / "commit").write_text(commit)
     libraries.record(release)
-    interface.record(release, earlier, scratch)
+    interface.record(release, previous, scratch)
     data_record.record(release, scratch)
     return data_check.check([release], scratch)
 
@@ -67,11 +69,9 @@ def dispatch(arguments: list[str], scratch: Path) -> bool:
         case ["data", release, case]:
             return data_check.check(releases(release), scratch, case)
         case ["interface"]:
-            return interface.check(releases(), scratch)
-        case ["interface", release]:
-            return interface.check(releases(release), scratch)
+            return interface.check(releases()[-1], scratch)
         case ["libraries"]:
-            return libraries.check(releases())
+            return libraries.check(releases()[-1])
         case ["survey", part]:
             return interface.print_part(part, scratch)
         case ["record", folder, revision]:

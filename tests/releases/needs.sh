@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# main.py checks the program and the libraries against every earlier release. See README.md.
+# main.py opens the data of all releases, and compares the interface with the previous release. See README.md.
 [ "${1:-}" = libraries ] || use_nsquorum
 if [ "${1:-}" = libraries ] || [ "${1:-}" = record ]; then
-    require_tools java
+    require_tools java go
     python_library
     java_library tests/clients/java
     : "${library_classpath:?}"

@@ -17,6 +17,7 @@ TCP = 28840
 HTTP = 28841
 HTTPS = 28845
 AT_SERVER = ["--server", f"127.0.0.1:{HTTP}"]
+RELEASE_LEVEL = 16  # the feature level of the recorded release
 CHANNEL = "topic=h&channel=c"
 COMMANDS = f"""
     peek h, dead show h c --key k1, dead show h c --key none, dead redrive h c --key k1,
@@ -74,15 +75,15 @@ def applications(survey: Survey) -> None:
     survey.json_command("restore --drill --from saved --data-path drill")
     survey.serve(HTTP, "nsquorum", *serve_arguments("drill", TCP))
     survey.routes("admin drill", HTTP, survey_routes.DRILL)
+    survey.advice(HTTP, "drill")
 
 
 def held_level(survey: Survey) -> None:
-    for level in (13, 14, 15):
-        flags = ["--check", f"--hold-feature-level={level}"]
-        survey.exit_code(f"serve {' '.join(flags)}", *serve_arguments("checked", TCP), *flags)
-    survey.serve(HTTP, "nsquorum", *serve_arguments("data", TCP), "--hold-feature-level=14")
+    hold = f"--hold-feature-level={RELEASE_LEVEL}"
+    survey.serve(HTTP, "nsquorum", *serve_arguments("data", TCP), hold)
+    survey.add(f"feature level under {hold}: {json.loads(get(HTTP, '/cluster/status'))['feature_level']}")
     survey.advice(HTTP, "level_held")
-    survey.routes("held at level 14", HTTP, survey_routes.HELD)
+    survey.routes("held", HTTP, survey_routes.HELD)
 
 
 def plain_node_check(survey: Survey) -> None:

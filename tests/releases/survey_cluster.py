@@ -8,7 +8,6 @@ from functools import partial
 from harness.ports import port_of
 from harness.waiting import attempts, wait_for
 
-import fact_list
 from client import Connection, serves
 from programs import LOW_WATERMARKS, wait_for_json
 from survey import Survey
@@ -50,7 +49,7 @@ def three_nodes(survey: Survey) -> None:
     for node, port in zip(nodes, http, strict=True):
         wait_for(f"/ping of node {node['id']}", partial(serves, port))
         for kind in ("tcp", "http", "lookup_tcp", "lookup_http", "peer"):
-            survey.add(fact_list.up_port(kind, node["id"], port_of(node[kind]) - BASE_PORT))
+            survey.add(f"port up {kind} of node {node['id']}: --base-port + {port_of(node[kind]) - BASE_PORT}")
     _clients = survey.traffic(tcp[1], tcp[2])
     for port in tcp:
         Connection(port).request("PUB u", b"x")

@@ -1,10 +1,12 @@
 """The part of the survey that tries a forwarding node (the host) with copies, its reports, and its drain."""
 
+import json
+
 from harness.waiting import wait_for
 
 import survey_routes
 from client import ask, get
-from programs import serve_arguments
+from programs import expect_equal, serve_arguments
 from survey import Survey
 from survey_routes import OTHER_ID
 
@@ -20,6 +22,25 @@ COMMANDS = f"""
     hosts list, hosts forget web1, hosts adopt {OTHER_ID}, hosts adopt none, backup --to saved,
     restore --from saved --topic t --as copy --paused --no-resend --one-cluster
 """
+# Of a host with trouble, so that the cluster gives advice. The fields are in crates/api/src/host_report.rs.
+REPORT = {
+    "directory": OTHER_ID,
+    "name": "gone",
+    "keeps": True,
+    "holdings": {
+        "waiting": 3,
+        "is_behind": True,
+        "dead_letters": 0,
+        "incomplete_topics": ["t"],
+        "stranded_at": [],
+        "has_copies": True,
+        "is_erase_overdue": False,
+    },
+    "cluster_processes": [],
+    "processes": [],
+    "refused_channels": [{"topic": "t", "channel": "none"}],
+    "stops": False,
+}
 
 
 def resending(survey: Survey) -> None:
@@ -31,6 +52,8 @@ def resending(survey: Survey) -> None:
     survey.exit_code("node check --wait of a host with copies", "node", "check", "--wait", "30s", *AT_HOST)
     wait_for("the host's report", lambda: b'"keeps":true' in get(HTTP, "/api/v1/hosts"))
 
+    answer = ask(HTTP, "POST", "/forward/report", json.dumps(REPORT).encode())
+    expect_equal("the status of a host's report", answer.status, 200)
     survey.routes("admin resending", HTTP, survey_routes.RESENDING)
     for code in ("resend_incomplete", "channel_refused"):
         survey.advice(HTTP, code)

@@ -1,8 +1,5 @@
 """The HTTP requests of the survey, in the order in which they are sent. A new route gets a line here."""
 
-import json
-import struct
-
 from client import batch
 from survey import Route
 
@@ -140,7 +137,7 @@ MOVING_ACTIONS: dict[str, dict[str, object]] = {
 MOVING_PUBLISH = [
     *each("POST", "/pub?topic=m", b'{"key":"A-1"}'),
     *each("POST", "/pub?topic=m&reused", b'{"key":"A-1","version":2}'),
-    *each("POST", "/pub?topic=m&keyless /forward?topic=m&malformed", b"{}"),
+    *each("POST", "/pub?topic=m&keyless", b"{}"),
 ]
 MOVING_ADMIN = [
     *each("GET", "/api/v1/find?q=a1"),
@@ -150,7 +147,7 @@ MOVING_ADMIN = [
 ]
 HOST = [
     *each("GET", "/ping /ready /cluster/status"),
-    *each("POST", "/pub?topic=keyed&dedup_key=1 /mpub?topic=keyed /forward?topic=keyed", b"x"),
+    *each("POST", "/pub?topic=keyed&dedup_key=1 /mpub?topic=keyed", b"x"),
     *each("POST", "/channel/create?topic=keyed&channel=c /topic/configure?topic=keyed&keep=1h"),
     *each("POST", "/receive?topic=keyed&channel=forward"),
 ]
@@ -164,58 +161,19 @@ OUTCOMES = [
     *each("POST", "/api/v1/node/check?malformed", b"{}"),
 ]
 
-# For survey_resending.py. A host may be upgraded long after its cluster, which must still take the host's requests.
+# For survey_resending.py.
 OTHER_ID = "ab" * 16
-REPORT = {
-    "directory": OTHER_ID,
-    "name": "gone",
-    "keeps": True,
-    "holdings": {"waiting": 3, "is_behind": True, "dead_letters": 0, "incomplete_topics": ["t"]},
-    "refused_channels": [{"topic": "t", "channel": "none"}],
-}
-# The layout is in crates/api/src/forward.rs.
-RESEND = b"".join(
-    [
-        b"NSQr",
-        struct.pack("<4Q", 7, 0, 0, 0),  # the run 7, of which the cluster has no message
-        struct.pack("<3Q", 1, 1, 3001),  # the message 1, which is a second old and was stored the first time
-        struct.pack("<2I2B", 0, 0xE3069283, 0, 0),  # no delay, the body's CRC32C, and no keys
-        struct.pack("<I", 9),
-        b"123456789",
-    ]
-)
-RESENDING = [
-    *each("POST", "/forward/report", json.dumps(REPORT).encode()),
-    *each("POST", "/forward/report?malformed", b"{}"),
-    *each("POST", "/forward?topic=t&epoch=0&term=0&next_id=0 /forward?topic=t&epoch=0", RESEND),
-    *each("GET", "/api/v1/hosts"),
-]
+RESENDING = each("GET", "/api/v1/hosts")
 RESENDING_ACTIONS: dict[str, dict[str, object]] = {
     "adopt_hosts": {"cluster": OTHER_ID},
     "forget_host": {"host": "gone"},
 }
 
 # For survey_applications.py, after h/c has dead letters with headers.
-FORWARD_WITH_HEADER = b"".join(
-    [
-        b"NSQF",
-        struct.pack("<4Q", 7, 0, 0, 0),  # the run 7, of which the cluster has no message
-        struct.pack("<2Q", 1, 1),  # the message 1
-        struct.pack("<2I2B", 0, 0xE3069283, 0, 0),  # no delay, the body's CRC32C, and no keys
-        struct.pack("<HI", 10, 0x3C6087AC),  # the length and the CRC32C of the headers
-        b"\x01\x00a\x01\x00b",  # a=b
-        struct.pack("<I", 9),
-        b"123456789",
-    ]
-)
 HEADERS = [
     *each("POST", "/mpub?topic=t&header.a=b /pub?topic=t&header.a!=b /pub?topic=t&header.a=1&header.A=2", b"x"),
-    *each("POST", "/forward?topic=sent", FORWARD_WITH_HEADER),
-    *each("GET", "/messages?topic=sent /api/v1/messages?topic=h&channel=c"),
+    *each("GET", "/messages?topic=h /api/v1/messages?topic=h&channel=c"),
 ]
-DRILL = [
-    *each("POST", "/pub?topic=t", b"x"),
-    *each("POST", "/forward?topic=t", FORWARD_WITH_HEADER),
-]
+DRILL = each("POST", "/pub?topic=t", b"x")
 HELD = each("POST", "/pub?topic=t /pub?topic=t&header.a=b", b"x")
 PLAIN_PORT = each("GET", "/stats")

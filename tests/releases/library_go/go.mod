@@ -1,0 +1,3 @@
+module library_go
+
+go 1.19
