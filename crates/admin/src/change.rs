@@ -87,16 +87,6 @@ impl Admin {
         } else {
             self.broker.change_existing(change.clone(), options).await
         };
-        let result = match (result, change) {
-            (Err(error), Change::Topic(topic, change))
-                if error.code == ErrorCode::UpgradeNotFinished
-                    && !self.broker.cluster().has_dry_runs()
-                    && !matches!(change, TopicChange::SetUp(_)) =>
-            {
-                Box::pin(self.change_during_upgrade(topic, change.clone(), options)).await
-            }
-            (result, _) => result,
-        };
         let is_set_up = matches!(change, Change::Topic(_, TopicChange::SetUp(_)));
         let records = permits.into_iter().zip(&needs).map(|(permit, need)| match &result {
             Ok(effect) if is_set_up => permit.answered(StatusCode::OK, Some(part_of(effect, need.target().channel))),

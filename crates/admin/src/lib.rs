@@ -18,7 +18,6 @@ mod console;
 mod older_routes;
 mod searches;
 mod status;
-mod upgrade;
 mod v1;
 
 pub use admin::Admin;

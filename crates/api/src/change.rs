@@ -264,9 +264,6 @@ pub struct Effect {
     /// An earlier attempt with the same id has taken effect, and the counts are those of that attempt.
     #[serde(skip_serializing_if = "is_default")]
     pub repeated: bool,
-    /// The topic's leader has not checked this dry run, because the cluster is being upgraded.
-    #[serde(skip_serializing_if = "is_default")]
-    pub estimated: bool,
     /// All settings after a change of settings.
     #[serde(skip)]
     pub settings: Option<TopicSettings>,

@@ -51,8 +51,6 @@ pub enum ErrorCode {
     ChannelNotFound,
     /// There is no such message, or not in the state that the request needs.
     MessageNotFound,
-    /// Some node runs a release without this feature.
-    UpgradeNotFinished,
     /// The topic has `protect=on`.
     Protected,
     /// A key rule would change while messages have keys of the old one.
@@ -186,8 +184,7 @@ impl ErrorCode {
             | Self::BodyHasDtd
             | Self::BodyTooDeep => 400,
             Self::TopicNotFound | Self::ChannelNotFound | Self::MessageNotFound | Self::UploadNotFound => 404,
-            Self::UpgradeNotFinished
-            | Self::Protected
+            Self::Protected
             | Self::KeysInUse
             | Self::DeadLetterChannel
             | Self::DeadLetterNameUnusable

@@ -21,8 +21,8 @@
 //!   u32  bytes of the body, the body
 //! ```
 //!
-//! The route needs feature level 13, or 15 with headers. It makes the checks of `/mpub`, but a bad message does not
-//! fail the others, and it skips messages that it has accepted before.
+//! The route makes the checks of `/mpub`, but a bad message does not fail the others, and it skips messages that it
+//! has accepted before.
 
 use std::collections::BTreeSet;
 
@@ -88,7 +88,7 @@ pub struct ForwardRequest {
     pub newest: MessageMark,
     /// Ascending by number. May be empty.
     pub messages: Vec<ForwardedMessage>,
-    /// Travels in the query, which earlier releases ignore.
+    /// Travels in the query.
     pub expected: Expected,
 }
 
@@ -271,7 +271,7 @@ pub struct ForwardAnswer {
     pub newest: Option<MessageMark>,
     /// The `--max-msg-size` of the node that answers.
     pub max_msg_size: u64,
-    /// Who answers. A cluster below feature level 14 says so only if the request expects one.
+    /// Who answers. A host takes an answer without it for a failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterIdentity>,
     /// How far the topic has come with the accepted messages.
@@ -286,7 +286,7 @@ pub struct ForwardAnswer {
     /// Of the dropped messages, if the request has a mark.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub originals: Vec<Original>,
-    /// Whether the node that answers can read [`Resend::original`].
+    /// Always true. A host of the previous release sends [`Resend::original`] only after it has seen this.
     #[serde(default)]
     pub reads_originals: bool,
     /// What the topic lacks, if the expected mark lies there.
@@ -335,8 +335,7 @@ impl ForwardRequest {
         self.messages.iter().any(|message| message.resend.is_some())
     }
 
-    /// Whether it needs feature level 15.
-    pub fn has_headers(&self) -> bool {
+    fn has_headers(&self) -> bool {
         self.messages.iter().any(|message| !message.headers.is_empty())
     }
 

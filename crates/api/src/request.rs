@@ -175,57 +175,6 @@ impl Request {
         given.end().map(|()| Self { topic, operation })
     }
 
-    /// Its path and query; `None` if none of these routes takes it.
-    pub fn path(&self) -> Option<String> {
-        let change = match &self.operation {
-            Operation::Read(read) => return Some(read.path(&self.topic)),
-            Operation::Change(change) => change,
-        };
-        let mut query = QueryText::default();
-        query.text("topic", Some(&self.topic));
-        query.text("channel", change.channel());
-        let route = match change {
-            TopicChange::Configure {
-                channel,
-                settings,
-                force,
-            } => {
-                query.text("force", force.then_some(true));
-                settings.iter().for_each(|(name, value)| query.text(name, Some(value)));
-                if channel.is_some() {
-                    Route::ConfigureChannel
-                } else {
-                    Route::ConfigureTopic
-                }
-            }
-            TopicChange::Redrive(_, selection) => {
-                query.selection(selection);
-                Route::Redrive
-            }
-            TopicChange::Discard(_, selection) => {
-                query.selection(selection);
-                Route::Discard
-            }
-            TopicChange::Seek {
-                to,
-                may_drop,
-                with_withdrawn,
-                ..
-            } => {
-                query.text("to", Some(to));
-                query.text("drop", may_drop.then_some(true));
-                query.text("with_withdrawn", with_withdrawn.then_some(true));
-                Route::Seek
-            }
-            TopicChange::Finish(_, id) => {
-                query.text("id", Some(id));
-                Route::Finish
-            }
-            _ => return None,
-        };
-        Some(format!("{}{}", route.path(), query.0))
-    }
-
     /// The body with which these routes answer a change.
     pub fn answer(change: &TopicChange, effect: &Effect) -> Vec<u8> {
         let json = match (change, &effect.settings, effect.first_id) {

@@ -215,7 +215,7 @@ impl BackupJob {
 
     /// For their `status`. `query` names a restore point.
     pub(crate) async fn tell_nodes(&self, query: &str) {
-        // Earlier releases do not have the route.
+        // The backup is complete even if no node hears of it.
         drop(self.cluster.post(&format!("{BACKUP_COMPLETE}{query}")).await);
     }
 
@@ -286,8 +286,6 @@ impl BackupJob {
             .note(&format!("{file} is missing, or has changed since the backup"));
         let mut damaged = newest.clone();
         damaged.manifest.damaged = true;
-        // Earlier releases ignore `damaged`, and pass over a backup only if it lacks a topic.
-        damaged.manifest.lacks(["all topics".to_owned()]);
         self.write_manifest(&damaged).await.context(OLDER_ARE_LEFT)?;
         Err(self.damaged(&damaged))
     }

@@ -49,11 +49,6 @@ impl NodeFiles {
         for _ in 0..attempts_max {
             match Self::freeze(cluster, address, &format!("?node={node}")).await {
                 Err(error) if kind_of(&error) == Some(FailureKind::UnknownBackup) => {}
-                // Earlier releases ignore the parameter.
-                Ok(other) if other.node != node => {
-                    other.end().await;
-                    break;
-                }
                 frozen => return frozen.map(Some),
             }
         }

@@ -7,7 +7,6 @@ use anyhow::{Context as _, bail};
 use futures_util::future::join_all;
 use nsquorum_api::Timestamp;
 use nsquorum_api::cluster::{Node, Report};
-use nsquorum_ids::FeatureLevel;
 
 use crate::cluster::{AskedReport, Cluster, RequestFailure, time_of};
 use crate::node_files::NodeFiles;
@@ -69,13 +68,6 @@ impl Sources {
         let chosen = self.choose(cluster, asked, &mut earlier).await;
         join_all(earlier.into_iter().map(NodeFiles::end)).await;
         let uncut = chosen?;
-        // A cluster that has just started may not show its level yet, so the nodes' own levels count.
-        let mut levels = nodes.iter().filter_map(|node| node.feature_level);
-        if levels.any(|level| level < FeatureLevel::BACKUPS.get()) {
-            self.observer
-                .note("no cut can be made: some node runs an earlier release");
-            return Ok(uncut);
-        }
         for attempt in 1..=CUTS_MAX {
             match self.cut().await? {
                 CutOutcome::Made(moment) => return Ok(moment),

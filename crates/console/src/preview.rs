@@ -6,7 +6,7 @@ use nsquorum_api::v1::{
 };
 use nsquorum_api::{ErrorCode, SettingValues, State};
 use nsquorum_display::{shortened, visible};
-use nsquorum_topic::{Setting, SettingSpec};
+use nsquorum_topic::SettingSpec;
 
 use crate::context::{Query, href};
 use crate::letters::{self, FILTER};
@@ -238,10 +238,7 @@ async fn inputs(query: &Query, source: &dyn Source, action: &mut Action) -> Resu
 
 /// The form remembers the values that it began with, so it never takes back another operator's change.
 fn setting_inputs(query: &Query, settings: Option<SettingValues>, action: &mut Action) -> Result<Vec<Field>, Failure> {
-    let mut settings = settings.ok_or_else(|| ErrorCode::Unavailable.because("the settings are not known now"))?;
-    // Only a topic that uses it lists it.
-    let fair = Setting::Fair(Some(false));
-    settings.entry(fair.name().to_owned()).or_insert(fair.value());
+    let settings = settings.ok_or_else(|| ErrorCode::Unavailable.because("the settings are not known now"))?;
     let mut fields = Vec::new();
     for (name, present) in settings {
         let (field, memory) = (format!("set.{name}"), format!("was.{name}"));

@@ -26,7 +26,7 @@ use crate::FeatureLevel;
 ///
 /// A new field needs no new version: a node that does not know it skips it. A new kind of message does, and so does
 /// another meaning of an old one. They are only said over links whose version has them.
-pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 2..=13;
+pub const PROTOCOL_VERSIONS: RangeInclusive<u32> = 13..=13;
 
 /// What each level adds to [`FeatureLevel::FIRST`].
 impl FeatureLevel {

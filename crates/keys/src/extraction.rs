@@ -6,7 +6,7 @@ use sha2::{Digest, Sha256};
 
 use crate::einvoice::Invoice;
 use crate::rule::{Kind, Rule};
-use crate::text::{self, Encodings};
+use crate::text;
 use crate::xpath::{Matched, Matcher};
 use crate::{Key, KeyError, KeyRule, NoKey, join_parts, json, xml};
 
@@ -41,17 +41,13 @@ type Parts<'rule> = Result<Vec<(&'rule str, String)>, NoKey>;
 impl KeyRule {
     /// The key that the rule finds in a body.
     pub fn key_of(&self, body: &[u8]) -> Result<Key, KeyError> {
-        let [found] = extract([Some(self)], body, Encodings::All);
+        let [found] = extract([Some(self)], body);
         found.ok_or(KeyError::Missing)?.key.map_err(|why| why.error)
     }
 }
 
 /// What each of the rules finds. The body is read once for all of them.
-pub fn extract<const N: usize>(
-    rules: [Option<&KeyRule>; N],
-    body: &[u8],
-    encodings: Encodings,
-) -> [Option<Extracted>; N] {
+pub fn extract<const N: usize>(rules: [Option<&KeyRule>; N], body: &[u8]) -> [Option<Extracted>; N] {
     let all = || rules.iter().flatten().map(|rule| &*rule.0);
     let digest = LazyCell::new(|| Key::new(format!("{:x}", Sha256::digest(body)).into()).map_err(NoKey::from));
     let as_json = LazyCell::new(|| {
@@ -62,7 +58,7 @@ pub fn extract<const N: usize>(
     let as_xml = LazyCell::new(|| {
         let invoice = Invoice::new(all().any(|rule| matches!(rule.kind, Kind::Einvoice | Kind::EinvoiceBuyer)));
         let mut listeners = (Matcher::new(all().flat_map(|rule| &rule.paths).collect()), invoice);
-        let flaw = xml::read(body, encodings, &mut listeners);
+        let flaw = xml::read(body, &mut listeners);
         Document {
             flaw,
             matched: listeners.0.matched,

@@ -19,4 +19,4 @@ pub use key::{KEY_BYTES_MAX, Key, KeyError, NESTING_MAX, NoKey, join_parts};
 pub use rule::{InvalidRule, KeyRule};
 pub use search::{SearchText, key_as_printed};
 pub use spelling::AnySpelling;
-pub use text::{Encodings, as_utf8};
+pub use text::as_utf8;

@@ -11,17 +11,6 @@ use crate::KeyError;
 /// White space in JSON and in XML.
 pub(crate) const SPACE: [char; 4] = [' ', '\t', '\r', '\n'];
 
-/// The encodings in which XML is read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Encodings {
-    /// What every release reads.
-    Utf8,
-    /// Also UTF-16, ISO-8859-x, Windows-125x, GBK and GB18030.
-    Declared,
-    /// Also ASCII bytes under any label that agrees with ASCII.
-    All,
-}
-
 /// How writers spell encodings that agree with ASCII and that the library does not know, without punctuation.
 const ASCII_LABEL_STARTS: [&str; 10] = [
     "ascii", "usascii", "ansix34", "iso646us", "iso8859", "latin", "cp125", "cp437", "cp850", "utf8",

@@ -6,7 +6,7 @@ use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::{BytesDecl, BytesRef, BytesStart, Event};
 use quick_xml::{Reader, XmlVersion};
 
-use crate::text::{self, Encodings, SPACE};
+use crate::text::{self, SPACE};
 use crate::{KeyError, NESTING_MAX, NoKey};
 
 pub(crate) trait Listener {
@@ -63,12 +63,8 @@ impl Value {
 
 /// Reads the whole document, so that one that was cut off is refused wherever its key stands. Returns a flaw that
 /// quick-xml lets pass, and so does the rule `xml:`.
-pub(crate) fn read(
-    body: &[u8],
-    encodings: Encodings,
-    listener: &mut impl Listener,
-) -> Result<Option<&'static str>, NoKey> {
-    let decoded = text::decoded(body).filter(|_| encodings >= Encodings::Declared);
+pub(crate) fn read(body: &[u8], listener: &mut impl Listener) -> Result<Option<&'static str>, NoKey> {
+    let decoded = text::decoded(body);
     let text = decoded.as_deref().map_or_else(|| text::of(body), Ok)?;
     let mut reader = Reader::from_str(text);
     reader.config_mut().expand_empty_elements = true;
@@ -109,7 +105,7 @@ pub(crate) fn read(
                 }
                 listener.text(character.as_deref());
             }
-            Event::Decl(declaration) if decoded.is_none() && !is_utf8(&declaration, body, encodings)? => {
+            Event::Decl(declaration) if decoded.is_none() && !is_utf8(&declaration, body)? => {
                 return Err(KeyError::NotUtf8.into());
             }
             Event::Decl(_) if !may_declare => flaw = Some("something stands before the XML declaration"),
@@ -168,7 +164,7 @@ pub(crate) fn resolve(reference: &BytesRef<'_>) -> Option<Cow<'static, str>> {
 }
 
 /// Whether the declaration allows reading this body as UTF-8.
-fn is_utf8(declaration: &BytesDecl<'_>, body: &[u8], encodings: Encodings) -> Result<bool, NoKey> {
+fn is_utf8(declaration: &BytesDecl<'_>, body: &[u8]) -> Result<bool, NoKey> {
     let Some(label) = declaration.encoding().transpose().map_err(malformed)? else {
         return Ok(true);
     };
@@ -176,7 +172,7 @@ fn is_utf8(declaration: &BytesDecl<'_>, body: &[u8], encodings: Encodings) -> Re
     if names.iter().any(|name| label.eq_ignore_ascii_case(name.as_bytes())) {
         return Ok(true);
     }
-    Ok(encodings >= Encodings::All && body.is_ascii() && text::agrees_with_ascii(&label))
+    Ok(body.is_ascii() && text::agrees_with_ascii(&label))
 }
 
 fn malformed(why: impl std::fmt::Display) -> NoKey {

@@ -35,15 +35,13 @@ pub enum Service {
     Broker,
     /// Finding the cluster: what nodes say to each other before they are one.
     Formation,
-    /// Figures for operators. Only for peers that speak [`Service::MONITOR_VERSION`].
+    /// Figures for operators.
     Monitor,
 }
 
 impl Service {
     /// All of them.
     pub const ALL: [Self; 5] = [Self::Node, Self::Raft, Self::Broker, Self::Formation, Self::Monitor];
-    /// The first version of the protocol that has [`Service::Monitor`]. An earlier node would end the link.
-    pub const MONITOR_VERSION: u32 = 6;
 }
 
 /// Frames of one lane and class have one order and one credit.

@@ -4,9 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// The first version of the protocol between nodes that has this.
-pub(crate) const SHARED_SINCE_VERSION: u32 = 13;
-
 /// By the number of the topic's group, which a topic of the same name never gets again.
 pub type PushedCounts = BTreeMap<u64, TopicCounts>;
 

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use nsquorum_api::Timestamp;
 use nsquorum_broker::{Oldest, Posts, silent_since};
 use nsquorum_environment::run_long;
@@ -12,7 +14,7 @@ use nsquorum_links::LinkEpoch;
 use nsquorum_protocol::TopicName;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::frames::Encoded;
+use crate::frames::encode;
 use crate::history::{STEP_SECONDS, Subject, Values};
 use crate::monitor::{Monitor, seconds};
 use crate::rows::{age, oldest_of};
@@ -33,7 +35,7 @@ const DOWN_AFTER: Duration = Duration::from_secs(3);
 type Untold = BTreeMap<NodeId, (LinkEpoch, BTreeSet<String>)>;
 
 struct NextReport {
-    encoded: Encoded,
+    encoded: Bytes,
     /// The topics whose rows did not fit.
     left: BTreeSet<String>,
 }
@@ -180,7 +182,7 @@ impl Monitor {
                 report.rows.extend(row);
             }
         });
-        let encoded = run_long(report.is_long(), || Encoded::of(&Message::Report(Box::new(report))));
+        let encoded = run_long(report.is_long(), || encode(&Message::Report(Box::new(report))));
         NextReport { encoded, left }
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nsquorum_consensus::{NewBeginning, OfflineMetadata, only_replica};
 use nsquorum_environment::WallTime;
-use nsquorum_ids::{ClusterId, GroupId, NodeId, NodeIncarnation, Term};
+use nsquorum_ids::{ClusterId, FeatureLevel, GroupId, NodeId, NodeIncarnation, Term};
 use nsquorum_storage::{ENTRY_HEADER_BYTES, Entry, EntryKind, GroupLog, LogId, NodeStore, Vote};
 use nsquorum_topic::{BatchBuilder, Event, Seq, SessionId, TopicState};
 
@@ -190,13 +190,12 @@ fn end_of_sessions(state: &TopicState) -> Vec<Event> {
 
 /// `None` if there are no events or the topic is deleted.
 fn entry_of(events: &[Event], group: GroupId, state: &TopicState, at: LogId) -> Option<Entry> {
-    if state.is_deleted() {
+    if state.is_deleted() || events.is_empty() {
         return None;
     }
-    let level = events.iter().map(Event::feature_level).max()?;
     let mut batch = BatchBuilder::with_header_room(ENTRY_HEADER_BYTES);
     events.iter().for_each(|event| batch.push_event(event));
-    let payload = batch.finish(at.term, state.next_seq(), state.time(), level);
+    let payload = batch.finish(at.term, state.next_seq(), state.time(), FeatureLevel::PREVIOUS);
     Some(Entry::seal(payload, EntryKind::TopicBatch, group, at.term, at.index))
 }
 

@@ -4,7 +4,7 @@
 //! finish those messages or hold them again. If the replica is recovered before it has these entries, the messages are
 //! gone. Every leader that tried to read them would take itself for damaged, so they are given up.
 
-use nsquorum_ids::{FeatureLevel, LogIndex};
+use nsquorum_ids::LogIndex;
 use nsquorum_topic::{DropCause, Event, TopicState};
 use nsquorum_verify::TopicReport;
 
@@ -24,12 +24,11 @@ pub(crate) fn give_up(state: &TopicState, purged: LogIndex) -> Vec<Event> {
     let Some(last) = ranges.last() else {
         return Vec::new();
     };
-    let level = if state.has_histories() {
-        FeatureLevel::HEALTH
-    } else {
-        FeatureLevel::FIRST
+    let finish = |channel| Event::Drop {
+        channel,
+        cause: DropCause::Unreadable,
+        ranges: ranges.clone(),
     };
-    let finish = |channel| Event::dropping(channel, DropCause::Unreadable, ranges.clone(), level);
     let mut events: Vec<Event> = state.channels().map(|channel| finish(channel.incarnation())).collect();
     // A FIN does nothing to a message that has not reached the channel.
     if last.last() >= state.readable_end() {
@@ -75,7 +74,7 @@ mod tests {
             Term::new(1),
             state.next_seq(),
             LogTime::new(1),
-            nsquorum_ids::FeatureLevel::RETAIN,
+            nsquorum_ids::FeatureLevel::PREVIOUS,
         );
         let at = EntryPosition {
             index: LogIndex::new(index),

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use bytes::{Bytes, BytesMut};
 use nsquorum_consensus::{RECORD_HEADER_BYTES, push_record};
-use nsquorum_ids::{FeatureLevel, GroupId, HELD_LEVEL_MIN};
+use nsquorum_ids::{FeatureLevel, GroupId};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_storage::inspect::{Database, GroupFindings, StoredGroup};
 use nsquorum_storage::{CheckpointSlot, ENTRY_HEADER_BYTES, EncryptionKeys, Entry, EntryKind, StorageError};
@@ -26,8 +26,8 @@ pub struct TopicCopy {
     pub replicas: Option<NonZeroU8>,
     /// The number of unfinished messages, by the name of their channel.
     pub unfinished: BTreeMap<String, u64>,
-    /// The backup's feature level, if a cluster may be held below it.
-    pub level_needed: Option<FeatureLevel>,
+    /// The backup's feature level, which the cluster must have reached.
+    pub feature_level: FeatureLevel,
     /// The length of the upload.
     pub bytes: u64,
     /// Whether the topic itself is paused in the backup.
@@ -101,7 +101,7 @@ impl TopicCopy {
             ids: metadata.ids.message_ids(topic),
             replicas: metadata.replicas.replicas_set_for(record.group),
             unfinished: unfinished.collect(),
-            level_needed: Some(metadata.feature_level()).filter(|level| *level > HELD_LEVEL_MIN),
+            feature_level: metadata.feature_level(),
             bytes: 0,
             warnings: survey.topics().iter().flat_map(TopicRemains::warnings).collect(),
             database,
@@ -142,7 +142,7 @@ impl TopicCopy {
         // A node refuses an upload without any entry.
         if let Some(last) = self.stored.runs.last().max(self.stored.purged) {
             // The log's clock does not go back, so it stays where it is.
-            let batch = batch.finish(last.term, self.next_seq, LogTime::default(), FeatureLevel::MOVING_IN);
+            let batch = batch.finish(last.term, self.next_seq, LogTime::default(), FeatureLevel::PREVIOUS);
             let group = self.stored.group;
             let entry = Entry::seal(batch, EntryKind::TopicBatch, group, last.term, last.index.next());
             self.bytes += (RECORD_HEADER_BYTES + entry.encoded_len()) as u64;

@@ -12,8 +12,6 @@ pub(super) struct Budget {
     pub(super) until: Instant,
     pub(super) bytes: u64,
     pub(super) scanned: u64,
-    /// Whether a body was too long to be seen whole.
-    pub(super) has_cut: bool,
 }
 
 impl Budget {
@@ -22,7 +20,6 @@ impl Budget {
             until: Instant::now() + SCAN_TIME_MAX,
             bytes: 0,
             scanned: 0,
-            has_cut: false,
         }
     }
 

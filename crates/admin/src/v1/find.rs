@@ -43,8 +43,6 @@ enum Stage {
     /// Behind the keys, because every topic has the id 17.
     ShortId,
     Bodies,
-    /// In place of [`Self::Bodies`] while some node runs an earlier release.
-    BodiesForwards,
     /// In place of [`Self::ShortId`] among many topics, whose ids would bury all other hits.
     LateShortId,
     /// Only if nothing was found.
@@ -52,12 +50,8 @@ enum Stage {
     End,
 }
 
-/// Which stages a search has.
-#[derive(Clone, Copy)]
-struct Stages {
-    has_sieves: bool,
-    has_numbers: bool,
-    has_similar: bool,
+fn could_be_year_or_type(text: &str) -> bool {
+    (3..=4).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -88,25 +82,23 @@ impl Cursor {
     }
 
     /// Goes to the next of these topics, or to the next stage.
-    fn advance(&mut self, topics: &[TopicName], stages: Stages) {
+    fn advance(&mut self, topics: &[TopicName], text: &str) {
         let next = topics.get(topics.partition_point(|topic| self.rank(topic.as_str()) <= self.rank(&self.topic)));
         (self.topic, self.ids, self.left) = (next.map(TopicName::to_string).unwrap_or_default(), BTreeSet::new(), 0);
         self.has_many_topics |= self.stage == Stage::Id && topics.len() > FEW_TOPICS_MAX;
         self.stage = match self.stage {
             stage if next.is_some() => stage,
             Stage::Id => Stage::Key,
-            Stage::Key if stages.has_numbers => Stage::Numbers,
-            Stage::Key | Stage::Numbers if stages.has_sieves => Stage::KeyParts,
-            Stage::Key | Stage::Numbers | Stage::KeyParts => Stage::ShortId,
-            Stage::ShortId if stages.has_sieves => Stage::Bodies,
-            Stage::ShortId => Stage::BodiesForwards,
-            Stage::Bodies | Stage::BodiesForwards if self.has_many_topics => Stage::LateShortId,
-            Stage::Bodies | Stage::LateShortId if stages.has_similar && !self.has_hit => Stage::Similar,
-            Stage::Bodies | Stage::BodiesForwards | Stage::LateShortId | Stage::Similar | Stage::End => Stage::End,
+            Stage::Key if could_be_year_or_type(text) => Stage::Numbers,
+            Stage::Key | Stage::Numbers => Stage::KeyParts,
+            Stage::KeyParts => Stage::ShortId,
+            Stage::ShortId => Stage::Bodies,
+            Stage::Bodies if self.has_many_topics => Stage::LateShortId,
+            Stage::Bodies | Stage::LateShortId if !self.has_hit => Stage::Similar,
+            Stage::Bodies | Stage::LateShortId | Stage::Similar | Stage::End => Stage::End,
         };
         self.place = next.map(|_| match self.stage {
             Stage::Bodies => SearchPlace::Bodies(Id(u64::MAX)),
-            Stage::BodiesForwards => SearchPlace::Bodies(Id(0)),
             Stage::Numbers => SearchPlace::Numbers(Vec::new()),
             Stage::Similar => SearchPlace::Similar(Vec::new()),
             _ => SearchPlace::Keys(Vec::new()),
@@ -169,7 +161,8 @@ impl Admin {
         let text = Some(query.q.trim())
             .filter(|q| !q.is_empty())
             .ok_or_else(|| invalid("q is empty"))?;
-        let (mut budget, _place) = (Budget::new(), self.searches.enter().await?);
+        let budget = Budget::new();
+        let _place = self.searches.enter().await?;
         let mut cursor = self.cursor_of(&query, request).await?;
         let (snapshot, audit) = (
             self.monitor.snapshot().await?,
@@ -196,7 +189,7 @@ impl Admin {
                 .map(|place| &topics[place])
                 .filter(|_| cursor.place.is_some() || !cursor.ids.is_empty())
             else {
-                cursor.advance(&topics, self.stages_for(text));
+                cursor.advance(&topics, text);
                 continue;
             };
             if is_spent || hits.len() == Found::HITS_MAX {
@@ -209,7 +202,7 @@ impl Admin {
                     .is_ok_and(|(row, _)| row.leader.is_none());
             let step = match is_unled {
                 true => Err(ErrorCode::Unavailable.because("it has no leader")),
-                false => Box::pin(self.step(topic, text, &mut cursor, &mut budget)).await,
+                false => Box::pin(self.step(topic, text, &mut cursor)).await,
             };
             match step {
                 Ok(Some(message)) => cursor.note(message, text, &mut hits),
@@ -242,15 +235,6 @@ impl Admin {
             gap: cursor.gap,
             suggestions: if goes_on { Vec::new() } else { cursor.suggestions },
         })
-    }
-
-    fn stages_for(&self, text: &str) -> Stages {
-        let could_be_year_or_type = (3..=4).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
-        Stages {
-            has_sieves: self.broker.cluster().can_sift(),
-            has_numbers: self.broker.cluster().can_sift_loosely() && could_be_year_or_type,
-            has_similar: self.broker.cluster().can_sift_loosely(),
-        }
     }
 
     async fn cursor_of(&self, query: &GetFound, request: &Request) -> Result<Cursor, Error> {
@@ -296,13 +280,7 @@ impl Admin {
     }
 
     /// Moves the cursor on, and returns a hit if one is due.
-    async fn step(
-        &self,
-        topic: &TopicName,
-        text: &str,
-        cursor: &mut Cursor,
-        budget: &mut Budget,
-    ) -> Result<Option<Message>, Error> {
+    async fn step(&self, topic: &TopicName, text: &str, cursor: &mut Cursor) -> Result<Option<Message>, Error> {
         let one = async |id, dedup_key| {
             Ok(self
                 .broker
@@ -331,14 +309,6 @@ impl Admin {
             (Stage::Key, _) => return one(None, Some(text.into())).await,
             (Stage::Numbers | Stage::KeyParts | Stage::Bodies | Stage::Similar, Some(place)) => {
                 cursor.take(self.broker.leaders().sift(topic, text, place).await?)
-            }
-            (Stage::BodiesForwards, Some(SearchPlace::Bodies(from))) => {
-                cursor.take(self.sift_forwards(topic, text, from, budget).await?);
-                if budget.has_cut {
-                    cursor
-                        .gap
-                        .get_or_insert(format!("{topic}: long bodies are cut until all nodes are upgraded"));
-                }
             }
             _ => {}
         }

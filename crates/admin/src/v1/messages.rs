@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use nsquorum_access::Need;
-use nsquorum_api::v1::{Found, GetBody, GetMessage, GetMessages, MessageDetail, MessageHistory, Messages, Whereabouts};
+use nsquorum_api::v1::{GetBody, GetMessage, GetMessages, MessageDetail, MessageHistory, Messages, Whereabouts};
 use nsquorum_api::{Error, ErrorCode, Id, MESSAGES_MAX, Message, MessageState, Peek, Position};
-use nsquorum_broker::{SearchPlace, Sifted, TraceRequest};
+use nsquorum_broker::TraceRequest;
 use nsquorum_http::Request;
 use nsquorum_keys::SearchText;
 use nsquorum_monitor::limit_of;
@@ -83,7 +83,6 @@ impl Admin {
             let Some(behind) = page.last().map(|last| Id(last.id.0.saturating_add(1))) else {
                 break None;
             };
-            budget.has_cut |= page.iter().any(|message| message.size > message.body.len() as u64);
             budget.scanned += page.len() as u64;
             budget.bytes += page.iter().map(|message| message.body.len() as u64).sum::<u64>();
             let Wanted { text, order_key, .. } = wanted.clone();
@@ -107,38 +106,6 @@ impl Admin {
             messages,
             scanned: budget.scanned,
             next,
-        })
-    }
-
-    /// One step of a search from the oldest message on, which leaders of all releases can serve.
-    pub(super) async fn sift_forwards(
-        &self,
-        topic: &TopicName,
-        text: &str,
-        from: Id,
-        budget: &mut Budget,
-    ) -> Result<Sifted, Error> {
-        let wanted = Wanted {
-            text: Some(SearchText::new(text)),
-            order_key: None,
-            limit: Found::HITS_MAX,
-        };
-        budget.scanned = 0;
-        let page = Box::pin(self.scan(
-            topic,
-            Peek {
-                from: Position::Id(from),
-                ..Peek::default()
-            },
-            wanted,
-            budget,
-        ))
-        .await?;
-        Ok(Sifted {
-            ids: page.messages.iter().map(|message| message.id).collect(),
-            scanned: page.scanned,
-            left: 0,
-            next: page.next.map(SearchPlace::Bodies),
         })
     }
 

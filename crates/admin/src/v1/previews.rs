@@ -14,9 +14,8 @@ pub(super) fn described(action: &Action, effect: &Effect) -> (String, String, Op
         _ => None,
     };
     let (label, words) = words(action, effect);
-    let estimate = " Until all nodes are upgraded this may count too little, and the action may still be refused.";
     let caution = action.caution().map(|text| format!(" {text}")).unwrap_or_default();
-    let words = words + &caution + &losses(action, effect) + if effect.estimated { estimate } else { "" };
+    let words = words + &caution + &losses(action, effect);
     (label, words, confirm.map(text))
 }
 

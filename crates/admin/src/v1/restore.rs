@@ -10,7 +10,7 @@ use nsquorum_api::{Error, ErrorCode};
 use nsquorum_broker::UploadSource;
 use nsquorum_display::bytes;
 use nsquorum_http::{AuditEntry, BodyError, Permit, Recording, Request, StatusCode, read_body};
-use nsquorum_ids::{FeatureLevel, GroupId};
+use nsquorum_ids::GroupId;
 use nsquorum_topic::{MessageIds, Seq};
 
 use super::messages::topic_name;
@@ -85,9 +85,7 @@ impl Admin {
             let is_same_topic = source.topic == restore.topic && source.cluster == self.cluster.to_string();
             UploadSource {
                 is_same_topic,
-                resends: is_same_topic
-                    && !restore.no_resend
-                    && self.broker.cluster().feature_level() >= FeatureLevel::HEALTH,
+                resends: is_same_topic && !restore.no_resend,
                 seq_base: Seq::new(source.seq_base),
                 ids: MessageIds::with_steps(steps.map(|step| (Seq::new(step.seq), step.id))),
                 replicas: source.replicas,

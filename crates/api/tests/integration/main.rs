@@ -3,20 +3,17 @@
 use nsquorum_api::{ErrorCode, Id, Operation, Position, Request, Timestamp, TopicChange};
 
 #[test]
-fn a_request_is_the_same_after_it_was_passed_on() {
+fn a_read_is_the_same_after_it_was_written_as_a_path() {
     for text in [
         "/topic/settings?topic=t%23ephemeral",
-        "/topic/configure?topic=t&dedup_key=json:/a%26b,json:/%C3%BC&keep=&force=true",
-        "/channel/configure?topic=t&channel=c&order=on",
         "/messages?topic=t&channel=c&state=in_flight&from=2026-12-01T00:00:00.5Z&count=1000",
         "/messages?topic=t&dedup_key=A%0A%FF+1",
-        "/channel/redrive?topic=t&channel=c&count=3",
-        "/channel/discard?topic=t&channel=c&id=00000000000004d2",
-        "/channel/seek?topic=t&channel=c&to=end&drop=1",
-        "/channel/finish?topic=t&channel=c&id=00000000000004D2",
     ] {
         let request: Request = text.parse().expect(text);
-        assert_eq!(request.path().expect(text).parse(), Ok(request), "{text}");
+        let Operation::Read(read) = &request.operation else {
+            panic!("{text} is no read");
+        };
+        assert_eq!(read.path(&request.topic).parse().as_ref(), Ok(&request), "{text}");
     }
 }
 

@@ -2,6 +2,8 @@
 
 pub(crate) mod message_history;
 pub(crate) mod operation;
+#[cfg(test)]
+pub(crate) mod operation_text;
 pub(crate) mod refusals;
 pub(crate) mod repeated_actions;
 pub(crate) mod sifting;

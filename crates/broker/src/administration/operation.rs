@@ -2,9 +2,9 @@
 
 use nsquorum_api::export::{Page, PageStart};
 use nsquorum_api::{
-    ChangeOptions, Effect, Error, ErrorCode, Id, Message, Read, Selection, SettingValues, TopicChange, TopicSettings,
+    ChangeOptions, Effect, Error, ErrorCode, Id, Message, Read, SettingValues, TopicChange, TopicSettings,
 };
-use nsquorum_ids::{FeatureLevel, Gap, Mark, Witness};
+use nsquorum_ids::{Gap, Mark, Witness};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_topic::{ChannelSetUp, PollId, SetUp, Setting, TopicState};
 
@@ -17,7 +17,7 @@ pub(crate) enum Operation {
     /// Does nothing. Its answer travels behind all earlier deliveries.
     Barrier,
     Read(Read),
-    /// It has an id only if the cluster has [`FeatureLevel::REQUESTS`].
+    /// A change that is no dry run has an id, by which a leader recognises its repetition.
     Change(TopicChange, ChangeOptions),
     Consume(ChannelName, Consumption),
     /// One step of a search for a text.
@@ -74,32 +74,9 @@ impl Consumption {
         let holds = |item: &Settlement| matches!(item.step, LeaseStep::Begin { .. } | LeaseStep::Extend(_));
         matches!(self, Self::Settle { items, .. } if items.iter().all(holds))
     }
-
-    fn feature_level(&self) -> FeatureLevel {
-        let names_poll = |item: &Settlement| matches!(item.step, LeaseStep::Begin { poll: Some(_), .. });
-        match self {
-            Self::Settle { items, .. } if items.iter().any(names_poll) => FeatureLevel::LEASES,
-            Self::Unanswered(_) => FeatureLevel::LEASES,
-            Self::Settle { .. } | Self::NoteFailure(..) => FeatureLevel::FAILURES,
-        }
-    }
 }
 
 impl Operation {
-    /// The level that its node has seen the cluster at, before it asks.
-    pub(crate) fn feature_level(&self) -> FeatureLevel {
-        match self {
-            Self::Barrier | Self::Read(_) => FeatureLevel::FIRST,
-            Self::Change(change, _) if self.has_id() => level_of(change).max(FeatureLevel::REQUESTS),
-            Self::Change(change, _) => level_of(change),
-            Self::Consume(_, said) => said.feature_level(),
-            Self::Find(..) => FeatureLevel::KEYS,
-            Self::Export(_) => FeatureLevel::BACKUPS,
-            Self::Trace(_) => FeatureLevel::HEALTH,
-            Self::CheckWitness { .. } => FeatureLevel::APPLICATIONS,
-        }
-    }
-
     pub(crate) fn has_effect(&self) -> bool {
         match self {
             Self::Change(_, options) => !options.dry_run,
@@ -111,56 +88,13 @@ impl Operation {
         }
     }
 
-    const fn has_id(&self) -> bool {
-        matches!(self, Self::Change(_, options) if options.request.is_some())
-    }
-
-    /// Whether it may be sent again after its answer was lost. Without an id, only what cannot lose later messages.
+    /// Whether it may be sent again after its answer was lost.
     pub(crate) fn may_be_repeated(&self) -> bool {
         match self {
             Self::Consume(..) => !self.has_effect(),
-            Self::Change(change, _) if self.has_effect() && !self.has_id() => {
-                !change.takes_bound() || matches!(change, TopicChange::DeleteTopic | TopicChange::Configure { .. })
-            }
             _ => true,
         }
     }
-}
-
-/// From this level on every leader can carry the change out.
-pub(crate) fn level_of(change: &TopicChange) -> FeatureLevel {
-    match change {
-        TopicChange::Configure { settings, .. } => level_of_settings(settings),
-        TopicChange::SetUp(set_up) => {
-            let of_channels = set_up
-                .channels
-                .iter()
-                .map(|channel| level_of_settings(&channel.settings));
-            let of_topic = level_of_settings(&set_up.settings).max(FeatureLevel::MOVING_IN);
-            of_channels.fold(of_topic, Ord::max)
-        }
-        TopicChange::ReleaseKey { force: true, .. } => FeatureLevel::MOVING_IN,
-        TopicChange::RedriveGivenUp(..) | TopicChange::DiscardGivenUp(..) => FeatureLevel::HEALTH,
-        TopicChange::ReleaseKey { .. } => FeatureLevel::KEYS,
-        TopicChange::Retry(_, Selection::Among(_)) => FeatureLevel::BILLING,
-        TopicChange::Retry(..)
-        | TopicChange::Seek {
-            with_withdrawn: true, ..
-        }
-        | TopicChange::Redrive(_, Selection::Among(_))
-        | TopicChange::Discard(_, Selection::Among(_)) => FeatureLevel::FAILURES,
-        _ if change.is_of_nsqd() => FeatureLevel::FIRST,
-        _ => FeatureLevel::SETTINGS,
-    }
-}
-
-fn level_of_settings(settings: &[(String, String)]) -> FeatureLevel {
-    let valid = settings
-        .iter()
-        .filter_map(|(name, value)| Setting::parse(name, value).ok());
-    valid
-        .map(|setting| setting.feature_level())
-        .fold(FeatureLevel::SETTINGS, Ord::max)
 }
 
 pub(crate) fn values(settings: &[Setting]) -> SettingValues {

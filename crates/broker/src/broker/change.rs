@@ -2,12 +2,10 @@
 
 use nsquorum_api::{Change, ChangeOptions, Effect, Error, TopicChange};
 use nsquorum_consensus::NodeChange;
-use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::TopicName;
 
 use super::Broker;
 use super::configuring::MissingTopic;
-use crate::administration::operation::level_of;
 
 impl Broker {
     /// Carries a change out, and resolves when it is on a majority's disks and in effect. After `UNAVAILABLE` it may
@@ -30,17 +28,11 @@ impl Broker {
         if let Change::Topic(topic, change) = &change {
             self.check_change_for_forwarding(topic, change)?;
             options.as_of = options.as_of.filter(|_| change.takes_bound());
-            if !change.is_of_nsqd() || *change == TopicChange::EmptyTopic && options.as_of.is_some() {
-                self.cluster()
-                    .await_level(level_of(change).max(FeatureLevel::SETTINGS))
-                    .await?;
-            }
         }
         if let Change::Topic(topic, TopicChange::DeleteTopic) | Change::ForceDeleteTopic(topic) = &change {
             self.cluster().refuse_if_stopped(topic)?;
         }
-        let id = || options.request.unwrap_or_else(|| self.environment().random.next());
-        options.request = self.cluster().has_level(FeatureLevel::REQUESTS).then(id);
+        options.request = Some(options.request.unwrap_or_else(|| self.environment().random.next()));
         match change {
             Change::CreateTopic(topic) => self.cluster().create(topic, options).await,
             Change::Topic(topic, TopicChange::DeleteTopic) => self.delete_topic(&topic, options).await,

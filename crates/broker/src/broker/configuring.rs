@@ -2,7 +2,6 @@
 
 use nsquorum_api::{Bound, ChangeOptions, Effect, Error, ErrorCode, TopicChange};
 use nsquorum_consensus::FirstSetUp;
-use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::{Event, MessageIds, Seq, SetUp, Setting, TopicState};
 
@@ -21,7 +20,7 @@ pub(super) enum MissingTopic {
 /// How a missing topic came to be.
 enum Created {
     WithSetUp,
-    /// A client was faster, or the cluster is being upgraded.
+    /// A client was faster.
     WithoutSetUp,
 }
 
@@ -143,16 +142,9 @@ impl Broker {
         options: ChangeOptions,
     ) -> Result<Created, Error> {
         let cluster = self.cluster().started()?;
-        let request = match options.request {
-            Some(request) if self.cluster().has_level(FeatureLevel::MOVING_IN) => request,
-            _ => {
-                let creation = cluster.create_topic_once(topic.clone(), options.request);
-                creation.await.map_err(unavailable)?;
-                return Ok(Created::WithoutSetUp);
-            }
-        };
+        let request = options.request.expect("every change has an id");
         let mut first = FirstSetUp::new(set_up, request, cluster.identity().node);
-        first.is_whole = matches!(change, TopicChange::SetUp(_)) && self.cluster().has_level(FeatureLevel::HEALTH);
+        first.is_whole = matches!(change, TopicChange::SetUp(_));
         let creation = cluster.create_with_set_up(topic.clone(), first);
         creation.await.map_err(unavailable)?;
         if cluster.metadata().borrow().has_executed(request) {

@@ -57,7 +57,7 @@ impl Broker {
         let underway = || routes.underway().filter(is_new).count();
         let at_most = routes.underway_count();
         // The cheap bound first: counting walks over all topics.
-        let replicas_max = self.replicas_max(&metadata);
+        let replicas_max = self.inner.config.replicas_max;
         let has_memory = || {
             metadata.topic_count() + at_most < replicas_max
                 || metadata.topic_count_on(cluster.identity().node) + underway() < replicas_max

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use nsquorum_api::forward::{ForwardRequest, Resend};
+use nsquorum_api::forward::ForwardRequest;
 use nsquorum_api::host_report::{HostReport, ReportAnswer, Restores};
 use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode};
 use nsquorum_consensus::{Adoption, HostsChange};
-use nsquorum_ids::{ClusterId, FeatureLevel};
+use nsquorum_ids::ClusterId;
 use nsquorum_protocol::{GivenKeys, TopicName};
 use nsquorum_topic::{LogTime, NewMessage, RunId, Seq};
 use tokio::sync::oneshot;
@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use super::Broker;
 use crate::forwarding_state::forward_requests::{Forwarded, ForwardedSource, Forwarding, as_stored};
 use crate::limits::admission::Admitted;
-use crate::publishing::publish::{PublishError, PublishTicket};
+use crate::publishing::publish::PublishTicket;
 use crate::topic_shared::topic_input::Publish;
 
 impl Broker {
@@ -24,11 +24,6 @@ impl Broker {
         self.refuse_if_forwarding()?;
         let cluster = self.cluster().started()?;
         let metadata = Arc::clone(&cluster.metadata().borrow());
-        if metadata.feature_level() < FeatureLevel::HEALTH {
-            return Err(
-                ErrorCode::UpgradeNotFinished.because("the cluster takes reports once all its nodes are upgraded")
-            );
-        }
         self.cluster()
             .refuse_host_in_drill(id, report.cluster.map(|own| own.id))?;
         let is_up_to_date = cluster.verdict(cluster.identity().node).why_not_ready().is_none();
@@ -58,12 +53,6 @@ impl Broker {
         options: ChangeOptions,
     ) -> Result<Effect, Error> {
         self.refuse_if_forwarding()?;
-        let level = if resends {
-            FeatureLevel::APPLICATIONS
-        } else {
-            FeatureLevel::HEALTH
-        };
-        self.cluster().await_level(level).await?;
         if !options.dry_run {
             let at = self.environment().clock.wall().as_nanos();
             self.cluster()
@@ -105,17 +94,13 @@ impl Broker {
         admitted: Option<Admitted>,
     ) -> PublishTicket {
         let now_ns = self.environment().clock.wall().as_nanos();
-        let knows_resends = self.cluster().has_level(FeatureLevel::HEALTH);
-        let expects_resends = knows_resends && self.cluster().expects_resends(topic, now_ns);
+        let expects_resends = self.cluster().expects_resends(topic, now_ns);
         let is_resent = request.is_resend() && expects_resends;
         let may_be_next_use = !request.is_resend() && !expects_resends && request.expected.mark.is_some();
         let mut messages = Vec::with_capacity(request.messages.len());
         let mut sources = Vec::with_capacity(request.messages.len());
         for message in request.messages {
-            let resend = match message.resend {
-                Some(resend) if knows_resends => resend,
-                _ => Resend::default(),
-            };
+            let resend = message.resend.unwrap_or_default();
             sources.push(ForwardedSource {
                 number: Seq::new(message.number),
                 fingerprint: message.fingerprint,
@@ -162,11 +147,7 @@ impl Broker {
             place: None,
             _room: admitted.into(),
         };
-        if self.cluster().has_level(FeatureLevel::MOVING_IN) {
-            self.send_publish(topic, publish);
-        } else {
-            publish.answer_client(Err(PublishError::ForwardingNeedsUpgrade));
-        }
+        self.send_publish(topic, publish);
         PublishTicket::new(receiver)
     }
 }

@@ -4,10 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_api::export::{Page, PageStart};
-use nsquorum_api::{
-    ChangeOptions, Effect, Error, ErrorCode, Id, Message, Peek, Read, StateFilter, TopicChange, TopicSettings,
-};
-use nsquorum_ids::{FeatureLevel, Gap, Mark, Witness};
+use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode, Id, Message, Peek, Read, TopicChange, TopicSettings};
+use nsquorum_ids::{Gap, Mark, Witness};
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::Settings;
 use tokio::sync::oneshot;
@@ -37,7 +35,6 @@ impl Leaders {
 
     /// The settings of a topic and its channels.
     pub async fn settings(&self, topic: &TopicName) -> Result<TopicSettings, Error> {
-        self.cluster.await_level(FeatureLevel::SETTINGS).await?;
         match self.ask(topic, Operation::Read(Read::Settings)).await? {
             Answer::Settings(settings) => Ok(settings),
             _ => Err(misunderstood()),
@@ -46,9 +43,6 @@ impl Leaders {
 
     /// The `max_defer` of a topic, if it exists and has one.
     pub async fn max_defer(&self, topic: &TopicName) -> Result<Option<Duration>, Error> {
-        if !self.cluster.has_level(FeatureLevel::FAILURES) {
-            return Ok(None);
-        }
         match self.typed_settings(topic).await {
             Err(error) if error.code == ErrorCode::TopicNotFound => Ok(None),
             settings => Ok(settings?.max_defer()),
@@ -62,18 +56,14 @@ impl Leaders {
 
     /// One step of a search for a text.
     pub async fn sift(&self, topic: &TopicName, text: &str, place: SearchPlace) -> Result<Sifted, Error> {
-        self.cluster.await_level(FeatureLevel::KEYS).await?;
         match self.ask(topic, Operation::Find(text.to_owned(), place)).await? {
             Answer::Sifted(sifted) => Ok(sifted),
             _ => Err(misunderstood()),
         }
     }
 
-    /// One step of reading the history of a message. It finds none until all nodes are upgraded.
+    /// One step of reading the history of a message.
     pub async fn trace(&self, topic: &TopicName, request: TraceRequest) -> Result<Traced, Error> {
-        if !self.cluster.has_level(FeatureLevel::HEALTH) {
-            return Ok(Traced::default());
-        }
         match self.ask(topic, Operation::Trace(request)).await? {
             Answer::Traced(traced) => Ok(traced),
             _ => Err(misunderstood()),
@@ -82,12 +72,6 @@ impl Leaders {
 
     /// Messages of a topic, which stay as they are.
     pub async fn peek(&self, topic: &TopicName, peek: Peek) -> Result<Vec<Message>, Error> {
-        let level = match peek.state {
-            Some(StateFilter::Any) => FeatureLevel::BILLING,
-            Some(StateFilter::GivenUp) => FeatureLevel::HEALTH,
-            _ => FeatureLevel::SETTINGS,
-        };
-        self.cluster.await_level(level).await?;
         match self.ask(topic, Operation::Read(Read::Messages(peek))).await? {
             Answer::Messages(messages) => Ok(messages),
             _ => Err(misunderstood()),
@@ -96,7 +80,6 @@ impl Leaders {
 
     /// Messages of a topic exactly as they are stored.
     pub async fn export(&self, topic: &TopicName, start: PageStart) -> Result<Page, Error> {
-        self.cluster.await_level(FeatureLevel::BACKUPS).await?;
         match self.ask(topic, Operation::Export(start)).await? {
             Answer::Page(page) => Ok(page),
             _ => Err(misunderstood()),
@@ -120,7 +103,7 @@ impl Leaders {
         if let Some(gap) = mark.gap_at(end, &metadata.ids.gaps_of(topic)) {
             return Ok(Some(gap));
         }
-        if metadata.topic(topic).is_none() || !self.cluster.has_level(FeatureLevel::APPLICATIONS) {
+        if metadata.topic(topic).is_none() {
             return Ok(None);
         }
         let Some(witness) = witness else {
@@ -176,8 +159,8 @@ impl Leaders {
         options: ChangeOptions,
     ) -> Result<Effect, Error> {
         let effect = self.change_topic(topic, pause, options).await?;
-        // Leaders of earlier releases count no consumers, and neither do answers to repeated requests.
-        let is_unused = effect.consumers == 0 && options.request.is_some() && !effect.repeated && !effect.skipped;
+        // The answer to a repeated request counts no consumers.
+        let is_unused = effect.consumers == 0 && !effect.repeated && !effect.skipped;
         let has_peers = self.cluster.started()?.metadata().borrow().members().count() > 1;
         if has_peers && !is_unused && !options.dry_run {
             tokio::time::sleep(2 * PREFETCH_WAIT_MAX).await;

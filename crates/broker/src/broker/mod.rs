@@ -36,7 +36,6 @@ use std::time::Duration;
 use nsquorum_access::Account;
 use nsquorum_consensus::Cluster;
 use nsquorum_environment::Environment;
-use nsquorum_ids::FeatureLevel;
 use nsquorum_links::{Links, Receiver, Service};
 use nsquorum_protocol::{ChannelName, GivenKeys, Headers, TopicName};
 use nsquorum_storage::SpaceState;
@@ -107,8 +106,6 @@ pub struct BrokerConfig {
     pub new_topics_per_client: u32,
     /// How many replicas of topics fit into this node's memory. With so many, clients create no topic by using it.
     pub replicas_max: usize,
-    /// The same below feature level 13: the nodes that are not upgraded need more memory for each.
-    pub earlier_replicas_max: usize,
     /// Messages of all topics that are deferred, or came back and are remembered with their attempts: beyond it no more
     /// are deferred. Each takes about 300 bytes of memory. The same number separately limits the messages in flight in
     /// all topics that the node leads.
@@ -317,12 +314,7 @@ impl Broker {
     }
 
     fn send_publish(&self, topic: &TopicName, publish: Publish) {
-        if publish.given.has_parameter() && !self.cluster().has_level(FeatureLevel::SETTINGS) {
-            // A leader of an earlier release would store the messages and drop the keys.
-            publish.answer_client(Err(PublishError::UpgradeNotFinished));
-        } else if publish.has_headers() && !self.cluster().has_level(FeatureLevel::APPLICATIONS) {
-            publish.answer_client(Err(PublishError::HeadersNeedUpgrade));
-        } else if publish.given.headers.bytes_for(publish.messages.len()) > Headers::BATCH_BYTES_MAX {
+        if publish.given.headers.bytes_for(publish.messages.len()) > Headers::BATCH_BYTES_MAX {
             publish.answer_client(Err(PublishError::BatchHeadersTooLong));
         } else if self.client.is_some() && self.inner.audit_topic.get() == Some(topic) {
             publish.answer_client(Err(PublishError::AuditTopic));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_api::{Error, ErrorCode, Id};
-use nsquorum_ids::{FeatureLevel, GroupId};
+use nsquorum_ids::GroupId;
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_topic::PollId;
 use tokio::time::timeout;
@@ -136,14 +136,10 @@ impl Broker {
         &self,
         topic: &TopicName,
         channel: &ChannelName,
-        mut poll: Poll,
+        poll: Poll,
         cancelled: impl Future<Output = ()>,
     ) -> Result<PollAnswer, Error> {
         self.refuse_channel_if_forwarding(topic, channel)?;
-        self.cluster().await_level(FeatureLevel::FAILURES).await?;
-        if !self.cluster().has_level(FeatureLevel::LEASES) {
-            poll.id = None;
-        }
         let subscribed = Subscribed {
             subscription: self.subscribe_poll(topic, channel, &poll).await?,
             unanswered: Vec::new(),
@@ -246,8 +242,7 @@ impl Broker {
         channel: &ChannelName,
         polls: Vec<PollId>,
     ) -> Result<(), Error> {
-        // Below that level polls have no ids.
-        if !polls.is_empty() && self.cluster().has_level(FeatureLevel::LEASES) {
+        if !polls.is_empty() {
             self.consume(topic, channel, Consumption::Unanswered(polls)).await?;
         }
         Ok(())
@@ -289,7 +284,6 @@ impl Broker {
         said: Consumption,
     ) -> Result<Vec<Settled>, Error> {
         self.refuse_if_forwarding()?;
-        self.cluster().await_level(FeatureLevel::FAILURES).await?;
         let operation = Operation::Consume(channel.clone(), said);
         match self.leaders().ask(topic, operation).await? {
             Answer::Settled(done) => Ok(done),

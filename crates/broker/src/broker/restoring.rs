@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use nsquorum_api::{Error, ErrorCode};
 use nsquorum_consensus::{UploadError, UploadSource, Uploads};
-use nsquorum_ids::{FeatureLevel, GroupId};
+use nsquorum_ids::GroupId;
 use nsquorum_protocol::TopicName;
 
 use super::Broker;
@@ -24,7 +24,7 @@ fn refusal(error: UploadError) -> Error {
 
 impl Broker {
     /// This node's uploads, if a restored topic may have the name.
-    async fn uploads_for(&self, topic: &TopicName) -> Result<&Uploads, Error> {
+    fn uploads_for(&self, topic: &TopicName) -> Result<&Uploads, Error> {
         self.refuse_if_forwarding()?;
         if topic.is_ephemeral() {
             return Err(ErrorCode::Ephemeral.because("an ephemeral topic cannot be restored"));
@@ -34,19 +34,18 @@ impl Broker {
                 ErrorCode::AuditTopic.because("only nodes write the audit topic; restore it under another name")
             );
         }
-        self.cluster().await_level(FeatureLevel::MOVING_IN).await?;
         Ok(self.cluster().started()?.uploads())
     }
 
     /// The dry run of [`begin_restore`](Self::begin_restore). Without `source` it checks the name and the nodes alone.
     pub async fn check_restore(&self, topic: &TopicName, source: Option<&UploadSource>) -> Result<(), Error> {
-        let uploads = self.uploads_for(topic).await?;
+        let uploads = self.uploads_for(topic)?;
         uploads.check(topic, source).await.map_err(refusal)
     }
 
     /// Begins the upload of a log that is to become the topic. Returns the topic's future group.
     pub async fn begin_restore(&self, topic: &TopicName, source: UploadSource) -> Result<GroupId, Error> {
-        let uploads = self.uploads_for(topic).await?;
+        let uploads = self.uploads_for(topic)?;
         uploads.begin(topic.clone(), source).await.map_err(refusal)
     }
 

@@ -1,22 +1,11 @@
 //! How much is used of the limits that all topics share.
 
 use nsquorum_api::{LimitUse, SharedLimit};
-use nsquorum_consensus::MetadataState;
-use nsquorum_ids::FeatureLevel;
 
 use super::Broker;
 use crate::topic_shared::topic_context::LeaderLimits;
 
 impl Broker {
-    /// The replicas that fit in this node's memory.
-    pub(super) fn replicas_max(&self, metadata: &MetadataState) -> usize {
-        if metadata.feature_level() < FeatureLevel::MOVING_IN {
-            self.inner.config.earlier_replicas_max
-        } else {
-            self.inner.config.replicas_max
-        }
-    }
-
     /// Those of which 80% or more are used.
     pub fn near_limits(&self) -> Vec<LimitUse> {
         let Ok(cluster) = self.cluster().started() else {
@@ -48,7 +37,7 @@ impl Broker {
             let mut replicas = LimitUse {
                 limit: SharedLimit::Replicas,
                 used: topics,
-                max: self.replicas_max(&metadata) as u64,
+                max: self.inner.config.replicas_max as u64,
             };
             // Counting walks over all topics.
             if replicas.is_near() {

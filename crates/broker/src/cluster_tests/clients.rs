@@ -76,8 +76,6 @@ pub(super) struct Ledger {
     /// Processes that ended when what they had finished was in the log, and the term at that time.
     stopped: BTreeMap<Process, Term>,
     pub(super) redelivered: u64,
-    /// Delivered on a channel that it was not published for.
-    pub(super) astray: u64,
 }
 
 impl Ledger {
@@ -93,17 +91,11 @@ impl Ledger {
         self.stopped.insert(process, term);
     }
 
-    /// `stored_in`: the term whose leader has put the message into the log.
-    fn delivered(&mut self, delivery: &Delivery, on: &str, to: Process, stored_in: Term) {
+    fn delivered(&mut self, delivery: &Delivery, on: &str, to: Process) {
         let seq = delivery.token.seq;
         let way = (delivery.token.channel, seq);
-        if let Some(only) = self.only.get(&delivery.body).filter(|only| **only != on) {
-            // These nodes are below feature level 15, where a later leader may not know whom it was for.
-            assert_ne!(
-                delivery.token.term, stored_in,
-                "message {seq} is for {only} alone, and comes on {on}"
-            );
-            self.astray += 1;
+        if let Some(only) = self.only.get(&delivery.body) {
+            assert_eq!(*only, on, "message {seq} is for one channel alone");
         }
         let count = self.deliveries.entry(way).or_default();
         *count += 1;
@@ -240,12 +232,7 @@ impl Clients {
     }
 
     /// Takes answers and deliveries. Says which consumers have just been attached.
-    pub(super) fn look(
-        &mut self,
-        ledger: &mut Ledger,
-        now: Monotonic,
-        stored_in: &BTreeMap<Seq, Term>,
-    ) -> Vec<SubscriptionId> {
+    pub(super) fn look(&mut self, ledger: &mut Ledger, now: Monotonic) -> Vec<SubscriptionId> {
         for producer in &mut self.producers {
             producer.pending.retain_mut(|(bodies, answer)| match answer.try_recv() {
                 Ok(Ok(_)) => {
@@ -280,12 +267,7 @@ impl Clients {
             loop {
                 match consumer.deliveries.try_recv() {
                     Ok(SubscriptionEvent::Deliver(delivery)) => {
-                        ledger.delivered(
-                            &delivery,
-                            consumer.channel,
-                            self.process,
-                            stored_in[&delivery.token.seq],
-                        );
+                        ledger.delivered(&delivery, consumer.channel, self.process);
                         consumer.table.delivered(&delivery, now);
                         consumer.held.insert(delivery.token.seq, delivery);
                     }

@@ -35,8 +35,6 @@ pub(super) struct Group {
     pub(super) incarnations: BTreeMap<NodeId, u64>,
     /// Bodies in the order of the log, as the first replica to apply them saw them.
     pub(super) stored: BTreeMap<Seq, Bytes>,
-    /// By the leader of which term they were proposed.
-    pub(super) stored_in: BTreeMap<Seq, Term>,
     pub(super) bodies: BTreeSet<Bytes>,
 }
 
@@ -87,7 +85,6 @@ impl Group {
                 .map(|node| (*node, NodeIncarnation::of_start(1, 0).get()))
                 .collect(),
             stored: BTreeMap::new(),
-            stored_in: BTreeMap::new(),
             bodies: BTreeSet::new(),
         }
     }
@@ -197,7 +194,6 @@ impl Group {
                                 "{:?} is stored twice",
                                 message.body
                             );
-                            self.stored_in.insert(message.seq, batch.header().term);
                             self.stored.insert(message.seq, message.body);
                         }
                     }

@@ -40,7 +40,6 @@ pub(super) struct Census {
     repeated_frames: u64,
     /// Stored for one channel alone, and delivered on the other after a change of leaders.
     only: u64,
-    astray: u64,
     /// Channels that had no consumer at the end of a history.
     deserted: u64,
     /// Subscriptions that a node closed as if it were cut off.
@@ -60,7 +59,6 @@ impl Census {
         self.lost_frames += other.lost_frames;
         self.repeated_frames += other.repeated_frames;
         self.only += other.only;
-        self.astray += other.astray;
         self.deserted += other.deserted;
         self.closed += other.closed;
     }
@@ -69,9 +67,6 @@ impl Census {
         assert!(self.stored > 50 * histories, "stored messages: {self:?}");
         assert!(self.safe > 40 * histories, "answered messages: {self:?}");
         assert!(self.only > 5 * histories, "stored for one channel: {self:?}");
-        // A leader that changes at the wrong moment takes a request with it. That must stay the exception, with seven
-        // elections a history.
-        assert!(self.astray < self.only / 5, "astray: {self:?}");
         assert!(self.redelivered > histories, "redeliveries: {self:?}");
         assert!(self.elections > 3 * histories, "elections: {self:?}");
         assert!(self.deaths > histories, "deaths: {self:?}");
@@ -447,7 +442,7 @@ impl History {
             "the next message goes to one that holds more"
         );
         node.roles.tell_flushed();
-        let attached = node.clients.look(&mut self.ledger, now, &self.group.stored_in);
+        let attached = node.clients.look(&mut self.ledger, now);
         for (to, class, frame) in frames {
             self.send(id, me.incarnation.get(), to, class, frame.slice(0, usize::MAX));
         }
@@ -615,7 +610,6 @@ impl History {
         self.census.unknown = self.ledger.unknown;
         let is_for_one = |body: &&bytes::Bytes| self.ledger.only.contains_key(*body);
         self.census.only = self.group.stored.values().filter(is_for_one).count() as u64;
-        self.census.astray = self.ledger.astray;
         self.census.redelivered = self.ledger.redelivered;
         self.census.lost_frames = self.network.lost;
         self.census.repeated_frames = self.network.repeated;

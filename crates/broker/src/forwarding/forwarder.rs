@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use nsquorum_api::forward::{ForwardAnswer, ForwardRequest, InvalidRequest, RefusedMessage};
+use nsquorum_api::forward::{ForwardAnswer, ForwardRequest, RefusedMessage};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{ClusterId, Gap, Mark};
 use nsquorum_protocol::TopicName;
@@ -17,7 +17,6 @@ use crate::broker::Outbox;
 use crate::forwarding_state::allegiance::Allegiance;
 use crate::forwarding_state::forward_requests::Keeping;
 use crate::forwarding_state::host::TopicProgress;
-use crate::publishing::publish::PublishError;
 
 /// How often the cluster hears of dead letters. An ephemeral topic ends when it has been idle for so long, and
 /// refuses a publish in that moment. So this is not a round number, which a periodic producer would keep hitting.
@@ -34,7 +33,8 @@ const FAILURES_LOGGED_FROM: usize = 2;
 /// refusal.
 const ASK_LIMIT_ABOVE_BYTES: usize = 1 << 20;
 
-const NAMELESS_CLUSTER: &str = "a node of an earlier release answers in place of this node's cluster";
+const NAMELESS_CLUSTER: &str =
+    "the node that answers names no cluster: upgrade the cluster before its forwarding nodes";
 
 /// What has become of a request.
 enum Outcome {
@@ -145,11 +145,7 @@ impl<D: Destination> Forwarder<D> {
             request.expected.mark.get_or_insert_default();
         }
         let mut pause = Duration::ZERO;
-        let answered = async {
-            self.suit_to_cluster(&mut request).await?;
-            self.send(&request).await
-        };
-        match answered.await {
+        match self.send(&request).await {
             Ok(answer) => return self.take_answer(request, answer).await,
             Err(ForwardFailure::TooLarge(_)) if request.messages.len() > 1 => {
                 self.retry.was_too_large(request.messages.len())
@@ -167,11 +163,7 @@ impl<D: Destination> Forwarder<D> {
                 self.progress
                     .is_forbidden
                     .fetch_or(is_forbidden && must_check, Ordering::Relaxed);
-                let mut cause = failure.into_cause();
-                // That is how a release without headers refuses the request's first four bytes.
-                if request.has_headers() && cause.contains(&InvalidRequest::Header.to_string()) {
-                    cause = PublishError::HeadersNeedUpgrade.to_string();
-                }
+                let cause = failure.into_cause();
                 pause = self.retry.failed();
                 if self.retry.failures() == FAILURES_LOGGED_FROM && !is_forbidden {
                     tracing::warn!(topic = %self.topic, cause, "the cluster takes no messages; they wait on this disk");
@@ -239,26 +231,6 @@ impl<D: Destination> Forwarder<D> {
         Outcome::Done
     }
 
-    /// Leaves out what a cluster of an earlier release cannot read.
-    async fn suit_to_cluster(&self, request: &mut ForwardRequest) -> Result<(), ForwardFailure> {
-        let mut resends = request.messages.iter().filter_map(|message| message.resend);
-        if !resends.any(|resend| !self.keeps || resend.original.is_some()) {
-            return Ok(());
-        }
-        let answer = self.probe(request).await?;
-        for message in &mut request.messages {
-            if answer.cluster.is_none() {
-                message.resend = None;
-            }
-            if !answer.reads_originals
-                && let Some(resend) = &mut message.resend
-            {
-                resend.original = None;
-            }
-        }
-        Ok(())
-    }
-
     /// Sends a request without messages to the cluster that `request` is meant for.
     async fn probe(&self, request: &ForwardRequest) -> Result<ForwardAnswer, ForwardFailure> {
         let mut question = ForwardRequest::default();
@@ -286,17 +258,11 @@ impl<D: Destination> Forwarder<D> {
             failures: self.retry.failures(),
         };
         let answer = self.uplink.destination.send(attempt, &self.topic, request).await?;
-        match answer.cluster {
-            Some(cluster) => self
-                .uplink
-                .recognise(attempt.address, cluster)
-                .await
-                .map_err(ForwardFailure::Other)?,
-            None if self.uplink.host.keeps() && self.uplink.broker.cluster().followed_cluster().is_some() => {
-                return Err(ForwardFailure::Other(NAMELESS_CLUSTER.to_owned()));
-            }
-            None => {}
-        }
+        let cluster = answer
+            .cluster
+            .ok_or_else(|| ForwardFailure::Other(NAMELESS_CLUSTER.to_owned()))?;
+        let recognised = self.uplink.recognise(attempt.address, cluster).await;
+        recognised.map_err(ForwardFailure::Other)?;
         Ok(answer)
     }
 

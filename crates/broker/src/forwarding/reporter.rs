@@ -6,7 +6,6 @@ use std::time::Duration;
 use nsquorum_api::host_report::{Holdings, HostReport, LISTED_MAX, Restores};
 use nsquorum_consensus::HostsChange;
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::TopicName;
 
 use super::copy_limits::Expiry;
@@ -129,13 +128,9 @@ impl<'a, D: Destination> Reporter<'a, D> {
 
     /// After a failure the cluster may list this host under two names.
     async fn store_processes(&self) {
-        let broker = &self.uplink.broker;
-        if broker.cluster().has_level(FeatureLevel::APPLICATIONS) {
-            let storing = broker
-                .cluster()
-                .change_hosts(HostsChange::Processes(self.processes.clone()));
-            drop(tokio::time::timeout(STORING_TIME_MAX, storing).await);
-        }
+        let change = HostsChange::Processes(self.processes.clone());
+        let storing = self.uplink.broker.cluster().change_hosts(change);
+        drop(tokio::time::timeout(STORING_TIME_MAX, storing).await);
     }
 
     async fn await_figures(&self) {

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use nsquorum_api::host_report::{Holdings, HostReport, Restores};
 use nsquorum_consensus::HostsChange;
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{ClusterId, ClusterIdentity, FeatureLevel};
+use nsquorum_ids::{ClusterId, ClusterIdentity};
 use tokio::sync::{Mutex, Notify, Semaphore};
 
 use super::destination::Destination;
@@ -215,7 +215,7 @@ impl<D: Destination> Uplink<D> {
         let cluster = metadata.hosts().followed()?.id;
         let indexes = self.allegiance.lock().own_addresses().clone();
         let addresses = BTreeSet::from_iter(indexes.into_iter().map(|index| self.destination.address(index)));
-        if metadata.feature_level() < FeatureLevel::HOST_ADDRESSES || *metadata.hosts().addresses() == addresses {
+        if *metadata.hosts().addresses() == addresses {
             return None;
         }
         Some(HostsChange::Addresses { cluster, addresses })
@@ -251,7 +251,7 @@ impl<D: Destination> Uplink<D> {
             .cluster()
             .metadata()
             .is_none_or(|metadata| metadata.hosts().recalled() == recalled);
-        if is_known || !self.broker.cluster().has_level(FeatureLevel::APPLICATIONS) {
+        if is_known {
             return Ok(false);
         }
         let _choosing = self.last_refusal.lock().await;
@@ -262,11 +262,7 @@ impl<D: Destination> Uplink<D> {
     }
 
     async fn store(&self, to: ClusterIdentity, recalled: Vec<ClusterId>) -> Result<(), String> {
-        let change = if self.broker.cluster().has_level(FeatureLevel::APPLICATIONS) {
-            HostsChange::Move { to, recalled }
-        } else {
-            HostsChange::Follow(to)
-        };
+        let change = HostsChange::Move { to, recalled };
         let stored = self.broker.cluster().change_hosts(change).await;
         stored.map_err(|error| format!("cannot store the cluster's id: {error}"))
     }

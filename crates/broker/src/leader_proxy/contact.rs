@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nsquorum_consensus::LeaderLocation;
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{FeatureLevel, NodeId};
+use nsquorum_ids::NodeId;
 use nsquorum_topic::ChannelIncarnation;
 use tokio::sync::oneshot;
 
@@ -286,11 +286,7 @@ impl LeaderProxy {
                 }
             }
             FromLeader::Subscribed { subscription, result } => self.subscribed(subscription, result),
-            FromLeader::Deliver {
-                subscription,
-                mut delivery,
-            } => {
-                delivery.allows_prefetch &= self.context.feature_level >= FeatureLevel::SETTINGS;
+            FromLeader::Deliver { subscription, delivery } => {
                 let (token, bytes) = (delivery.token, delivery.weight_bytes());
                 let is_there = self.consumers.get_mut(&subscription).is_some_and(|consumer| {
                     consumer.unwritten_bytes = consumer.unwritten_bytes.map(|unwritten| unwritten + bytes);
@@ -313,7 +309,7 @@ impl LeaderProxy {
                     self.describe_clients(stats);
                 }
                 if let Some(question) = self.questions.remove(&number) {
-                    question.reply(reply, self.context.group);
+                    question.reply(reply);
                 }
             }
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{FeatureLevel, NodeId, Term};
+use nsquorum_ids::{NodeId, Term};
 use nsquorum_topic::{ChannelIncarnation, SESSION_WINDOW, Seq};
 use tokio::sync::mpsc;
 
@@ -16,7 +16,7 @@ use crate::publishing::publish::PublishError;
 use crate::publishing::shedding::Shedding;
 use crate::topic_shared::topic_context::{Replicas, TopicContext};
 use crate::topic_shared::topic_input::{ClientRequest, ClientState, LocalConsumer, Publish, PublishPlace};
-use crate::wire::{Association, Framed, Question, Subscriber, ToLeader, earlier};
+use crate::wire::{Association, Framed, Question, Subscriber, ToLeader};
 
 /// How long a node is cut off from the leader before it closes its consumers' subscriptions. They go to other nodes
 /// then. By that time the others do not list this node any more.
@@ -164,22 +164,7 @@ impl LeaderProxy {
                 seq,
                 answer,
             } => self.ask(OpenQuestion::IsInFlight(subscription, seq, answer)),
-            ClientRequest::Operation { operation, answer } => {
-                let TopicContext {
-                    settings,
-                    group,
-                    feature_level,
-                    ..
-                } = &self.context;
-                let may_be_earlier = operation.feature_level().max(*feature_level) < FeatureLevel::REQUESTS;
-                match may_be_earlier
-                    .then(|| earlier::Question::of(&operation, &settings.name, *group))
-                    .transpose()
-                {
-                    Ok(question) => self.ask(OpenQuestion::Operation(operation, question.map(Box::new), answer)),
-                    Err(error) => drop(answer.send(Err(error))),
-                }
-            }
+            ClientRequest::Operation { operation, answer } => self.ask(OpenQuestion::Operation(operation, answer)),
             ClientRequest::Channels { answer } => self.ask(OpenQuestion::Channels(answer)),
             ClientRequest::Stats { channel, answer } => self.ask(OpenQuestion::Stats(channel, answer)),
             // A forwarding node is alone, and about to lead. Its forwarder asks again.

@@ -1,6 +1,5 @@
 //! Questions and commands of this node's clients that the leader has not answered.
 
-use nsquorum_ids::GroupId;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::Seq;
 use tokio::sync::oneshot;
@@ -9,17 +8,12 @@ use crate::administration::operation::{Operation, OperationResult};
 use crate::consuming::subscription::SubscriptionId;
 use crate::statistics::stats::TopicStats;
 use crate::topic_shared::topic_input::ClientRequest;
-use crate::wire::{Asked, Reply, earlier};
+use crate::wire::{Asked, Reply};
 
 /// A question, and who waits for the reply.
 #[derive(Debug)]
 pub(super) enum OpenQuestion {
-    /// With its form for a leader of an earlier release, if the cluster may have one.
-    Operation(
-        Operation,
-        Option<Box<earlier::Question>>,
-        oneshot::Sender<OperationResult>,
-    ),
+    Operation(Operation, oneshot::Sender<OperationResult>),
     Channels(oneshot::Sender<Vec<ChannelName>>),
     Stats(Option<ChannelName>, oneshot::Sender<TopicStats>),
     IsInFlight(SubscriptionId, Seq, oneshot::Sender<bool>),
@@ -29,8 +23,7 @@ impl OpenQuestion {
     /// The question as the leader is asked it.
     pub(super) fn asked(&self) -> Asked {
         match self {
-            Self::Operation(_, Some(question), _) => Asked::Earlier((**question).clone()),
-            Self::Operation(operation, None, _) => Asked::Operation(operation.clone()),
+            Self::Operation(operation, _) => Asked::Operation(operation.clone()),
             Self::Channels(_) => Asked::Channels,
             Self::Stats(channel, _) => Asked::Stats(channel.clone()),
             Self::IsInFlight(subscription, seq, _) => Asked::IsInFlight {
@@ -43,7 +36,7 @@ impl OpenQuestion {
     /// Whether a leader may get it twice. The broker decides that for changes.
     pub(super) fn may_be_repeated(&self) -> bool {
         match self {
-            Self::Operation(operation, ..) => !operation.has_effect(),
+            Self::Operation(operation, _) => !operation.has_effect(),
             _ => true,
         }
     }
@@ -51,21 +44,18 @@ impl OpenQuestion {
     /// Whether the client does not wait any longer.
     pub(super) fn is_given_up(&self) -> bool {
         match self {
-            Self::Operation(.., answer) => answer.is_closed(),
+            Self::Operation(_, answer) => answer.is_closed(),
             Self::Channels(answer) => answer.is_closed(),
             Self::Stats(_, answer) => answer.is_closed(),
             Self::IsInFlight(_, _, answer) => answer.is_closed(),
         }
     }
 
-    pub(super) fn reply(self, reply: Reply, group: GroupId) {
+    pub(super) fn reply(self, reply: Reply) {
         // A correct leader never sends the reply to another question. Dropping the sender tells the client that there
         // is no answer.
         match (self, reply) {
-            (Self::Operation(operation, _, answer), Reply::Earlier(reply)) => {
-                drop(answer.send(reply.result(&operation, group)))
-            }
-            (Self::Operation(.., answer), Reply::Operation(result)) => drop(answer.send(result)),
+            (Self::Operation(_, answer), Reply::Operation(result)) => drop(answer.send(result)),
             (Self::Channels(answer), Reply::Channels(names)) => drop(answer.send(names)),
             (Self::Stats(_, answer), Reply::Stats(stats)) => drop(answer.send(stats)),
             (Self::IsInFlight(_, _, answer), Reply::IsInFlight(is_in_flight)) => drop(answer.send(is_in_flight)),
@@ -77,7 +67,7 @@ impl OpenQuestion {
 impl From<OpenQuestion> for ClientRequest {
     fn from(question: OpenQuestion) -> Self {
         match question {
-            OpenQuestion::Operation(operation, _, answer) => Self::Operation { operation, answer },
+            OpenQuestion::Operation(operation, answer) => Self::Operation { operation, answer },
             OpenQuestion::Channels(answer) => Self::Channels { answer },
             OpenQuestion::Stats(channel, answer) => Self::Stats { channel, answer },
             OpenQuestion::IsInFlight(subscription, seq, answer) => Self::IsInFlight {

@@ -652,7 +652,10 @@ fn the_next_leader_hears_how_much_a_consumer_has_not_written() {
 fn a_discard_is_sent_to_one_leader_only_and_a_peek_to_the_next_too() {
     let mut proxy = new_proxy();
     let mut operate = |target: &str| {
-        let (operation, (answer, waiting)) = (crate::wire::earlier::parse(target).unwrap(), oneshot::channel());
+        let (operation, (answer, waiting)) = (
+            crate::administration::operation_text::parse(target).unwrap(),
+            oneshot::channel(),
+        );
         proxy.request(ClientRequest::Operation { operation, answer }, at(0));
         waiting
     };

@@ -12,7 +12,7 @@ use nsquorum_consensus::{Cluster, ServedTopics};
 use nsquorum_environment::Task;
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_links::{
-    Class, Evidence, Frame, Lane, LinkEpoch, Links, PeerIdentity, PeerState, Received, Receiver, SendError, Service,
+    Class, Evidence, Frame, Lane, LinkEpoch, Links, PeerIdentity, Received, Receiver, SendError, Service,
 };
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::SessionId;
@@ -61,12 +61,6 @@ impl Peers {
 
     pub(crate) const fn publish_timeout(&self) -> Duration {
         self.publish_timeout
-    }
-
-    /// Whether the link to a node has at least this version of the protocol.
-    pub(crate) fn speaks(&self, node: NodeId, needed: u32) -> bool {
-        let peers = self.links.peers();
-        matches!(peers.borrow().get(&node), Some(PeerState::Up { version, .. }) if *version >= needed)
     }
 
     /// From now on tells the topic about the other nodes.

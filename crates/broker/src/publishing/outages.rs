@@ -82,10 +82,7 @@ impl Outages {
             PublishError::TopicNotFound
             | PublishError::TooManyTopics
             | PublishError::TooManyNewTopics
-            | PublishError::HeadersNeedUpgrade
             | PublishError::BatchHeadersTooLong
-            | PublishError::UpgradeNotFinished
-            | PublishError::ForwardingNeedsUpgrade
             | PublishError::AuditTopic
             | PublishError::NoRightToCreate
             | PublishError::NoMemoryForTopic => {

@@ -73,12 +73,6 @@ pub enum PublishError {
     /// stored.
     #[error("the topic has a key rule or keeps its log")]
     TopicHasSettings,
-    /// A key is given, and some node does not know keys; nothing was stored.
-    #[error("keys need an upgrade of all nodes")]
-    UpgradeNotFinished,
-    /// Headers are given, and the feature level is too low; nothing was stored.
-    #[error("headers need feature level 15: upgrade all nodes, and restart them without --hold-feature-level")]
-    HeadersNeedUpgrade,
     /// Nothing was stored.
     #[error(
         "the headers of a batch's messages have more than {} bytes together: send fewer",
@@ -100,9 +94,6 @@ pub enum PublishError {
     /// An earlier publish of its connection has failed.
     #[error("an earlier publish of the connection has failed")]
     BehindRefusal,
-    /// Messages are forwarded, and some node does not know how to store them once; nothing was stored.
-    #[error("forwarded messages need an upgrade of all nodes")]
-    ForwardingNeedsUpgrade,
     /// An earlier request of the same forwarding node is still under way; this one has stored nothing.
     #[error("an earlier request of this forwarding node is still under way")]
     RunBusy,
@@ -141,7 +132,7 @@ impl fmt::Display for BadMessage {
 /// What is known of a publish that is safe.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Receipt {
-    /// Only that it is stored: its first answer was lost, or the leader runs an earlier release.
+    /// Only that it is stored: its first answer was lost.
     #[default]
     Unchecked,
     /// Not all of its messages have a dedup key. The first of them has this id.
@@ -157,7 +148,7 @@ pub enum Receipt {
     Forwarded {
         /// Except for these.
         refused: Vec<ForwardRefusal>,
-        /// How far the topic has come. Leaders of earlier releases do not say.
+        /// How far the topic has come.
         mark: Option<Mark>,
         /// The numbers of those that it has not stored now, because it had them or a duplicate.
         skipped: Vec<u64>,

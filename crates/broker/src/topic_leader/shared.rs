@@ -67,7 +67,6 @@ impl Shared<'_> {
     pub(super) fn propose(&mut self, now: Monotonic) {
         let limits = &self.context.settings.limits;
         let level = self.context.feature_level;
-        self.pipeline.set_level(level);
         let term = self.topic.term;
         while let Some(ready) =
             self.pipeline
@@ -79,7 +78,7 @@ impl Shared<'_> {
                 buffer: ready
                     .builder
                     .finish(term, ready.first_seq, self.topic.clock(now), level),
-                compresses: self.topic.state.settings().compresses(level),
+                compresses: self.topic.state.settings().compresses(),
                 ticket: ready.ticket,
             });
         }

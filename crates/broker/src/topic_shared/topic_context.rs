@@ -210,7 +210,7 @@ impl TopicContext {
             is_audit: false,
             last_lockout: None,
             space: SpaceState::Ok,
-            feature_level: FeatureLevel::FIRST,
+            feature_level: FeatureLevel::PREVIOUS,
             is_restoring: false,
             is_stopped: false,
             median: MedianTime::default(),

@@ -385,10 +385,10 @@ impl TopicRoles {
         }
     }
 
-    /// The feature level that all nodes know. It never falls; another node may have heard of its rise first.
+    /// The feature level that all nodes know.
     pub(crate) fn set_feature_level(&mut self, level: FeatureLevel) {
         if let Some(context) = self.context_mut() {
-            context.feature_level = context.feature_level.max(level);
+            context.feature_level = level;
         }
     }
 
@@ -573,9 +573,5 @@ impl TopicRoles {
 
     pub(crate) fn settings(&mut self) -> &mut TopicSettings {
         &mut self.context_mut().expect("not ended").settings
-    }
-
-    pub(crate) fn hold_feature_level(&mut self, level: FeatureLevel) {
-        self.context_mut().expect("not ended").feature_level = level;
     }
 }

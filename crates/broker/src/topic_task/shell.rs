@@ -29,7 +29,7 @@ use crate::statistics::latency::LatencySettings;
 use crate::topic_leader::{LeaderOutput, ReaderDone, ReaderJob};
 use crate::topic_shared::topic_context::{LeaderLimits, Replicas, TopicSettings};
 use crate::topic_shared::topic_input::TopicInput;
-use crate::wire::{Bundles, OVERDUE_SINCE_VERSION, Parcel, ToLeader};
+use crate::wire::{Bundles, Parcel, ToLeader};
 
 /// Inputs taken before the machine steps: one entry's worth.
 const INPUTS_PER_STEP_MAX: usize = 4096;
@@ -352,10 +352,6 @@ impl TopicTask {
     fn follow(&self, output: ProxyOutput, bundles: &mut Bundles) {
         match output {
             ProxyOutput::Send { to, frame } => {
-                let knows_overdue = |peers: &Arc<Peers>| peers.speaks(to, OVERDUE_SINCE_VERSION);
-                if matches!(frame.content, ToLeader::Overdue(_)) && !self.peers.as_ref().is_some_and(knows_overdue) {
-                    return;
-                }
                 let class = frame.content.class();
                 let is_long =
                     matches!(&frame.content, ToLeader::Publish(publish) if publish.messages.len() >= MANY_MESSAGES);

@@ -14,7 +14,7 @@ use super::parts::{
     subscribe_result_to_wire, token_from_wire, token_to_wire,
 };
 use super::stats::{stats_from_wire, stats_to_wire};
-use super::{Framed, FromLeader, Reply, WireError, earlier};
+use super::{Framed, FromLeader, Reply, WireError};
 use crate::consuming::leases::Delivery;
 use crate::consuming::subscription::SubscriptionId;
 
@@ -120,9 +120,6 @@ fn reply_to_wire(reply: &Reply) -> reply::Reply {
         Reply::Channels(names) => reply::Reply::Channels(messages::ChannelNames {
             names: names.iter().map(ToString::to_string).collect(),
         }),
-        Reply::Earlier(earlier::Reply::Command(result)) => reply::Reply::Command(result.clone()),
-        Reply::Earlier(earlier::Reply::Answer(body)) => reply::Reply::OperationAnswer(body.clone()),
-        Reply::Earlier(earlier::Reply::Refusal(body)) => reply::Reply::OperationRefusal(body.clone()),
         Reply::Stats(stats) => reply::Reply::Stats(stats_to_wire(stats)),
         Reply::IsInFlight(is_in_flight) => reply::Reply::IsInFlight(*is_in_flight),
     }
@@ -130,13 +127,10 @@ fn reply_to_wire(reply: &Reply) -> reply::Reply {
 
 fn reply_from_wire(reply: reply::Reply) -> Result<Reply, WireError> {
     Ok(match reply {
-        reply::Reply::Command(result) => Reply::Earlier(earlier::Reply::Command(result)),
         reply::Reply::Channels(channels) => {
             let names = channels.names.iter().map(|name| channel_name(name));
             Reply::Channels(names.collect::<Result<_, _>>()?)
         }
-        reply::Reply::OperationAnswer(body) => Reply::Earlier(earlier::Reply::Answer(body)),
-        reply::Reply::OperationRefusal(json) => Reply::Earlier(earlier::Reply::Refusal(json)),
         reply::Reply::Stats(stats) => Reply::Stats(stats_from_wire(stats)?),
         reply::Reply::IsInFlight(is_in_flight) => Reply::IsInFlight(is_in_flight),
         result => Reply::Operation(result_from_wire(result)?),

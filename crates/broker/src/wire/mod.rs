@@ -14,7 +14,6 @@
 
 mod association;
 mod bundle;
-pub(crate) mod earlier;
 mod from_leader;
 mod head;
 #[cfg(any(test, fuzzing))]
@@ -89,7 +88,7 @@ pub(crate) struct Framed<T> {
 pub(crate) enum ToLeader {
     /// Outside of any association: whoever leads, please open one.
     Ask,
-    /// Outside of any association, and only from [`OVERDUE_SINCE_VERSION`] on: publishes to shed.
+    /// Outside of any association: publishes to shed.
     Overdue(Vec<OverduePublish>),
     /// The first frames of an association.
     Claim(Claim),
@@ -114,9 +113,6 @@ pub(crate) enum ToLeader {
     Question(Question),
 }
 
-/// The first version of the protocol between nodes that has [`ToLeader::Overdue`].
-pub(crate) const OVERDUE_SINCE_VERSION: u32 = 13;
-
 /// A publish of the sender's session that the leader should shed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OverduePublish {
@@ -135,10 +131,8 @@ pub(crate) struct Question {
 /// What is asked.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Asked {
-    /// Carry this out. Asked only from [`FeatureLevel::REQUESTS`](nsquorum_ids::FeatureLevel::REQUESTS) on.
+    /// Carry this out.
     Operation(Operation),
-    /// The same below that level.
-    Earlier(earlier::Question),
     /// Name the channels.
     Channels,
     /// Statistics of all channels, or of one.
@@ -259,7 +253,6 @@ pub(crate) enum FromLeader {
 /// Answers, each to its question.
 #[derive(Clone, Debug)]
 pub(crate) enum Reply {
-    Earlier(earlier::Reply),
     Operation(OperationResult),
     Channels(Vec<ChannelName>),
     Stats(TopicStats),
@@ -292,7 +285,7 @@ impl FromLeader {
             Self::Subscribed { .. } | Self::Deliver { .. } | Self::Emptied { .. } | Self::Ended { .. } => Class::Bulk,
             // It may hold megabytes of messages. `SubscriptionHandle::round_trip` needs it behind the deliveries.
             Self::Reply {
-                reply: Reply::Operation(_) | Reply::Earlier(earlier::Reply::Answer(_) | earlier::Reply::Refusal(_)),
+                reply: Reply::Operation(_),
                 ..
             } => Class::Bulk,
             Self::Lead | Self::Answer { .. } | Self::EventsStored { .. } | Self::Reply { .. } => Class::Control,

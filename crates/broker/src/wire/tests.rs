@@ -12,13 +12,13 @@ use nsquorum_topic::{Attempts, ChannelIncarnation, LogTime, NewMessage, Seq};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use super::earlier;
 use super::hostile::{encoded, frame_seeds, frames, only_frame};
 use super::{
     Asked, Association, Claim, FrameOrder, Framed, FromLeader, Header, OverduePublish, PublishFrame, Question, Reply,
     Subscriber, ToLeader, TopicFrame,
 };
 use crate::administration::operation::{Answer, Consumption, Operation};
+use crate::administration::operation_text;
 use crate::consuming::client_description::ClientDescription;
 use crate::consuming::leases::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome, LeaseStep, Settlement};
 use crate::consuming::nearness::{DeliveriesByNearness, Nearness};
@@ -188,7 +188,6 @@ fn every_to_leader() -> Vec<ToLeader> {
     all
 }
 
-/// Those that earlier releases have no form for.
 fn later_operations() -> [Operation; 7] {
     let [lease, lease_max] = [1, 2].map(Duration::from_secs);
     let items = [
@@ -227,8 +226,8 @@ fn later_operations() -> [Operation; 7] {
         ),
         Operation::Change(among, Default::default()),
         Operation::Change(set_up(), Default::default()),
-        earlier::parse("/channel/retry?topic=t&channel=c&id=0000000000000007").unwrap(),
-        earlier::parse("/channel/seek?topic=t&channel=c&to=begin&with_withdrawn=true").unwrap(),
+        operation_text::parse("/channel/retry?topic=t&channel=c&id=0000000000000007").unwrap(),
+        operation_text::parse("/channel/seek?topic=t&channel=c&to=begin&with_withdrawn=true").unwrap(),
     ]
 }
 
@@ -251,7 +250,7 @@ fn operations() -> Vec<Operation> {
         "/channel/sweep?channel=c&kind=discard&id=0000000000000007",
         "/channel/sweep?channel=c&kind=drop&bound=1.2.3.4",
     ];
-    let others = paths.map(|path| earlier::parse(&format!("{path}&topic=t")).unwrap());
+    let others = paths.map(|path| operation_text::parse(&format!("{path}&topic=t")).unwrap());
     of_nsqd
         .map(|change| Operation::Change(change, nsquorum_api::ChangeOptions::OF_NSQD))
         .chain(others)
@@ -312,24 +311,6 @@ fn set_up() -> nsquorum_api::TopicChange {
         channels: vec![channel],
         force: true,
     })
-}
-
-#[test]
-fn a_request_and_its_refusal_mean_the_same_in_the_forms_of_earlier_releases() {
-    use crate::administration::refusals::{no_channel, no_topic, unavailable};
-    let (topic, group) = ("t".parse().unwrap(), nsquorum_ids::GroupId::new(1));
-    for operation in operations() {
-        let question = earlier::Question::of(&operation, &topic, group).unwrap();
-        assert_eq!(question.operation().as_ref(), Ok(&operation));
-        for error in [
-            no_topic(),
-            no_channel(),
-            unavailable("why"),
-            nsquorum_api::ErrorCode::Protected.because("why"),
-        ] {
-            assert_eq!(question.reply(Err(error.clone())).result(&operation, group), Err(error));
-        }
-    }
 }
 
 fn stats() -> TopicStats {
@@ -486,7 +467,6 @@ fn every_from_leader() -> Vec<FromLeader> {
             left: 3,
             next: Some(crate::SearchPlace::Keys(vec![0xff])),
         }))),
-        Reply::Earlier(earlier::Reply::Answer(Bytes::from_static(b"{}"))),
         Reply::Operation(Ok(Answer::Effect(Box::new(nsquorum_api::Effect {
             count: Some(1),
             dropped: 2,

@@ -21,7 +21,7 @@ use super::parts::{
     channel_name, event_from_wire, event_to_wire, mark_from_wire, mark_to_wire, newest_from_wire, newest_to_wire,
     options_from_wire, options_to_wire, split_body, token_from_wire, token_to_wire, witness_from_wire, witness_to_wire,
 };
-use super::{Asked, Claim, Framed, OverduePublish, PublishFrame, Question, Subscriber, ToLeader, WireError, earlier};
+use super::{Asked, Claim, Framed, OverduePublish, PublishFrame, Question, Subscriber, ToLeader, WireError};
 use crate::administration::operation::{Consumption, Operation};
 use crate::consuming::subscription::SubscriptionId;
 use crate::forwarding_state::forward_requests::{Forwarded, ForwardedSource};
@@ -283,7 +283,6 @@ fn claim_from_wire(claim: messages::Claim) -> Result<Claim, WireError> {
 fn question_to_wire(question: &Question) -> messages::Question {
     let asked = match &question.asked {
         Asked::Operation(operation) => operation_to_wire(operation),
-        Asked::Earlier(earlier::Question(asked)) => asked.clone(),
         Asked::Channels => question::Asked::Channels(messages::Nothing {}),
         Asked::Stats(channel) => question::Asked::Stats(messages::StatsRequest {
             channel: channel.as_ref().map(ToString::to_string),
@@ -330,9 +329,6 @@ fn question_from_wire(question: messages::Question) -> Result<Question, WireErro
             subscription: SubscriptionId(message.subscription),
             seq: Seq::new(message.seq),
         },
-        asked @ (question::Asked::ChannelCommand(_)
-        | question::Asked::TopicCommand(_)
-        | question::Asked::Operation(_)) => Asked::Earlier(earlier::Question(asked)),
     };
     Ok(Question {
         number: question.number,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{GroupId, NodeId};
-use nsquorum_links::{Class, Lane, PeerState, Peers};
+use nsquorum_links::{Class, Lane, Peers};
 use tokio::sync::watch;
 
 use super::candidacy::Candidacy;
@@ -17,8 +17,6 @@ use crate::liveness::HEARTBEAT_INTERVAL;
 use crate::peers::reports::{Led, replicas_of};
 use crate::peers::{NodeFrame, RaftReceiver};
 
-/// The first version of the protocol between nodes in which heartbeats may name changes only.
-const CHANGES_SINCE_VERSION: u32 = 2;
 /// A leader's core that has not answered for this long is not named in heartbeats any more: its group elects another.
 const CORE_SILENCE_MAX: Duration = Duration::from_secs(2);
 /// The loop looks at most this often, whatever is due.
@@ -292,14 +290,8 @@ impl Elections {
             clocks.retain(|clock| clock.node == self.me);
         }
         for (peer, state) in peers {
-            let PeerState::Up { epoch, version, .. } = *state else {
-                continue;
-            };
-            let led = if version < CHANGES_SINCE_VERSION {
-                self.led_groups.all()
-            } else {
-                self.led_groups.news_for(*peer, epoch)
-            };
+            let Some(epoch) = state.epoch() else { continue };
+            let led = self.led_groups.news_for(*peer, epoch);
             let frame = NodeFrame::Heartbeat {
                 sent: now,
                 clocks: clocks.clone(),

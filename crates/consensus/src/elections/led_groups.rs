@@ -56,7 +56,7 @@ impl LedGroups {
     }
 
     /// Everything that it leads.
-    pub(super) fn all(&self) -> LedNews {
+    fn all(&self) -> LedNews {
         LedNews::All(self.led.values().copied().collect())
     }
 

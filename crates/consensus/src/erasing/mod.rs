@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_environment::Environment;
-use nsquorum_ids::{FeatureLevel, GroupId, LogIndex};
+use nsquorum_ids::{GroupId, LogIndex};
 use nsquorum_storage::{GroupStore, StorageError};
 use nsquorum_topic::TopicState;
 use parking_lot::Mutex;
@@ -32,8 +32,6 @@ use crate::registry::GroupRegistry;
 const LOOK_EVERY_MAX: Duration = Duration::from_secs(60);
 /// Replicas have begun to run by then.
 const FIRST_LOOK_AFTER: Duration = Duration::from_secs(2);
-/// A new cluster reaches its feature level within this time.
-const LEVEL_AWAITED_FOR: Duration = Duration::from_secs(5);
 /// So long a leader keeps its log for a replica that lags. Then that replica gets a snapshot.
 const PURGE_AWAITED_MAX: Duration = Duration::from_secs(600);
 const PURGES_CHECKED_EVERY: Duration = Duration::from_millis(50);
@@ -61,14 +59,13 @@ pub(crate) enum Stage {
     /// Also without the flag.
     #[default]
     Starting,
-    AwaitsLevel,
     Running(Arc<Mutex<Deadline>>),
 }
 
 impl Stage {
     pub(crate) fn copy_bytes(&self) -> u64 {
         match self {
-            Self::Starting | Self::AwaitsLevel => u64::MAX,
+            Self::Starting => u64::MAX,
             Self::Running(deadline) => deadline.lock().copy_bytes,
         }
     }
@@ -76,10 +73,6 @@ impl Stage {
     pub(crate) fn overdue(&self, now: u64) -> Vec<Overdue> {
         match self {
             Self::Starting => Vec::new(),
-            Self::AwaitsLevel => {
-                let cause = "erasing waits until all nodes are upgraded, and none has --hold-feature-level".to_owned();
-                vec![Overdue { topic: None, cause }]
-            }
             Self::Running(deadline) => {
                 let deadline = deadline.lock();
                 let age = Duration::from_nanos(now.saturating_sub(deadline.erased_through()));
@@ -124,13 +117,6 @@ impl Erasing {
     }
 
     async fn erase_for_ever(&self) {
-        let began = self.environment.clock.now();
-        while self.metadata.borrow().feature_level() < FeatureLevel::APPLICATIONS {
-            if self.environment.clock.now().since(began) >= LEVEL_AWAITED_FOR {
-                *self.stage.lock() = Stage::AwaitsLevel;
-            }
-            tokio::time::sleep(self.step().min(FIRST_LOOK_AFTER)).await;
-        }
         let mut stored = match self.with_store(|store| store.record()).await {
             Ok(bytes) if bytes.is_empty() => None,
             // By a record that cannot be read, nothing was ever erased.

@@ -10,12 +10,11 @@ use std::time::Duration;
 
 use nsquorum_environment::{Clock, Monotonic};
 use nsquorum_ids::NodeId;
-use nsquorum_links::{LinkEpoch, Links, PeerAddress, PeerState};
+use nsquorum_links::{LinkEpoch, Links, PeerAddress};
 use nsquorum_storage::Member;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
-use super::joining::JOINING_SINCE_VERSION;
 use super::lane::tell;
 use super::message::Message;
 use crate::metadata::MetadataState;
@@ -175,16 +174,8 @@ impl Addresses {
     /// Tells this node's address over each connection that is new.
     fn tell_own(&self, told: &mut BTreeMap<NodeId, LinkEpoch>, links: &nsquorum_links::Peers) {
         for (node, state) in links {
-            let PeerState::Up {
-                identity,
-                epoch,
-                version,
-            } = state
-            else {
-                continue;
-            };
-            let understands = identity.cluster.is_some() && *version >= JOINING_SINCE_VERSION;
-            if understands && told.insert(*node, *epoch) != Some(*epoch) {
+            let Some(epoch) = state.epoch() else { continue };
+            if state.has_cluster() && told.insert(*node, epoch) != Some(epoch) {
                 let address = self.own.clone();
                 tell(self.links.as_ref(), *node, &Message::At { address });
             }

@@ -11,12 +11,6 @@ use super::lane::{ANNOUNCE_EVERY, COMPLAIN_EVERY, FormationReceiver, HEARD_MAX, 
 use super::message::{FormerNode, Message};
 use crate::metadata::NodeGuards;
 
-/// The first version of the protocol between nodes in which a node can ask for this.
-pub(super) const JOINING_SINCE_VERSION: u32 = 3;
-
-/// Members with an earlier protocol version would admit a damaged node even if a topic needs its data.
-const REJOINING_SINCE_VERSION: u32 = 4;
-
 /// What a node sends when it asks to join.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Newcomer {
@@ -56,17 +50,10 @@ pub struct JoinedCluster {
 
 /// Why nobody has answered yet, for the log.
 fn obstacle(peers: &Peers) -> &'static str {
-    let linked = peers.values().filter_map(|peer| match peer {
-        PeerState::Up { identity, version, .. } => Some((identity.cluster.is_some(), *version)),
-        _ => None,
-    });
-    let linked: Vec<_> = linked.collect();
-    if linked.is_empty() {
+    if peers.values().all(|peer| peer.epoch().is_none()) {
         "no link to any of them"
-    } else if linked.iter().all(|(has_cluster, _)| !has_cluster) {
+    } else if !peers.values().any(PeerState::has_cluster) {
         "they belong to no cluster yet"
-    } else if linked.iter().all(|(_, version)| *version < JOINING_SINCE_VERSION) {
-        "their release is older: upgrade all nodes of the cluster first"
     } else {
         "no answer yet"
     }
@@ -101,21 +88,11 @@ impl JoinRequest {
         }
     }
 
-    const fn version_min(&self) -> u32 {
-        match self.message {
-            Message::Join { former: Some(_), .. } => REJOINING_SINCE_VERSION,
-            _ => JOINING_SINCE_VERSION,
-        }
-    }
-
     /// Asks all that can answer.
     pub(super) fn send(&self, links: &dyn Links) {
         let peers = links.peers().borrow().clone();
         for (node, peer) in peers.iter() {
-            if let PeerState::Up { identity, version, .. } = peer
-                && identity.cluster.is_some()
-                && *version >= self.version_min()
-            {
+            if peer.has_cluster() {
                 tell(links, *node, &self.message);
             }
         }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_ids::{FeatureLevel, GroupId, LogIndex, Term};
+use nsquorum_ids::{GroupId, LogIndex, Term};
 use nsquorum_storage::{LogId, StorageError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -155,7 +155,7 @@ async fn keep_announced(context: &GroupContext, commands: Commands) {
         tokio::time::sleep(LOOK_EVERY).await;
         let groups: BTreeSet<GroupId> = context.registry.faults().last_copies().all().into_keys().collect();
         let metadata = Arc::clone(&context.metadata.borrow());
-        if metadata.feature_level() < FeatureLevel::HEALTH || metadata.nodes.lost_commits_at(node) == groups {
+        if metadata.nodes.lost_commits_at(node) == groups {
             continue;
         }
         if groups != announced {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use nsquorum_ids::{FeatureLevel, GroupId, NodeId, Term};
+use nsquorum_ids::{GroupId, NodeId, Term};
 use nsquorum_storage::{ENTRY_HEADER_BYTES, EntryKind};
 use nsquorum_topic::{LeaderStart, MedianTime};
 use tokio::sync::watch;
@@ -85,14 +85,13 @@ impl LeadershipHooks for TopicLeadershipHooks {
             let voters = metadata.borrow().nodes.voters();
             // They are usually known already, because every heartbeat carries the clocks of all nodes.
             drop(tokio::time::timeout(CLOCKS_WAITED_FOR, clocks.known(&voters)).await);
-            let all_read_margins = metadata.borrow().feature_level() >= FeatureLevel::CLOCK_MARGIN;
             liveness.clocks_read();
             let start = LeaderStart {
                 node: me.node,
                 incarnation: me.incarnation,
                 term,
                 median: MedianTime::new(clocks.now(&voters).as_nanos()),
-                margin_ms: if all_read_margins { LEADER_START_MARGIN_MS } else { 0 },
+                margin_ms: LEADER_START_MARGIN_MS,
             };
             Proposal {
                 compresses: false,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{GroupId, NodeId, NodeIncarnation};
-use nsquorum_links::{Class, Frame, Lane, Links, PeerState, Service};
+use nsquorum_links::{Class, Frame, Lane, Links, Service};
 use parking_lot::Mutex;
 
 use super::board::{Contact, HealthBoard, NODES_MAX};
@@ -22,8 +22,6 @@ pub(crate) const ECHO_BYTES: usize = 16 << 10;
 /// With more peers than this, links take turns.
 const PEERS_WITHOUT_TURNS: usize = 2;
 const TURN_EVERY: Duration = Duration::from_millis(500);
-/// The first version of the protocol between nodes that has echoes.
-const ECHOES_SINCE_VERSION: u32 = 12;
 /// Used for nothing else, so an echo never waits for credit. The group id only tells it from [`Lane::NODE`].
 const ECHO_LANE: Lane = Lane::new(Service::Node, GroupId::new(1));
 
@@ -157,10 +155,7 @@ impl Echoes {
             if takes_turns && turn != Some(node) && peer.link.skip_echo(now) {
                 continue;
             }
-            let epoch = match links.get(&node) {
-                Some(PeerState::Up { epoch, version, .. }) if *version >= ECHOES_SINCE_VERSION => Some(*epoch),
-                _ => None,
-            };
+            let epoch = links.get(&node).and_then(|link| link.epoch());
             let send = |sent| {
                 self.links
                     .try_send(node, ECHO_LANE, Class::Bulk, (self.encode)(sent))

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{FeatureLevel, NodeId};
+use nsquorum_ids::NodeId;
 use nsquorum_storage::DiskActivity;
 use tokio::sync::watch;
 
@@ -97,7 +97,7 @@ impl HealthSampler {
         report.disk = self.disk.look(elapsed, &self.activity.under_way());
         report.reaches_majority = self.board.has_majority_within(&membership, LEADER_LEASE);
         // Without a majority this node knows too little of the others to change its mind.
-        if report.reaches_majority && metadata.feature_level() >= FeatureLevel::HEALTH {
+        if report.reaches_majority {
             let mut reports = self.board.reports_of(others);
             reports.insert(
                 me,

@@ -18,7 +18,13 @@ impl MetadataState {
     pub(crate) fn command_for(&self, (name, group, nodes): BetterPlace) -> MetadataCommand {
         tracing::info!(topic = %name, group = group.get(), ?nodes, "the topic is to be on these nodes");
         let present = self.wanted_nodes_of(name.as_str(), group.get());
-        self.move_command(name.as_str(), group.get(), &present - &nodes, &nodes - &present, false)
+        MetadataCommand::MoveReplicas {
+            name: name.as_str().to_owned(),
+            group: group.get(),
+            from: &present - &nodes,
+            to: &nodes - &present,
+            is_by_hand: false,
+        }
     }
 
     /// Topics whose replicas should be on other nodes than now, with these nodes. At most `count` of them begin

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 
 use nsquorum_ids::{FeatureLevel, NodeId};
 
-use super::command::MetadataCommand;
 use super::replicas::Placement;
 use super::state::MetadataState;
 use super::topic_record::TopicRecord;
@@ -62,32 +61,6 @@ impl MetadataState {
         self.replicas.wanted_node_ids(group, &first)
     }
 
-    /// The command that moves a topic's replicas. Earlier releases only know one that names all its nodes.
-    pub(crate) fn move_command(
-        &self,
-        name: &str,
-        group: u64,
-        from: BTreeSet<u64>,
-        to: BTreeSet<u64>,
-        is_by_hand: bool,
-    ) -> MetadataCommand {
-        if self.feature_level() < FeatureLevel::MOVING_IN {
-            return MetadataCommand::PlaceTopic {
-                name: name.to_owned(),
-                group,
-                nodes: &(&self.wanted_nodes_of(name, group) - &from) | &to,
-                is_by_hand,
-            };
-        }
-        MetadataCommand::MoveReplicas {
-            name: name.to_owned(),
-            group,
-            from,
-            to,
-            is_by_hand,
-        }
-    }
-
     /// Replicas of the topic should be on these nodes and no others. Nothing happens if the topic is another one by
     /// now, if one of the nodes is unknown, if one has not yet deleted the data of a replica that it had before, or if
     /// an intact replica would go while a damaged one stays.
@@ -127,6 +100,7 @@ impl MetadataState {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::metadata::MetadataCommand;
     use crate::metadata::replicas::{FIRST_REPLICA, Moving};
     use crate::replicas::replica_id::ReplicaId;
 

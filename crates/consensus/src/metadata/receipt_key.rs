@@ -11,8 +11,7 @@ pub struct ReceiptKey {
     pub bytes: [u8; 32],
     /// The cluster that it was drawn for. A restored or recovered cluster has another id, and draws another key.
     pub cluster: String,
-    /// After an upgrade: the wall time, in nanoseconds since 1970, until which nodes still sign without it. `None` in a
-    /// cluster that has never given out a receipt without it.
+    /// A wall time in nanoseconds since 1970, which stored metadata may have. Nothing depends on it.
     pub used_from_ns: Option<u64>,
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nsquorum_ids::{FeatureLevel, NodeId};
+use nsquorum_ids::NodeId;
 use nsquorum_protocol::TopicName;
 
 use crate::error::ConsensusError;
@@ -37,11 +37,8 @@ pub(crate) async fn create_topic(
 fn command_for(name: &TopicName, set_up: Option<&FirstSetUp>, sources: &StatusSources) -> Option<MetadataCommand> {
     let metadata = Arc::clone(&sources.metadata.borrow());
     let answers = |node: NodeId| sources.health.is_active(node);
-    let mut avoid = BTreeSet::new();
-    if metadata.feature_level() >= FeatureLevel::MOVING_REPLICAS {
-        let unfit = metadata.members().filter(|node| !sources.health.takes_replicas(*node));
-        avoid.extend(unfit.map(NodeId::get));
-    }
+    let unfit = metadata.members().filter(|node| !sources.health.takes_replicas(*node));
+    let avoid: BTreeSet<u64> = unfit.map(NodeId::get).collect();
     let me = sources.identity.node;
     // The node that is named here can get a replica even if it is among those to avoid.
     let at = sources.health.verdict(me).is_dependable().then_some(me.get());

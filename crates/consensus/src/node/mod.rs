@@ -670,11 +670,13 @@ impl Cluster for ClusterNode {
         let (name, group) = (topic.as_str().to_owned(), group.get());
         let command = match change {
             PlacementChange::Count(replicas) => MetadataCommand::SetReplicas { name, group, replicas },
-            PlacementChange::Move { from, to } => {
-                let numbers = |nodes: BTreeSet<NodeId>| nodes.into_iter().map(NodeId::get).collect();
-                let metadata = self.metadata.borrow();
-                metadata.move_command(&name, group, numbers(from), numbers(to), true)
-            }
+            PlacementChange::Move { from, to } => MetadataCommand::MoveReplicas {
+                name,
+                group,
+                from: from.into_iter().map(NodeId::get).collect(),
+                to: to.into_iter().map(NodeId::get).collect(),
+                is_by_hand: true,
+            },
         };
         self.command(command.once(request))
     }

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
 use nsquorum_ids::{GroupId, NodeId};
-use nsquorum_links::{Class, Lane, LinkEpoch, Links, PeerState, SendError, Sending, Service};
+use nsquorum_links::{Class, Lane, LinkEpoch, Links, SendError, Sending, Service};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -67,11 +67,6 @@ impl Calls {
     /// Whether requests can be sent to the peer at this moment.
     pub(crate) fn is_linked(&self, to: NodeId) -> bool {
         self.link(to).is_some()
-    }
-
-    /// Whether there is a link to the peer, with this version of the protocol or a later one.
-    pub(crate) fn speaks(&self, to: NodeId, since: u32) -> bool {
-        matches!(self.links.peers().borrow().get(&to), Some(PeerState::Up { version, .. }) if *version >= since)
     }
 
     pub(super) fn link(&self, to: NodeId) -> Option<LinkEpoch> {

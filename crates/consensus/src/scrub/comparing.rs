@@ -18,8 +18,6 @@ use crate::raft::{Calls, DigestAnswer, DigestRequest, ENTRY_AWAITED_MAX, RaftAns
 use crate::registry::GroupRegistry;
 use crate::replicas::faults::{Condition, ReplicaFault};
 
-/// The first version of the protocol between nodes that has digests.
-const DIGESTS_SINCE_VERSION: u32 = 4;
 /// In a busy topic some replica has passed the entry when it is asked. The next attempts are so many entries ahead.
 const ENTRIES_AHEAD: [u64; 7] = [0, 0, 2, 8, 32, 128, 512];
 const ANSWER_MAX: Duration = ENTRY_AWAITED_MAX.saturating_mul(2);
@@ -173,7 +171,7 @@ impl Comparing {
                 let answer = self.registry.get(group)?.replica.digest(request);
                 return answer.await;
             }
-            if !self.calls.speaks(node, DIGESTS_SINCE_VERSION) {
+            if !self.calls.is_linked(node) {
                 return None;
             }
             let to = (node, self.metadata().replicas.replica_on(group, node));

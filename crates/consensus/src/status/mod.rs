@@ -361,8 +361,7 @@ impl StatusSources {
             .as_ref()
             .map(|reporters| Arc::clone(&reporters.links.peers().borrow()));
         let running = self.registry.all().into_iter();
-        let has_verdicts = self.metadata.borrow().feature_level() >= FeatureLevel::HEALTH;
-        let awaits_verdict = |node| has_verdicts && self.health.is_newly_cut_off(node);
+        let awaits_verdict = |node| self.health.is_newly_cut_off(node);
         let cut_off = running.filter(|handle| is_cut_off(handle, &self.quorum, links.as_deref(), awaits_verdict));
         cut_off.map(|handle| handle.group).collect()
     }

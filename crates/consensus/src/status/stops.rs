@@ -7,15 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nsquorum_ids::NodeId;
-use nsquorum_links::{Class, Lane, PeerState};
+use nsquorum_links::{Class, Lane};
 
 use super::{ClusterStatus, StatusSources};
 use crate::health::{Sickness, StopStage, Verdict};
 use crate::peers::reports::{StopQuestion, StopTurn};
 use crate::peers::{NodeCalls, NodeFrame};
 
-/// The first version of the protocol between nodes that has turns to stop.
-const TURNS_SINCE_VERSION: u32 = 12;
 /// Longer than gathering a status takes.
 const CHECK_MAX: Duration = Duration::from_secs(8);
 /// For so long after an answer a node still waits, or keeps its claim. A waiting command asks again sooner.
@@ -54,13 +52,12 @@ impl Stops {
             return StopTurn::Refused;
         };
         let link = reporters.links.peers().borrow().get(&node).copied();
-        let can_be_marked = match link {
-            Some(PeerState::Up { version, .. }) if self.sources.quorum.is_live(node) => version >= TURNS_SINCE_VERSION,
+        let is_linked = link.is_some_and(|link| link.epoch().is_some());
+        if !is_linked || !self.sources.quorum.is_live(node) {
             // Other nodes may reach it and count on it, so it needs a mark.
-            _ if self.sources.verdict(node).is_dependable() => return StopTurn::NotYet,
-            _ => false,
-        };
-        if !can_be_marked {
+            if self.sources.verdict(node).is_dependable() {
+                return StopTurn::NotYet;
+            }
             return self.check_without_mark(node, may_claim).await;
         }
         self.ask_peer(

@@ -13,7 +13,7 @@ use nsquorum_ids::{FeatureLevel, LogIndex, NodeId, Term};
 use nsquorum_storage::{
     Checkpoint, CheckpointSlot, Completion, ENTRY_HEADER_BYTES, Entry, EntryKind, GroupLog, LogId, Vote,
 };
-use nsquorum_topic::{BatchBuilder, Event, Seq, TopicState};
+use nsquorum_topic::{BatchBuilder, BatchView, Event, Seq, TopicState};
 
 use super::records::RecordReader;
 use crate::group::apply_for_key_rows;
@@ -82,7 +82,6 @@ impl LogCopy {
 
     fn begin_at(&mut self, encoded: Bytes) -> Result<(), String> {
         let state = TopicState::decode(&encoded).map_err(|error| format!("the topic's state: {error}"))?;
-        self.check_level(&state)?;
         self.has_first_state = true;
         let Some(purged) = last_entry(&state) else {
             if state != self.state {
@@ -106,8 +105,13 @@ impl LogCopy {
         Ok(())
     }
 
-    fn check_level(&self, state: &TopicState) -> Result<(), String> {
-        if state.suits_level(self.level) {
+    /// A node of the previous release could not apply a batch of this release's level.
+    fn check_level(&self, entry: &Entry) -> Result<(), String> {
+        if self.level >= FeatureLevel::CURRENT || entry.header().kind != EntryKind::TopicBatch {
+            return Ok(());
+        }
+        let batch = BatchView::parse(entry.payload()).map_err(|error| format!("an entry: {error}"))?;
+        if batch.header().feature_level <= self.level {
             return Ok(());
         }
         Err(format!(
@@ -135,10 +139,10 @@ impl LogCopy {
             if self.state.applied().is_none() && index != LogIndex::new(0) {
                 return Err(format!("the entries before entry {index} are missing"));
             }
+            self.check_level(entry)?;
             let applied = apply_for_key_rows(&mut self.state, entry);
             rows.extend(applied.map_err(|error| format!("entry {index}: {error}"))?);
         }
-        self.check_level(&self.state)?;
         self.log.append(entries, ignore_completion());
         self.log.put_keys(rows);
         Ok(())
@@ -163,7 +167,7 @@ impl LogCopy {
         };
         let mut batch = BatchBuilder::with_header_room(ENTRY_HEADER_BYTES);
         batch.push_event(&Event::ForgetSessions);
-        let batch = batch.finish(term, self.state.next_seq(), self.state.time(), FeatureLevel::MOVING_IN);
+        let batch = batch.finish(term, self.state.next_seq(), self.state.time(), FeatureLevel::PREVIOUS);
         let batch = Entry::seal(batch, EntryKind::TopicBatch, group, term, alone.index.next());
         let end = batch.log_id();
         self.append(vec![blank, only_replica(group, alone, self.node), batch])?;

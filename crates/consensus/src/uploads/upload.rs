@@ -27,7 +27,7 @@ const ROOM_MIN: u64 = 64 << 20;
 pub struct UploadSource {
     /// Whether it had the same name in this same cluster.
     pub is_same_topic: bool,
-    /// Whether hosts should resend what came after the backup. Only for the same topic, from feature level 14 on.
+    /// Whether hosts should resend what came after the backup. Only for the same topic.
     pub resends: bool,
     /// The number below its first message.
     pub seq_base: Seq,

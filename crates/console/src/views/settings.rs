@@ -110,10 +110,6 @@ pub(super) fn guarantees(detail: &TopicDetail) -> Block {
     });
     let kept = match detail.kept_seconds {
         Some(seconds) => prose(&format!("for {} after publication", span_words(seconds))),
-        // A node of an earlier release does not say.
-        None if value(settings, "keep").or(value(settings, "dedup_key")).is_some() => {
-            prose("for the longer of `keep` and `dedup_window`")
-        }
         None => dim("until every channel has finished it, or up to a week longer if a client has given it up"),
     };
     let facts = vec![

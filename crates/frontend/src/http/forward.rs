@@ -10,7 +10,6 @@ use nsquorum_api::host_report::{HostReport, REPORT_BYTES_MAX};
 use nsquorum_broker::publish_bytes;
 use nsquorum_environment::run_long;
 use nsquorum_http::{BodyError, HttpError, Reply, Request, account_of};
-use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::TopicName;
 
 use super::bodies::ArrivedBody;
@@ -50,7 +49,7 @@ impl HttpFrontend {
         }
         // Before the body is judged: the limits of another cluster must make no dead letter.
         if expected.excludes(self.broker.cluster().cluster_identity(self.admin.cluster)) {
-            return self.forward_reply(ForwardAnswer::default(), expected);
+            return self.forward_reply(ForwardAnswer::default());
         }
         let ArrivedBody { bytes, room } = match body {
             Ok(body) => body,
@@ -99,7 +98,7 @@ impl HttpFrontend {
             };
         }
         if answer.newest.is_some() || answer.gap.is_some() {
-            return self.forward_reply(answer, expected);
+            return self.forward_reply(answer);
         }
         answer.refused.splice(..0, beyond_limits);
         if let Some(last) = answer.refused.last() {
@@ -107,16 +106,13 @@ impl HttpFrontend {
         } else if dead_letters > 0 {
             self.note_refusal(request, format!("it has reported dead letters ({dead_letters})"));
         }
-        self.forward_reply(answer, expected)
+        self.forward_reply(answer)
     }
 
-    fn forward_reply(&self, mut answer: ForwardAnswer, expected: Expected) -> HttpResult {
+    fn forward_reply(&self, mut answer: ForwardAnswer) -> HttpResult {
         answer.max_msg_size = self.config.limits.max_msg_size as u64;
         answer.reads_originals = true;
-        // A host that has learned the cluster's id expects it in the answers of all nodes.
-        if expected.cluster.is_some() || self.broker.cluster().feature_level() >= FeatureLevel::HEALTH {
-            answer.cluster = Some(self.broker.cluster().cluster_identity(self.admin.cluster));
-        }
+        answer.cluster = Some(self.broker.cluster().cluster_identity(self.admin.cluster));
         Reply::serialized(&answer)
     }
 

@@ -38,8 +38,7 @@ impl HttpFrontend {
             Err(error) => return nsqd_refusal(&error),
         };
         let body = self.one_body(request).await?;
-        let level = self.broker.cluster().feature_level();
-        let extract = move || settings.keys_of(&body.bytes, &given, level);
+        let extract = move || settings.keys_of(&body.bytes, &given);
         match self.broker.environment().run_blocking(extract).await {
             Ok(MessageKeys {
                 keys,

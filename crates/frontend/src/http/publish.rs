@@ -361,9 +361,6 @@ pub(super) fn publish_error(error: PublishError) -> HttpResult {
             ));
         }
         PublishError::TopicHasSettings => return refused(ErrorCode::TopicHasSettings),
-        PublishError::UpgradeNotFinished | PublishError::ForwardingNeedsUpgrade | PublishError::HeadersNeedUpgrade => {
-            return refused(ErrorCode::UpgradeNotFinished);
-        }
         PublishError::NoRightToCreate => return refused(ErrorCode::MissingRight),
         PublishError::BatchHeadersTooLong => return refused(ErrorCode::InvalidHeader),
         PublishError::AuditTopic => return refused(ErrorCode::AuditTopic),

@@ -1,68 +1,39 @@
 //! A receipt names one delivery. It is signed, so that a worker can settle only what it has received.
 
-use std::time::Duration;
-
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::{Buf, BufMut};
 use nsquorum_api::receiving::ChannelQuery;
 use nsquorum_broker::{DeliveryToken, ReceiptKey};
-use nsquorum_environment::WallTime;
 use nsquorum_ids::{ClusterId, GroupId, Term};
 use nsquorum_topic::{Attempts, CLIENTS_ATTEMPTS_MAX, ChannelIncarnation, Seq};
 use ring::{digest, hmac};
 
 const SIGNATURE_BYTES: usize = 16;
-/// Set in the number of a sixth or later delivery, whose repeated finish must not undo a redrive. Leaders of all
-/// releases set this bit anyway.
+/// Set in the number of a sixth or later delivery, whose repeated finish must not undo a redrive. Leaders set this
+/// bit anyway.
 const LATE: u64 = DeliveryToken::LEASED;
 
-/// Which signatures are written and accepted at one moment.
-///
-/// Releases below feature level 13 sign with the cluster's id alone, which is no secret. Their receipts count until the
-/// longest lease has passed since the last one was written.
+/// Signs with the cluster's key and id.
 pub(super) struct Signing {
     cluster: ClusterId,
-    key: Option<hmac::Key>,
-    writes_with_key: bool,
-    accepts_without_key: bool,
+    key: hmac::Key,
 }
 
 impl Signing {
-    pub(super) fn new(cluster: ClusterId, key: Option<&ReceiptKey>, now: WallTime, lease_max: Duration) -> Self {
-        let in_use_for = key.and_then(|key| match key.used_from_ns {
-            None => Some(Duration::MAX),
-            Some(from) => now.as_nanos().checked_sub(from).map(Duration::from_nanos),
-        });
-        Self {
-            cluster,
-            key: key.map(|key| hmac::Key::new(hmac::HMAC_SHA256, &key.bytes)),
-            writes_with_key: in_use_for.is_some(),
-            accepts_without_key: in_use_for.is_none_or(|time| time <= lease_max),
-        }
+    pub(super) fn new(cluster: ClusterId, key: &ReceiptKey) -> Self {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, &key.bytes);
+        Self { cluster, key }
     }
 
     fn sign(&self, numbers: &[u8]) -> Vec<u8> {
-        match &self.key {
-            Some(key) if self.writes_with_key => self.with_key(key, numbers),
-            _ => self.without_key(numbers),
-        }
+        let tag = hmac::sign(&self.key, &[self.cluster.as_bytes().as_slice(), numbers].concat());
+        tag.as_ref()[..SIGNATURE_BYTES].to_vec()
     }
 
     fn accepts(&self, numbers: &[u8], signature: &[u8]) -> bool {
         // Comparing digests lets the time of a comparison tell nothing about the right signature.
-        let is = |right: Vec<u8>| sha256(&right) == sha256(signature);
-        self.key.as_ref().is_some_and(|key| is(self.with_key(key, numbers)))
-            || (self.accepts_without_key && is(self.without_key(numbers)))
-    }
-
-    fn with_key(&self, key: &hmac::Key, numbers: &[u8]) -> Vec<u8> {
-        let tag = hmac::sign(key, &[self.cluster.as_bytes().as_slice(), numbers].concat());
-        tag.as_ref()[..SIGNATURE_BYTES].to_vec()
-    }
-
-    fn without_key(&self, numbers: &[u8]) -> Vec<u8> {
-        sha256(&[self.cluster.as_bytes().as_slice(), numbers].concat())[..SIGNATURE_BYTES].to_vec()
+        sha256(&self.sign(numbers)) == sha256(signature)
     }
 }
 
@@ -132,44 +103,20 @@ impl Receipts<'_> {
 mod tests {
     use super::*;
 
-    const LEASE_MAX: u64 = 900;
-
-    fn key(byte: u8, used_from_ns: Option<u64>) -> ReceiptKey {
-        ReceiptKey {
-            bytes: [byte; 32],
+    fn signing(cluster: u8, key: u8) -> Signing {
+        let key = ReceiptKey {
+            bytes: [key; 32],
             cluster: String::new(),
-            used_from_ns,
-        }
-    }
-
-    fn signing(cluster: u8, key: Option<ReceiptKey>, now: u64) -> Signing {
-        let lease_max = Duration::from_nanos(LEASE_MAX);
-        Signing::new(
-            ClusterId::new([cluster; 16]),
-            key.as_ref(),
-            WallTime::from_nanos(now),
-            lease_max,
-        )
+            used_from_ns: None,
+        };
+        Signing::new(ClusterId::new([cluster; 16]), &key)
     }
 
     #[test]
     fn the_id_of_the_cluster_is_not_enough_to_sign() {
-        let own = signing(1, Some(key(1, None)), 0);
+        let own = signing(1, 1);
         assert!(own.accepts(b"numbers", &own.sign(b"numbers")));
-        for other in [signing(1, None, 0), signing(1, Some(key(2, None)), 0)] {
-            assert!(!own.accepts(b"numbers", &other.sign(b"numbers")));
-        }
-    }
-
-    #[test]
-    fn an_upgrade_loses_no_receipt_and_ends_the_old_signatures() {
-        let upgraded = |now| signing(1, Some(key(1, Some(100))), now);
-        let earlier_release = signing(1, None, 0);
-        let old = earlier_release.sign(b"numbers");
-        assert_eq!(upgraded(99).sign(b"numbers"), old, "some node may not have the key yet");
-        assert!(upgraded(99).accepts(b"numbers", &upgraded(100).sign(b"numbers")));
-        assert!(upgraded(100 + LEASE_MAX).accepts(b"numbers", &old));
-        assert!(!upgraded(101 + LEASE_MAX).accepts(b"numbers", &old));
+        assert!(!own.accepts(b"numbers", &signing(1, 2).sign(b"numbers")));
     }
 
     #[test]
@@ -177,7 +124,7 @@ mod tests {
         let named = |query| ChannelQuery::parse(Some(query), |_| Ok(())).unwrap().0;
         let (own, other) = (named("topic=ab&channel=c"), named("topic=a&channel=bc"));
         let receipts = |cluster, of| Receipts {
-            signing: signing(cluster, Some(key(1, None)), 0),
+            signing: signing(cluster, 1),
             of,
         };
         let token = DeliveryToken {

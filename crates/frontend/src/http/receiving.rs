@@ -93,11 +93,7 @@ fn report(asked: &[Asked], settled: &[nsquorum_broker::Settled]) -> Settled {
             continue;
         }
         results.push(SettleResult::Done);
-        // A leader of an earlier release does not say how long a lease lasts.
-        let is_unknown = settled.granted.is_none() && matches!(asked.settlement.step, LeaseStep::Extend(_));
-        if let Some(lasts) = asked.time.and_then(|time| time.cut_to(settled.granted))
-            && !is_unknown
-        {
+        if let Some(lasts) = asked.time.and_then(|time| time.cut_to(settled.granted)) {
             let seconds = lasts.as_millis() as f64 / 1000.0;
             cut.push(CutDuration { item, seconds });
         }
@@ -106,14 +102,10 @@ fn report(asked: &[Asked], settled: &[nsquorum_broker::Settled]) -> Settled {
 }
 
 impl HttpFrontend {
-    fn signing(&self) -> Signing {
-        let lease_max = Duration::from_millis(self.config.limits.max_msg_timeout_ms);
-        Signing::new(
-            self.admin.cluster,
-            self.broker.cluster().receipt_key().as_ref(),
-            self.broker.cluster().wall_time(),
-            lease_max,
-        )
+    fn signing(&self) -> Result<Signing, Error> {
+        let key = self.broker.cluster().receipt_key();
+        let key = key.ok_or_else(|| ErrorCode::Unavailable.because("the cluster has no key of receipts yet"))?;
+        Ok(Signing::new(self.admin.cluster, &key))
     }
 
     /// Without a byte order mark.
@@ -175,7 +167,7 @@ impl HttpFrontend {
 
     fn received(&self, of: &ChannelQuery, items: &[Asked], answer: PollAnswer) -> Result<Reply, Error> {
         let receipts = Receipts {
-            signing: self.signing(),
+            signing: self.signing()?,
             of,
         };
         let messages = answer.messages.into_iter().map(|Polled { group, id, delivery }| {
@@ -228,7 +220,7 @@ impl HttpFrontend {
             return Err(invalid(format!("a request has at most {ITEMS_MAX} items")));
         }
         let receipts = Receipts {
-            signing: self.signing(),
+            signing: self.signing()?,
             of,
         };
         let items = body.items.into_iter().enumerate().map(|(place, item)| {

@@ -49,16 +49,6 @@ impl Collected {
         led.filter_map(|topic| Some((*self.groups.get(&topic.name)?, topic)))
     }
 
-    /// The groups of the topics that this node does not lead.
-    pub(super) fn followed(&self) -> BTreeSet<u64> {
-        let led: BTreeSet<u64> = self.led().map(|(group, _)| group).collect();
-        self.groups
-            .values()
-            .copied()
-            .filter(|group| !led.contains(group))
-            .collect()
-    }
-
     /// Where counting begins for topics of which nothing is known: at zero, or for `old` ones at their present counts.
     pub(super) fn beginnings(&self, old: &BTreeSet<u64>, known: &PushedCounts) -> PushedCounts {
         let mut counts = PushedCounts::new();

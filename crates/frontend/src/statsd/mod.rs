@@ -132,12 +132,6 @@ impl StatsdPusher {
         // A topic may have been made anew meanwhile.
         groups.retain(|name, group| broker.cluster().group_of(name).is_some_and(|now| now.get() == *group));
         let collected = Collected { groups, topics };
-        if monitor.has_peer_that_shares_no_pushes() {
-            // It may have pushed anything of these.
-            let followed = collected.followed();
-            monitor.forget_pushed(&followed);
-            self.old_groups.extend(followed);
-        }
         monitor.share_pushed(collected.beginnings(&self.old_groups, &monitor.pushed_counts()));
         collected
     }

@@ -90,7 +90,6 @@ impl TestNode {
             erase_within: None,
             new_topics_per_client: settings.new_topics_per_client,
             replicas_max: settings.replicas_max,
-            earlier_replicas_max: settings.replicas_max,
             set_aside_max: 1_000_000,
             retain_bytes_min: 32 << 20,
             ephemeral_depth_max: 10_000,

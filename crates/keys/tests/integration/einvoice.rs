@@ -138,7 +138,7 @@ fn a_seller_that_others_may_share_is_a_caution() {
     ] {
         let body = ubl(seller, "PartyIdentification/ID=1");
         let rule = "einvoice".parse().unwrap();
-        let [found] = nsquorum_keys::extract([Some(&rule)], body.as_bytes(), nsquorum_keys::Encodings::All);
+        let [found] = nsquorum_keys::extract([Some(&rule)], body.as_bytes());
         assert_eq!(found.unwrap().cautions, expected, "{seller}");
     }
 }

@@ -54,11 +54,7 @@ fn a_key_is_found_in_each_form_that_is_printed() {
 #[test]
 fn utf8_under_another_label_is_shown_as_it_is_and_its_key_is_doubtful() {
     let body = "<?xml version='1.0' encoding='ISO-8859-15'?><a>Müller</a>".as_bytes();
-    let [found] = nsquorum_keys::extract(
-        [Some(&"xpath:/a".parse().unwrap())],
-        body,
-        nsquorum_keys::Encodings::Declared,
-    );
+    let [found] = nsquorum_keys::extract([Some(&"xpath:/a".parse().unwrap())], body);
     assert!(found.unwrap().doubt.is_some());
     assert_eq!(nsquorum_keys::as_utf8(body), body);
 }

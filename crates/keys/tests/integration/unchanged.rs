@@ -1,6 +1,6 @@
 //! The first rules give the keys that they always gave, also when another rule shares their pass.
 
-use nsquorum_keys::{Encodings, KeyRule, extract};
+use nsquorum_keys::{KeyRule, extract};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
@@ -48,7 +48,7 @@ fn check(rules: &[String; 2], body: String, (place, insertion, cut): (Index, Str
     let (mut damaged, place) = (body.clone().into_bytes(), place.index(body.len()));
     damaged.splice(place..place + usize::from(cut), insertion.bytes());
     for body in [body.into_bytes(), damaged] {
-        let found = extract(rules.each_ref().map(Some), &body, Encodings::Declared);
+        let found = extract(rules.each_ref().map(Some), &body);
         for (rule, found) in rules.iter().zip(found) {
             frozen::assert_unchanged(rule, &body, &found.expect("a rule").key.map_err(|why| why.error));
         }

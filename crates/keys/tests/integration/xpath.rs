@@ -1,7 +1,7 @@
 //! The strict rule, alternatives and encodings.
 
 use nsquorum_keys::KeyError::{Ambiguous, Malformed, Missing, NotUtf8};
-use nsquorum_keys::{Encodings, extract};
+use nsquorum_keys::extract;
 
 use crate::key;
 
@@ -53,8 +53,7 @@ fn what_the_strict_rule_refuses_is_doubtful_under_the_lenient_one() {
         ("\n<?xml version='1.0'?><r><a>1</a></r>", Some(Malformed)),
         ("<r><a>1</a></r>text", Some(Malformed)),
     ] {
-        let [lenient, strict] =
-            extract(rules.each_ref().map(Some), body.as_bytes(), Encodings::Declared).map(Option::unwrap);
+        let [lenient, strict] = extract(rules.each_ref().map(Some), body.as_bytes()).map(Option::unwrap);
         assert_eq!(lenient.key.unwrap().to_string(), "1");
         assert_eq!(
             [lenient.doubt, strict.key.err()].map(|no| Some(no?.error)),
@@ -106,8 +105,6 @@ fn xml_is_read_in_the_encoding_that_it_declares_and_keeps_to() {
         wide("", "utf-16le", u16::to_le_bytes),
     ] {
         assert_eq!(key("xpath:/a", &body).as_deref(), Ok("€"));
-        let [before_upgrade] = extract([Some(&"xml:/a".parse().unwrap())], &body, Encodings::Utf8);
-        assert_eq!(before_upgrade.unwrap().key, Err(NotUtf8.into()));
     }
     assert_eq!(key("xpath:/a", narrow("US-ASCII", "€".as_bytes())).as_deref(), Ok("€"));
     for body in [
@@ -133,12 +130,10 @@ fn labelled(label: &str, content: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn ascii_bytes_are_read_under_any_label_that_agrees_with_ascii_once_all_nodes_do_so() {
+fn ascii_bytes_are_read_under_any_label_that_agrees_with_ascii() {
     for label in ["ASCII", "latin-1", "ISO8859_1", "ANSI_X3.4-1968", "Shift_JIS"] {
         let body = labelled(label, b"M&#252;ller");
         assert_eq!(key("xpath:/a", &body).as_deref(), Ok("Müller"), "{label}");
-        let [before_upgrade] = extract([Some(&"xml:/a".parse().unwrap())], &body, Encodings::Declared);
-        assert_eq!(before_upgrade.unwrap().key, Err(NotUtf8.into()), "{label}");
     }
     for label in ["UTF-7", "ISO-2022-JP", "IBM037", "nonsense"] {
         assert_eq!(key("xpath:/a", labelled(label, b"1")), Err(NotUtf8), "{label}");
@@ -148,11 +143,7 @@ fn ascii_bytes_are_read_under_any_label_that_agrees_with_ascii_once_all_nodes_do
 #[test]
 fn a_label_that_disagrees_with_the_bytes_is_noticed_in_every_encoding() {
     let is_noticed = |label, content: &[u8]| {
-        let [found] = extract(
-            [Some(&"xpath:/a".parse().unwrap())],
-            &labelled(label, content),
-            Encodings::All,
-        );
+        let [found] = extract([Some(&"xpath:/a".parse().unwrap())], &labelled(label, content));
         let found = found.unwrap();
         assert!(found.key.is_ok(), "{label}");
         found.doubt.is_some() || found.cautions == [nsquorum_keys::Caution::Mislabelled]

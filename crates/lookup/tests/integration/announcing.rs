@@ -34,7 +34,6 @@ async fn node_knowing(known_channels: Option<Arc<dyn ChannelSource>>) -> Broker 
         erase_within: None,
         new_topics_per_client: 0,
         replicas_max: usize::MAX,
-        earlier_replicas_max: usize::MAX,
         set_aside_max: 1_000_000,
         retain_bytes_min: 32 << 20,
         known_channels,

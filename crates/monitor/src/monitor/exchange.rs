@@ -1,23 +1,24 @@
 //! Frames between the monitors of a cluster, and questions to all nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use bytes::Bytes;
 use nsquorum_api::v1::{Client, GetClients, List};
 use nsquorum_api::{Error, ErrorCode, Id, Peek};
 use nsquorum_broker::{Oldest, TopicFigures};
 use nsquorum_environment::run_long;
-use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
-use nsquorum_links::{Class, Evidence, Lane, LinkEpoch, Links, PeerIdentity, PeerState, Received, Receiver, Service};
+use nsquorum_ids::{GroupId, NodeId};
+use nsquorum_links::{Class, Evidence, Lane, LinkEpoch, Links, PeerIdentity, Received, Receiver, Service};
 use nsquorum_protocol::TopicName;
 use tokio::sync::{Semaphore, mpsc};
 
 use super::{Monitor, Shared};
-use crate::frames::{Encoded, decode};
+use crate::frames::{decode, encode};
 use crate::lists::limit_of;
-use crate::pushed::{PushedCounts, SHARED_SINCE_VERSION, merge_pushed};
+use crate::pushed::{PushedCounts, merge_pushed};
 use crate::snapshot::Snapshot;
 use crate::wire::{Message, Question, Reply, TopicRow};
 
@@ -67,7 +68,7 @@ async fn receive(shared: Weak<Shared>, mut frames: mpsc::UnboundedReceiver<(Node
                 Arc::clone(&monitor.0.broker.environment().spawn).spawn(Box::pin(async move {
                     let reply = monitor.reply(question).await;
                     let topic = reply.row.as_ref().map(|row| row.topic.clone());
-                    monitor.send(from, &Encoded::of(&Message::Reply(number, Box::new(reply))));
+                    monitor.send(from, &encode(&Message::Reply(number, Box::new(reply))));
                     // A report may have overtaken the reply, so another one follows it.
                     monitor.0.news.lock().extend(topic);
                     drop(place);
@@ -107,7 +108,7 @@ impl Monitor {
         self.0.broker.environment().spawn.spawn(Box::pin(receiving));
     }
 
-    /// The peers that have a monitor and a link.
+    /// The peers that have a link.
     pub(crate) fn peers(&self) -> BTreeMap<NodeId, LinkEpoch> {
         let peers = self
             .0
@@ -115,41 +116,19 @@ impl Monitor {
             .get()
             .map(|links| Arc::clone(&links.peers().borrow()))
             .unwrap_or_default();
-        let linked = peers.iter().filter_map(|(node, state)| match state {
-            PeerState::Up { epoch, version, .. } if *version >= Service::MONITOR_VERSION => Some((*node, *epoch)),
-            _ => None,
-        });
+        let linked = peers.iter().filter_map(|(node, state)| Some((*node, state.epoch()?)));
         linked.collect()
     }
 
     /// Returns the connection for which the message is queued, if it is.
-    pub(crate) fn send(&self, to: NodeId, message: &Encoded) -> Option<LinkEpoch> {
+    pub(crate) fn send(&self, to: NodeId, frame: &Bytes) -> Option<LinkEpoch> {
         let links = self.0.links.get()?;
-        let frame = match links.peers().borrow().get(&to)? {
-            PeerState::Up { version, .. } if *version >= Service::MONITOR_VERSION => message.frame_for(*version),
-            _ => return None,
-        };
-        links.try_send(to, LANE, Class::Bulk, frame.into()).ok()
+        links.try_send(to, LANE, Class::Bulk, frame.clone().into()).ok()
     }
 
     /// What any node has pushed to statsd.
     pub fn pushed_counts(&self) -> PushedCounts {
         self.0.pushed.lock().clone()
-    }
-
-    /// Whether a node of an earlier release is linked.
-    pub fn has_peer_that_shares_no_pushes(&self) -> bool {
-        let is_earlier =
-            |state: &PeerState| matches!(state, PeerState::Up { version, .. } if *version < SHARED_SINCE_VERSION);
-        self.0
-            .links
-            .get()
-            .is_some_and(|links| links.peers().borrow().values().any(is_earlier))
-    }
-
-    /// Nobody knows how far these groups are pushed.
-    pub fn forget_pushed(&self, groups: &BTreeSet<u64>) {
-        self.0.pushed.lock().retain(|group, _| !groups.contains(group));
     }
 
     /// Tells all nodes what this one pushes to statsd.
@@ -162,7 +141,7 @@ impl Monitor {
         if counts.is_empty() {
             return;
         }
-        let message = Encoded::of(&Message::Pushed(counts));
+        let message = encode(&Message::Pushed(counts));
         for node in to {
             self.send(node, &message);
         }
@@ -170,13 +149,11 @@ impl Monitor {
 
     /// Takes figures of a topic that this node leads into its table, and into its next report if they are news.
     pub(crate) fn post(&self, topic: &TopicName, group: GroupId, figures: TopicFigures) -> Option<TopicRow> {
-        // A node of 0.2.0 can store a late reply over a newer row, and needs the next scrape to correct that.
-        let is_being_upgraded = self.0.broker.cluster().feature_level() < FeatureLevel::MOVING_IN;
         let me = self.0.broker.cluster().node_id()?;
         let now = self.now();
         let mut table = self.0.table.lock();
         let row = table.own_row(topic.to_string(), group.get(), figures, now);
-        if table.take_own_row(me, row.clone(), now) || is_being_upgraded {
+        if table.take_own_row(me, row.clone(), now) {
             self.0.news.lock().insert(row.topic.clone());
         }
         Some(row)
@@ -244,7 +221,7 @@ impl Monitor {
             open.retain(|_, call| !call.is_closed());
             open.insert(number, call);
         }
-        let message = Encoded::of(&Message::Question(number, question.clone()));
+        let message = encode(&Message::Question(number, question.clone()));
         let asked = peers
             .keys()
             .filter(|node| self.send(**node, &message).is_some())

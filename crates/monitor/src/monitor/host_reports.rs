@@ -6,7 +6,7 @@ use nsquorum_access::{Account, Need};
 use nsquorum_api::Error;
 use nsquorum_api::host_report::{ChannelOfTopic, HostReport, ReportAnswer};
 use nsquorum_broker::{HostRecord, HostsChange};
-use nsquorum_ids::{ClusterId, FeatureLevel};
+use nsquorum_ids::ClusterId;
 
 use super::Monitor;
 use crate::hosts::KnownHost;
@@ -53,12 +53,8 @@ impl Monitor {
             .filter(|name| may_publish(&name.topic));
         let (existing_channels, missing_channels) = refused.partition(|name| self.has_channel(name));
         answer.existing_channels = existing_channels;
-        let mut process = None;
-        let mut must_erase = false;
-        if broker.cluster().feature_level() >= FeatureLevel::APPLICATIONS {
-            process = report.processes.last().copied();
-            must_erase = holdings.has_copies && (holdings.erase_within_seconds.is_some() || broker.erasure().is_some());
-        }
+        let process = report.processes.last().copied();
+        let must_erase = holdings.has_copies && (holdings.erase_within_seconds.is_some() || broker.erasure().is_some());
         let record = HostRecord {
             account: account.map(|account| account.name.to_string()).unwrap_or_default(),
             directory: report.directory,

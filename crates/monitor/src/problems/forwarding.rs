@@ -111,7 +111,7 @@ pub(crate) fn of_hosts(hosts: &[KnownHost]) -> Vec<Problem> {
 }
 
 /// At a forwarding node.
-pub(crate) fn of_this_host(warnings: &HostWarnings, keeps: bool) -> Vec<Problem> {
+pub(crate) fn of_this_host(warnings: &HostWarnings) -> Vec<Problem> {
     let mut all = Vec::new();
     if !warnings.incomplete_topics.is_empty() {
         let topics = listed(&Vec::from_iter(&warnings.incomplete_topics));
@@ -146,10 +146,7 @@ pub(crate) fn of_this_host(warnings: &HostWarnings, keeps: bool) -> Vec<Problem>
     }
     if let Some(cause) = &warnings.report_failure {
         let text = format!("this node's reports do not reach its cluster: {}", visible(cause));
-        let mut advice = "So the cluster does not know this node's backlog.".to_owned();
-        if keeps {
-            advice += " If the cluster is below feature level 14, --forward-keep makes no new copies.";
-        }
+        let advice = "So the cluster does not know this node's backlog.";
         all.push(problem(Code::NotReporting, Warning, text, advice));
     }
     if warnings.lacks_room {

@@ -16,7 +16,7 @@ use nsquorum_api::cluster::node_name;
 use nsquorum_api::v1::{Channel, HostState, Node, NodeName, Topic, Totals};
 use nsquorum_api::{Problem, ProblemCode, Severity, State};
 use nsquorum_broker::{ClusterStatus, Health, HostWarnings, LateChannel, Pins};
-use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
+use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::ChannelName;
 
 pub use self::affected::Affected;
@@ -191,7 +191,7 @@ impl Snapshot {
         advice.extend(held_level(self.status(), table, *now, name));
         advice.extend(of_hosts(&self.sources.hosts));
         advice.extend(self.sources.rival.as_ref().map(of_rival));
-        advice.extend(of_this_host(&self.sources.host_warnings, self.settings().keeps_copies));
+        advice.extend(of_this_host(&self.sources.host_warnings));
         advice.extend(self.sources.has_second_cluster.then(second_cluster));
         advice.extend(self.settings().is_drill.then(drill));
         advice
@@ -249,9 +249,6 @@ impl Snapshot {
 
     /// The longest `--erase-within` of the members, if all of them erase.
     pub fn erase_within(&self) -> Option<Duration> {
-        if self.status().feature_level < FeatureLevel::APPLICATIONS {
-            return None;
-        }
         let mut longest = 0;
         for node in &self.status().nodes {
             longest = longest.max(self.vitals(node.node)?.erasure.as_ref()?.within_seconds);

@@ -59,7 +59,7 @@ pub(crate) struct NodeSettings {
     held_level: Option<FeatureLevel>,
     damage_notes: DamageNotes,
     new_topics_per_client: u32,
-    replicas_max: memory_limit::ReplicasMax,
+    replicas_max: usize,
     known_channels: Option<Arc<dyn ChannelSource>>,
     monitor: nsquorum_monitor::Settings,
 }
@@ -120,8 +120,7 @@ impl NodeSettings {
             ephemeral_depth_max: self.ephemeral_depth_max,
             known_channels: self.known_channels.clone(),
             new_topics_per_client: self.new_topics_per_client,
-            replicas_max: self.replicas_max.present,
-            earlier_replicas_max: self.replicas_max.earlier,
+            replicas_max: self.replicas_max,
             set_aside_max: self.memory_budget / BUDGET_BYTES_PER_SET_ASIDE,
             retain_bytes_min: RETAIN_BYTES_MIN,
             erase_within: self.erasing.map(|erasing| erasing.within),

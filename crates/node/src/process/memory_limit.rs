@@ -5,46 +5,24 @@ use std::path::Path;
 /// Resident memory of a replica whose topic has been busy and has a backlog. A new topic takes less, but nothing keeps
 /// it from becoming busy.
 const REPLICA_BYTES: u64 = 288 << 10;
-/// The same at a node whose release knows feature level 12 at most.
-const EARLIER_REPLICA_BYTES: u64 = 1280 << 10;
 /// What a node takes beside its memory budget and its topics.
 const NODE_BYTES: u64 = 64 << 20;
 
-/// How many replicas of topics a node with this process's memory can hold.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ReplicasMax {
-    pub(crate) present: usize,
-    /// If it runs an earlier release.
-    pub(crate) earlier: usize,
-}
-
-/// Logs the limit, and why there is none if it cannot be read.
-pub(crate) fn replicas_max(memory_budget: u64) -> ReplicasMax {
+/// How many replicas of topics a node with this process's memory can hold. Logs the limit, or why there is none.
+pub(crate) fn replicas_max(memory_budget: u64) -> usize {
     let Some(limit_bytes) = limit_bytes(Path::new("/")) else {
         tracing::warn!("cannot read the size of the memory from /proc/meminfo: it does not limit new topics");
-        return ReplicasMax {
-            present: usize::MAX,
-            earlier: usize::MAX,
-        };
+        return usize::MAX;
     };
-    let replicas = replicas_in(limit_bytes, memory_budget);
-    tracing::info!(
-        limit_bytes,
-        topics_max = replicas.present,
-        topics_max_until_all_nodes_are_upgraded = replicas.earlier,
-        "the memory that this process may use"
-    );
-    replicas
+    let topics_max = replicas_in(limit_bytes, memory_budget);
+    tracing::info!(limit_bytes, topics_max, "the memory that this process may use");
+    topics_max
 }
 
-fn replicas_in(limit_bytes: u64, memory_budget: u64) -> ReplicasMax {
+fn replicas_in(limit_bytes: u64, memory_budget: u64) -> usize {
     // The budget is an upper bound. In a container that is no larger, a node must still be able to create topics.
     let reserved = memory_budget.saturating_add(NODE_BYTES).min(limit_bytes / 4 * 3);
-    let count = |replica_bytes| usize::try_from((limit_bytes - reserved) / replica_bytes).unwrap_or(usize::MAX);
-    ReplicasMax {
-        present: count(REPLICA_BYTES),
-        earlier: count(EARLIER_REPLICA_BYTES),
-    }
+    usize::try_from((limit_bytes - reserved) / REPLICA_BYTES).unwrap_or(usize::MAX)
 }
 
 /// The lowest of the machine's memory and the limits of the process's cgroups. `root` holds `proc` and `sys`.
@@ -131,10 +109,9 @@ mod tests {
     fn topics_get_what_the_budget_leaves_and_at_least_a_quarter() {
         let budget = 256 << 20;
         assert_eq!(
-            replicas_in(GIB, budget).present as u64,
+            replicas_in(GIB, budget) as u64,
             (GIB - budget - NODE_BYTES) / REPLICA_BYTES
         );
-        assert_eq!(replicas_in(budget, budget).present as u64, budget / 4 / REPLICA_BYTES);
-        assert_eq!(replicas_in(GIB, budget).earlier, 563, "what a node of level 12 admits");
+        assert_eq!(replicas_in(budget, budget) as u64, budget / 4 / REPLICA_BYTES);
     }
 }

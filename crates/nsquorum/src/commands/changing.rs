@@ -3,10 +3,9 @@
 use std::io::{IsTerminal as _, Write as _};
 
 use anyhow::ensure;
-use bytes::Bytes;
 use clap::Args;
 use nsquorum_api::v1::{self, Action, ActionKind, ActionQuery, Answer, Outcome, Route};
-use nsquorum_api::{Count, Id, Request};
+use nsquorum_api::{Count, Id};
 use nsquorum_display::visible;
 use nsquorum_environment::Environment;
 use nsquorum_http::Method;
@@ -15,7 +14,7 @@ use nsquorum_node::process::log_output;
 use nsquorum_protocol::{ChannelName, TopicName};
 
 use super::output::Common;
-use super::reaching::{Nodes, Repeat, in_query, lacks_route, parse};
+use super::reaching::{Nodes, Repeat, parse};
 
 /// The manual describes the flags below this heading once, for all commands.
 pub(super) const HEADING: &str = "Changes";
@@ -82,38 +81,15 @@ impl Changing {
         self.common.say(&text, &outcome).map(|()| None)
     }
 
-    /// The same for a change of the cluster, which nodes without `/api/v1` take at `path`. False after a dry run.
-    pub(super) async fn change_cluster(&self, action: Action, path: &str) -> anyhow::Result<bool> {
-        match self.change(action).await {
-            Err(error) if lacks_route(&error) && !self.dry_run => {
-                self.common.nodes()?.change(path).await.map(|()| true)
-            }
-            Err(error) => Err(error),
-            Ok(None) => Ok(false),
-            Ok(Some(outcome)) => {
-                if outcome.details.thinned_topics > 0 || outcome.details.raises_level_to.is_some() {
-                    complain(&preview(&outcome));
-                }
-                Ok(true)
-            }
-        }
-    }
-
-    /// Posts to an older route, unless the flags need `/api/v1`.
-    pub(super) async fn by_older_route(&self, request: &Request) -> anyhow::Result<Option<Bytes>> {
-        let Some(mut path) = request.path().filter(|_| !self.dry_run && self.as_of.is_none()) else {
-            return Ok(None);
+    /// Carries a change of the cluster out, and warns of what it costs. Returns false after a dry run.
+    pub(super) async fn change_cluster(&self, action: Action) -> anyhow::Result<bool> {
+        let Some(outcome) = self.change(action).await? else {
+            return Ok(false);
         };
-        path.extend(self.reason.iter().map(|reason| format!("&reason={}", in_query(reason))));
-        path.extend(self.unaudited.then_some("&unaudited=true"));
-        let nodes = self.common.nodes()?;
-        Ok(Some(
-            nodes
-                .ask(Method::POST, &path, Bytes::new(), Repeat::Never)
-                .await?
-                .1
-                .body,
-        ))
+        if outcome.details.thinned_topics > 0 || outcome.details.raises_level_to.is_some() {
+            complain(&preview(&outcome));
+        }
+        Ok(true)
     }
 
     /// Carries the action out, and says how many messages it has changed.
@@ -179,12 +155,6 @@ impl Changing {
     }
 
     pub(super) async fn post(&self, nodes: &Nodes, action: Action, dry_run: bool) -> anyhow::Result<Outcome> {
-        use ActionKind::{Discard, EmptyTopic, Finish, Redrive, Seek};
-        // Nodes of earlier releases do not recognise a request that another node has carried out.
-        let repeat = match action.kind {
-            EmptyTopic | Seek | Finish | Redrive | Discard if !dry_run => Repeat::Never,
-            _ => Repeat::Harmless,
-        };
         let action = Action {
             dry_run,
             reason: self.reason.clone(),
@@ -192,9 +162,10 @@ impl Changing {
             ..action
         };
         let body = serde_json::to_vec(&action)?.into();
+        // By this id every node recognises a repetition.
         let request = Some(format!("{:016x}", Environment::system().random.next()));
         let path = v1::path(Route::Actions, &ActionQuery { request });
-        let (_, answer) = nodes.ask(Method::POST, &path, body, repeat).await?;
+        let (_, answer) = nodes.ask(Method::POST, &path, body, Repeat::Harmless).await?;
         Ok(parse::<Answer<Outcome>>(answer.body)?.content)
     }
 }

@@ -3,9 +3,7 @@
 use anyhow::Context as _;
 use clap::{ArgGroup, Args, Subcommand};
 use nsquorum_api::v1::{Action, ActionKind, GetChannel, GetChannels, Sort};
-use nsquorum_api::{
-    ErrorCode, Id, Operation, Position, Read, Request, Sought, StateFilter, TopicChange, TopicSettings,
-};
+use nsquorum_api::{ErrorCode, Id, Position, Read, Sought, StateFilter, TopicSettings};
 use nsquorum_display::counted;
 use nsquorum_node::process::complaint::complain;
 use nsquorum_protocol::{ChannelName, TopicName};
@@ -229,25 +227,6 @@ pub(crate) async fn run(commands: ChannelCommands) -> anyhow::Result<()> {
 }
 
 async fn seek(named: &Named, to: Position, may_drop: bool, with_withdrawn: bool) -> anyhow::Result<()> {
-    let say = |sought: Sought| {
-        let mut text = format!("{} begins at {}", named.channel, sought.id);
-        if sought.skipped > 0 {
-            let skipped = nsquorum_display::counted(sought.skipped, "withdrawn message");
-            text.push_str(&format!("\nIt skips {skipped}; --with-withdrawn delivers those too."));
-        }
-        named.changing.common.say(&text, &sought)
-    };
-    let (topic, channel) = (named.topic.clone(), named.channel.clone());
-    let operation = Operation::Change(TopicChange::Seek {
-        channel,
-        to,
-        may_drop,
-        with_withdrawn,
-    });
-    // Nodes of earlier releases name the true first id of a seek only at the older route.
-    if let Some(answer) = named.changing.by_older_route(&Request { topic, operation }).await? {
-        return say(parse(answer)?);
-    }
     let action = Action {
         to: Some(to.to_string()),
         force: may_drop,
@@ -257,14 +236,17 @@ async fn seek(named: &Named, to: Position, may_drop: bool, with_withdrawn: bool)
     let Some(outcome) = named.changing.change(action).await? else {
         return Ok(());
     };
-    // Earlier releases name the id only at the end of the bound.
-    let in_bound = || outcome.as_of?.rsplit_once(':')?.1.parse().ok();
     let id = outcome
         .details
         .first_id
-        .or_else(in_bound)
         .context("done, but the node does not say where")?;
-    say(Sought::of(id, outcome.details.withdrawn, with_withdrawn))
+    let sought = Sought::of(id, outcome.details.withdrawn, with_withdrawn);
+    let mut text = format!("{} begins at {}", named.channel, sought.id);
+    if sought.skipped > 0 {
+        let skipped = nsquorum_display::counted(sought.skipped, "withdrawn message");
+        text.push_str(&format!("\nIt skips {skipped}; --with-withdrawn delivers those too."));
+    }
+    named.changing.common.say(&text, &sought)
 }
 
 /// Makes a change that creates a missing channel, and says so: a mistyped name would hold on to the log unnoticed.

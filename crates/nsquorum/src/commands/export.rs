@@ -13,7 +13,7 @@ use nsquorum_node::process::exit::Exit;
 use nsquorum_protocol::TopicName;
 
 use super::output::{Common, json_line, print};
-use super::reaching::{Nodes, Refusal, Unreached, lacks_route, parse};
+use super::reaching::{Nodes, Refusal, Unreached, parse};
 
 /// For a page, while the topic has no leader.
 const ATTEMPTS_MAX: usize = 4;
@@ -48,7 +48,6 @@ impl Pages for PagesOf<'_> {
         let mut attempts = 1..ATTEMPTS_MAX;
         loop {
             match self.nodes.read(&start.path(self.topic)).await {
-                Err(error) if lacks_route(&error) => return Err(error.context("an export needs nodes of this release")),
                 Err(error) if !error.is::<Refusal>() && !error.is::<Unreached>() && attempts.next().is_some() => {
                     tokio::time::sleep(AGAIN_AFTER).await;
                 }

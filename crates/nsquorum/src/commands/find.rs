@@ -14,7 +14,7 @@ use nsquorum_protocol::TopicName;
 
 use super::listing::next_page;
 use super::output::{Common, json_line, print_to_reader, table, time};
-use super::reaching::if_supported;
+use super::reaching::or_unknown;
 use super::reaching::{Nodes, code_of};
 use super::reading::settings_of;
 use super::{history, views};
@@ -230,7 +230,7 @@ async fn print_details(hits: &BTreeSet<(String, Id)>, all: bool, nodes: &Nodes) 
             ..GetMessage::default()
         };
         // A consumer may have finished the message since the search, which has succeeded all the same.
-        if let Some(mut answer) = if_supported(nodes.answer(&query).await) {
+        if let Some(mut answer) = or_unknown(nodes.answer(&query).await) {
             if all {
                 history::read_on(nodes, &mut answer.content).await;
             }

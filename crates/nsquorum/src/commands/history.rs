@@ -38,7 +38,6 @@ pub(super) async fn read_on(nodes: &Nodes, detail: &mut MessageDetail) {
     }
 }
 
-/// Empty if the node is of a release without histories.
 pub(super) fn paragraph(detail: &MessageDetail) -> String {
     let mut lines = Vec::new();
     for place in detail.channels.iter().filter(|place| !place.history.steps.is_empty()) {

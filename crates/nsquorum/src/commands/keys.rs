@@ -10,7 +10,7 @@ use clap::Subcommand;
 use nsquorum_api::v1::{Action, ActionKind};
 use nsquorum_api::{Count, ErrorCode, Id};
 use nsquorum_display::visible;
-use nsquorum_keys::{Encodings, Key, KeyRule, extract};
+use nsquorum_keys::{Key, KeyRule, extract};
 use nsquorum_node::process::complaint::complain;
 use nsquorum_node::process::exit::Exit;
 use nsquorum_protocol::{ChannelName, Limits, TopicName};
@@ -209,7 +209,7 @@ fn test_one(rule: &KeyRule, file: &Path, tested: &mut Tested, holders: &mut Hold
             body.len()
         ));
     }
-    let [found] = extract([Some(rule)], &body, Encodings::All);
+    let [found] = extract([Some(rule)], &body);
     let found = found.expect("each rule finds something");
     let key = match found.key {
         Ok(key) => key,

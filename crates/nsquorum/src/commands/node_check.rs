@@ -10,7 +10,7 @@ use nsquorum_node::process::complaint::complain;
 use nsquorum_node::process::exit::Exit;
 
 use super::output::Common;
-use super::reaching::{Nodes, Repeat, has_declined, lacks_route, parse};
+use super::reaching::{Nodes, Repeat, has_declined, parse};
 
 /// With `--wait` the command takes at least so long. As a `preStop` hook, it gives Services the time to drop the pod.
 const WAIT_MIN: Duration = Duration::from_secs(3);
@@ -114,16 +114,11 @@ impl Question {
         let body = serde_json::to_vec(&CheckNode {
             node: self.node.clone(),
         })?;
-        match self
+        let asking = self
             .nodes
-            .ask(Method::POST, Route::CheckNode.path(), body.into(), Repeat::Harmless)
-            .await
-        {
-            Ok((_, answer)) => Ok(parse::<Answer<NodeChecked>>(answer.body)?.content),
-            // Earlier releases know no turns.
-            Err(error) if lacks_route(&error) => self.look().await,
-            Err(error) => Err(error),
-        }
+            .ask(Method::POST, Route::CheckNode.path(), body.into(), Repeat::Harmless);
+        let (_, answer) = asking.await?;
+        Ok(parse::<Answer<NodeChecked>>(answer.body)?.content)
     }
 
     async fn wait_for_turn(&self, began: Instant, wait: Duration) -> anyhow::Result<NodeChecked> {

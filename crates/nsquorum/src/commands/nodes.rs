@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use nsquorum_api::cluster::{self, Node, Report, Topic};
+use nsquorum_api::cluster::{Node, Report, Topic};
 use nsquorum_api::v1::{self, Action, ActionKind, GetNode};
 use nsquorum_display::{bytes, duration, number, visible};
 use nsquorum_node::cli::parse_duration;
@@ -112,11 +112,11 @@ pub(crate) async fn run(commands: NodeCommands) -> anyhow::Result<Exit> {
             return node_check::run(&common, find_id, wait).await;
         }
         NodeCommand::Drain { node, undo, changing } => match undo {
-            true => change(&changing, &node, ActionKind::UndrainNode, cluster::UNDRAIN).await?,
-            false => change(&changing, &node, ActionKind::DrainNode, cluster::DRAIN).await?,
+            true => change(&changing, &node, ActionKind::UndrainNode).await?,
+            false => change(&changing, &node, ActionKind::DrainNode).await?,
         },
         NodeCommand::Remove { node, changing } => {
-            change(&changing, &node, ActionKind::RemoveNode, cluster::REMOVE).await?;
+            change(&changing, &node, ActionKind::RemoveNode).await?;
         }
     }
     Ok(Exit::Ok)
@@ -204,7 +204,7 @@ fn page(node: &v1::Node) -> String {
 }
 
 /// Drains or removes a node, or takes that back.
-async fn change(changing: &Changing, wanted: &str, kind: ActionKind, path: &str) -> anyhow::Result<()> {
+async fn change(changing: &Changing, wanted: &str, kind: ActionKind) -> anyhow::Result<()> {
     let (common, nodes) = (&changing.common, changing.common.nodes()?);
     let first = nodes.report().await?;
     let id = find(&first, wanted)?.id;
@@ -213,7 +213,7 @@ async fn change(changing: &Changing, wanted: &str, kind: ActionKind, path: &str)
         ..Action::new(kind)
     };
 
-    if !changing.change_cluster(action, &format!("{path}?node={id}")).await? {
+    if !changing.change_cluster(action).await? {
         return Ok(());
     }
     match kind {
@@ -285,7 +285,10 @@ mod tests {
             {"id": 1, "alive": true, "state": "up", "leads": 0},
             {"id": 2, "alive": true, "state": "up", "leads": 0, "draining": true, "topics_left": 8},
         ]);
-        let (metadata, asked) = (cluster::Group::default(), cluster::Asked::default());
+        let (metadata, asked) = (
+            nsquorum_api::cluster::Group::default(),
+            nsquorum_api::cluster::Asked::default(),
+        );
         let report = json!({
             "state": "ok", "problems": [], "replication_factor": 3, "nodes": nodes, "metadata": metadata, "topics": [],
             "asked": asked, "feature_level": 1,

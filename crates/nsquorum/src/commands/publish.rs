@@ -178,7 +178,7 @@ async fn over_http(args: &PubArgs, body: &[u8]) -> anyhow::Result<Published> {
     let header = |name| answer.headers.get(name).and_then(|value| value.to_str().ok());
     anyhow::ensure!(
         args.header.is_empty() || header(HEADERS_HEADER).is_some(),
-        "the message is stored, but without its headers: the node runs an earlier release"
+        "the message is stored, but its headers may be lost: check the server and proxies"
     );
     let (id, duplicate) = (
         header(MESSAGE_ID_HEADER).and_then(|id| id.parse().ok()),

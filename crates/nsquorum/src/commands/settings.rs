@@ -1,15 +1,14 @@
 //! `nsquorum topic set` and `channel set`.
 
+use anyhow::Context as _;
 use nsquorum_api::v1::Action;
-use nsquorum_api::{Read, SettingValues, TopicSettings};
+use nsquorum_api::{SettingValues, TopicSettings};
 use nsquorum_display::visible;
 use nsquorum_node::process::complaint::complain;
 use nsquorum_topic::{SETTINGS, SettingSpec};
 
 use super::changing::Changing;
 use super::order_advice::OrderSettings;
-use super::reaching::parse;
-use super::reading::ask;
 use super::views;
 
 const RULES: &str = "\
@@ -69,18 +68,9 @@ pub(super) async fn set(
     for caution in outcome.details.key_cautions() {
         complain(&caution);
     }
-    let all = match outcome.settings {
-        Some(all) => all,
-        // Earlier releases do not send them along.
-        None => parse(
-            ask(
-                &changing.common.nodes()?,
-                &action.topic.unwrap_or_default().parse()?,
-                Read::Settings,
-            )
-            .await?,
-        )?,
-    };
+    let all = outcome
+        .settings
+        .context("done, but the node does not show the settings")?;
     let changes_order = OrderSettings::NAMES
         .iter()
         .any(|name| action.settings.contains_key(*name));

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::copy_progress::describe_copies;
 use super::output::{Common, facts, figure, or_dash, paragraphs, table};
-use super::reaching::{PAGE_ROWS, if_supported, parse};
+use super::reaching::{PAGE_ROWS, or_unknown, parse};
 use super::reading::ask;
 use super::settings::topic_text;
 use super::status::Names;
@@ -32,7 +32,7 @@ pub(super) async fn list(common: &Common, sort: Sort) -> anyhow::Result<()> {
         ..GetTopics::default()
     };
     let sorted = match nodes.list(page).await {
-        figures if sort == Sort::Name => if_supported(figures).unwrap_or_default(),
+        figures if sort == Sort::Name => or_unknown(figures).unwrap_or_default(),
         figures => figures?,
     };
     let places: BTreeMap<&String, usize> = sorted.iter().map(|topic| &topic.topic).zip(0..).collect();
@@ -92,7 +92,7 @@ pub(super) async fn show(common: &Common, topic: &TopicName) -> anyhow::Result<(
     let nodes = common.nodes()?;
     let settings = ask(&nodes, topic, Read::Settings).await?;
     let topic = topic.to_string();
-    let detail = if_supported(nodes.get(&GetTopic { topic }).await);
+    let detail = or_unknown(nodes.get(&GetTopic { topic }).await);
     let text = paragraphs([
         topic_text(&parse(&settings)?),
         detail.as_ref().map(page).unwrap_or_default(),

@@ -2,7 +2,7 @@
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use nsquorum_api::cluster::{self, Report};
+use nsquorum_api::cluster::Report;
 use nsquorum_api::v1::{Action, ActionKind, Sort};
 use nsquorum_node::process::complaint::complain;
 use nsquorum_protocol::TopicName;
@@ -11,7 +11,7 @@ use super::changing::{Changing, on_topic};
 use super::copy_progress::CopyProgress;
 use super::nodes::find;
 use super::output::Common;
-use super::reaching::{Nodes, in_query};
+use super::reaching::Nodes;
 use super::settings;
 use super::status::{Names, Polling};
 use super::topic_pages::{self, nodes_of};
@@ -138,12 +138,7 @@ async fn set_replicas(Changed { topic, changing }: &Changed, replicas: u8) -> an
         ..on_topic(ActionKind::SetReplicas, topic)
     };
 
-    let path = format!(
-        "{}?topic={}&replicas={replicas}",
-        cluster::REPLICAS,
-        in_query(topic.as_str())
-    );
-    if !changing.change_cluster(action, &path).await? {
+    if !changing.change_cluster(action).await? {
         return Ok(());
     }
     let text = match replicas {
@@ -164,12 +159,7 @@ async fn move_replica(Changed { topic, changing }: &Changed, from: &str, to: &st
         to: Some(names.of_node(to)),
         ..on_topic(ActionKind::MoveReplica, topic)
     };
-    let path = format!(
-        "{}?topic={}&from={from}&to={to}",
-        cluster::MOVE,
-        in_query(topic.as_str())
-    );
-    if !changing.change_cluster(action, &path).await? {
+    if !changing.change_cluster(action).await? {
         return Ok(());
     }
     complain("moving; Ctrl-C ends this command, and the move goes on");

@@ -373,18 +373,8 @@ mod kind {
 }
 
 impl Event {
-    /// The event that drops messages in a batch of this level. Early levels cannot say why.
-    pub fn dropping(channel: ChannelIncarnation, cause: DropCause, ranges: Vec<SeqRange>, level: FeatureLevel) -> Self {
-        if level >= cause.feature_level() {
-            Self::Drop { channel, cause, ranges }
-        } else {
-            Self::Finish { channel, ranges }
-        }
-    }
-
-    /// The level that the cluster must have before a leader puts this into a batch: a replica that does not know the
-    /// event could not read the batch.
-    pub fn feature_level(&self) -> FeatureLevel {
+    /// The level from which on batches may hold it. Apply ignores it in a state that has not reached that level.
+    pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
             Self::Configure { changes, .. } => changes
                 .iter()

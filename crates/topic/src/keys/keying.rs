@@ -1,7 +1,6 @@
 //! The keys that a topic's settings give a message.
 
-use nsquorum_ids::FeatureLevel;
-use nsquorum_keys::{Caution, Encodings, Extracted, Key, KeyError, KeyRule, NoKey, extract};
+use nsquorum_keys::{Caution, Extracted, Key, KeyError, KeyRule, NoKey, extract};
 use nsquorum_protocol::GivenKeys;
 
 use super::stored_keys::Keys;
@@ -23,16 +22,8 @@ pub struct MessageKeys {
 
 impl Settings {
     /// The keys of a message, by the rules and by what its producer gave.
-    pub fn keys_of(&self, body: &[u8], given: &GivenKeys, level: FeatureLevel) -> Result<MessageKeys, NoKey> {
-        // Further encodings are read only when all nodes can, or an older leader would refuse a retry.
-        let encodings = if level >= FeatureLevel::MOVING_IN {
-            Encodings::All
-        } else if level >= FeatureLevel::KEYS {
-            Encodings::Declared
-        } else {
-            Encodings::Utf8
-        };
-        let [dedup, order] = extract([self.dedup_key(), self.order_key()], body, encodings);
+    pub fn keys_of(&self, body: &[u8], given: &GivenKeys) -> Result<MessageKeys, NoKey> {
+        let [dedup, order] = extract([self.dedup_key(), self.order_key()], body);
         let mut found = MessageKeys {
             doubt: dedup.iter().chain(&order).find_map(|found| found.doubt.clone()),
             ..MessageKeys::default()

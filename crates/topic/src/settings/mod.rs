@@ -365,14 +365,10 @@ impl Settings {
         ]
     }
 
-    /// Whether a leader compresses its entries in a cluster of this level. `None`: unless it encrypts them, since
-    /// compressed lengths tell of the content.
-    pub fn compresses(&self, level: FeatureLevel) -> Option<bool> {
-        if level < FeatureLevel::BACKUPS {
-            Some(false)
-        } else {
-            self.compression.or(self.span().is_none().then_some(false))
-        }
+    /// Whether a leader compresses its entries. `None`: unless it encrypts them, since compressed lengths tell of the
+    /// content.
+    pub fn compresses(&self) -> Option<bool> {
+        self.compression.or(self.span().is_none().then_some(false))
     }
 
     /// See [`Setting::MaxBytes`].

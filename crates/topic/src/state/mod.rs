@@ -35,7 +35,7 @@ use crate::{
     Channel, ChannelIncarnation, Copies, DeadLetters, Digest, GivenUp, LeaderStart, LogClock, LogTime, Requests, Seq,
     Settings, Sweep, TermStarts,
 };
-use versions::{VERSION, VERSION_HISTORIES, VERSION_LEASES, VERSION_SETTINGS, VERSION_WITNESSES};
+use versions::{VERSION, VERSION_HISTORIES, VERSION_SETTINGS, VERSION_WITNESSES};
 
 pub use channels::Channels;
 pub use config::{Config, RefusedPart};
@@ -241,14 +241,6 @@ impl TopicState {
     /// Whether some message has a lease in the log.
     pub fn has_leases(&self) -> bool {
         self.channels().any(|channel| channel.leases().len() > 0)
-    }
-
-    /// Whether a cluster at this level may store the state and its log. Only levels that can be held are told apart.
-    pub fn suits_level(&self, level: FeatureLevel) -> bool {
-        if self.version >= VERSION_LEASES {
-            return level >= FeatureLevel::LEASES;
-        }
-        level >= FeatureLevel::APPLICATIONS || !self.has_witnesses()
     }
 
     /// SHA-256 of the canonical encoding.

@@ -3,13 +3,13 @@
 
 use libfuzzer_sys::fuzz_target;
 use nsquorum_fuzz_parsers::{bounded, write_seeds};
-use nsquorum_keys::{Encodings, KeyError, KeyRule, extract};
+use nsquorum_keys::{KeyError, KeyRule, extract};
 
 fuzz_target!(
     init: write_seeds(SEEDS),
     |body: &[u8]| {
         let rules = ["einvoice", "einvoice:buyer", "xml:/*"].map(|rule| rule.parse::<KeyRule>().expect("valid"));
-        let together = || extract(rules.each_ref().map(Some), body, Encodings::All);
+        let together = || extract(rules.each_ref().map(Some), body);
         let found = bounded(64 * body.len() + 65_536, together);
         let enveloped = [b"<StandardBusinessDocument>", body, b"</StandardBusinessDocument>"].concat();
         let is_bare = body.starts_with(b"<Invoice>") || body.starts_with(b"<CrossIndustryInvoice>");

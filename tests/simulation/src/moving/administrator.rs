@@ -128,7 +128,7 @@ impl Administrator {
     fn hear(&mut self, answer: Receiver<Result<(), ErrorCode>>, now: Duration) {
         match answer.try_recv() {
             Err(TryRecvError::Empty) => self.answer = Some(answer),
-            Err(TryRecvError::Disconnected) | Ok(Err(ErrorCode::Unavailable | ErrorCode::UpgradeNotFinished)) => {
+            Err(TryRecvError::Disconnected) | Ok(Err(ErrorCode::Unavailable)) => {
                 self.next_at = Some(now + self.dice.millis(0, 100));
             }
             Ok(Err(code)) => trace::fail(format_args!("moving: {:?} is refused with {code}", self.step)),

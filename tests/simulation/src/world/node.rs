@@ -130,7 +130,6 @@ pub(crate) fn broker(environment: Environment, store: MemoryStore, tuning: Tunin
     Broker::new(BrokerConfig {
         new_topics_per_client: 0,
         replicas_max: usize::MAX,
-        earlier_replicas_max: usize::MAX,
         set_aside_max: 1_000_000,
         retain_bytes_min: tuning.retain_bytes_min,
         erase_within: tuning.erase_within,

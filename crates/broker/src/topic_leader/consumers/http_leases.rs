@@ -208,7 +208,7 @@ fn take_step(
                 length: lease,
                 length_max: lease_max,
                 latest_end: shared.topic.clock(now + lease_max),
-                is_logged: poll.is_some() || promises_order(channel, shared.context),
+                is_logged: poll.is_some() || promises_order(channel),
             };
             let may_begin = is_unfinished && !channel.is_paused();
             Some(Settled::of(may_begin && served.lease(&item.token, terms, now)))
@@ -217,9 +217,7 @@ fn take_step(
             if held.is_none() || !is_unfinished {
                 return None;
             }
-            let deadline = served
-                .polled
-                .renew(seq, now + lease, promises_order(channel, shared.context))?;
+            let deadline = served.polled.renew(seq, now + lease, promises_order(channel))?;
             Some(Settled::granting(deadline.since(now)))
         }
         LeaseStep::End(LeaseOutcome::Finished) => {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::FeatureLevel;
 use nsquorum_topic::{
     CLIENTS_ATTEMPTS_MAX, Channel, DropCause, Event, LeaseChange, LogTime, RequeueCause, Seq, TopicState,
 };
@@ -85,7 +84,7 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
                 if is_late && served.refuses_late_finish(token.seq, channel) {
                     return;
                 }
-                let Some(kind) = finish_kind(&event, is_late, channel, shared.context) else {
+                let Some(kind) = finish_kind(&event, is_late, channel) else {
                     return;
                 };
                 shared.pipeline.finish(kind, token.seq, now);
@@ -127,8 +126,8 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
 }
 
 /// `None` if the finish does not count.
-fn finish_kind(event: &LeaseEvent, is_late: bool, channel: &Channel, context: &TopicContext) -> Option<FinishKind> {
-    if is_late && promises_order(channel, context) {
+fn finish_kind(event: &LeaseEvent, is_late: bool, channel: &Channel) -> Option<FinishKind> {
+    if is_late && promises_order(channel) {
         // Giving a message up is left to its present holder.
         return (!may_give_up(event, channel)).then_some(FinishKind {
             channel: event.token.channel,
@@ -145,9 +144,9 @@ fn finish_kind(event: &LeaseEvent, is_late: bool, channel: &Channel, context: &T
 }
 
 /// Whether all leases of the channel go into the log, and each keeps its key until it ends.
-pub(super) fn promises_order(channel: &Channel, context: &TopicContext) -> bool {
+pub(super) fn promises_order(channel: &Channel) -> bool {
     let rules = channel.rules();
-    rules.is_ordered && rules.http_receive && context.feature_level >= FeatureLevel::LEASES
+    rules.is_ordered && rules.http_receive
 }
 
 /// For a lease whose message is neither finished nor requeued in the log.

@@ -3,7 +3,6 @@
 use std::net::IpAddr;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Channel, ChannelIncarnation, Effect, Event, Refusal, TopicState};
 
@@ -74,7 +73,7 @@ impl Consumers {
             return;
         }
         // Only `OpenChannel` is checked again when it is applied.
-        let event = if shared.context.feature_level < FeatureLevel::MOVING_IN || shared.context.is_audit {
+        let event = if shared.context.is_audit {
             Event::CreateChannel { name }
         } else {
             Event::OpenChannel { name }

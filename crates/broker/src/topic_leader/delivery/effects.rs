@@ -3,49 +3,17 @@
 use std::collections::BTreeSet;
 
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Accepted, ChannelIncarnation, Decision, DropCause, Effect, Seq, SeqRange, SeqSet, TopicState};
+use nsquorum_topic::{Accepted, ChannelIncarnation, Decision, Effect, SeqSet, TopicState};
 
 use super::Dispatcher;
 use crate::topic_leader::shared::Shared;
 
 impl Dispatcher {
-    /// Messages for one channel are stored. Below feature level 15 their batch has not finished them on the others, so
-    /// the next one does, and those channels stop before them until then.
-    pub(in crate::topic_leader) fn finish_on_others(
-        &mut self,
-        range: SeqRange,
-        only: &ChannelName,
-        shared: &mut Shared<'_>,
-    ) {
-        let state = &shared.topic.state;
-        // Messages that are held back by a paused topic cannot be finished yet. That cannot happen: the pipeline puts
-        // no pause, and no deletion of their channel, before them.
-        if range.last() >= state.readable_end() {
-            debug_assert!(false, "messages for one channel are held back for all");
-            tracing::error!(topic = %shared.context.settings.name, %only, ?range, "messages for one channel were held back for all, and reach all of them");
-            return;
+    /// Messages for one channel are stored, and their batch has finished them on the other channels.
+    pub(in crate::topic_leader) fn skip_on_others(&mut self, only: &ChannelName, state: &TopicState) {
+        for (_, served) in self.channels.iter_mut().filter(|(_, served)| served.name != *only) {
+            served.queue.raise_horizon(state.next_seq());
         }
-        let is_view = |id| state.channel(id).is_some_and(|channel| channel.as_view().is_some());
-        for (channel, served) in self
-            .channels
-            .iter_mut()
-            .filter(|(id, served)| served.name != *only && !is_view(*id))
-        {
-            if state
-                .channel(channel)
-                .is_some_and(|other| other.is_finished(range.first()))
-            {
-                served.queue.raise_horizon(state.next_seq());
-                continue;
-            }
-            served.queue.pass_over(range, state);
-            for seq in range.first().get()..=range.last().get() {
-                shared
-                    .pipeline
-                    .drop_message(channel, Seq::new(seq), DropCause::OtherChannel, shared.topic.stepped_at);
-            }
-        }
-        shared.pipeline.hurry();
     }
 
     pub(in crate::topic_leader) fn add_channels(&mut self, accepted: &Accepted, state: &TopicState) {

@@ -83,8 +83,8 @@ impl TopicLeader {
         // Channels and deferrals come before the other effects, because those may cause deliveries.
         self.dispatcher.add_channels(accepted, &self.common.topic.state);
         self.dispatcher.defer(accepted, &self.common.topic.state);
-        for (range, only) in for_one_channel {
-            self.dispatcher.finish_on_others(range, &only, &mut self.common.lend());
+        for (_, only) in for_one_channel {
+            self.dispatcher.skip_on_others(&only, &self.common.topic.state);
         }
         let flow = self.follow_effects(&accepted.effects);
         // Consumers are told first. Whoever gave the command may tell them, too, and they may act on that.

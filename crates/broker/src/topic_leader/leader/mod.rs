@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use nsquorum_consensus::Refusal;
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{FeatureLevel, Term};
+use nsquorum_ids::Term;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{Event, TopicState};
 
@@ -97,18 +97,12 @@ impl TopicLeader {
     }
 
     fn begin(&mut self, mut clients: ClientState, now: Monotonic) {
-        if let Some(first) = self.common.context.first_set_up.take()
-            && propose_first_set_up(&first, &mut self.common.lend())
-        {
-            // The metadata take a set-up only at this level.
-            self.raise_feature_level(FeatureLevel::MOVING_IN);
+        if let Some(first) = self.common.context.first_set_up.take() {
+            propose_first_set_up(&first, &mut self.common.lend());
         }
         self.publishing.ask_for_channels(&mut self.common.lend());
         end_unused_ephemeral_topic(&mut self.common.lend());
         self.open_all(now);
-        if self.common.topic.state.has_leases() {
-            self.raise_feature_level(FeatureLevel::LEASES);
-        }
         self.consumers
             .inherit_leases(&mut self.dispatcher, &mut self.common.lend(), now);
         let publishes = std::mem::take(&mut clients.publishes);
@@ -168,12 +162,6 @@ impl TopicLeader {
 
     pub(crate) fn context_mut(&mut self) -> &mut TopicContext {
         &mut self.common.context
-    }
-
-    /// A request shows that all nodes know this level, maybe before this node's own metadata do.
-    fn raise_feature_level(&mut self, level: FeatureLevel) {
-        let context = &mut self.common.context;
-        context.feature_level = context.feature_level.max(level);
     }
 }
 
@@ -334,11 +322,8 @@ impl TopicLeader {
         }
         self.clocks_compared_at = now;
         let median = self.common.context.median;
-        let event = Event::SetClocks { median };
-        // Without the event deferred messages come early or late, as before there was one.
-        let is_known = event.feature_level() <= self.common.context.feature_level;
-        if is_known && self.common.topic.clocks_set_by(median, now) > CLOCKS_DIFFER_BY {
-            self.common.pipeline.command(event, None);
+        if self.common.topic.clocks_set_by(median, now) > CLOCKS_DIFFER_BY {
+            self.common.pipeline.command(Event::SetClocks { median }, None);
         }
     }
 

@@ -1,7 +1,6 @@
 //! What clients ask of the leader, at this node or through another one.
 
 use nsquorum_environment::{Monotonic, WallTime};
-use nsquorum_ids::FeatureLevel;
 use nsquorum_topic::SessionId;
 
 use super::TopicLeader;
@@ -98,10 +97,6 @@ impl TopicLeader {
     }
 
     pub(super) fn publish(&mut self, publish: Publish) {
-        if publish.forwarded().is_some() {
-            // The node that took the request has seen the cluster at this level.
-            self.raise_feature_level(FeatureLevel::MOVING_IN);
-        }
         self.publishing.publish(publish, &mut self.common.lend());
     }
 
@@ -114,18 +109,12 @@ impl TopicLeader {
             Asked::IsInFlight { subscription, seq } => {
                 Reply::IsInFlight(self.dispatcher.is_in_flight(ConsumerId::at(node, subscription), seq))
             }
-            Asked::Operation(operation) => return self.operate(operation, Asker::Node(proxy, number, None), now),
-            Asked::Earlier(question) => match question.operation() {
-                Ok(operation) => return self.operate(operation, Asker::Node(proxy, number, Some(question)), now),
-                Err(error) => Reply::Earlier(question.reply(Err(error))),
-            },
+            Asked::Operation(operation) => return self.operate(operation, Asker::Node(proxy, number), now),
         };
         self.common.outputs.send(node, FromLeader::Reply { number, reply });
     }
 
-    /// Takes a request. Its node has seen that all nodes know the feature level that it needs.
     fn operate(&mut self, operation: Operation, asker: Asker, now: Monotonic) {
-        self.raise_feature_level(operation.feature_level());
         if let Operation::Consume(channel, said) = operation {
             return self
                 .consumers

@@ -1,7 +1,7 @@
 //! Carries a change out. A dry run takes the same steps, and stops before it proposes.
 
 use nsquorum_api::{Bound, ChangeOptions, Effect, Error, ErrorCode, Position, Selection, SettingValues, TopicChange};
-use nsquorum_ids::{FeatureLevel, NodeId};
+use nsquorum_ids::NodeId;
 use nsquorum_topic::{
     ChannelIncarnation, ChannelSetUp, Decision, Event, Executed, Impact, RequestMark, Seq, TopicState,
 };
@@ -210,17 +210,13 @@ impl RunningChange {
                 ))),
             });
         }
-        let known = [topic.state.requests(), &*leader.unlogged_requests];
-        known
-            .iter()
-            .any(|executed| is_repeated(&self.mark, executed, now))
-            .then(|| {
-                let (topic, click) = (&leader.context.settings.name, &*self.mark.click);
-                tracing::info!(%topic, click, "not done again: another node has just asked for the same");
-                metrics::counter!("nsquorum_actions_skipped_total", "why" => "repeated").increment(1);
-                self.effect.skipped = true;
-                Ok(self.answer(leader))
-            })
+        is_repeated(&self.mark, topic.state.requests(), now).then(|| {
+            let (topic, click) = (&leader.context.settings.name, &*self.mark.click);
+            tracing::info!(%topic, click, "not done again: another node has just asked for the same");
+            metrics::counter!("nsquorum_actions_skipped_total", "why" => "repeated").increment(1);
+            self.effect.skipped = true;
+            Ok(self.answer(leader))
+        })
     }
 
     /// Asks the state what the event would do. Returns the end for the change's [`Bound`].
@@ -322,15 +318,10 @@ impl RunningChange {
 
     fn propose(&self, event: Event, leader: &mut Leader<'_>) -> Next {
         withhold(&event, &leader.topic.state, leader.dispatcher.channels_mut());
-        let is_logged = leader.context.feature_level >= FeatureLevel::REQUESTS;
-        if !is_logged {
-            let now = leader.topic.clock(leader.now);
-            leader.unlogged_requests.record(self.mark.clone(), now, self.impact);
-        }
         let (answer, applied) = oneshot::channel();
         leader
             .pipeline
-            .marked_command(event, is_logged.then(|| self.mark.clone()), Some(answer));
+            .marked_command(event, Some(self.mark.clone()), Some(answer));
         Next::Apply(applied)
     }
 

@@ -1,7 +1,6 @@
 //! What a change of settings checks at the leader, and which event it needs. The state checks the settings themselves.
 
 use nsquorum_api::{Error, TopicChange};
-use nsquorum_ids::FeatureLevel;
 use nsquorum_topic::{ChannelSetUp, Event, SetUp, Setting, TopicState};
 
 use super::step::Leader;
@@ -68,8 +67,8 @@ fn only_new_channels(set_up: SetUp, state: &TopicState) -> Option<Event> {
     }))
 }
 
-/// `Configure` serves one channel, because it looks at no other, and serves a cluster that is being upgraded.
-/// It also serves the audit topic, which is protected beside ephemeral channels too.
+/// `Configure` serves one channel, because it looks at no other. It also serves the audit topic, which is protected
+/// beside ephemeral channels too.
 fn event_for(change: &TopicChange, mut set_up: SetUp, leader: &Leader<'_>) -> Event {
     if change.channel().is_some()
         && let Some(ChannelSetUp { name, changes }) = set_up.channels.pop()
@@ -80,8 +79,7 @@ fn event_for(change: &TopicChange, mut set_up: SetUp, leader: &Leader<'_>) -> Ev
             force: false,
         };
     }
-    if leader.context.feature_level < FeatureLevel::MOVING_IN || leader.context.is_audit && is_protecting_alone(&set_up)
-    {
+    if leader.context.is_audit && is_protecting_alone(&set_up) {
         return Event::Configure {
             channel: None,
             changes: set_up.changes,

@@ -26,7 +26,7 @@ use nsquorum_api::{Error, ErrorCode, Read};
 use nsquorum_environment::Monotonic;
 use nsquorum_ids::{Mark, Witness};
 use nsquorum_storage::{KeyRow, StorageError};
-use nsquorum_topic::{Requests, TopicState};
+use nsquorum_topic::TopicState;
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
@@ -113,8 +113,6 @@ pub(super) struct Operations {
     count: u64,
     has_more: bool,
     dry_runs: DryRunExclusions,
-    /// Stands in for the state's `requests` while the feature level is too low to log them.
-    unlogged_requests: Requests,
 }
 
 impl Operations {
@@ -223,7 +221,6 @@ impl Operations {
             pipeline: shared.pipeline,
             dispatcher,
             dry_runs: &mut self.dry_runs,
-            unlogged_requests: &mut self.unlogged_requests,
             now,
         };
         self.has_more = false;

@@ -185,7 +185,10 @@ fn finish(name: &ChannelName, id: Id, leader: &Leader<'_>) -> Result<Event, Erro
     if places.any(|place| is_held(place, seq, leader)) {
         return Err(ErrorCode::InFlight.because(format!("a consumer holds {id}: pause the channel until it is back")));
     }
-    Ok(leader.withdrawal(named.incarnation(), vec![SeqRange::single(seq)]))
+    Ok(Event::Withdraw {
+        channel: named.incarnation(),
+        ranges: vec![SeqRange::single(seq)],
+    })
 }
 
 fn release_key(id: Id, force: bool, leader: &Leader<'_>) -> Result<Event, Error> {

@@ -2,9 +2,8 @@
 
 use nsquorum_api::{Error, Id, TopicSettings};
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::FeatureLevel;
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Channel, ChannelIncarnation, Event, Refusal, Requests, Seq, SeqRange, Setting};
+use nsquorum_topic::{Channel, Refusal, Seq};
 use tokio::sync::oneshot;
 
 use super::dry_runs::DryRunExclusions;
@@ -24,7 +23,6 @@ pub(super) struct Leader<'a> {
     pub(super) pipeline: &'a mut Pipeline,
     pub(super) dispatcher: &'a mut Dispatcher,
     pub(super) dry_runs: &'a mut DryRunExclusions,
-    pub(super) unlogged_requests: &'a mut Requests,
     pub(super) now: Monotonic,
 }
 
@@ -57,14 +55,6 @@ impl Leader<'_> {
         Ok(())
     }
 
-    /// The event by which an administrator finishes these messages for good.
-    pub(super) fn withdrawal(&self, channel: ChannelIncarnation, ranges: Vec<SeqRange>) -> Event {
-        match self.context.feature_level >= FeatureLevel::FAILURES {
-            true => Event::Withdraw { channel, ranges },
-            false => Event::Finish { channel, ranges },
-        }
-    }
-
     /// The channel of this name; for a view, the channel whose dead letters it shows.
     pub(super) fn source_of(&self, name: &ChannelName) -> Option<&Channel> {
         let state = &self.topic.state;
@@ -75,22 +65,12 @@ impl Leader<'_> {
     /// Of the topic, and of one channel or all.
     pub(super) fn settings(&self, only: Option<&ChannelName>) -> TopicSettings {
         let state = &self.topic.state;
-        // The `apply` of 0.5.0 fails at a setting that it does not know, so only a topic that uses `fair` lists it.
-        let uses_fair = state.settings().all().contains(&Setting::Fair(Some(true)))
-            || state.channels().any(|channel| channel.rules().is_fair);
-        let listed = |settings: &[Setting]| {
-            let mut listed = values(settings);
-            if !uses_fair {
-                listed.remove(Setting::Fair(None).name());
-            }
-            listed
-        };
-        let row = |name: &ChannelName, channel: &Channel| (name.to_string(), listed(&channel.rules().shown()));
+        let row = |name: &ChannelName, channel: &Channel| (name.to_string(), values(&channel.rules().shown()));
         let all = state.channels().filter(|channel| channel.takes_settings());
         let oldest = Some(state.kept_from()).filter(|oldest| *oldest < state.next_seq());
         TopicSettings {
             topic: self.context.settings.name.to_string(),
-            settings: listed(&state.settings().all()),
+            settings: values(&state.settings().all()),
             channels: match only {
                 Some(name) => self
                     .source_of(name)

@@ -207,7 +207,10 @@ impl Sweep {
                 channel: self.channel,
                 ranges,
             },
-            SweepKind::Discard => leader.withdrawal(place.incarnation(), ranges),
+            SweepKind::Discard => Event::Withdraw {
+                channel: place.incarnation(),
+                ranges,
+            },
             SweepKind::Drop => Event::Drop {
                 channel: place.incarnation(),
                 cause: DropCause::Emptied,

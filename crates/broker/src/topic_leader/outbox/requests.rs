@@ -8,7 +8,7 @@ use nsquorum_api::forward::{
     ForwardRequest, ForwardedMessage, MESSAGES_MAX, OVERHEAD_BYTES_MAX, RefusedMessage, Resend,
 };
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{ClusterId, FeatureLevel, Gap};
+use nsquorum_ids::{ClusterId, Gap};
 use nsquorum_topic::{
     Attempts, Channel, ChannelSetUp, CopyEvent, DropCause, Event, Failure, Key, MessageView, RequeueCause, RunId, Seq,
     SeqRange, SetUp, Setting,
@@ -355,7 +355,7 @@ impl Outbox {
         let note_of_newest = self.remember_newest(run, request.newest_after(&refused_numbers));
         if let Some(keeping) = keep {
             self.copy_log.keep(channel.incarnation(), run, &accepted, &keeping, now);
-            if !keeping.originals.is_empty() && shared.context.feature_level >= FeatureLevel::APPLICATIONS {
+            if !keeping.originals.is_empty() {
                 let event = CopyEvent::Duplicates {
                     lineage: keeping.acknowledgement.lineage,
                     originals: keeping.originals,

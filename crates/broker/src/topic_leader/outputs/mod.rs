@@ -16,7 +16,7 @@ use super::reads::ReaderJob;
 use crate::administration::operation::OperationResult;
 use crate::publishing::publisher::RemotePublishers;
 use crate::topic_shared::known_nodes::KnownNodes;
-use crate::wire::{Framed, FromLeader, Reply, earlier};
+use crate::wire::{Framed, FromLeader, Reply};
 
 /// What the shell has to do for a leader.
 #[derive(Debug)]
@@ -53,8 +53,8 @@ pub(crate) enum LeadershipEnd {
 #[derive(Debug)]
 pub(super) enum Asker {
     Client(oneshot::Sender<OperationResult>),
-    /// Another node, by the number of its question; with the question if it has the form of an earlier release.
-    Node(SessionId, u64, Option<earlier::Question>),
+    /// Another node, by the number of its question.
+    Node(SessionId, u64),
 }
 
 /// The answer to another node's question.
@@ -106,11 +106,8 @@ impl Outputs {
         match asker {
             // The client may be gone; ignore the error.
             Asker::Client(answer) => drop(answer.send(result)),
-            Asker::Node(proxy, number, earlier_form) => {
-                let reply = match earlier_form {
-                    None => Reply::Operation(result),
-                    Some(question) => Reply::Earlier(question.reply(result)),
-                };
+            Asker::Node(proxy, number) => {
+                let reply = Reply::Operation(result);
                 self.replies.push(PendingReply { proxy, number, reply });
             }
         }

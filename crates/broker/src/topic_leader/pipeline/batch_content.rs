@@ -1,7 +1,7 @@
 //! The content of one batch, and who waits for it.
 
 use nsquorum_api::Error;
-use nsquorum_ids::{FeatureLevel, Term};
+use nsquorum_ids::Term;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::batch::MESSAGE_ROW_BYTES;
 use nsquorum_topic::{
@@ -228,8 +228,7 @@ impl BatchContent {
         found
     }
 
-    /// `level` is that of the batch. It may have risen since a drop was decided.
-    pub(super) fn build(&self, first_seq: Seq, header_room: usize, level: FeatureLevel) -> BatchBuilder {
+    pub(super) fn build(&self, first_seq: Seq, header_room: usize) -> BatchBuilder {
         let mut builder = BatchBuilder::with_header_room(header_room);
         for request in &self.requests {
             match request {
@@ -237,12 +236,7 @@ impl BatchContent {
                     if let Some(mark) = mark {
                         builder.push_event(&Event::Request(mark.clone()));
                     }
-                    match event {
-                        Event::Drop { channel, cause, ranges } => {
-                            builder.push_event(&Event::dropping(*channel, *cause, ranges.clone(), level))
-                        }
-                        other => builder.push_event(other),
-                    }
+                    builder.push_event(event);
                 }
                 Request::Confirmation(_) => {}
                 Request::Publish {
@@ -270,17 +264,15 @@ impl BatchContent {
                     channel,
                     change: LeaseChange::LateFinish(ranges),
                 },
-                Some(cause) => Event::dropping(channel, cause, ranges, level),
+                Some(cause) => Event::Drop { channel, cause, ranges },
                 None => Event::Finish { channel, ranges },
             });
         }
         for event in &self.requeues {
             builder.push_event(event);
         }
-        if level >= FeatureLevel::APPLICATIONS {
-            for (range, name) in self.for_one_channel(first_seq) {
-                builder.push_event(&Event::ForChannel { range, name });
-            }
+        for (range, name) in self.for_one_channel(first_seq) {
+            builder.push_event(&Event::ForChannel { range, name });
         }
         builder
     }

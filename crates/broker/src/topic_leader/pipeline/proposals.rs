@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use nsquorum_api::Id;
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{FeatureLevel, Term};
+use nsquorum_ids::Term;
 use nsquorum_protocol::ChannelName;
 use nsquorum_topic::{
     BatchBuilder, ChannelIncarnation, DropCause, Event, LogTime, MessageIds, RequestMark, RunId, Seq, SeqRange,
@@ -127,7 +127,6 @@ pub(in crate::topic_leader) struct Pipeline {
     next_seq: Seq,
     next_ticket: u64,
     /// Of the next batch.
-    level: FeatureLevel,
     deferred_waiting: u64,
     /// Channels whose creation waits or is under way.
     creating: usize,
@@ -242,11 +241,6 @@ impl Pipeline {
 
     pub(in crate::topic_leader) const fn is_held(&self) -> bool {
         self.finishes.is_held()
-    }
-
-    /// The feature level of the next batch.
-    pub(in crate::topic_leader) const fn set_level(&mut self, level: FeatureLevel) {
-        self.level = level;
     }
 
     /// Whether this node proposes to many topics.
@@ -657,7 +651,7 @@ impl Pipeline {
         }
         self.ready_at(under_way_max).filter(|at| *at <= now)?;
         let content = self.take(bytes_max.min(self.throttled_bytes_max()));
-        let builder = content.build(self.next_seq, header_room, self.level);
+        let builder = content.build(self.next_seq, header_room);
         let ticket = self.next_ticket;
         self.next_ticket += 1;
         let first_seq = self.next_seq;

@@ -14,16 +14,15 @@ use crate::topic_leader::outputs::LeaderOutput;
 use crate::topic_leader::shared::Shared;
 
 /// A leadership begins. If the topic was created with a set-up that no leader has applied, that goes before all else,
-/// and holds everything back until it is applied. Returns whether it was proposed.
-pub(in crate::topic_leader) fn propose_first_set_up(first: &FirstSetUp, shared: &mut Shared<'_>) -> bool {
+/// and holds everything back until it is applied.
+pub(in crate::topic_leader) fn propose_first_set_up(first: &FirstSetUp, shared: &mut Shared<'_>) {
     if shared.topic.state.config.is_set_up() || shared.topic.state.is_deleted() {
-        return false;
+        return;
     }
-    let Some(set_up) = first.set_up() else { return false };
+    let Some(set_up) = first.set_up() else { return };
     shared
         .pipeline
         .marked_command(Event::SetUp(set_up), Some(first.mark()), None);
-    true
 }
 
 impl Publishing {

@@ -92,7 +92,6 @@ impl Deduplication {
         Some(KeyLookup {
             settings,
             publishes,
-            level: context.feature_level,
             last_batch: self.last_batch.clone(),
             cache: context.read_cache.clone(),
             has_second_keys: state.may_have_second_keys(),

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use nsquorum_api::forward::FirstVerdict;
 use nsquorum_consensus::TopicLog;
-use nsquorum_ids::FeatureLevel;
 use nsquorum_keys::Caution;
 use nsquorum_protocol::GivenKeys;
 use nsquorum_storage::{KeyRow, StorageError};
@@ -82,7 +81,6 @@ pub(in crate::topic_leader) struct PublishToLookUp {
 pub(crate) struct KeyLookup {
     pub(in crate::topic_leader) settings: Settings,
     pub(in crate::topic_leader) publishes: Vec<PublishToLookUp>,
-    pub(in crate::topic_leader) level: FeatureLevel,
     pub(in crate::topic_leader) has_second_keys: bool,
     /// No message from this number on was resent.
     pub(in crate::topic_leader) resent_end: Seq,
@@ -164,7 +162,7 @@ impl KeyLookup {
         source: Option<&ForwardedSource>,
     ) -> Result<KeysOfMessage, NoKey> {
         let is_resent = source.is_some_and(|source| source.is_resent);
-        let found = self.settings.keys_of(&message.body, given, self.level);
+        let found = self.settings.keys_of(&message.body, given);
         let MessageKeys {
             mut keys,
             doubt,

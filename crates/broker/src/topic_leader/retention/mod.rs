@@ -20,7 +20,6 @@ mod sweeping;
 use std::ops::ControlFlow;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::FeatureLevel;
 use nsquorum_storage::{Entry, SpaceState};
 use nsquorum_topic::{BatchView, Event, SeqRange, TopicState};
 
@@ -92,7 +91,7 @@ impl Retention {
     /// Begins a run if it is time for one, or goes on with it.
     fn compact(&mut self, shared: &mut Shared<'_>, now: Monotonic) {
         let topic = shared.topic;
-        if shared.context.feature_level < FeatureLevel::RETAIN || shared.context.space == SpaceState::RefuseAll {
+        if shared.context.space == SpaceState::RefuseAll {
             return self.compaction.put_off(now);
         }
         let mut limits = shared.context.settings.limits;
@@ -106,11 +105,8 @@ impl Retention {
         }
         match self.compaction.next_step(&topic.state, now) {
             None => {}
-            Some(NextStep::Store(mut event, stored)) => {
-                if let Event::Retain { messages, .. } = &mut event {
-                    if shared.context.feature_level < FeatureLevel::BILLING {
-                        messages.iter_mut().for_each(|message| message.defer_ms = 0);
-                    }
+            Some(NextStep::Store(event, stored)) => {
+                if let Event::Retain { messages, .. } = &event {
                     let bytes: usize = messages.iter().map(|message| message.body.len()).sum();
                     metrics::counter!("nsquorum_retained_messages_total").increment(messages.len() as u64);
                     metrics::counter!("nsquorum_retained_bytes_total").increment(bytes as u64);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nsquorum_consensus::SWEPT_BYTES_MAX;
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{FeatureLevel, LogIndex};
+use nsquorum_ids::LogIndex;
 use nsquorum_storage::SpaceState;
 use nsquorum_topic::{Event, LogTime};
 use tokio::sync::oneshot;
@@ -65,10 +65,7 @@ impl Sweeping {
         }
         self.next_look = Some(now + (every / LOOKS_PER_SWEEP).min(LOOK_EVERY_MAX));
         // A run may yet write messages that have ended since it read them.
-        if compaction.is_running()
-            || shared.context.feature_level < FeatureLevel::APPLICATIONS
-            || shared.context.space != SpaceState::Ok
-        {
+        if compaction.is_running() || shared.context.space != SpaceState::Ok {
             return;
         }
         let sweep = topic.state.sweep();

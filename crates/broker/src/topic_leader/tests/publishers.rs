@@ -145,10 +145,7 @@ impl Publishers {
                     | PublishError::BehindRefusal
                     | PublishError::RunBusy
                     | PublishError::InBatch(_)
-                    | PublishError::ForwardingNeedsUpgrade
-                    | PublishError::HeadersNeedUpgrade
-                    | PublishError::BatchHeadersTooLong
-                    | PublishError::UpgradeNotFinished),
+                    | PublishError::BatchHeadersTooLong),
                 )) => panic!("the topic has no settings: {why}"),
                 Ok(Err(PublishError::Quarantined)) => panic!("the leader has given up on an intact log"),
                 Ok(Err(

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use nsquorum_ids::FeatureLevel;
 use nsquorum_storage::SpaceState;
 use nsquorum_topic::Seq;
 
@@ -301,28 +300,18 @@ fn what_is_written_again_while_a_read_is_under_way_is_read_there() {
 }
 
 #[test]
-fn nothing_is_written_again_before_all_nodes_can_read_it_or_on_a_full_disk() {
-    for is_full in [true, false] {
-        let mut history = leading();
-        if !is_full {
-            // `set_feature_level` only raises it.
-            let leader = history.leader.leader().expect("it leads");
-            leader.context_mut().feature_level = FeatureLevel::new(2);
-        }
-        let id = subscribe(&mut history, "ledger");
-        publish(&mut history, 1, HOUR_MS);
-        for _ in 0..40 {
-            publish(&mut history, 5, 0);
-        }
-        if is_full {
-            history.space = SpaceState::RefuseAll;
-        }
-        finish_all_but(&mut history, id, 0);
-        rest(&mut history);
-        assert_eq!(history.group.retained, 0);
-        history.space = SpaceState::Ok;
-        history.leader.set_feature_level(FeatureLevel::RETAIN);
-        rest(&mut history);
-        assert_eq!(history.group.retained, 1);
+fn nothing_is_written_again_on_a_full_disk() {
+    let mut history = leading();
+    let id = subscribe(&mut history, "ledger");
+    publish(&mut history, 1, HOUR_MS);
+    for _ in 0..40 {
+        publish(&mut history, 5, 0);
     }
+    history.space = SpaceState::RefuseAll;
+    finish_all_but(&mut history, id, 0);
+    rest(&mut history);
+    assert_eq!(history.group.retained, 0);
+    history.space = SpaceState::Ok;
+    rest(&mut history);
+    assert_eq!(history.group.retained, 1);
 }

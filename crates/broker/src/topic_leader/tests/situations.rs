@@ -7,7 +7,7 @@ use nsquorum_api::TopicChange;
 use nsquorum_consensus::{Refusal, TopicEvent};
 use nsquorum_dice::Dice;
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{FeatureLevel, NodeIncarnation, Term};
+use nsquorum_ids::{NodeIncarnation, Term};
 use nsquorum_protocol::ChannelName;
 use nsquorum_storage::SpaceState;
 use nsquorum_topic::{LogTime, MedianTime, Seq};
@@ -785,25 +785,6 @@ fn what_is_for_one_channel_reaches_no_other_if_the_leader_dies_right_after_its_a
     assert_eq!(take(&mut history, ledger), [1, 2]);
     assert_eq!(take(&mut history, other), [2]);
     assert!(history.consumers.contains_key(&id));
-}
-
-#[test]
-fn what_is_for_other_channels_takes_no_room_in_one_that_nobody_serves() {
-    let (mut history, _) = leading(LeaderLimits::default(), WINDOW, 0);
-    history.leader.hold_feature_level(FeatureLevel::HEALTH);
-    subscribe(&mut history, "other", 0);
-    for _ in 0..20 {
-        publish(&mut history, 1);
-        publish_to(&mut history, "ledger", 3);
-        rest(&mut history);
-    }
-    let leader = history.leader.leader().expect("leading");
-    let ranges = leader
-        .dispatcher()
-        .channels()
-        .iter()
-        .map(|(_, served)| served.queue.passed_over_ranges());
-    assert!(ranges.max() == Some(1), "all but the last are in the log");
 }
 
 #[test]

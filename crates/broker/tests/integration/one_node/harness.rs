@@ -45,7 +45,6 @@ impl Node {
             erase_within: None,
             new_topics_per_client: 0,
             replicas_max: usize::MAX,
-            earlier_replicas_max: usize::MAX,
             set_aside_max: 2_000_000,
             retain_bytes_min,
             ephemeral_depth_max: 10_000,

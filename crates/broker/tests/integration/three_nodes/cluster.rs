@@ -86,7 +86,6 @@ impl TestCluster {
                 erase_within: None,
                 new_topics_per_client: 0,
                 replicas_max: usize::MAX,
-                earlier_replicas_max: usize::MAX,
                 set_aside_max: 1_000_000,
                 retain_bytes_min: 32 << 20,
                 ephemeral_depth_max: 10_000,

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nsquorum_ids::{FeatureLevel, NodeId};
+use nsquorum_ids::NodeId;
 
 use super::Nodes;
 
@@ -71,8 +71,7 @@ impl Nodes {
     /// Whether replicas may move only for their zones: every node that is to have replicas is usable and has a zone.
     pub(crate) fn may_swap_for_zones(&self, is_usable: impl Fn(NodeId) -> bool) -> bool {
         let mut nodes = self.members().filter(|node| !self.is_draining(*node));
-        self.feature_level() >= FeatureLevel::HEALTH
-            && nodes.all(|node| is_usable(node) && !self.zone_of(node.get()).is_empty())
+        nodes.all(|node| is_usable(node) && !self.zone_of(node.get()).is_empty())
     }
 
     /// A swap that lowers the most replicas in one zone, from the node with the highest `load` there to one of the

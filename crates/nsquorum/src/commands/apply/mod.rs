@@ -105,7 +105,7 @@ pub(crate) async fn run(args: ApplyArgs) -> anyhow::Result<Exit> {
     };
     let (topics, mut mistakes) = file::parse(&text);
     let nodes = changing.common.nodes()?;
-    let mut previewer = Previewer::new(changing, &nodes);
+    let previewer = Previewer::new(changing, &nodes);
     let mut actions = Vec::new();
     let mut differences = Vec::new();
     for wanted in topics {

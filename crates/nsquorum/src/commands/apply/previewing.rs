@@ -14,8 +14,6 @@ use crate::commands::reaching::{Nodes, Refusal};
 pub(super) struct Previewer<'a> {
     changing: &'a Changing,
     nodes: &'a Nodes,
-    /// Nodes of an earlier release take no topic together with its channels.
-    is_upgrading: bool,
 }
 
 /// An action that the nodes would carry out.
@@ -27,16 +25,12 @@ pub(super) struct Previewed {
 
 impl<'a> Previewer<'a> {
     pub(super) const fn new(changing: &'a Changing, nodes: &'a Nodes) -> Self {
-        Self {
-            changing,
-            nodes,
-            is_upgrading: false,
-        }
+        Self { changing, nodes }
     }
 
     /// The actions for one topic, each bound to its preview.
     pub(super) async fn preview(
-        &mut self,
+        &self,
         wanted: &WantedTopic,
         present: Option<&TopicSettings>,
         plan: &Plan,
@@ -64,14 +58,11 @@ impl<'a> Previewer<'a> {
                 return Ok(Vec::new());
             }
         }
-        if !self.is_upgrading || set_up.channels.is_empty() {
-            let action = in_one_step(topic, set_up);
-            match self.dry_run(&action).await? {
-                Err(refusal) if !set_up.channels.is_empty() && needs_parts(&refusal) => {
-                    self.is_upgrading = refusal.code == ErrorCode::UpgradeNotFinished;
-                }
-                answer => return Ok(Vec::from_iter(judge(action, answer, wanted.own.line, mistakes))),
-            }
+        let action = in_one_step(topic, set_up);
+        match self.dry_run(&action).await? {
+            // No node reads an action of any length.
+            Err(refusal) if !set_up.channels.is_empty() && refusal.code == ErrorCode::InvalidRequest => {}
+            answer => return Ok(Vec::from_iter(judge(action, answer, wanted.own.line, mistakes))),
         }
         if present.is_some_and(|present| present.channels.is_empty())
             && let [first, _, ..] = &set_up.channels[..]
@@ -81,16 +72,16 @@ impl<'a> Previewer<'a> {
             && let Some(held @ 1..) = created.count
         {
             let why = format!(
-                "only the first new channel would get the {} that the topic holds: finish the upgrade, or run \
-                 `nsquorum topic pause {topic}` before apply and `unpause` after it",
+                "only the first new channel would get the {} that the topic holds: run `nsquorum topic pause {topic}` \
+                 before apply and `unpause` after it",
                 counted(held, "message")
             );
             mistakes.insert((wanted.own.line, why));
             return Ok(Vec::new());
         }
         complain(&format!(
-            "the nodes cannot change {topic} and its channels in one step (they need an upgrade, or it is over 1 MiB); \
-             each part is a request of its own"
+            "the nodes cannot change {topic} and its channels in one step, because that is over 1 MiB; each part is a \
+             request of its own"
         ));
         let mut previewed = Vec::new();
         for action in in_parts(topic, set_up, &plan.unchanged, present.is_none()) {
@@ -127,11 +118,6 @@ fn is_protected(topic: &TopicSettings) -> bool {
         .settings
         .get("protect")
         .is_some_and(|value| value.as_deref() == Some("on"))
-}
-
-/// A node of an earlier release does not know the field `channels`, and no node reads an action of any length.
-const fn needs_parts(refusal: &Refusal) -> bool {
-    matches!(refusal.code, ErrorCode::UpgradeNotFinished | ErrorCode::InvalidRequest)
 }
 
 /// Binds the action to its preview, or notes a mistake in this line.

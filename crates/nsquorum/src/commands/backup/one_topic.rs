@@ -101,9 +101,8 @@ pub(super) fn restore(
 
 /// The nodes check this too, but only during the upload, which a dry run leaves out.
 async fn check_level(copy: &TopicCopy, nodes: &Nodes) -> anyhow::Result<()> {
-    if let Some(level) = copy.level_needed
-        && nodes.report().await?.feature_level < level.get()
-    {
+    let level = copy.feature_level;
+    if nodes.report().await?.feature_level < level.get() {
         bail!(
             "the backup needs feature level {level}: upgrade all nodes, and restart them without --hold-feature-level"
         );

@@ -11,7 +11,7 @@ use nsquorum_node::process::complaint::complain;
 use serde::de::DeserializeOwned;
 
 use super::link::Link;
-use super::trouble::{Refusal, Trouble, Unreached, lacks_route};
+use super::trouble::{Refusal, Trouble, Unreached};
 
 /// The most rows that a node puts on a page.
 pub(crate) const PAGE_ROWS: Option<u64> = Some(1000);
@@ -150,13 +150,9 @@ fn is_of_this_node(refusal: &Refusal, repeat: Repeat) -> bool {
         || refusal.code == ErrorCode::Other && refusal.status.is_server_error() && repeat == Repeat::Harmless
 }
 
-/// For what a command can do without. Nodes of a release without the route are no news; other failures are told.
-pub(crate) fn if_supported<T>(answer: anyhow::Result<T>) -> Option<T> {
-    let tell = |error: &anyhow::Error| {
-        if !lacks_route(error) {
-            complain(&format!("some figures are unknown: {error:#}"));
-        }
-    };
+/// For figures that a command can do without. A failure is told.
+pub(crate) fn or_unknown<T>(answer: anyhow::Result<T>) -> Option<T> {
+    let tell = |error: &anyhow::Error| complain(&format!("some figures are unknown: {error:#}"));
     answer.inspect_err(tell).ok()
 }
 

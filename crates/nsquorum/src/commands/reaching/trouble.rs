@@ -126,13 +126,6 @@ pub(crate) fn code_of(error: &anyhow::Error) -> Option<ErrorCode> {
     error.downcast_ref::<Refusal>().map(|refusal| refusal.code)
 }
 
-/// Whether the error is that of nodes whose release does not have the route.
-pub(crate) fn lacks_route(error: &anyhow::Error) -> bool {
-    error
-        .downcast_ref()
-        .is_some_and(|unreached: &Unreached| unreached.lacks_route)
-}
-
 /// Whether a node has refused the caller or serves nobody yet, in contrast to a failure on the way or inside the node.
 pub(crate) fn has_declined(error: &anyhow::Error) -> bool {
     error.downcast_ref().is_some_and(Refusal::declines)
@@ -148,8 +141,6 @@ pub(crate) struct Unreached {
     reasons: Vec<(String, Vec<String>)>,
     /// A node has answered, with a refusal.
     pub(crate) was_refused: bool,
-    /// A node has answered that it does not have the route.
-    lacks_route: bool,
     /// A node has refused the caller, or serves nobody yet.
     has_declined: bool,
 }
@@ -164,7 +155,6 @@ impl Unreached {
 
     pub(super) fn note(&mut self, address: &str, trouble: &Trouble) {
         self.was_refused |= matches!(trouble, Trouble::Tls(_) | Trouble::Refused(_));
-        self.lacks_route |= matches!(trouble, Trouble::Refused(refusal) if refusal.code == ErrorCode::NotFound);
         self.has_declined |= matches!(trouble, Trouble::Refused(refusal) if refusal.declines());
         self.add(address, trouble.to_string());
     }

@@ -12,7 +12,7 @@ fn upgraded(settings: &str) -> Topic {
 }
 
 #[test]
-fn a_kept_log_is_compressed_from_level_12_on_unless_that_is_switched_off() {
+fn a_kept_log_is_compressed_unless_that_is_switched_off() {
     for (settings, compresses) in [
         ("order=off", false),
         ("keep=1h", true),
@@ -26,11 +26,7 @@ fn a_kept_log_is_compressed_from_level_12_on_unless_that_is_switched_off() {
             .filter_map(|word| word.split_once('='))
             .map(|(name, value)| (name.to_owned(), Some(value.to_owned())));
         let parsed = nsquorum_topic::Settings::of_values(&values.collect());
-        assert_eq!(
-            [11, 12].map(|level| parsed.compresses(nsquorum_ids::FeatureLevel::new(level)) != Some(false)),
-            [false, compresses],
-            "{settings}"
-        );
+        assert_eq!(parsed.compresses() != Some(false), compresses, "{settings}");
     }
 }
 
@@ -160,11 +156,10 @@ fn a_key_is_released_when_no_channel_needs_its_message_and_no_replay_brings_that
 }
 
 #[test]
-fn a_rule_needs_the_level_at_which_every_replica_reads_it() {
-    let level = |rule| {
-        super::topic::configure(None, &format!("order_key={rule}"))
-            .feature_level()
-            .get()
+fn a_state_of_level_8_takes_only_the_first_rules() {
+    let is_taken = |rule| {
+        let event = super::topic::configure(None, &format!("order_key={rule}"));
+        Topic::new().apply(batch(&[event], 0)).contradictions == 0
     };
     assert_eq!(
         [
@@ -175,7 +170,7 @@ fn a_rule_needs_the_level_at_which_every_replica_reads_it() {
             "given,or:body",
             "einvoice:buyer"
         ]
-        .map(level),
-        [8, 8, 11, 11, 11, 11]
+        .map(is_taken),
+        [true, true, false, false, false, false]
     );
 }

@@ -132,6 +132,4 @@ fn an_earlier_level_has_no_leases() {
         change: LeaseChange::Grant(vec![lease(1, 5)]),
     };
     assert_eq!(topic.apply(batch(&[grant], 0)).contradictions, 1);
-    assert!(topic.state.suits_level(FeatureLevel::APPLICATIONS));
-    assert!(!leased().state.suits_level(FeatureLevel::APPLICATIONS));
 }

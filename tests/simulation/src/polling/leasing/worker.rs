@@ -104,7 +104,7 @@ impl Worker {
                 Ok(Ok(answer)) if is_careful || self.dice.percent(96) => {
                     self.answered(&request, answer, record, now, is_careful);
                 }
-                Ok(Err(error)) if !matches!(error.code, ErrorCode::Unavailable | ErrorCode::UpgradeNotFinished) => {
+                Ok(Err(error)) if !matches!(error.code, ErrorCode::Unavailable) => {
                     trace::fail(format_args!("leasing: worker {} is refused with {error}", self.number));
                 }
                 _ => self.give_up(&request),

@@ -225,7 +225,7 @@ impl Paying {
             let mut pause_ms = if client == PRODUCER { 400 } else { 100 };
             match answer.try_recv() {
                 Err(TryRecvError::Empty) => continue,
-                Err(TryRecvError::Disconnected) | Ok(Err(ErrorCode::Unavailable | ErrorCode::UpgradeNotFinished)) => {}
+                Err(TryRecvError::Disconnected) | Ok(Err(ErrorCode::Unavailable)) => {}
                 Ok(Err(code)) => trace::fail(format_args!("paying: client {client} is refused with {code}")),
                 Ok(Ok(answer)) => {
                     if client == ADMINISTRATOR && self.record.changes.len() > 1 {

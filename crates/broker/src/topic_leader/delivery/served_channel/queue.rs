@@ -341,18 +341,6 @@ impl ChannelQueue {
         self.unread.overflow(depth_max, count_max, state, channel, deferrals)
     }
 
-    /// Numbers that the channel has not read are about to be finished. Reading stops before them until that is in the
-    /// log.
-    pub(in crate::topic_leader) fn pass_over(&mut self, range: SeqRange, state: &TopicState) {
-        self.unread.pass_over(range, state.channel(self.channel));
-    }
-
-    /// How many ranges are to be passed over.
-    #[cfg(test)]
-    pub(in crate::topic_leader) fn passed_over_ranges(&self) -> usize {
-        self.unread.passed_over_ranges()
-    }
-
     /// From here on numbers below `next_seq` may be finished without having been delivered.
     pub(in crate::topic_leader) fn raise_horizon(&mut self, next_seq: Seq) {
         self.unread.raise_horizon(next_seq);

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use nsquorum_topic::{Channel, MessageView, Seq, SeqRange, SeqSet, TopicState};
+use nsquorum_topic::{Channel, MessageView, Seq, SeqSet, TopicState};
 
 use crate::limits::read_cache::{Cached, ReadCache};
 use crate::topic_leader::delivery::published_deferrals::PublishedDeferrals;
@@ -20,8 +20,6 @@ pub(super) struct Unread {
     deferred: SeqSet,
     /// How many messages of the topic had become due when `deferred` was last looked through.
     due_seen: Option<u64>,
-    /// Ascending ranges that will be finished as soon as that is in the log.
-    passed_over: VecDeque<SeqRange>,
     backlog: Cached<Backlog>,
     is_reading: bool,
 }
@@ -52,7 +50,6 @@ impl Unread {
             elsewhere: SeqSet::default(),
             deferred: SeqSet::default(),
             due_seen: None,
-            passed_over: VecDeque::new(),
             backlog: Cached::default(),
             is_reading: false,
         }
@@ -213,19 +210,14 @@ impl Unread {
             return Vec::new();
         }
         let unfinished = |from: Seq, end| channel.unfinished_below(end) - channel.unfinished_below(from.min(end));
-        let passed_over = self.passed_over.iter();
-        let passed_over: u64 = passed_over
-            .map(|range| unfinished(range.first().max(from), range.last().next().max(from)))
-            .sum();
         let mut others = self.deferred.clone();
         others.remove_below(from);
         others.append(&self.elsewhere);
-        let unread = unfinished(from, end).saturating_sub(channel.unfinished_among(&others) + passed_over);
+        let unread = unfinished(from, end).saturating_sub(channel.unfinished_among(&others));
         let mut dropped = Vec::new();
         while (dropped.len() as u64) < unread.saturating_sub(depth_max).min(count_max as u64) && self.next < end {
             let seq = self.next;
-            // Their finishing is on its way into the log already.
-            let is_over = self.skips(seq, channel, deferrals) | self.is_before_passed_over();
+            let is_over = self.skips(seq, channel, deferrals);
             self.next = seq.next();
             if !is_over {
                 dropped.push(seq);
@@ -234,42 +226,10 @@ impl Unread {
         dropped
     }
 
-    /// Numbers that the channel has not read are about to be finished. Reading stops before them until that is in the
-    /// log.
-    pub(super) fn pass_over(&mut self, range: SeqRange, channel: Option<&Channel>) {
-        // A channel without consumers does not read, and would only gather more and more ranges.
-        let unfinished_below = |end| channel.map_or(0, |channel| channel.unfinished_below(end));
-        let is_done = |range: &SeqRange| unfinished_below(range.last().next()) == unfinished_below(range.first());
-        while self.passed_over.front().is_some_and(is_done) {
-            self.passed_over.pop_front();
-        }
-        match self.passed_over.back_mut() {
-            Some(last) if last.last().next() == range.first() => {
-                *last = SeqRange::new(last.first(), range.last()).expect("the range grows upwards");
-            }
-            _ => self.passed_over.push_back(range),
-        }
-        self.raise_horizon(self.horizon.max(range.last().next()));
-    }
-
-    /// Whether reading has come to numbers that are being finished.
-    fn is_before_passed_over(&mut self) -> bool {
-        while self.passed_over.front().is_some_and(|range| range.last() < self.next) {
-            self.passed_over.pop_front();
-        }
-        self.passed_over.front().is_some_and(|range| range.first() <= self.next)
-    }
-
-    /// How many ranges are to be passed over.
-    #[cfg(test)]
-    pub(super) fn passed_over_ranges(&self) -> usize {
-        self.passed_over.len()
-    }
-
     // === reading ===
 
     pub(super) fn read(&mut self, state: &TopicState, window: &Window) -> Read {
-        if self.next >= state.readable_end() || self.is_before_passed_over() {
+        if self.next >= state.readable_end() {
             return Read::Nothing;
         }
         if let Some(message) = self.message(window) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nsquorum_consensus::Hold;
-use nsquorum_ids::{FEATURE_LEVEL, FeatureLevel, GroupId};
+use nsquorum_ids::GroupId;
 use nsquorum_topic::{PollId, Seq};
 use tokio::sync::oneshot;
 
@@ -125,16 +125,15 @@ fn only_a_longer_extension_needs_an_entry_and_no_leader_restarts_the_maximum() {
 }
 
 #[test]
-fn a_lease_from_before_the_upgrade_is_logged_by_its_next_extension() {
+fn a_lease_from_before_the_order_is_logged_by_its_next_extension() {
     let mut rig = Rig::unled(LeaderLimits::default(), 4 << 20);
     rig.lead_again();
-    rig.roles.leader().unwrap().context_mut().feature_level = FeatureLevel::APPLICATIONS;
     rig.set(&format!("http_receive=on&{ORDER}"));
-    rig.operate("/channel/configure?channel=billing&order=on").unwrap();
+    rig.operate("/channel/configure?channel=billing&order=off").unwrap();
     rig.publish("a/x");
     let token = rig.receive_as(0);
-    assert!(rig.group.state.suits_level(FeatureLevel::APPLICATIONS));
-    rig.roles.set_feature_level(FEATURE_LEVEL);
+    rig.operate("/channel/configure?channel=billing&order=on").unwrap();
+    assert!(rig.leased().is_empty());
     assert!(rig.is_done(token, Extend(LEASE)));
     assert_eq!(rig.leased(), [1]);
 }

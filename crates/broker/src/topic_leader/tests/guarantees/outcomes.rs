@@ -2,7 +2,6 @@
 
 use nsquorum_api::v1::{MessageHistory, MessageOutcome};
 use nsquorum_api::{ChangeOptions, Error, ErrorCode, Id, TopicChange};
-use nsquorum_ids::{FEATURE_LEVEL, FeatureLevel};
 use nsquorum_topic::DropCause;
 
 use super::given_up::{give_up, redrive};
@@ -66,19 +65,6 @@ fn a_drop_is_no_fin_also_if_the_next_leader_writes_it() {
         [1, 2, 3].map(|id| words(&mut rig, id)),
         ["consumed", "sampled out", "emptied"]
     );
-}
-
-#[test]
-fn a_fin_of_a_lower_level_proves_nothing() {
-    let mut rig = Rig::new("keep=1h");
-    rig.publish("a");
-    let worker = rig.subscribe("billing", 1);
-    rig.roles.leader().unwrap().context_mut().feature_level = FeatureLevel::MOVING_IN;
-    rig.end(worker, 1, LeaseOutcome::Dropped(DropCause::SampledOut));
-    rig.roles.set_feature_level(FEATURE_LEVEL);
-    let history = history(&mut rig, 1);
-    assert_eq!(history.outcome, Some(MessageOutcome::Unknown));
-    assert!(!history.is_complete);
 }
 
 #[test]

@@ -16,6 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::promises::Promises;
 use crate::administration::operation::{Answer, Operation, OperationResult};
+use crate::administration::operation_text;
 use crate::consuming::client_description::ClientDescription;
 use crate::consuming::leases::{Delivery, DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::consuming::subscription::{SubscribeError, SubscriptionEvent, SubscriptionId, SubscriptionOptions};
@@ -30,7 +31,7 @@ use crate::topic_leader::{LeaderOutput, ReaderJob};
 use crate::topic_shared::topic_context::{LeaderLimits, Replicas};
 use crate::topic_shared::topic_input::{BodyRoom, ClientRequest, Publish, Subscribe};
 use crate::topic_task::{RoleOutput, TopicRoles};
-use crate::wire::{FromLeader, earlier};
+use crate::wire::FromLeader;
 
 /// Four publishes fill the spare room.
 const TURN_BYTES: usize = 256 << 10;
@@ -495,7 +496,7 @@ impl Rig {
 
     /// `path` is that of the HTTP API, with a query that lacks the topic.
     pub(super) fn start(&mut self, path: &str) -> oneshot::Receiver<OperationResult> {
-        self.start_operation(earlier::parse(&format!("{path}&topic={}", topic())).expect("a valid request"))
+        self.start_operation(operation_text::parse(&format!("{path}&topic={}", topic())).expect("a valid request"))
     }
 
     pub(super) fn start_operation(&mut self, operation: Operation) -> oneshot::Receiver<OperationResult> {
