@@ -1,17 +1,16 @@
 """Records and compares channels with `fair=on`, where one buyer's message waits behind the backlog of three others."""
 
-import json
 import signal
-from contextlib import closing
 from functools import partial
 from pathlib import Path
 
 from harness.checks import check
 
-from client import Connection
+from client import receive
 from data_cases import Case, Nodes
 from data_compare import wait_for_figures
 from data_forwarding import unfinished
+from data_leases import settle
 from data_moving import act, cause_checkpoint, document, publish
 from data_settings import CENTURY, consume, post, shown, shown_of
 from programs import SMALL_BUDGET, Programs, expect_equal
@@ -47,12 +46,13 @@ def record(programs: Programs, case: Case, folder: Path) -> Shown:
 def compare_turns(nodes: Nodes, topic: str) -> None:
     waiting = [(message["order_key"], int(message["id"], 16)) for message in unfinished(nodes, topic, "c")]
     delivered = []
-    with closing(Connection(nodes.tcp[0])) as consumer:
-        consumer.subscribe(topic, "c", 1)
-        for _ in waiting:
-            message = consumer.message()
-            consumer.finish(message)
-            delivered.append((json.loads(message.body)["buyer"], message.id))
+    # Over HTTP each finish is stored before the next delivery, so no large buyer is blocked when a turn is given.
+    selection = f"topic={topic}&channel=c"
+    post(nodes, f"/channel/configure?{selection}&http_receive=on")
+    for _ in waiting:
+        (message,) = receive(nodes.http[0], selection, 1)
+        settle(nodes, selection, message["receipt"], "finish")
+        delivered.append((message["order_key"], int(message["id"], 16)))
     # The sort is stable, so each buyer's messages stay in the order of their deliveries.
     by_buyer = sorted(delivered, key=lambda delivery: delivery[0])
     expect_equal(f"{topic}/c: the deliveries of each buyer", by_buyer, sorted(waiting))
