@@ -12,4 +12,4 @@ pub use cluster::{ClusterId, ClusterIdentity};
 pub use marks::{Gap, Mark, Original, Witness};
 pub use node::{NodeId, NodeIncarnation};
 pub use raft::{FeatureLevel, GroupId, LogIndex, Term};
-pub use versions::{FEATURE_LEVEL, HELD_LEVEL_MIN, PROTOCOL_VERSIONS};
+pub use versions::PROTOCOL_VERSIONS;

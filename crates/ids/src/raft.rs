@@ -24,11 +24,6 @@ impl GroupId {
     pub const METADATA: Self = Self(0);
 }
 
-impl FeatureLevel {
-    /// The level that every release knows.
-    pub const FIRST: Self = Self(1);
-}
-
 impl LogIndex {
     /// The position after this one. Saturates: no log gets there, but bytes that were made up may say so.
     pub const fn next(self) -> Self {

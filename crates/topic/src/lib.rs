@@ -23,6 +23,7 @@ mod format;
 mod forwarding;
 mod history;
 mod keys;
+mod levels;
 mod log;
 mod numbers;
 mod requests;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use nsquorum_consensus::{OfflineMetadata, TopicRecord};
-use nsquorum_ids::{FEATURE_LEVEL, FeatureLevel, GroupId};
+use nsquorum_ids::{FeatureLevel, GroupId};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::inspect::{Database, GroupFindings, Place, StoppedNode, StoredGroup};
 use nsquorum_storage::{EncryptionKeys, StorageError};
@@ -134,10 +134,10 @@ fn check_groups(database: &Database, options: &VerifyOptions, report: &mut Repor
 
 /// The topics of a later release would look damaged, and somebody might give them up.
 fn check_level(level: FeatureLevel) -> Result<(), StorageError> {
-    if level <= FEATURE_LEVEL {
+    if level <= FeatureLevel::CURRENT {
         return Ok(());
     }
-    let (level, known) = (level.get(), FEATURE_LEVEL.get());
+    let (level, known) = (level.get(), FeatureLevel::CURRENT.get());
     let what = format!("the feature level is {level}, and this release knows {known}");
     Err(StorageError::Unsupported {
         group: None,

@@ -91,7 +91,7 @@ fn with_settings() -> [Bytes; 2] {
     }
     [(first, 4), (second, 5)].map(|(builder, first_seq)| {
         builder
-            .finish(TERM, Seq::new(first_seq), LogTime::new(4_000), FeatureLevel::SETTINGS)
+            .finish(TERM, Seq::new(first_seq), LogTime::new(4_000), FeatureLevel::new(8))
             .freeze()
     })
 }
@@ -129,7 +129,7 @@ fn with_failures() -> Bytes {
         builder.push_event(&event);
     }
     builder
-        .finish(TERM, Seq::new(5), LogTime::new(5_000), FeatureLevel::KEYS)
+        .finish(TERM, Seq::new(5), LogTime::new(5_000), FeatureLevel::new(11))
         .freeze()
 }
 

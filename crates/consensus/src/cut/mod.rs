@@ -55,7 +55,7 @@ impl Cuts {
     }
 
     /// Freezes each source for the backup with that number, and returns the cut's number. The cluster must have
-    /// [`FeatureLevel::BACKUPS`](nsquorum_ids::FeatureLevel::BACKUPS).
+    /// [`FeatureLevel::new(12)`](nsquorum_ids::FeatureLevel::new(12)).
     ///
     /// # Errors
     /// Why what the sources have frozen is no cut. Another attempt may succeed.

@@ -213,7 +213,7 @@ mod tests {
         member.start();
         let newcomer = mesh.join(identity(NodeId::new(9), None));
         let links = Arc::clone(&newcomer) as Arc<dyn Links>;
-        let request = Newcomer::new("b:4170".into(), FeatureLevel::FIRST);
+        let request = Newcomer::new("b:4170".into(), FeatureLevel::new(1));
         let joined = join_cluster(links, || newcomer.start(), request).await;
         assert_eq!((joined.cluster, joined.others.len()), (cluster, 1));
         assert_eq!(doorkeeper.0.load(Ordering::SeqCst), 3);

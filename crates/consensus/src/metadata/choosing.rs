@@ -487,7 +487,11 @@ mod tests {
 
     /// Adds a node of the present release.
     fn admit_in_zone(state: &mut MetadataState, node: u64, zone: char) {
-        let admit = MetadataCommand::admit(node, format!("node{node}:4170"), nsquorum_ids::FEATURE_LEVEL.get());
+        let admit = MetadataCommand::admit(
+            node,
+            format!("node{node}:4170"),
+            nsquorum_ids::FeatureLevel::CURRENT.get(),
+        );
         state.apply(&admit).unwrap();
         let description = crate::NodeDescription {
             topology_zone: zone.to_string(),

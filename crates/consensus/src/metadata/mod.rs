@@ -12,6 +12,7 @@ mod first_set_up;
 mod groups;
 mod hosts;
 mod ids;
+mod levels;
 mod machine;
 mod moving;
 mod nodes;

@@ -6,11 +6,12 @@
 
 use std::collections::BTreeSet;
 
-use nsquorum_ids::{FeatureLevel, NodeId};
+use nsquorum_ids::NodeId;
 
 use super::replicas::Placement;
 use super::state::MetadataState;
 use super::topic_record::TopicRecord;
+use crate::metadata::levels::LEVEL_6;
 
 impl MetadataState {
     /// Where the topic is before it is placed on these nodes; `None` if that is refused.
@@ -27,7 +28,7 @@ impl MetadataState {
         if nodes.is_empty() || !are_known || before.left.iter().any(is_busy) {
             return None;
         }
-        if self.feature_level() >= FeatureLevel::DAMAGE_NOTES
+        if self.feature_level() >= LEVEL_6
             && self.gives_up_intact_replica(group, &self.replicas.nodes_of(group, &before.wanted), nodes)
         {
             return None;

@@ -146,7 +146,6 @@ impl Pins {
 
 #[cfg(test)]
 mod tests {
-    use nsquorum_ids::FeatureLevel;
 
     use super::*;
     use crate::metadata::{MetadataCommand, MetadataState, Remains};
@@ -221,10 +220,7 @@ mod tests {
             ..asking(9)
         };
         assert_eq!(start(&mut state, 1, without_flag), Some(5));
-        apply(
-            &mut state,
-            &MetadataCommand::admit(3, "c:4170", FeatureLevel::GUARDS.get()),
-        );
+        apply(&mut state, &MetadataCommand::admit(3, "c:4170", 16));
         assert_eq!(start(&mut state, 1, asking(9)), Some(5), "the newcomer has not said");
         apply(&mut state, &MetadataCommand::RemoveNode { node: 3 });
         assert_eq!(apply(&mut state, &MetadataCommand::ForgetNode { node: 3 }), Some(6));

@@ -48,7 +48,7 @@ pub struct MetadataState {
     receipt_key: Option<ReceiptKey>,
     /// The names of restored topics that have not had all their replicas yet, by group.
     restoring: BTreeMap<u64, String>,
-    /// Noted from [`FeatureLevel::HEALTH`] on.
+    /// Noted from feature level 14 on.
     term_starts: TermStarts,
     /// The cluster's first id, if it was restored or recovered.
     lineage: Option<ClusterId>,

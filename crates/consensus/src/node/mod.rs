@@ -295,7 +295,7 @@ impl ClusterNode {
     }
 
     /// Lets every node know up to which feature level this one can apply entries
-    /// ([`nsquorum_ids::FEATURE_LEVEL`]). When all have said so, leaders write at that level. To be called when
+    /// ([`FeatureLevel::CURRENT`]). When all have said so, leaders write at that level. To be called when
     /// [`ClusterNode::ready`] or [`ClusterNode::announce`] has returned; nothing is proposed if the metadata says so
     /// already. Waits for a majority as long as it takes.
     ///

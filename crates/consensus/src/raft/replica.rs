@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use nsquorum_ids::{FEATURE_LEVEL, GroupId, NodeId, Term};
+use nsquorum_ids::{FeatureLevel, GroupId, NodeId, Term};
 use nsquorum_links::{Class, Lane, Links, PeerIdentity, Received, SendError, Service};
 use nsquorum_storage::Checkpoint;
 use nsquorum_topic::TopicState;
@@ -261,7 +261,7 @@ impl Replica {
     pub(crate) fn digest(&self, request: DigestRequest) -> BoxFuture<'static, Option<DigestAnswer>> {
         let raft = self.raft.clone();
         Box::pin(async move {
-            if request.level != FEATURE_LEVEL {
+            if request.level != FeatureLevel::CURRENT {
                 return Some(DigestAnswer::Unknown);
             }
             let pending =

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use nsquorum_ids::{FEATURE_LEVEL, GroupId, LogIndex, NodeId};
+use nsquorum_ids::{FeatureLevel, GroupId, LogIndex, NodeId};
 use nsquorum_links::Class;
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::Digest;
@@ -164,7 +164,7 @@ impl Comparing {
     async fn ask(&self, node: NodeId, group: GroupId, at: LogIndex) -> DigestAnswer {
         let request = DigestRequest {
             at,
-            level: FEATURE_LEVEL,
+            level: FeatureLevel::CURRENT,
         };
         let asking = async {
             if node == self.me {

@@ -690,7 +690,7 @@ mod tests {
                 node: NODES[0],
                 incarnation: NodeIncarnation::default(),
             },
-            feature_level: FeatureLevel::FIRST,
+            feature_level: FeatureLevel::new(1),
             nodes: (0..3).map(|place| node(place, Liveness::Up, place == 0)).collect(),
             metadata: status_of(&[(NODES[1], led(report(6, true, [Some(20); 3])))]),
             topics,

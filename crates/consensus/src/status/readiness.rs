@@ -156,7 +156,7 @@ mod tests {
                 node: NodeId::new(4),
                 incarnation: NodeIncarnation::default(),
             },
-            feature_level: FeatureLevel::FIRST,
+            feature_level: FeatureLevel::new(1),
             nodes: Vec::new(),
             metadata: group(GroupId::METADATA, of_metadata, 0),
             topics: vec![(name.clone(), group(record.group, of_topic, behind))],

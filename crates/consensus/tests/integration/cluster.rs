@@ -11,7 +11,7 @@ use nsquorum_consensus::{
     Cluster as _, ClusterNode, ClusterPeers, ConsensusOptions, CopyRate, FormerNode, LeaderLocation, Newcomer,
     NodeIdentity, PeerPlace, TopicRecord, join_cluster,
 };
-use nsquorum_ids::{ClusterId, FEATURE_LEVEL, GroupId, LogIndex, NodeId, NodeIncarnation};
+use nsquorum_ids::{ClusterId, FeatureLevel, GroupId, LogIndex, NodeId, NodeIncarnation};
 use nsquorum_links::{MemoryLinks, MemoryMesh, MeshOptions, PeerIdentity};
 use nsquorum_protocol::TopicName;
 use nsquorum_storage::{CheckpointSlot, GroupLog as _, LogId, NodeStore as _, SpaceState};
@@ -127,7 +127,9 @@ impl<D: Disk> TestCluster<D> {
     pub(crate) async fn start_with(count: u64, checkpoint_bytes: u64) -> Self {
         let cluster = Self::start_unannounced(count, checkpoint_bytes).await;
         for id in cluster.ids() {
-            within(cluster.cluster(id).announce_level(FEATURE_LEVEL)).await.unwrap();
+            within(cluster.cluster(id).announce_level(FeatureLevel::CURRENT))
+                .await
+                .unwrap();
         }
         for id in cluster.ids() {
             within(cluster.cluster(id).wait_for_serving_level()).await.unwrap();
@@ -200,7 +202,7 @@ impl<D: Disk> TestCluster<D> {
         let former = instead_of.map(|node| FormerNode { cluster: CLUSTER, node });
         let newcomer = Newcomer {
             former,
-            ..Newcomer::new(address(instead_of.unwrap_or(id)), FEATURE_LEVEL)
+            ..Newcomer::new(address(instead_of.unwrap_or(id)), FeatureLevel::CURRENT)
         };
         let joined = join_cluster(shared, || links.start(), newcomer).await;
         assert_eq!(joined.cluster, CLUSTER);

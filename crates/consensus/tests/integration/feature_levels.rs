@@ -99,7 +99,7 @@ fn a_node_that_waits_can_stop() {
 fn leaders_write_at_a_new_feature_level_when_the_last_node_knows_it() {
     in_virtual_time(async {
         let old = FeatureLevel::PREVIOUS;
-        let new = FeatureLevel::new(old.get() + 1);
+        let new = FeatureLevel::CURRENT;
         let mut cluster = announced(&[1, 2, 3], old).await;
         for id in cluster.ids() {
             within(cluster.cluster(id).ready()).await.unwrap();
@@ -129,7 +129,7 @@ fn leaders_write_at_a_new_feature_level_when_the_last_node_knows_it() {
 fn an_old_release_that_is_announced_too_late_is_refused() {
     in_virtual_time(async {
         let old = FeatureLevel::PREVIOUS;
-        let new = FeatureLevel::new(old.get() + 1);
+        let new = FeatureLevel::CURRENT;
         let cluster = announced(&[1, 2], new).await;
         cluster.mesh.isolate(node(2));
         let late = cluster.cluster(node(2));

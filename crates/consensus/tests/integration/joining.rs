@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nsquorum_consensus::{Cluster as _, Membership, NodeChange, NodeDescription, PlacementChange, Voters};
 use nsquorum_environment::{Random as _, SeededRandom};
-use nsquorum_ids::{FEATURE_LEVEL, GroupId, NodeId};
+use nsquorum_ids::{FeatureLevel, GroupId, NodeId};
 use nsquorum_virtual_time::in_virtual_time;
 
 use crate::cluster::{TestCluster, name, node, until, within};
@@ -22,7 +22,7 @@ impl<D: Disk> TestCluster<D> {
     pub(crate) async fn announce_addresses(&self) {
         for id in self.ids() {
             let address = format!("node{id}:4170");
-            within(self.cluster(id).announce_address(address, FEATURE_LEVEL, 3))
+            within(self.cluster(id).announce_address(address, FeatureLevel::CURRENT, 3))
                 .await
                 .unwrap();
         }

@@ -146,7 +146,12 @@ impl TopicLeader {
             batch.push_message(&NewMessage::new(body.clone(), LogTime::new(1)));
         }
         let first_seq = led.state.next_seq();
-        let buffer = batch.finish(led.term, first_seq, led.state.time(), TopicState::FEATURE_LEVEL);
+        let buffer = batch.finish(
+            led.term,
+            first_seq,
+            led.state.time(),
+            nsquorum_ids::FeatureLevel::CURRENT,
+        );
         log.propose(led.term, buffer, self.tickets.is_multiple_of(2), self.tickets)
             .await;
         self.under_way = Some(UnderWay {

@@ -3,7 +3,7 @@
 use nsquorum_api::Severity::Warning;
 use nsquorum_api::{Problem, ProblemCode};
 use nsquorum_broker::{ClusterStatus, NodeStatus, StopStage};
-use nsquorum_ids::FEATURE_LEVEL;
+use nsquorum_ids::FeatureLevel;
 
 use super::cluster::Naming;
 use super::{listed, problem};
@@ -19,7 +19,7 @@ pub(crate) fn held_level(status: &ClusterStatus, table: &Table, now: Now, name: 
     };
     let late = holders_of(&|held| held < level);
     // Below the highest level, a late hold still keeps the level where it is.
-    if !late.is_empty() && status.feature_level >= FEATURE_LEVEL {
+    if !late.is_empty() && status.feature_level >= FeatureLevel::CURRENT {
         let text = format!(
             "--hold-feature-level has no effect at {}: the data have level {level}",
             listed(&late)

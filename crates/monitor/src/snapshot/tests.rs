@@ -40,7 +40,7 @@ fn status(liveness: [Liveness; 3], metadata: GroupStatus, topics: Vec<(&str, Gro
         liveness,
         incarnation: Some(NodeIncarnation::of_start(3, 7)),
         description: None,
-        feature_level: Some(FeatureLevel::FIRST),
+        feature_level: Some(FeatureLevel::new(1)),
         clock_error: None,
         is_short_of_space: false,
         is_damaged: false,
@@ -55,7 +55,7 @@ fn status(liveness: [Liveness; 3], metadata: GroupStatus, topics: Vec<(&str, Gro
             node: NodeId::new(1),
             incarnation: NodeIncarnation::of_start(3, 7),
         },
-        feature_level: FeatureLevel::FIRST,
+        feature_level: FeatureLevel::new(1),
         nodes: (1..=3).zip(liveness).map(node).collect(),
         metadata,
         topics: topics

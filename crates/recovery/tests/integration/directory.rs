@@ -120,7 +120,7 @@ impl Node {
             log,
             state: TopicState::new(Seq::new(0)),
             term: Term::new(0),
-            level: FeatureLevel::FIRST,
+            level: FeatureLevel::new(1),
         };
         topic.append(EntryKind::Membership, &self.membership());
         topic.term = Term::new(1);

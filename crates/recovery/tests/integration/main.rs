@@ -8,7 +8,7 @@ mod settings;
 use std::path::Path;
 
 use nsquorum_consensus::{Machine as _, OfflineMetadata};
-use nsquorum_ids::{FEATURE_LEVEL, GroupId, NodeId, NodeIncarnation};
+use nsquorum_ids::{FeatureLevel, GroupId, NodeId, NodeIncarnation};
 use nsquorum_protocol::TopicName;
 use nsquorum_recovery::{Occasion, RecoveryError, Remains, Survey, begin_anew as start_anew};
 use nsquorum_storage::{
@@ -403,7 +403,7 @@ fn data_of_a_later_release_are_refused_and_not_called_damaged() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::new(dir.path(), 1);
     node.topic(ORDERS).publish("one");
-    node.raise_level(FEATURE_LEVEL.get() + 1);
+    node.raise_level(FeatureLevel::CURRENT.get() + 1);
     node.stop();
     let refused = recover(&[dir.path()], &[]);
     assert!(

@@ -19,7 +19,7 @@ const KEYS: [&str; 4] = ["first", "second", "replaced", "later"];
 /// Leaves a stopped node whose topic has settings, and then what `fill` adds. Returns the topic's state.
 fn stopped(path: &Path, seed: u64, fill: impl FnOnce(&mut Topic)) -> TopicState {
     let node = Node::new(path, seed);
-    node.raise_level(FeatureLevel::SETTINGS.get());
+    node.raise_level(8);
     let mut topic = node.topic(ORDERS);
     let settings = [("dedup_key", "given"), ("max_attempts", "2"), ("protect", "on")];
     let configure = Event::Configure {
@@ -141,7 +141,7 @@ fn a_key_that_is_used_again_after_its_release_or_expiry_leaves_the_index_exact()
     for end in [release, expiry] {
         let folder = tempfile::tempdir().unwrap();
         stopped(folder.path(), 1, |topic| {
-            topic.level = FeatureLevel::KEYS;
+            topic.level = FeatureLevel::new(11);
             ["first", "second"].into_iter().for_each(|key| publish(topic, key));
             fail_last_attempt(topic, 1);
             topic.batch(|batch| batch.push_event(&end));

@@ -1,5 +1,6 @@
 //! Why a channel is done with messages, where a plain FIN would say the wrong thing.
 
+use crate::levels::{LEVEL_14, LEVEL_15};
 use nsquorum_ids::FeatureLevel;
 
 /// The cause of an [`Event::Drop`](crate::Event::Drop).
@@ -35,8 +36,8 @@ impl DropCause {
     /// Below this level the log has a FIN instead.
     pub(crate) const fn feature_level(self) -> FeatureLevel {
         match self {
-            Self::Handled => FeatureLevel::APPLICATIONS,
-            _ => FeatureLevel::HEALTH,
+            Self::Handled => LEVEL_15,
+            _ => LEVEL_14,
         }
     }
 

@@ -19,6 +19,7 @@ use super::extension::Fields;
 use super::lease_change::LeaseChange;
 use super::ranges::{RANGE_BYTES, read_range, read_ranges, write_ranges};
 use super::retained_message::RetainedMessage;
+use crate::levels::{LEVEL_1, LEVEL_3, LEVEL_8, LEVEL_9, LEVEL_10, LEVEL_11, LEVEL_13, LEVEL_14, LEVEL_15, LEVEL_16};
 
 /// A change of the topic's state that is not a message.
 ///
@@ -376,23 +377,20 @@ impl Event {
     /// The level from which on batches may hold it. Apply ignores it in a state that has not reached that level.
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
-            Self::Configure { changes, .. } => changes
-                .iter()
-                .map(Setting::feature_level)
-                .fold(FeatureLevel::SETTINGS, Ord::max),
-            Self::ReleaseKey { force: true, .. } => FeatureLevel::MOVING_IN,
-            Self::ReleaseKey { .. } => FeatureLevel::KEYS,
+            Self::Configure { changes, .. } => changes.iter().map(Setting::feature_level).fold(LEVEL_8, Ord::max),
+            Self::ReleaseKey { force: true, .. } => LEVEL_13,
+            Self::ReleaseKey { .. } => LEVEL_11,
             Self::SetUp(set_up) => {
                 let of_channels = set_up.channels.iter().flat_map(|channel| &channel.changes);
                 let all = set_up.changes.iter().chain(of_channels);
-                all.map(Setting::feature_level).fold(FeatureLevel::MOVING_IN, Ord::max)
+                all.map(Setting::feature_level).fold(LEVEL_13, Ord::max)
             }
             Self::ForgetSessions
             | Self::OpenChannel { .. }
             | Self::KeyFault { .. }
             | Self::BeginRun { .. }
             | Self::RenameRun { .. }
-            | Self::Forwarded { .. } => FeatureLevel::MOVING_IN,
+            | Self::Forwarded { .. } => LEVEL_13,
             Self::Withdraw { .. }
             | Self::RetryNow { .. }
             | Self::NoteFailure { .. }
@@ -402,7 +400,7 @@ impl Event {
             | Self::Requeue {
                 cause: RequeueCause::Buried,
                 ..
-            } => FeatureLevel::FAILURES,
+            } => LEVEL_10,
             Self::CreateChannel { .. }
             | Self::DeleteChannel { .. }
             | Self::EmptyChannel { .. }
@@ -415,23 +413,21 @@ impl Event {
             | Self::Finish { .. }
             | Self::Requeue { .. }
             | Self::EndSession { .. }
-            | Self::SetClocks { .. } => FeatureLevel::FIRST,
+            | Self::SetClocks { .. } => LEVEL_1,
             Self::Copies(CopyEvent::Strand { .. } | CopyEvent::Duplicates { .. })
             | Self::Sweep { .. }
-            | Self::ForChannel { .. } => FeatureLevel::APPLICATIONS,
-            Self::Leases { .. } => FeatureLevel::LEASES,
+            | Self::ForChannel { .. } => LEVEL_15,
+            Self::Leases { .. } => LEVEL_16,
             Self::Drop { cause, .. } => cause.feature_level(),
             Self::Copies(_)
             | Self::Revive { .. }
             | Self::DiscardGivenUp { .. }
             | Self::Resent { .. }
-            | Self::ForgetGivenUp { .. } => FeatureLevel::HEALTH,
-            Self::Retain { messages, .. } if messages.iter().any(|message| message.defer_ms > 0) => {
-                FeatureLevel::BILLING
-            }
-            Self::Retain { .. } => FeatureLevel::RETAIN,
-            Self::Request(_) => FeatureLevel::REQUESTS,
-            Self::Redrive { .. } | Self::Seek { .. } | Self::Release { .. } => FeatureLevel::SETTINGS,
+            | Self::ForgetGivenUp { .. } => LEVEL_14,
+            Self::Retain { messages, .. } if messages.iter().any(|message| message.defer_ms > 0) => LEVEL_16,
+            Self::Retain { .. } => LEVEL_3,
+            Self::Request(_) => LEVEL_9,
+            Self::Redrive { .. } | Self::Seek { .. } | Self::Release { .. } => LEVEL_8,
         }
     }
 

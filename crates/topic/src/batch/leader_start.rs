@@ -24,7 +24,7 @@ pub struct LeaderStart {
     /// What the wall clocks show when it starts. The log clock goes on by how far they have moved.
     pub median: MedianTime,
     /// Subtracted from the time by which the log clock goes on, because leaders do not know the median exactly. It is 0
-    /// below [`CLOCK_MARGIN`](nsquorum_ids::FeatureLevel::CLOCK_MARGIN).
+    /// below feature level 7.
     pub margin_ms: u16,
 }
 

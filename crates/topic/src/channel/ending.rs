@@ -3,6 +3,7 @@
 use nsquorum_ids::FeatureLevel;
 
 use crate::DropCause;
+use crate::levels::LEVEL_14;
 
 /// Why a channel is done with a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,7 +32,7 @@ impl Ending {
 
     /// Of a FIN in a batch of this level. At low levels a drop is written as a FIN too.
     pub(crate) fn of_fin(level: FeatureLevel) -> Self {
-        if level < FeatureLevel::HEALTH {
+        if level < LEVEL_14 {
             Self::Unknown
         } else {
             Self::Consumed

@@ -2,12 +2,13 @@
 
 use std::collections::VecDeque;
 
-use nsquorum_ids::{FeatureLevel, LogIndex};
+use nsquorum_ids::LogIndex;
 use nsquorum_protocol::ChannelName;
 
 use super::progress::{Phase, Progress};
 use super::{History, Step, StepKind};
 use crate::channel::milestones::{EventPosition, Happening, Milestone};
+use crate::levels::LEVEL_14;
 use crate::{
     Attempts, BatchHeader, CLIENTS_ATTEMPTS_MAX, Channel, ChannelIncarnation, CopyEvent, DropCause, Ending, Event,
     LeaseChange, LogTime, RequeueCause, Seq, TopicState,
@@ -261,7 +262,7 @@ impl ChannelTrace {
 
     fn ending_of_finish(&self, milestone: &Milestone, header: &BatchHeader) -> Ending {
         // At lower levels a drop is written as a FIN.
-        if header.feature_level < FeatureLevel::HEALTH {
+        if header.feature_level < LEVEL_14 {
             return Ending::Unknown;
         }
         if self.progress.phase == Phase::Dead || self.progress.is_under_limit {

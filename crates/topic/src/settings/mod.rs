@@ -21,6 +21,7 @@ pub use self::table::{SETTINGS, SettingSpec};
 use self::text::{ALONE_OR_SHARED, CONFLICT_WORDS, MISSING_KEY_WORDS, SWITCH, Words, bytes_text, text_or_off, word_of};
 use crate::Attempts;
 use crate::format::{FormatError, Reader};
+use crate::levels::{LEVEL_8, LEVEL_11, LEVEL_13};
 
 const DEDUP_WINDOW_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
 
@@ -139,20 +140,18 @@ impl Setting {
         ChannelSettings::default().set(self)
     }
 
-    /// The level that the cluster must have before it is set.
-    pub fn feature_level(&self) -> FeatureLevel {
+    /// The level from which on batches may hold it.
+    pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
-            Self::DedupKey(Some(rule)) | Self::OrderKey(Some(rule)) if !rule.is_of_first_rules() => FeatureLevel::KEYS,
-            Self::MissingKey(Some(MissingKey::Store)) | Self::DedupConflict(Some(DedupConflict::Store)) => {
-                FeatureLevel::MOVING_IN
-            }
+            Self::DedupKey(Some(rule)) | Self::OrderKey(Some(rule)) if !rule.is_of_first_rules() => LEVEL_11,
+            Self::MissingKey(Some(MissingKey::Store)) | Self::DedupConflict(Some(DedupConflict::Store)) => LEVEL_13,
             _ => self.spec().level,
         }
     }
 
-    /// Whether releases below feature level 10 know its name.
+    /// Whether a state below version 6 can hold it.
     fn is_of_first_settings(&self) -> bool {
-        self.spec().level == FeatureLevel::SETTINGS
+        self.spec().level == LEVEL_8
     }
 
     /// From version 6 on a state holds the settings that differ from `defaults`. Earlier ones hold all that they know.

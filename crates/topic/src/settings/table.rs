@@ -9,6 +9,7 @@ use super::text::{
     ALONE_OR_SHARED, CONFLICT_WORDS, MISSING_KEY_WORDS, SWITCH, parse_attempts, parse_bytes, parse_choice, read,
     read_choice, read_or_off, read_rule, read_span, read_word, without,
 };
+use crate::levels::{LEVEL_8, LEVEL_10, LEVEL_12, LEVEL_16};
 
 /// One row of [`SETTINGS`].
 #[derive(Debug)]
@@ -25,7 +26,7 @@ pub struct SettingSpec {
     pub meaning: &'static str,
     /// The section of the manual that says more, relative to `docs/`.
     pub guide: Option<&'static str>,
-    /// From which level on the cluster knows the name.
+    /// From which level on batches may hold it.
     pub(super) level: FeatureLevel,
     /// Reads a value; `None` removes the setting.
     pub(super) read: fn(Option<&str>) -> Result<Setting, String>,
@@ -77,7 +78,7 @@ pub(super) const DEDUP_KEY: SettingSpec = SettingSpec {
     default: "none",
     meaning: "Store a message once per key, however often it is published",
     guide: Some("keys.md#rules"),
-    level: FeatureLevel::SETTINGS,
+    level: LEVEL_8,
     read: |value| read_rule(value).map(Setting::DedupKey),
 };
 
@@ -88,7 +89,7 @@ pub(super) const DEDUP_WINDOW: SettingSpec = SettingSpec {
     default: "`168h`",
     meaning: "How long a dedup key is remembered",
     guide: None,
-    level: FeatureLevel::SETTINGS,
+    level: LEVEL_8,
     read: |value| read_span(value).map(Setting::DedupWindow),
 };
 
@@ -99,7 +100,7 @@ pub(super) const DEDUP_CONFLICT: SettingSpec = SettingSpec {
     default: "`refuse`",
     meaning: "Whether another body under a known key is refused, dropped with OK, or stored once too",
     guide: Some("keys.md#store-instead-of-refusing"),
-    level: FeatureLevel::SETTINGS,
+    level: LEVEL_8,
     read: |value| read_word(value, &CONFLICT_WORDS).map(Setting::DedupConflict),
 };
 
@@ -110,7 +111,7 @@ pub(super) const ORDER_KEY: SettingSpec = SettingSpec {
     default: "none",
     meaning: "Which messages an ordered channel delivers one after the other",
     guide: Some("guarantees.md#order-per-key"),
-    level: FeatureLevel::SETTINGS,
+    level: LEVEL_8,
     read: |value| read_rule(value).map(Setting::OrderKey),
 };
 
@@ -121,7 +122,7 @@ pub(super) const MISSING_KEY: SettingSpec = SettingSpec {
     default: "`refuse`",
     meaning: "Whether a message without its key is refused, accepted, or stored even if its key is unusable",
     guide: Some("keys.md#store-instead-of-refusing"),
-    level: FeatureLevel::SETTINGS,
+    level: LEVEL_8,
     read: |value| read_word(value, &MISSING_KEY_WORDS).map(Setting::MissingKey),
 };
 
@@ -132,7 +133,7 @@ pub(super) const KEEP: SettingSpec = SettingSpec {
     default: "none",
     meaning: "How long messages are kept for replay, from their publish",
     guide: None,
-    level: FeatureLevel::SETTINGS,
+    level: LEVEL_8,
     read: |value| read_span(value).map(Setting::Keep),
 };
 
@@ -143,7 +144,7 @@ pub(super) const COMPRESSION: SettingSpec = SettingSpec {
     default: "`auto`",
     meaning: "Compress new messages; auto does with keep or dedup_key, unless the leader is encrypted",
     guide: Some("operating/install.md#compression"),
-    level: FeatureLevel::BACKUPS,
+    level: LEVEL_12,
     read: |value| {
         let parse = |text: &str| parse_choice(text, SWITCH).ok();
         read(without(value, "auto"), parse, "auto, on or off").map(Setting::Compression)
@@ -157,7 +158,7 @@ pub(super) const MAX_BYTES: SettingSpec = SettingSpec {
     default: "none",
     meaning: "Refuse publishes when the topic's log reaches this size",
     guide: Some("failures.md#limit-a-topics-size"),
-    level: FeatureLevel::FAILURES,
+    level: LEVEL_10,
     read: |value| read(without(value, "off"), parse_bytes, "a size from 1MiB on, such as 50GiB").map(Setting::MaxBytes),
 };
 
@@ -168,7 +169,7 @@ pub(super) const MAX_DEFER: SettingSpec = SettingSpec {
     default: "`--max-req-timeout`",
     meaning: "The longest delay of a deferred publish",
     guide: Some("failures.md#defer-for-weeks"),
-    level: FeatureLevel::FAILURES,
+    level: LEVEL_10,
     read: |value| {
         // A delay is stored as milliseconds in 32 bits.
         let parse = |text: &str| parse_span(text, 49 * DAY);
@@ -183,7 +184,7 @@ pub(super) const PROTECT: SettingSpec = SettingSpec {
     default: "`off`",
     meaning: "Refuse to delete, empty, seek, finish, discard, release a key and configure",
     guide: None,
-    level: FeatureLevel::SETTINGS,
+    level: LEVEL_8,
     read: |value| read_choice(value, SWITCH).map(Setting::Protect),
 };
 
@@ -194,7 +195,7 @@ pub(super) const ORDER: SettingSpec = SettingSpec {
     default: "`off`",
     meaning: "Deliver a message only when all earlier ones of its order key are finished",
     guide: None,
-    level: FeatureLevel::SETTINGS,
+    level: LEVEL_8,
     read: |value| read_choice(value, SWITCH).map(Setting::Order),
 };
 
@@ -205,7 +206,7 @@ pub(super) const FAIR: SettingSpec = SettingSpec {
     default: "`off`",
     meaning: "Let order keys take turns, so that none waits for the backlog of others; needs order",
     guide: Some("keys.md#let-keys-take-turns"),
-    level: FeatureLevel::BILLING,
+    level: LEVEL_16,
     read: |value| read_choice(value, SWITCH).map(Setting::Fair),
 };
 
@@ -216,7 +217,7 @@ pub(super) const MAX_ATTEMPTS: SettingSpec = SettingSpec {
     default: "`off`",
     meaning: "After so many deliveries a message is a dead letter",
     guide: None,
-    level: FeatureLevel::SETTINGS,
+    level: LEVEL_8,
     read: |value| read_or_off(value, parse_attempts, "a number from 1 to 1000").map(Setting::MaxAttempts),
 };
 
@@ -227,7 +228,7 @@ pub(super) const RETRY: SettingSpec = SettingSpec {
     default: "`off`",
     meaning: "The wait after the first, second and each further failure; needs max_attempts",
     guide: Some("failures.md#retry-on-a-schedule"),
-    level: FeatureLevel::FAILURES,
+    level: LEVEL_10,
     read: |value| {
         let wanted = "up to 16 steps from 1s to 30d, such as 10s,1m,1h";
         read_or_off(value, RetrySchedule::parse, wanted).map(Setting::Retry)
@@ -241,7 +242,7 @@ pub(super) const LAST_ATTEMPT: SettingSpec = SettingSpec {
     default: "`alone`",
     meaning: "Whether a last attempt after a timeout goes to a consumer that holds nothing else",
     guide: Some("failures.md#a-message-that-crashes-the-worker"),
-    level: FeatureLevel::FAILURES,
+    level: LEVEL_10,
     read: |value| read_choice(value, ALONE_OR_SHARED).map(Setting::ShareLastAttempt),
 };
 
@@ -252,7 +253,7 @@ pub(super) const RATE: SettingSpec = SettingSpec {
     default: "`off`",
     meaning: "The highest rate of deliveries, to all consumers together",
     guide: None,
-    level: FeatureLevel::FAILURES,
+    level: LEVEL_10,
     read: |value| read_or_off(value, Rate::parse, "1 to 1000000 with /s, /m or /h").map(Setting::Rate),
 };
 
@@ -263,7 +264,7 @@ pub(super) const MAX_IN_FLIGHT: SettingSpec = SettingSpec {
     default: "`off`",
     meaning: "The most messages that all consumers hold together",
     guide: None,
-    level: FeatureLevel::FAILURES,
+    level: LEVEL_10,
     read: |value| read_or_off(value, parse_count, "a number from 1 to 1000000").map(Setting::MaxInFlight),
 };
 
@@ -274,7 +275,7 @@ pub(super) const HTTP_RECEIVE: SettingSpec = SettingSpec {
     default: "`off`",
     meaning: "Let workers use /receive and /settle",
     guide: Some("reference/http.md#receiving"),
-    level: FeatureLevel::FAILURES,
+    level: LEVEL_10,
     read: |value| read_choice(value, SWITCH).map(Setting::HttpReceive),
 };
 

@@ -1,14 +1,15 @@
 //! Folding entries into the state.
 
-use nsquorum_ids::{FEATURE_LEVEL, FeatureLevel};
+use nsquorum_ids::FeatureLevel;
 
 use super::step::Step;
 use super::versions::{
-    VERSION_FAILURES, VERSION_LEASES, VERSION_MOVING_IN, VERSION_REQUESTS, VERSION_RETAINED, VERSION_STORED_ORDER_KEYS,
+    VERSION_FAILURES, VERSION_LEASES, VERSION_REQUESTS, VERSION_RETAINED, VERSION_SET_UPS, VERSION_STORED_ORDER_KEYS,
     VERSION_TERM_STARTS, VERSION_WITNESSES,
 };
 use crate::batch::MESSAGE_ROW_BYTES;
 use crate::channel::milestones::{EventPosition, Happening};
+use crate::levels::{LEVEL_3, LEVEL_8, LEVEL_10, LEVEL_13, LEVEL_14, LEVEL_15, LEVEL_16};
 use crate::log::index_points::UNKNOWN_TIME;
 use crate::session::Sessions;
 use crate::{
@@ -27,10 +28,10 @@ impl TopicState {
     pub fn apply_batch(&mut self, at: EntryPosition, batch: &BatchView) -> Result<Applied, Impossible> {
         self.check_order(at)?;
         let header = batch.header();
-        if header.feature_level > FEATURE_LEVEL {
+        if header.feature_level > FeatureLevel::CURRENT {
             return Err(Impossible::FeatureLevel {
                 found: header.feature_level,
-                known: FEATURE_LEVEL,
+                known: FeatureLevel::CURRENT,
             });
         }
         if let Acceptance::Void(reason) = self.queue.walk().accepts(at.term, &header) {
@@ -132,11 +133,11 @@ impl TopicState {
     fn is_possible(&self, event: &Event, header: &BatchHeader) -> bool {
         let exists = |seq: Seq| seq.get() > 0 && seq < self.next_seq();
         match event {
-            _ if self.version < VERSION_FAILURES && event.feature_level() >= FeatureLevel::FAILURES => false,
-            _ if self.version < VERSION_MOVING_IN && event.feature_level() >= FeatureLevel::MOVING_IN => false,
-            _ if self.version < VERSION_TERM_STARTS && event.feature_level() >= FeatureLevel::HEALTH => false,
-            _ if !self.has_witnesses() && event.feature_level() >= FeatureLevel::APPLICATIONS => false,
-            _ if self.version < VERSION_LEASES && event.feature_level() >= FeatureLevel::LEASES => false,
+            _ if self.version < VERSION_FAILURES && event.feature_level() >= LEVEL_10 => false,
+            _ if self.version < VERSION_SET_UPS && event.feature_level() >= LEVEL_13 => false,
+            _ if self.version < VERSION_TERM_STARTS && event.feature_level() >= LEVEL_14 => false,
+            _ if !self.has_witnesses() && event.feature_level() >= LEVEL_15 => false,
+            _ if self.version < VERSION_LEASES && event.feature_level() >= LEVEL_16 => false,
             Event::Finish { ranges, .. }
             | Event::Drop { ranges, .. }
             | Event::Withdraw { ranges, .. }
@@ -205,7 +206,7 @@ impl TopicState {
             self.begin_slice_at_point();
         }
         self.points.record(at, header.first_seq, latest);
-        if header.feature_level >= FeatureLevel::SETTINGS {
+        if header.feature_level >= LEVEL_8 {
             self.points.thin();
         }
         // A checkpoint that was made up may hold any counts; they are shown in statistics and decide nothing.
@@ -230,30 +231,30 @@ impl TopicState {
 
     /// The first batch of a feature level raises the version.
     fn move_to_level(&mut self, level: FeatureLevel, effects: &mut Vec<Effect>) {
-        if level >= FeatureLevel::RETAIN {
+        if level >= LEVEL_3 {
             self.version = self.version.max(VERSION_RETAINED);
         }
-        if level >= FeatureLevel::FAILURES && self.version < VERSION_FAILURES {
+        if level >= LEVEL_10 && self.version < VERSION_FAILURES {
             self.version = VERSION_FAILURES;
             let average = self.message_bytes() / self.message_count().max(1);
             self.points
                 .begin_counting(self.next_seq(), average.saturating_add(MESSAGE_ROW_BYTES as u64));
         }
-        if level >= FeatureLevel::MOVING_IN {
-            self.version = self.version.max(VERSION_MOVING_IN);
+        if level >= LEVEL_13 {
+            self.version = self.version.max(VERSION_SET_UPS);
         }
-        if level >= FeatureLevel::HEALTH && self.version < VERSION_STORED_ORDER_KEYS {
+        if level >= LEVEL_14 && self.version < VERSION_STORED_ORDER_KEYS {
             self.version = VERSION_STORED_ORDER_KEYS;
             // Stored keys count again from here on, so a running leader must queue the messages as a new one would.
             if self.config.predates_order_rule(Seq::default()) {
                 self.queue.channels.report_order_switch(effects);
             }
         }
-        if level >= FeatureLevel::APPLICATIONS && !self.has_witnesses() {
+        if level >= LEVEL_15 && !self.has_witnesses() {
             self.version = VERSION_WITNESSES;
             self.forwarded.begin_noting_uses(self.next_seq());
         }
-        if level >= FeatureLevel::LEASES && self.version < VERSION_LEASES {
+        if level >= LEVEL_16 && self.version < VERSION_LEASES {
             self.version = VERSION_LEASES;
             self.queue.channels.change_all(Channel::begin_endings);
         }

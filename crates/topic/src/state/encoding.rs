@@ -65,8 +65,8 @@ use nsquorum_ids::{LogIndex, NodeId, NodeIncarnation, Term};
 
 use super::Counters;
 use super::versions::{
-    VERSION, VERSION_FAILURES, VERSION_FIRST, VERSION_HISTORIES, VERSION_LEASES, VERSION_MOVING_IN, VERSION_RELEASED,
-    VERSION_REQUESTS, VERSION_RETAINED, VERSION_SETTINGS, VERSION_TERM_STARTS, VERSION_WITNESSES,
+    VERSION_EMPTY, VERSION_FAILURES, VERSION_FIRST, VERSION_HISTORIES, VERSION_LEASES, VERSION_RELEASED,
+    VERSION_REQUESTS, VERSION_RETAINED, VERSION_SET_UPS, VERSION_SETTINGS, VERSION_TERM_STARTS, VERSION_WITNESSES,
 };
 use crate::format::{Reader, put_option, read_option};
 use crate::forwarding::forwarded::Forwarded;
@@ -161,8 +161,8 @@ impl TopicState {
         if version >= VERSION_RELEASED {
             self.queue.released().encode(&mut out);
         }
-        if version >= VERSION_MOVING_IN {
-            self.config.encode_moving_in(&mut out);
+        if version >= VERSION_SET_UPS {
+            self.config.encode_version_8(&mut out);
             self.runs.encode(&mut out);
             self.forwarded.encode(&mut out);
         }
@@ -208,7 +208,7 @@ impl TopicState {
             return Err(FormatError::Version { what: "state", version });
         }
         let mut state = Self::new(Seq::default());
-        state.version = version.max(VERSION);
+        state.version = version.max(VERSION_EMPTY);
         if version >= VERSION_TERM_STARTS {
             state.term_starts = TermStarts::decode(reader)?;
             state.copies = Copies::decode(reader)?;
@@ -271,8 +271,8 @@ impl TopicState {
         if version >= VERSION_RELEASED {
             state.queue.read_released(reader)?;
         }
-        if version >= VERSION_MOVING_IN {
-            state.config.read_moving_in(reader)?;
+        if version >= VERSION_SET_UPS {
+            state.config.read_version_8(reader)?;
             state.runs = Runs::decode(reader)?;
             state.forwarded = Forwarded::decode(reader)?;
         }

@@ -22,7 +22,7 @@ mod sweeping;
 mod usage;
 mod versions;
 
-use nsquorum_ids::{FEATURE_LEVEL, FeatureLevel, LogIndex, Term};
+use nsquorum_ids::{LogIndex, Term};
 use nsquorum_protocol::ChannelName;
 
 use crate::forwarding::forwarded::Forwarded;
@@ -35,7 +35,7 @@ use crate::{
     Channel, ChannelIncarnation, Copies, DeadLetters, Digest, GivenUp, LeaderStart, LogClock, LogTime, Requests, Seq,
     Settings, Sweep, TermStarts,
 };
-use versions::{VERSION, VERSION_HISTORIES, VERSION_SETTINGS, VERSION_WITNESSES};
+use versions::{VERSION_EMPTY, VERSION_HISTORIES, VERSION_SETTINGS, VERSION_WITNESSES};
 
 pub use channels::Channels;
 pub use config::{Config, RefusedPart};
@@ -85,15 +85,11 @@ struct Counters {
 }
 
 impl TopicState {
-    /// The highest feature level whose meaning of apply this program knows: what a replica announces, and the most that
-    /// a leader may put into a batch.
-    pub const FEATURE_LEVEL: FeatureLevel = FEATURE_LEVEL;
-
     /// A new topic. Its first message gets number `seq_base + 1`: 1 for a new name, more for a name that was deleted
     /// before, so that ids of one name never repeat.
     pub fn new(seq_base: Seq) -> Self {
         Self {
-            version: VERSION,
+            version: VERSION_EMPTY,
             clock: LogClock::default(),
             leader: None,
             applied: None,

@@ -1,7 +1,7 @@
 //! The versions of the state. Each adds to its encoding, and some change what an event does.
 
-/// What all nodes know that may be in a cluster with this one.
-pub(super) const VERSION: u16 = 2;
+/// Of a state that has had no batch of a later version's level, as a new topic's.
+pub(super) const VERSION_EMPTY: u16 = 2;
 /// With messages that were written into the log again.
 pub(super) const VERSION_RETAINED: u16 = 3;
 /// With settings, dead letters and a kept log.
@@ -13,7 +13,7 @@ pub(super) const VERSION_FAILURES: u16 = 6;
 /// With released keys.
 pub(super) const VERSION_RELEASED: u16 = 7;
 /// With set-ups, key faults and forwarded messages.
-pub(super) const VERSION_MOVING_IN: u16 = 8;
+pub(super) const VERSION_SET_UPS: u16 = 8;
 /// A message keeps its stored order key if a later rule finds none.
 pub(super) const VERSION_STORED_ORDER_KEYS: u16 = 9;
 /// With the starts of the latest terms, and copies of forwarded messages.

@@ -241,7 +241,7 @@ fn finishing_or_requeueing_messages_that_do_not_exist_has_no_effect_and_is_count
 #[test]
 fn a_higher_feature_level_is_impossible() {
     let mut topic = Topic::new();
-    let found = FeatureLevel::new(TopicState::FEATURE_LEVEL.get() + 1);
+    let found = FeatureLevel::new(FeatureLevel::CURRENT.get() + 1);
     let mut builder = BatchBuilder::with_header_room(0);
     builder.push_event(&create("a"));
     let bytes = builder.finish(Term::new(1), Seq::new(1), LogTime::new(1), found);
@@ -251,7 +251,7 @@ fn a_higher_feature_level_is_impossible() {
         applied,
         Err(Impossible::FeatureLevel {
             found,
-            known: TopicState::FEATURE_LEVEL
+            known: FeatureLevel::CURRENT
         })
     );
     assert_eq!(topic.state, TopicState::new(Seq::new(0)));

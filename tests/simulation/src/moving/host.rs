@@ -10,7 +10,7 @@ use std::time::Duration;
 use nsquorum_broker::{Broker, HostSettings, forward_topics};
 use nsquorum_consensus::{Cluster, ClusterNode, ConsensusOptions};
 use nsquorum_environment::{Environment, Random, TokioClock};
-use nsquorum_ids::{ClusterId, FEATURE_LEVEL, NodeId};
+use nsquorum_ids::{ClusterId, FeatureLevel, NodeId};
 use nsquorum_storage::NodeStore as _;
 use nsquorum_virtual_time::PausedRuntime;
 use parking_lot::Mutex;
@@ -186,7 +186,7 @@ async fn serve(
     let cluster = Arc::new(ClusterNode::start(options, Arc::new(broker.clone())).await?);
     start_erasing(&cluster, tuning);
     broker.connect(Arc::clone(&cluster) as Arc<dyn Cluster>);
-    cluster.announce_level(FEATURE_LEVEL).await?;
+    cluster.announce_level(FeatureLevel::CURRENT).await?;
     let host = broker.become_forwarding_node(settings);
     tokio::join!(forward_topics(broker.clone(), host, destination), producer.run(broker));
     Ok(())

@@ -18,7 +18,7 @@ use std::time::Duration;
 use nsquorum_broker::Broker;
 use nsquorum_consensus::ClusterNode;
 use nsquorum_environment::WallTime;
-use nsquorum_ids::{ClusterId, FEATURE_LEVEL, FeatureLevel, GroupId, LogIndex, NodeId};
+use nsquorum_ids::{ClusterId, FeatureLevel, GroupId, LogIndex, NodeId};
 use nsquorum_links::{MemoryMesh, MeshOptions, MeshOrder};
 use nsquorum_storage::{GroupLog as _, NodeStore as _};
 
@@ -140,7 +140,7 @@ impl World {
             seed,
             now: Duration::ZERO,
             cluster: ClusterId::new(u128::from(seed).to_be_bytes()),
-            level: FEATURE_LEVEL,
+            level: FeatureLevel::CURRENT,
             mesh: MemoryMesh::new(MeshOptions {
                 order,
                 ..MeshOptions::default()

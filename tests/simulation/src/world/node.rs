@@ -15,7 +15,7 @@ use nsquorum_consensus::{
     join_cluster,
 };
 use nsquorum_environment::{Environment, SeededRandom, Spawn, Task, TokioClock, WallTime};
-use nsquorum_ids::{ClusterId, FEATURE_LEVEL, FeatureLevel, GroupId, NodeId, NodeIncarnation};
+use nsquorum_ids::{ClusterId, FeatureLevel, GroupId, NodeId, NodeIncarnation};
 use nsquorum_links::{Links, MemoryMesh, PeerIdentity};
 use nsquorum_monitor::{Monitor, Settings, Vitals};
 use nsquorum_storage::{DiskActivity, MemoryStore, NodeStore as _};
@@ -206,7 +206,7 @@ impl RunningNode {
         drop(entered);
         drop(runtime.handle().spawn(async move {
             if part == Part::Asks {
-                let newcomer = Newcomer::new(address, FEATURE_LEVEL);
+                let newcomer = Newcomer::new(address, FeatureLevel::CURRENT);
                 join_cluster(shared, || links.start(), newcomer).await;
                 return is_in.store(true, Ordering::Relaxed);
             }
@@ -333,7 +333,7 @@ async fn announce(cluster: &ClusterNode, node: NodeId, address: String, zone: St
     };
     // They fail when the node stops.
     drop(cluster.announce(description).await);
-    let announced = cluster.announce_address(address, FEATURE_LEVEL, REPLICATION_FACTOR);
+    let announced = cluster.announce_address(address, FeatureLevel::CURRENT, REPLICATION_FACTOR);
     drop(announced.await);
 }
 

@@ -91,7 +91,7 @@ impl SteadyCluster {
                 mesh: &mesh,
                 store: store.clone(),
                 read_delay: crate::world::disk::ReadDelay::default(),
-                level: nsquorum_ids::FEATURE_LEVEL,
+                level: nsquorum_ids::FeatureLevel::CURRENT,
                 zone: String::new(),
                 wall: WallTime::from_nanos(WALL_START_SECONDS * 1_000_000_000),
                 dice,

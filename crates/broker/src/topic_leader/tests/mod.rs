@@ -23,7 +23,7 @@ mod upheavals;
 
 use bytes::Bytes;
 use nsquorum_environment::Monotonic;
-use nsquorum_ids::{FEATURE_LEVEL, NodeId, NodeIncarnation};
+use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_topic::{LogTime, NewMessage, SessionId};
 
@@ -48,7 +48,7 @@ fn on_node(name: TopicName, replicas: Replicas, limits: LeaderLimits) -> TopicRo
         asks_for_channels: false,
     };
     let mut roles = TopicRoles::new(settings, Monotonic::START);
-    roles.set_feature_level(FEATURE_LEVEL);
+    roles.set_feature_level(FeatureLevel::CURRENT);
     roles
 }
 

@@ -13,7 +13,7 @@ use nsquorum_broker::{
 };
 use nsquorum_consensus::{Cluster as _, ClusterNode, ClusterPeers, ConsensusOptions, CopyRate, NodeIdentity};
 use nsquorum_environment::Environment;
-use nsquorum_ids::{FEATURE_LEVEL, NodeId, NodeIncarnation};
+use nsquorum_ids::{FeatureLevel, NodeId, NodeIncarnation};
 use nsquorum_links::{Links, MemoryMesh, MeshOptions, PeerIdentity};
 use nsquorum_protocol::{ChannelName, TopicName};
 use nsquorum_storage::{Durability, GroupLog as _, MemoryStore, NodeStore as _, SpaceState};
@@ -54,7 +54,7 @@ impl TestCluster {
             cluster.boot(node).await;
         }
         for node in cluster.nodes.values() {
-            within(node.cluster.announce_level(FEATURE_LEVEL))
+            within(node.cluster.announce_level(FeatureLevel::CURRENT))
                 .await
                 .expect("announced");
         }

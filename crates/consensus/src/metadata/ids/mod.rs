@@ -11,6 +11,7 @@ use nsquorum_topic::{MessageIds, Seq};
 
 use super::command::UploadedTopic;
 use super::topic_record::Topics;
+use crate::metadata::levels::LEVEL_13;
 pub(super) use stored_gaps::Gaps;
 
 /// Names of deleted topics that are kept. Any client can add more, with ephemeral topics.
@@ -86,7 +87,7 @@ impl UsedIds {
         self.keep_gaps_of_deleted_names(topics);
         let highest = std::mem::take(&mut self.retired).into_values().max().unwrap_or(0);
         self.ids_used = self.ids_used.max(highest);
-        if level >= FeatureLevel::MOVING_IN {
+        if level >= LEVEL_13 {
             self.ids_forgotten = self.ids_forgotten.max(highest);
         }
     }

@@ -6,6 +6,7 @@ mod zones;
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU8;
 
+use crate::metadata::levels::{LEVEL_1, LEVEL_4, LEVEL_14};
 use nsquorum_ids::{FeatureLevel, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -58,14 +59,14 @@ pub struct Nodes {
     pub(super) removed: BTreeSet<u64>,
     /// How many replicas topics should have, as each node said last.
     pub(super) replication_factors: BTreeMap<u64, u8>,
-    /// The most storage nodes that the cluster has had at once since it reached [`FeatureLevel::HEALTH`].
+    /// The most storage nodes that the cluster has had at once since it reached feature level 14.
     pub(super) nodes_peak: u64,
     /// By node, the groups in which it has committed entries that the leader lacks.
     pub(super) lost_commits: BTreeMap<u64, BTreeSet<u64>>,
 }
 
 pub(super) const fn first_level() -> u16 {
-    FeatureLevel::FIRST.get()
+    LEVEL_1.get()
 }
 
 impl Nodes {
@@ -197,9 +198,7 @@ impl Nodes {
         let staying = self
             .members()
             .filter(|other| *other != node && !self.is_leaving(*other));
-        let lowest = staying
-            .map(|other| self.level_of(other).unwrap_or(FeatureLevel::FIRST))
-            .min();
+        let lowest = staying.map(|other| self.level_of(other).unwrap_or(LEVEL_1)).min();
         lowest.filter(|lowest| *lowest > self.feature_level())
     }
 
@@ -268,7 +267,7 @@ impl Nodes {
     /// The metadata group's membership has changed.
     pub(super) fn set_members(&mut self, members: BTreeSet<u64>) {
         let before = std::mem::replace(&mut self.members, members);
-        if self.feature_level() >= FeatureLevel::MOVING_REPLICAS {
+        if self.feature_level() >= LEVEL_4 {
             // They belong to the cluster until they are removed, even if they have not said where they are.
             let former = before
                 .difference(&self.members)
@@ -286,7 +285,7 @@ impl Nodes {
             return;
         };
         self.feature_level = self.feature_level.max(lowest);
-        if self.feature_level() >= FeatureLevel::HEALTH {
+        if self.feature_level() >= LEVEL_14 {
             // A node and the one that replaces it at its address count once.
             let addresses: BTreeSet<&str> = self.addresses().map(|(_, address)| address).collect();
             self.nodes_peak = self.nodes_peak.max(addresses.len() as u64);

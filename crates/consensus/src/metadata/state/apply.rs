@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use nsquorum_ids::{FeatureLevel, NodeId};
+use nsquorum_ids::NodeId;
 
 use super::{Hidden, MetadataState};
 use crate::metadata::command::MetadataCommand;
 use crate::metadata::ids::RETIRED_MAX;
+use crate::metadata::levels::{LEVEL_5, LEVEL_13};
 use crate::metadata::receipt_key::ReceiptKey;
 
 impl MetadataState {
@@ -105,7 +106,7 @@ impl MetadataState {
     pub(super) fn raise_feature_level(&mut self) {
         let before = self.feature_level();
         self.nodes.raise_feature_level();
-        if before < FeatureLevel::MOVING_IN && self.feature_level() >= FeatureLevel::MOVING_IN {
+        if before < LEVEL_13 && self.feature_level() >= LEVEL_13 {
             self.ids.count_all_as_forgotten();
         }
     }
@@ -131,7 +132,7 @@ impl MetadataState {
             self.replicas.forget(group);
             self.ids.end_topic(name, topic.seq_base, last_seq);
             let level = self.feature_level();
-            if self.ids.retired().len() > RETIRED_MAX && level >= FeatureLevel::RETIRED_BOUNDED {
+            if self.ids.retired().len() > RETIRED_MAX && level >= LEVEL_5 {
                 self.ids.forget_deleted_names(&self.topics, level);
             }
         }

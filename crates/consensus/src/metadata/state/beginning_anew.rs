@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nsquorum_ids::{ClusterId, FeatureLevel, GroupId};
+use nsquorum_ids::{ClusterId, GroupId};
 use nsquorum_protocol::TopicName;
 use nsquorum_topic::Seq;
 
 use super::MetadataState;
 use crate::metadata::command::Remains;
+use crate::metadata::levels::LEVEL_16;
 
 impl MetadataState {
     /// The highest id that is known to be used. `next_seqs` has the next message's number of each topic's group.
@@ -67,7 +68,7 @@ impl MetadataState {
     }
 
     pub(super) fn take_over(&mut self, remains: &Remains) {
-        if self.feature_level() >= FeatureLevel::GUARDS {
+        if self.feature_level() >= LEVEL_16 {
             self.note_lost_topics(remains);
         }
         if let Some(cluster) = remains.cluster {
@@ -128,7 +129,7 @@ mod tests {
 
     /// Three nodes; of "lost" no log is left.
     fn after_a_loss() -> (MetadataState, u64) {
-        after_a_loss_at(FeatureLevel::FIRST.get())
+        after_a_loss_at(1)
     }
 
     fn after_a_loss_at(level: u16) -> (MetadataState, u64) {
@@ -165,12 +166,12 @@ mod tests {
 
     #[test]
     fn lost_topics_are_remembered_until_they_are_dismissed() {
-        let (mut state, _) = after_a_loss_at(FeatureLevel::GUARDS.get());
+        let (mut state, _) = after_a_loss_at(16);
         assert_eq!(Vec::from_iter(state.lost_topics()), ["given-up", "lost"]);
         assert_eq!(MetadataState::decode(&state.encode()).as_ref(), Ok(&state));
         apply(&mut state, MetadataCommand::DismissLoss { name: "lost".into() });
         assert_eq!(Vec::from_iter(state.lost_topics()), ["given-up"]);
-        let (held, _) = after_a_loss_at(FeatureLevel::APPLICATIONS.get());
+        let (held, _) = after_a_loss_at(15);
         assert!(held.lost_topics().is_empty(), "the release before stores the same");
     }
 

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nsquorum_ids::{FeatureLevel, NodeId};
+use nsquorum_ids::NodeId;
 
 use super::MetadataState;
 use crate::metadata::balance::is_worth_moving;
 use crate::metadata::first_set_up::FirstSetUp;
+use crate::metadata::levels::{LEVEL_4, LEVEL_15};
 use crate::metadata::topic_record::StoredTopic;
 
 /// How many more topics one node may begin to lead than the node that began with the fewest. A few topics stay where
@@ -45,7 +46,7 @@ impl MetadataState {
     /// preferred only while that makes no replica move.
     pub(crate) fn first_nodes(&self, at: Option<u64>, avoid: &BTreeSet<u64>) -> BTreeSet<u64> {
         let voters = self.nodes.voter_numbers();
-        if self.feature_level() < FeatureLevel::MOVING_REPLICAS {
+        if self.feature_level() < LEVEL_4 {
             return voters.clone();
         }
         let has_run = |node: &u64| voters.contains(node) || self.nodes.node(NodeId::new(*node)).is_some();
@@ -80,7 +81,7 @@ impl MetadataState {
         let would_move = good
             .difference(&chosen)
             .any(|other| is_worth_moving(load(&at) + 1, load(other)));
-        if would_move && self.feature_level() >= FeatureLevel::APPLICATIONS {
+        if would_move && self.feature_level() >= LEVEL_15 {
             return choose(None);
         }
         chosen

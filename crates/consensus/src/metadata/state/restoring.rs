@@ -61,7 +61,6 @@ mod tests {
     use std::collections::BTreeSet;
     use std::num::NonZeroU8;
 
-    use nsquorum_ids::FeatureLevel;
     use nsquorum_protocol::TopicName;
     use nsquorum_topic::Seq;
 
@@ -204,7 +203,7 @@ mod tests {
                 level == 12,
                 "all releases of a level store the same"
             );
-            announce(&mut state, FeatureLevel::MOVING_IN.get());
+            announce(&mut state, 13);
             assert_eq!(ids_after_restore(state.clone(), false, false), None);
             assert_eq!(ids_after_restore(state.clone(), false, true), Some([501, 509, 511]));
             assert_eq!(ids_after_restore(state, true, false), Some([1, 104, 501]));
@@ -214,7 +213,7 @@ mod tests {
     #[test]
     fn a_forgotten_name_that_is_known_again_with_a_lower_id_still_needs_new_ids() {
         let mut state = cluster(1);
-        announce(&mut state, FeatureLevel::MOVING_IN.get());
+        announce(&mut state, 13);
         create(&mut state);
         delete_and_forget(&mut state, 500);
         // As after a restore of the topic from a time when it was empty, and another deletion.
@@ -225,7 +224,7 @@ mod tests {
     #[test]
     fn a_recovery_forgets_no_ids() {
         let mut state = cluster(1);
-        announce(&mut state, FeatureLevel::MOVING_IN.get());
+        announce(&mut state, 13);
         state.begin_anew(1, 1_000, &std::collections::BTreeMap::new());
         assert_eq!(ids_after_restore(state, false, false), Some([1, 104, 1_001]));
     }

@@ -1,11 +1,12 @@
 //! Where the latest terms begin in the metadata's own log.
 
-use nsquorum_ids::{FeatureLevel, LogIndex, NodeIncarnation, Term};
+use nsquorum_ids::{LogIndex, NodeIncarnation, Term};
 use nsquorum_topic::{TermStart, TermStarts};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::MetadataState;
+use crate::metadata::levels::LEVEL_14;
 
 #[derive(Serialize, Deserialize)]
 struct StoredStart {
@@ -42,6 +43,6 @@ impl MetadataState {
 
     /// To be called before each entry is applied. Returns whether the state has changed.
     pub(in crate::metadata) fn note_entry(&mut self, index: LogIndex, term: Term) -> bool {
-        self.feature_level() >= FeatureLevel::HEALTH && self.term_starts.note(index, term)
+        self.feature_level() >= LEVEL_14 && self.term_starts.note(index, term)
     }
 }

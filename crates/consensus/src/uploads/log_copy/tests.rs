@@ -57,7 +57,7 @@ impl Backup {
     fn push_batch(&mut self, fill: impl FnOnce(&mut BatchBuilder)) {
         let mut batch = BatchBuilder::with_header_room(ENTRY_HEADER_BYTES);
         fill(&mut batch);
-        let batch = batch.finish(TERM, self.end.next_seq(), LogTime::new(1), FeatureLevel::FIRST);
+        let batch = batch.finish(TERM, self.end.next_seq(), LogTime::new(1), FeatureLevel::new(1));
         let index = LogIndex::new(self.entries.len() as u64);
         self.push(Entry::seal(batch, EntryKind::TopicBatch, OLD_GROUP, TERM, index));
     }
@@ -82,7 +82,12 @@ impl Backup {
 fn copy(upload: &[u8], part_bytes: usize) -> Result<Arc<dyn GroupLog>, String> {
     let store = MemoryStore::new(Durability::Immediate);
     let log: Arc<dyn GroupLog> = Arc::new(store.open_group(GroupId::new(8)).unwrap());
-    let mut copy = LogCopy::new(Arc::clone(&log), NODE, Seq::default(), nsquorum_ids::FEATURE_LEVEL);
+    let mut copy = LogCopy::new(
+        Arc::clone(&log),
+        NODE,
+        Seq::default(),
+        nsquorum_ids::FeatureLevel::CURRENT,
+    );
     for part in upload.chunks(part_bytes) {
         copy.take(part)?;
     }
@@ -159,12 +164,12 @@ fn a_batch_above_the_level_of_a_held_cluster_is_not_stored() {
     let group = GroupId::new(8);
     let store = MemoryStore::new(Durability::Immediate);
     let log: Arc<dyn GroupLog> = Arc::new(store.open_group(group).unwrap());
-    let mut copy = LogCopy::new(Arc::clone(&log), NODE, Seq::default(), FeatureLevel::HEALTH);
+    let mut copy = LogCopy::new(Arc::clone(&log), NODE, Seq::default(), FeatureLevel::PREVIOUS);
     copy.take(&Backup::new().upload(0, 0..4)).unwrap();
     let last = log.state().last;
     let mut batch = BatchBuilder::with_header_room(ENTRY_HEADER_BYTES);
     batch.push_event(&Event::PauseTopic);
-    let batch = batch.finish(TERM, Seq::new(2), LogTime::new(1), FeatureLevel::APPLICATIONS);
+    let batch = batch.finish(TERM, Seq::new(2), LogTime::new(1), FeatureLevel::CURRENT);
     let entry = Entry::seal(batch, EntryKind::TopicBatch, group, TERM, LogIndex::new(4));
     assert!(copy.append(vec![entry]).unwrap_err().contains("--hold-feature-level"));
     assert_eq!(log.state().last, last);

@@ -7,7 +7,7 @@ use bytes::BufMut;
 
 use super::queue::Queue;
 use super::step::Step;
-use super::versions::{VERSION_MOVING_IN, VERSION_REQUESTS, VERSION_SETTINGS};
+use super::versions::{VERSION_REQUESTS, VERSION_SET_UPS, VERSION_SETTINGS};
 use crate::format::Reader;
 use crate::{ChannelSettings, Decision, FormatError, KeyFaults, Refusal, Seq, Setting, Settings};
 
@@ -109,7 +109,7 @@ impl Config {
 
     /// Takes settings that are checked, and lets the channels follow them.
     fn adopt_settings(&mut self, queue: &mut Queue, settings: Settings, step: &mut Step<'_>) {
-        if step.version >= VERSION_MOVING_IN && settings.order_key() != self.settings.order_key() {
+        if step.version >= VERSION_SET_UPS && settings.order_key() != self.settings.order_key() {
             // A new order rule holds for stored messages too. Only given keys cannot be found afterwards.
             let is_given = settings.order_key().is_some_and(|rule| rule.is_given());
             self.order_rule_from = if is_given { Seq::default() } else { queue.next_seq() };
@@ -133,13 +133,13 @@ impl Config {
         Ok(())
     }
 
-    pub(super) fn encode_moving_in(&self, out: &mut Vec<u8>) {
+    pub(super) fn encode_version_8(&self, out: &mut Vec<u8>) {
         out.put_u8(u8::from(self.is_set_up));
         out.put_u64_le(self.order_rule_from.get());
         self.key_faults.encode(out);
     }
 
-    pub(super) fn read_moving_in(&mut self, reader: &mut Reader<'_>) -> Result<(), FormatError> {
+    pub(super) fn read_version_8(&mut self, reader: &mut Reader<'_>) -> Result<(), FormatError> {
         self.is_set_up = reader.flag("set up")?;
         self.order_rule_from = Seq::new(reader.u64("order rule")?);
         self.key_faults = KeyFaults::decode(reader)?;

@@ -12,7 +12,7 @@ const HOUR: u64 = 3_600_000_000_000;
 
 fn host(messages: usize) -> Topic {
     let mut topic = Topic::new();
-    topic.level = FeatureLevel::HEALTH;
+    topic.level = FeatureLevel::new(14);
     topic.events(&[create("forward"), Event::BeginRun { run: RunId::new(7) }]);
     topic.publish(messages);
     topic
@@ -165,7 +165,7 @@ fn a_copy_counts_as_stored_only_for_the_topic_that_first_judged_it() {
 #[test]
 fn a_deferred_copy_keeps_its_time_and_takes_no_room_from_deferred_messages() {
     let mut topic = host(0);
-    topic.level = FeatureLevel::APPLICATIONS;
+    topic.level = FeatureLevel::new(15);
     let mut deferred = batch(&[], 0);
     deferred.push_message(&NewMessage {
         defer_ms: 60_000,
@@ -183,7 +183,7 @@ fn a_deferred_copy_keeps_its_time_and_takes_no_room_from_deferred_messages() {
 #[test]
 fn an_original_counts_only_in_its_lineage_and_only_while_its_id_cannot_be_another_messages() {
     let mut topic = host(3);
-    topic.level = FeatureLevel::APPLICATIONS;
+    topic.level = FeatureLevel::new(15);
     for number in 1..=3 {
         keep(&mut topic, number, mark(1, 10 * number));
     }

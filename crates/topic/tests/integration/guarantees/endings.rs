@@ -9,7 +9,7 @@ const EMPTIED: Ending = Ending::Dropped(DropCause::Emptied);
 
 fn topic(settings: &str, count: usize) -> Topic {
     let mut topic = Topic::with(settings);
-    topic.level = FeatureLevel::BILLING;
+    topic.level = FeatureLevel::new(16);
     topic.publish(count);
     topic
 }
@@ -52,11 +52,11 @@ fn only_the_first_ending_counts_and_a_dead_letter_outlasts_an_emptying() {
 #[test]
 fn what_was_finished_before_the_upgrade_is_unknown_until_a_replay_ends_it_again() {
     let mut topic = Topic::with("keep=1h");
-    topic.level = FeatureLevel::APPLICATIONS;
+    topic.level = FeatureLevel::new(15);
     topic.publish(4);
     topic.finish("billing", 1, 2);
     topic.finish("billing", 4, 4);
-    topic.level = FeatureLevel::BILLING;
+    topic.level = FeatureLevel::new(16);
     topic.finish("billing", 3, 4);
     let unknown = Some(Ending::Unknown);
     let consumed = Some(Ending::Consumed);

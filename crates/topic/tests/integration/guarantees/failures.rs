@@ -7,7 +7,7 @@ use super::topic::{Topic, batch};
 
 fn upgraded(settings: &str) -> Topic {
     let mut topic = Topic::with(settings);
-    topic.level = FeatureLevel::FAILURES;
+    topic.level = FeatureLevel::new(10);
     topic
 }
 
@@ -119,7 +119,7 @@ fn the_oldest_reasons_go_first_and_those_of_dead_letters_last() {
 fn older_log_is_estimated_and_newer_log_is_counted() {
     let mut topic = Topic::with("");
     topic.publish(2);
-    topic.level = FeatureLevel::FAILURES;
+    topic.level = FeatureLevel::new(10);
     topic.publish(3);
     assert_eq!(topic.state.needed_bytes(), 2 * (4 + 28) + 3 * INDEX_POINT_BYTES);
     topic.finish("billing", 1, 3);
@@ -129,7 +129,7 @@ fn older_log_is_estimated_and_newer_log_is_counted() {
 #[test]
 fn a_key_is_released_when_no_channel_needs_its_message_and_no_replay_brings_that_back() {
     let mut topic = Topic::with("dedup_key=body max_attempts=1");
-    topic.level = FeatureLevel::KEYS;
+    topic.level = FeatureLevel::new(11);
     topic.events(&[super::topic::create("archive")]);
     topic.publish(2);
     topic.fail("billing", 1, 1);

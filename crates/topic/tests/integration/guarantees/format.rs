@@ -38,7 +38,7 @@ fn assert_spelled(bytes: &[u8], text: &str) {
 
 fn payload(builder: BatchBuilder, first: Seq) -> Bytes {
     builder
-        .finish(Term::new(1), first, LogTime::new(5), FeatureLevel::SETTINGS)
+        .finish(Term::new(1), first, LogTime::new(5), FeatureLevel::new(8))
         .freeze()
 }
 
@@ -258,7 +258,7 @@ fn version_5_adds_executed_requests_for_five_minutes_and_ended_views() {
 #[test]
 fn the_state_of_version_6_is_pinned() {
     let mut topic = Topic::new();
-    topic.level = FeatureLevel::FAILURES;
+    topic.level = FeatureLevel::new(10);
     topic.events(&[configure(None, "keep=9h"), configure(Some("b"), "rate=5/m")]);
     topic.time = HOUR;
     topic.apply(batch(&[], 3));

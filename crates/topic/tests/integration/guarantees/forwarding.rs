@@ -14,7 +14,7 @@ fn runs(topic: &Topic, numbers: [u64; 3]) -> [Option<u64>; 3] {
 
 #[test]
 fn a_run_takes_the_messages_without_one_and_ends_with_its_leader() {
-    let mut topic = Topic::of_moving_in();
+    let mut topic = Topic::of_level_13();
     topic.events(&[create("forward")]);
     topic.publish(1);
     assert_eq!(runs(&topic, [1, 2, 3]), [None; 3]);
@@ -29,7 +29,7 @@ fn a_run_takes_the_messages_without_one_and_ends_with_its_leader() {
 
 #[test]
 fn restarts_do_not_grow_the_state_once_their_messages_are_forwarded() {
-    let mut topic = Topic::of_moving_in();
+    let mut topic = Topic::of_level_13();
     topic.events(&[create("forward")]);
     let mut sizes = Vec::new();
     for run in 1..=20 {
@@ -44,7 +44,7 @@ fn restarts_do_not_grow_the_state_once_their_messages_are_forwarded() {
 
 #[test]
 fn a_message_that_is_written_into_the_log_again_keeps_its_run() {
-    let mut topic = Topic::of_moving_in();
+    let mut topic = Topic::of_level_13();
     topic.events(&[create("forward"), begin(7)]);
     topic.publish(3);
     topic.finish("forward", 2, 3);
@@ -58,7 +58,7 @@ fn a_message_that_is_written_into_the_log_again_keeps_its_run() {
 
 #[test]
 fn accepted_numbers_add_up_for_each_run_and_outlast_leaders() {
-    let mut topic = Topic::of_moving_in();
+    let mut topic = Topic::of_level_13();
     let accept = |run, first, last| Event::Forwarded {
         run: RunId::new(run),
         account: 1,
@@ -77,7 +77,7 @@ fn accepted_numbers_add_up_for_each_run_and_outlast_leaders() {
 
 #[test]
 fn a_renamed_run_keeps_its_messages_and_stays_open() {
-    let mut topic = Topic::of_moving_in();
+    let mut topic = Topic::of_level_13();
     topic.events(&[create("forward"), begin(7)]);
     topic.publish(1);
     topic.start_leader(0);

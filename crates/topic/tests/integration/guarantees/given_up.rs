@@ -8,7 +8,7 @@ use super::topic::{Topic, batch, create, finish, range, requeue};
 /// With so many messages for the channels `billing` and `archive`.
 fn topic(settings: &str, count: usize) -> Topic {
     let mut topic = Topic::with(settings);
-    topic.level = FeatureLevel::HEALTH;
+    topic.level = FeatureLevel::new(14);
     topic.apply(batch(&[create("archive")], count));
     topic
 }

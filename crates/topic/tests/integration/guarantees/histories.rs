@@ -22,7 +22,7 @@ fn ending(topic: &Topic, name: &str, seq: u64) -> Option<Ending> {
 #[test]
 fn a_withdrawal_after_a_gap_is_a_cancellation_only_if_the_message_was_provably_alive() {
     let mut topic = Topic::with("");
-    topic.level = FeatureLevel::HEALTH;
+    topic.level = FeatureLevel::new(14);
     topic.events(&[create("archive")]);
     topic.configure(Some("billing"), "max_attempts=2").unwrap();
     topic.publish(2);
@@ -40,7 +40,7 @@ fn a_withdrawal_after_a_gap_is_a_cancellation_only_if_the_message_was_provably_a
 #[test]
 fn a_batch_drops_its_messages_for_one_channel_on_the_others() {
     let mut topic = Topic::with("");
-    topic.level = FeatureLevel::APPLICATIONS;
+    topic.level = FeatureLevel::new(15);
     topic.events(&[create("archive")]);
     let for_billing = |first, last| Event::ForChannel {
         range: range(first, last),

@@ -31,7 +31,7 @@ fn lease(seq: u64, number: u64) -> Lease {
 /// Three messages, of which the first two have leases of the delivery 5.
 fn leased() -> Topic {
     let mut topic = Topic::with("max_attempts=3 keep=1h");
-    topic.level = FeatureLevel::LEASES;
+    topic.level = FeatureLevel::new(16);
     topic.publish(3);
     topic.change(LeaseChange::Grant(vec![lease(1, 5), lease(2, 5)]));
     topic
@@ -100,7 +100,7 @@ fn no_lease_survives_a_restore_and_a_late_finish_counts_then() {
     let mut topic = leased();
     topic.change(LeaseChange::LateFinish(vec![range(2, 3)]));
     assert_eq!(topic.unfinished("billing"), [1, 2]);
-    topic.level = FeatureLevel::MOVING_IN;
+    topic.level = FeatureLevel::new(13);
     topic.events(&[Event::ForgetSessions]);
     assert!(!topic.state.has_leases());
     assert_eq!(topic.unfinished("billing"), [1]);
@@ -125,7 +125,7 @@ fn a_late_finish_is_consumed_in_the_history_before_and_after_the_later_lease_end
 #[test]
 fn an_earlier_level_has_no_leases() {
     let mut topic = Topic::with("keep=1h");
-    topic.level = FeatureLevel::APPLICATIONS;
+    topic.level = FeatureLevel::new(15);
     topic.publish(1);
     let grant = Event::Leases {
         channel: topic.id("billing"),

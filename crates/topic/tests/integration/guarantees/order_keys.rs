@@ -29,20 +29,20 @@ fn order_key(topic: &Topic, body: &'static str) -> Option<Key> {
 
 #[test]
 fn stored_keys_count_again_from_level_14_on_and_the_leader_is_told_once() {
-    let mut topic = Topic::of_moving_in();
+    let mut topic = Topic::of_level_13();
     topic.configure(None, "order_key=json:/customer order=on").unwrap();
     topic.events(&[create("billing")]);
     topic.publish(1);
     topic.configure(None, "order_key=json:/buyer force").unwrap();
     assert_eq!(order_key(&topic, "{}"), None, "a leader of level 13 has no other key");
 
-    topic.level = FeatureLevel::HEALTH;
+    topic.level = FeatureLevel::new(14);
     assert_eq!(topic.events(&[]), [Effect::OrderSwitched(topic.id("billing"))]);
     assert_eq!(order_key(&topic, "{}"), key("stored"));
     assert_eq!(order_key(&topic, r#"{"buyer":"found"}"#), key("found"));
 
     // A new leader may not know the cluster's level yet.
-    topic.level = FeatureLevel::MOVING_IN;
+    topic.level = FeatureLevel::new(13);
     assert_eq!(topic.events(&[]), []);
     assert_eq!(order_key(&topic, "{}"), key("stored"));
 

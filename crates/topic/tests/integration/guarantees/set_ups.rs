@@ -34,7 +34,7 @@ fn two_channels() -> Event {
 
 #[test]
 fn every_new_channel_gets_the_messages_that_were_held_back_also_deferred_ones() {
-    let mut topic = Topic::of_moving_in();
+    let mut topic = Topic::of_level_13();
     let mut builder = batch(&[], 1);
     builder.push_message(&NewMessage {
         defer_ms: 5000,
@@ -52,7 +52,7 @@ fn every_new_channel_gets_the_messages_that_were_held_back_also_deferred_ones() 
 
 #[test]
 fn the_new_channels_of_a_paused_topic_get_its_messages_when_it_goes_on() {
-    let mut topic = Topic::of_moving_in();
+    let mut topic = Topic::of_level_13();
     topic.events(&[Event::PauseTopic]);
     topic.publish(2);
     topic.decide(two_channels()).unwrap();
@@ -66,7 +66,7 @@ fn the_new_channels_of_a_paused_topic_get_its_messages_when_it_goes_on() {
 
 #[test]
 fn only_the_final_settings_have_to_keep_a_dead_letter() {
-    let mut topic = Topic::of_moving_in();
+    let mut topic = Topic::of_level_13();
     topic.decide(two_channels()).unwrap();
     topic.publish(1);
     topic.fail("billing", 1, 3);
@@ -80,7 +80,7 @@ fn only_the_final_settings_have_to_keep_a_dead_letter() {
 
 #[test]
 fn a_rehearsal_names_every_part_that_is_refused() {
-    let mut topic = Topic::of_moving_in();
+    let mut topic = Topic::of_level_13();
     let wanted = set_up(
         "max_attempts=3",
         &[("a.dead", ""), ("good", ""), ("tail#ephemeral", "")],
@@ -140,7 +140,7 @@ fn random_set_ups_are_whole_or_not_at_all_and_as_their_dry_runs_say() {
     let mut refused_count = 0;
     for seed in 0..300 {
         let mut dice = Dice::new(seed);
-        let mut topic = Topic::of_moving_in();
+        let mut topic = Topic::of_level_13();
         // A refused set-up counts as the topic's first one, too.
         topic.decide(Event::SetUp(SetUp::default())).unwrap();
         for _ in 0..12 {

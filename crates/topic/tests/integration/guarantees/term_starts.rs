@@ -17,7 +17,7 @@ fn the_term_that_raises_the_version_has_its_leader_too() {
         margin_ms: 0,
     };
     topic.state.apply_leader_start(at, &start).unwrap();
-    topic.level = FeatureLevel::HEALTH;
+    topic.level = FeatureLevel::new(14);
     topic.events(&[]);
     assert_eq!(topic.state.term_starts().leader_of(at.term), Some(start.incarnation));
 }

@@ -28,15 +28,15 @@ impl Topic {
             index: 0,
             term: 1,
             time: 0,
-            level: FeatureLevel::SETTINGS,
+            level: FeatureLevel::new(8),
             batches: std::collections::BTreeMap::new(),
         }
     }
 
     /// Its batches have the feature level of set-ups and forwarding.
-    pub(super) fn of_moving_in() -> Self {
+    pub(super) fn of_level_13() -> Self {
         Self {
-            level: FeatureLevel::MOVING_IN,
+            level: FeatureLevel::new(13),
             ..Self::new()
         }
     }

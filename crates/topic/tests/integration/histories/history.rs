@@ -406,11 +406,11 @@ impl History {
 
     /// Appends and applies; says whether the batch was accepted.
     fn append_batch(&mut self, batch: &NaiveBatch) -> bool {
-        let level = self.administering.as_ref().map_or(FeatureLevel::FIRST, |_| {
+        let level = self.administering.as_ref().map_or(FeatureLevel::new(1), |_| {
             if self.naive.is_upgraded() {
-                FeatureLevel::KEYS
+                FeatureLevel::new(11)
             } else {
-                FeatureLevel::SETTINGS
+                FeatureLevel::new(8)
             }
         });
         let (payload, kept_from) = (encode(batch, level), self.naive.kept_from);

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use nsquorum_consensus::Hosts;
-use nsquorum_ids::{ClusterId, ClusterIdentity, FEATURE_LEVEL, Gap, LogIndex, Mark, Term, Witness};
+use nsquorum_ids::{ClusterId, ClusterIdentity, FeatureLevel, Gap, LogIndex, Mark, Term, Witness};
 use nsquorum_topic::{
     Applied, BatchBuilder, BatchView, EntryPosition, Event, LogTime, MessageIds, NewMessage, NewestAccepted, RunId,
     Seq, SeqRange, TopicState,
@@ -26,7 +26,7 @@ pub(super) fn apply(state: &mut Rc<TopicState>, events: &[Event], messages: usiz
         term: Term::new(1),
         encoded_bytes: 100,
     };
-    let payload = builder.finish(at.term, state.next_seq(), LogTime::new(1), FEATURE_LEVEL);
+    let payload = builder.finish(at.term, state.next_seq(), LogTime::new(1), FeatureLevel::CURRENT);
     let applied = Rc::make_mut(state).apply_batch(at, &BatchView::parse(payload.freeze()).unwrap());
     assert!(matches!(applied, Ok(Applied::Accepted(accepted)) if accepted.contradictions == 0));
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nsquorum_api::{ChangeOptions, Effect, Error, ErrorCode, Id, Message, TopicChange};
 use nsquorum_dice::Dice;
 use nsquorum_environment::{Monotonic, WallTime};
-use nsquorum_ids::{FEATURE_LEVEL, LogIndex, NodeId, NodeIncarnation, Term};
+use nsquorum_ids::{FeatureLevel, LogIndex, NodeId, NodeIncarnation, Term};
 use nsquorum_protocol::GivenKeys;
 use nsquorum_storage::{ENTRY_HEADER_BYTES, EntryKind};
 use nsquorum_topic::{BatchBuilder, Channel, LogTime, MedianTime, NewMessage};
@@ -182,7 +182,7 @@ impl Rig {
         let mut builder = BatchBuilder::with_header_room(ENTRY_HEADER_BYTES);
         builder.push_message(&message(body("void")));
         let (state, term) = (&self.group.state, Term::new(self.group.term.get() - 1));
-        let buffer = builder.finish(term, state.next_seq(), state.time(), FEATURE_LEVEL);
+        let buffer = builder.finish(term, state.next_seq(), state.time(), FeatureLevel::CURRENT);
         self.group.append(EntryKind::TopicBatch, buffer);
     }
 
