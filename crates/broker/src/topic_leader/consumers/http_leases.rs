@@ -7,6 +7,7 @@ use nsquorum_environment::Monotonic;
 use nsquorum_topic::{Channel, ChannelIncarnation, Event, Failure, Seq};
 
 use super::Consumers;
+use super::finishing::{FinishVerdict, decide_finish};
 use super::http_requests::{Arrived, CarriedOut, Needs};
 use super::lease_events::{has_room_for_requeue, lease_event, lease_events, promises_order};
 use super::logged_leases::{confirm_grants, leases_to_log};
@@ -225,15 +226,18 @@ fn take_step(
             if is_stale || !(channel.begin()..state.readable_end()).contains(&seq) {
                 return None;
             }
-            if served.refuses_late_finish(seq, channel) {
+            // Only NSQ's libraries give messages up, and they use TCP.
+            let event = LeaseEvent {
+                token: leased,
+                outcome: LeaseOutcome::HANDLED,
+            };
+            if is_unfinished && decide_finish(&event, served, channel) == FinishVerdict::Lost {
                 return None;
             }
             if !served.in_flight.contains_key(&seq) {
                 served.queue.take_away(seq, state);
             }
-            // Only NSQ's libraries give messages up, and they use TCP.
-            let outcome = LeaseOutcome::HANDLED;
-            lease_event(&LeaseEvent { token: leased, outcome }, dispatcher, shared, now);
+            lease_event(&event, dispatcher, shared, now);
             Some(Settled::DONE)
         }
         LeaseStep::LongDelay { allowed_ms, wanted_ms } => {

@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
-use nsquorum_topic::{
-    CLIENTS_ATTEMPTS_MAX, Channel, DropCause, Event, LeaseChange, LogTime, RequeueCause, Seq, TopicState,
-};
+use nsquorum_topic::{Channel, Event, LeaseChange, LogTime, RequeueCause, TopicState};
 
+use super::finishing::{FinishVerdict, decide_finish, drop_cause};
 use crate::consuming::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::statistics::latency::LatencyWindow;
 use crate::topic_leader::delivery::Dispatcher;
-use crate::topic_leader::pipeline::{EventsMark, FinishKind, Mark, Timing};
+use crate::topic_leader::pipeline::{EventsMark, FinishKind, Mark};
 use crate::topic_leader::shared::Shared;
 use crate::topic_shared::topic_context::TopicContext;
 use crate::wire::FromLeader;
@@ -52,6 +51,11 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
         .polled
         .holding(token.seq)
         .is_some_and(|holding| holding.is_logged);
+    let finish = topic
+        .state
+        .channel(token.channel)
+        .filter(|channel| event.outcome.is_final() && !channel.is_finished(token.seq))
+        .map(|channel| (channel, decide_finish(&event, served, channel)));
     let released = served.release(&token, event.outcome);
     // A FIN can count although its delivery has ended; everything else only from the holder.
     let counts_late = event.outcome.is_final()
@@ -74,24 +78,8 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
     }
     let (cause, label, delay_ms) = match event.outcome {
         LeaseOutcome::Finished | LeaseOutcome::Dropped(_) => {
-            if let Some(channel) = topic
-                .state
-                .channel(token.channel)
-                .filter(|found| !found.is_finished(token.seq))
-            {
-                let is_late =
-                    released.is_none() && matches!(event.outcome, LeaseOutcome::Finished | LeaseOutcome::HANDLED);
-                if is_late && served.refuses_late_finish(token.seq, channel) {
-                    return;
-                }
-                let Some(kind) = finish_kind(&event, is_late, channel) else {
-                    return;
-                };
-                shared.pipeline.finish(kind, token.seq, now);
-                if channel.as_view().is_some() {
-                    // A message may be parked behind the dead letter.
-                    shared.pipeline.hurry();
-                }
+            if let Some((channel, verdict)) = finish {
+                finish_in_log(&event, channel, verdict, shared, now);
             }
             return;
         }
@@ -125,22 +113,27 @@ pub(super) fn lease_event(event: &LeaseEvent, dispatcher: &mut Dispatcher, share
     }
 }
 
-/// `None` if the finish does not count.
-fn finish_kind(event: &LeaseEvent, is_late: bool, channel: &Channel) -> Option<FinishKind> {
-    if is_late && promises_order(channel) {
-        // Giving a message up is left to its present holder.
-        return (!may_give_up(event, channel)).then_some(FinishKind {
-            channel: event.token.channel,
-            drop_cause: Some(DropCause::Handled),
-            timing: Timing::UntilLeaseEnds,
-        });
+fn finish_in_log(
+    event: &LeaseEvent,
+    channel: &Channel,
+    verdict: FinishVerdict,
+    shared: &mut Shared<'_>,
+    now: Monotonic,
+) {
+    let id = event.token.channel;
+    let kind = match verdict {
+        FinishVerdict::Lost => return,
+        FinishVerdict::Now => FinishKind {
+            drop_cause: drop_cause(event, channel),
+            ..FinishKind::plain(id)
+        },
+        FinishVerdict::AfterLease => FinishKind::after_lease(id),
+    };
+    shared.pipeline.finish(kind, event.token.seq, now);
+    if channel.as_view().is_some() {
+        // A message may be parked behind the dead letter.
+        shared.pipeline.hurry();
     }
-    let frees_key = is_late && channel.rules().is_ordered;
-    Some(FinishKind {
-        channel: event.token.channel,
-        drop_cause: drop_cause(event, channel),
-        timing: if frees_key { Timing::Late } else { Timing::Plain },
-    })
 }
 
 /// Whether all leases of the channel go into the log, and each keeps its key until it ends.
@@ -159,28 +152,6 @@ pub(super) fn end_logged_lease(token: &DeliveryToken, shared: &mut Shared<'_>) {
         channel: token.channel,
         change,
     });
-}
-
-/// Whether a FIN may come from a library that has not called its handler.
-fn may_give_up(event: &LeaseEvent, channel: &Channel) -> bool {
-    has_often_failed(event.token.seq, channel) && drop_cause(event, channel).is_none()
-}
-
-/// One more failure may be on its way into the log.
-fn has_often_failed(seq: Seq, channel: &Channel) -> bool {
-    let exception = channel.exception(seq);
-    exception.is_some_and(|exception| exception.attempts.next() >= CLIENTS_ATTEMPTS_MAX)
-}
-
-/// `None` for a plain FIN. The log takes that for giving up if the message has failed five times.
-fn drop_cause(event: &LeaseEvent, channel: &Channel) -> Option<DropCause> {
-    let is_handled = match event.outcome {
-        LeaseOutcome::HANDLED => true,
-        LeaseOutcome::Dropped(cause) => return Some(cause),
-        // A FIN that an earlier leader has passed on names attempt 0.
-        _ => (1..=CLIENTS_ATTEMPTS_MAX.get()).contains(&event.token.attempts.get()),
-    };
-    (is_handled && has_often_failed(event.token.seq, channel)).then_some(DropCause::Handled)
 }
 
 /// A message goes back into its channel by way of the log. If the state has no room to remember more of them, only

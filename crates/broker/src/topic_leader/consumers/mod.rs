@@ -2,7 +2,7 @@
 //!
 //! It may change the delivery, the pipeline and the outputs.
 //! - [`subscriptions`]: a consumer comes and goes.
-//! - [`lease_events`](mod@lease_events): a FIN, a requeue or a timeout.
+//! - [`lease_events`](mod@lease_events): a FIN, a requeue or a timeout. [`finishing`] says when a FIN counts.
 //! - [`http_leases`]: the same for consumers over HTTP, whose requests wait in [`http_requests`].
 //! - [`logged_leases`]: those of their leases that outlast a leader. [`stalls`] delays their expiry.
 //! - [`claims`]: what consumers hold when a leadership begins or ends, or a link is back.
@@ -10,6 +10,7 @@
 
 mod claims;
 mod ephemeral;
+mod finishing;
 mod http_leases;
 mod http_requests;
 mod lease_events;

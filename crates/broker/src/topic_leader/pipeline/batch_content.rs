@@ -10,7 +10,7 @@ use nsquorum_topic::{
 };
 use tokio::sync::oneshot;
 
-use super::finishes::{FinishesByChannel, Timing};
+use super::finishes::FinishesByChannel;
 use crate::consuming::leases::{DeliveryToken, LeaseEvent, LeaseOutcome};
 use crate::publishing::publish::{PublishError, PublishResult};
 use crate::topic_shared::topic_input::Publish;
@@ -260,7 +260,7 @@ impl BatchContent {
             let channel = kind.channel;
             let ranges = ranges_of(seqs);
             builder.push_event(&match kind.drop_cause {
-                _ if kind.timing == Timing::UntilLeaseEnds => Event::Leases {
+                _ if kind.is_late => Event::Leases {
                     channel,
                     change: LeaseChange::LateFinish(ranges),
                 },

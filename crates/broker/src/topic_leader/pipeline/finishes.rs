@@ -20,24 +20,15 @@ pub(in crate::topic_leader) const DRAIN_LINGER: Duration = Duration::from_millis
 /// Finished numbers that do not wait any longer.
 const FINISHES_WAITING_MAX: usize = 4096;
 
-/// How a finish keeps from freeing an order key under a later holder of its message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::topic_leader) enum Timing {
-    /// There is no need: it is from the present holder, or the channel has no order.
-    Plain,
-    /// From an earlier holder. The message may be back in its queue, and must not be delivered.
-    Late,
-    /// Late, and it waits for the end of a later lease: see [`nsquorum_topic::LeaseChange::LateFinish`].
-    UntilLeaseEnds,
-}
-
 /// What the numbers of one event have in common.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::topic_leader) struct FinishKind {
     pub(in crate::topic_leader) channel: ChannelIncarnation,
     /// `None` for a FIN that the log may take for giving up.
     pub(in crate::topic_leader) drop_cause: Option<DropCause>,
-    pub(in crate::topic_leader) timing: Timing,
+    /// Whether it goes into the log as [`nsquorum_topic::LeaseChange::LateFinish`]. The message may be back in its queue
+    /// meanwhile, and must not be delivered.
+    pub(in crate::topic_leader) is_late: bool,
 }
 
 impl FinishKind {
@@ -46,7 +37,16 @@ impl FinishKind {
         Self {
             channel,
             drop_cause: None,
-            timing: Timing::Plain,
+            is_late: false,
+        }
+    }
+
+    /// An earlier holder's finish, which waits for the end of the message's present lease.
+    pub(in crate::topic_leader) const fn after_lease(channel: ChannelIncarnation) -> Self {
+        Self {
+            channel,
+            drop_cause: Some(DropCause::Handled),
+            is_late: true,
         }
     }
 }

@@ -14,7 +14,7 @@ mod throttle;
 pub(super) use self::batch_content::{CommandResult, EventsMark, Mark, Stored, Verdict};
 #[cfg(test)]
 pub(super) use self::finishes::{BUSY_FINISHES_MAX, DRAIN_FINISHES_MIN, DRAIN_LINGER};
-pub(super) use self::finishes::{FINISH_LINGER, FinishKind, Timing};
+pub(super) use self::finishes::{FINISH_LINGER, FinishKind};
 pub(super) use self::proposals::{Done, Pipeline};
 #[cfg(test)]
 pub(super) use self::proposals::{GATHERED_MAX, REFUSAL_PAUSE, Ready, SLOW_COMMIT};

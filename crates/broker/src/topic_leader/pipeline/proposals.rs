@@ -27,7 +27,7 @@ use tokio::sync::oneshot;
 use super::batch_content::{
     BatchContent, CommandResult, Mark, Request, Stored, Verdict, bytes_in, deferred_in, number_of,
 };
-use super::finishes::{FinishKind, FinishesByChannel, Timing, WaitingFinishes, of_channel};
+use super::finishes::{FinishKind, FinishesByChannel, WaitingFinishes, of_channel};
 use super::throttle::Throttle;
 use crate::administration::refusals::{no_topic, unavailable};
 use crate::consuming::leases::LeaseEvent;
@@ -416,7 +416,7 @@ impl Pipeline {
             FinishKind {
                 channel,
                 drop_cause: Some(cause),
-                timing: Timing::Plain,
+                is_late: false,
             },
             seq,
             now,
@@ -427,7 +427,7 @@ impl Pipeline {
     pub(in crate::topic_leader) fn is_finishing_late(&self, channel: ChannelIncarnation, seq: Seq) -> bool {
         self.unapplied_finishes()
             .flat_map(|finishes| of_channel(finishes, channel))
-            .any(|(kind, seqs)| kind.timing != Timing::Plain && seqs.contains(&seq))
+            .any(|(kind, seqs)| kind.is_late && seqs.contains(&seq))
     }
 
     /// The FINs of each batch that is under way, and then those that wait.

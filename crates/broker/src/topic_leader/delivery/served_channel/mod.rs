@@ -170,15 +170,6 @@ impl ServedChannel {
         polled.or_else(connected).unwrap_or_default()
     }
 
-    /// Whether an earlier holder's finish must not count, because it would free the key of a TCP consumer that holds
-    /// the message now. Such a consumer has no lease in the log for which the finish could wait. It counts after
-    /// its connection has closed too, because its handler may still run.
-    pub(in crate::topic_leader) fn refuses_late_finish(&self, seq: Seq, channel: &Channel) -> bool {
-        let held = self.in_flight.get(&seq);
-        let is_held_over_tcp = held.is_some_and(|held| !held.is_http());
-        is_held_over_tcp && channel.rules().is_ordered && !channel.is_finished(seq)
-    }
-
     /// A delivery has ended, and its consumer has room for another. Returns it, unless the message is not held by it.
     pub(in crate::topic_leader) fn release(
         &mut self,

@@ -100,6 +100,24 @@ fn a_redriven_message_waits_for_the_later_one_of_its_key_that_is_in_flight() {
 }
 
 #[test]
+fn on_an_ordered_channel_a_late_fin_finishes_a_message_but_gives_none_up() {
+    for (failures, unfinished) in [(0, vec![]), (5, vec![1])] {
+        let mut rig = Rig::new(ORDER);
+        rig.publish("a/x");
+        let worker = rig.subscribe("billing", 1);
+        for _ in 0..failures {
+            rig.end(worker, 1, REQ);
+        }
+        rig.ready(worker, 0);
+        let late = rig.end(worker, 1, LeaseOutcome::TimedOut);
+        rig.report(late, LeaseOutcome::Finished);
+        rig.rest();
+        assert_eq!(rig.unfinished("billing"), unfinished, "after {failures} failures");
+        assert!(listed(&mut rig).is_empty());
+    }
+}
+
+#[test]
 fn a_redriven_message_does_not_wait_for_other_keys() {
     let mut rig = Rig::new(ORDER);
     rig.publish("a/x b/y c/x");
