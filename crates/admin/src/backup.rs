@@ -24,7 +24,7 @@ use nsquorum_http::{HttpError, Query, Reply};
 use nsquorum_storage::{FrozenFile, FrozenFiles, RocksStore, StorageError};
 use tokio::sync::{Mutex, oneshot};
 
-use crate::older_routes::refusal;
+use crate::query_routes::refusal;
 
 /// The longest part of a file in one answer.
 const PART_BYTES_MAX: usize = 1 << 20;

@@ -71,8 +71,8 @@ pub use nsquorum_consensus::{
 pub use statistics::figures::{
     ChannelFigures, FigureBoard, ForwardingFailure, Holder, Incident, KeyFaultFigures, Oldest, Posts, TopicFigures,
 };
-pub use statistics::late_finishes::LateChannel;
 pub use statistics::latency::{LatencyPercentile, LatencySettings, LatencySummary, Quantile};
+pub use statistics::suspect_finishes::SuspectChannel;
 
 #[cfg(any(test, fuzzing))]
 pub use wire::hostile;

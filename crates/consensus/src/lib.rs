@@ -59,8 +59,8 @@ pub use liveness::silent_since;
 pub use liveness::wall_clocks::ClockError;
 pub use metadata::beginning_anew::{NewBeginning, only_replica};
 pub use metadata::{
-    Adoption, FewCopies, FirstSetUp, Groups, Guard, HostRecord, Hosts, HostsChange, MetadataState, NodeDescription,
-    NodeGuards, Nodes, OfflineMetadata, Pins, ReceiptKey, Replicas, TopicRecord, UsedIds,
+    Adoption, FewCopies, FirstSetUp, Groups, HostRecord, Hosts, HostsChange, MetadataState, NodeDescription,
+    NodeGuards, Nodes, OfflineMetadata, PinnedValue, Pins, ReceiptKey, Replicas, TopicRecord, UsedIds,
 };
 pub use node::cluster::{Cluster, NodeChange, PlacementChange};
 pub use node::{ClusterNode, ClusterPeers, ConsensusOptions, PeerPlace};

@@ -376,11 +376,11 @@ impl Snapshot {
     }
 
     fn use_checks(&self) -> Vec<Finding> {
-        let late: Vec<String> = self
+        let suspects: Vec<String> = self
             .sources
-            .late
+            .suspects
             .iter()
-            .map(|late| format!("{}/{}", late.topic, late.channel))
+            .map(|suspect| format!("{}/{}", suspect.topic, suspect.channel))
             .collect();
         let unread = self
             .problems
@@ -410,7 +410,7 @@ impl Snapshot {
             none_of(
                 "late_finishes",
                 Level::Warning,
-                &late,
+                &suspects,
                 "no FIN at a sixth delivery",
                 "Set max_attempts, so that failed messages are kept.",
             ),

@@ -143,7 +143,7 @@ impl Broker {
             given: GivenKeys::default(),
             forwarding: Some(Forwarding::Inbound(Arc::new(forwarded))),
             answer: answer.into(),
-            turn: None,
+            connection_place: None,
             place: None,
             _room: admitted.into(),
         };

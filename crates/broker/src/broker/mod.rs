@@ -307,7 +307,7 @@ impl Broker {
             given,
             forwarding: self.forwards().then_some(Forwarding::Outbound),
             answer: answer.into(),
-            turn: publisher.map(|publisher| publisher.next_turn(bytes, self.environment().clock.now())),
+            connection_place: publisher.map(|publisher| publisher.next_place(bytes, self.environment().clock.now())),
             place: None,
             _room: admitted.into(),
         }

@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use super::Broker;
 use crate::limits::admission::{Admitted, bytes_of_publish};
 use crate::publishing::publish::{PublishError, PublishTicket};
-use crate::publishing::publisher::{Publisher, Turn};
+use crate::publishing::publisher::{ConnectionPlace, Publisher};
 use crate::topic_shared::topic_input::Publish;
 
 const FIRST_WINDOW_BYTES: usize = 64 << 10;
@@ -159,7 +159,11 @@ impl PipelinedPublisher {
         while self.has_room(now)
             && let Some(held) = self.held.pop_front()
         {
-            let limit = held.publish.turn.as_ref().and_then(Turn::time_limit);
+            let limit = held
+                .publish
+                .connection_place
+                .as_ref()
+                .and_then(ConnectionPlace::time_limit);
             if limit.is_some_and(|limit| limit.is_late(now)) {
                 held.publish.answer_client(Err(PublishError::Shed));
             } else {

@@ -186,7 +186,7 @@ impl Clients {
             answer: answer.into(),
             only: only.map(channel),
             place: None,
-            turn: None,
+            connection_place: None,
             _room: BodyRoom::Nothing,
             given: Default::default(),
         })

@@ -320,7 +320,7 @@ fn publish(body: &str, answer: oneshot::Sender<crate::publishing::publish::Publi
         only: None,
         answer: answer.into(),
         place: None,
-        turn: None,
+        connection_place: None,
         _room: BodyRoom::Nothing,
         given: Default::default(),
     })

@@ -124,8 +124,8 @@ impl LeaderProxy {
         if !matches!(self.contact, LeaderContact::Joined { .. }) {
             return;
         }
-        if let Some(turn) = &publish.turn {
-            self.shedding.watch(turn);
+        if let Some(place) = &publish.connection_place {
+            self.shedding.watch(place);
         }
         let number = number_of(publish);
         self.last_sent = self.last_sent.max(number);
@@ -135,7 +135,7 @@ impl LeaderProxy {
             only: publish.only.clone(),
             given: publish.given.clone(),
             forwarded: publish.forwarded().cloned(),
-            connection: publish.turn.as_ref().map(|turn| turn.connection),
+            connection: publish.connection_place.as_ref().map(|place| place.connection),
             messages: publish.messages.clone(),
         }));
     }
@@ -156,11 +156,14 @@ impl LeaderProxy {
         if !self.shedding.is_check_due(now) {
             return;
         }
-        let turns = self.publishes.iter().filter_map(|publish| publish.turn.as_ref());
-        self.shedding.check(turns, now);
+        let places = self
+            .publishes
+            .iter()
+            .filter_map(|publish| publish.connection_place.as_ref());
+        self.shedding.check(places, now);
         let overdue = self.publishes.iter().filter_map(|publish| {
             Some(OverduePublish {
-                connection: publish.turn.as_ref()?.connection,
+                connection: publish.connection_place.as_ref()?.connection,
                 number: number_of(publish),
                 why: publish.overdue()?,
             })

@@ -422,7 +422,7 @@ fn stats_with(clients: Vec<SubscriptionStats>) -> TopicStats {
         message_count: 0,
         requeue_count: 0,
         timeout_count: 0,
-        late_finish_count: 0,
+        suspect_finish_count: 0,
         incarnation: 0,
         deliveries: DeliveriesByNearness::default(),
         paused: false,
@@ -616,7 +616,7 @@ fn a_topic_that_ends_here_says_what_nsqd_says() {
         only: None,
         answer: answer.into(),
         place: None,
-        turn: None,
+        connection_place: None,
         _room: BodyRoom::Nothing,
         given: Default::default(),
     };
@@ -688,7 +688,7 @@ fn no_leader_gets_what_a_connection_has_sent_behind_a_refusal() {
             only: None,
             answer: oneshot::channel().0.into(),
             place: None,
-            turn: Some(publishers[of].next_turn(0, at(0))),
+            connection_place: Some(publishers[of].next_place(0, at(0))),
             _room: BodyRoom::Nothing,
             given: Default::default(),
         };
@@ -750,7 +750,7 @@ fn the_leader_hears_of_a_timeout_unless_the_producer_has_left() {
             only: None,
             answer: oneshot::channel().0.into(),
             place: None,
-            turn: Some(publisher.next_turn(0, at(0))),
+            connection_place: Some(publisher.next_place(0, at(0))),
             _room: BodyRoom::Nothing,
             given: Default::default(),
         };

@@ -1,9 +1,9 @@
 //! Nothing that a connection sends behind a refused publish is stored: it would overtake the mended one.
 //!
-//! Whoever refuses a publish says so at its [`Turn`]. A leader admits no later publish of that connection, and a proxy
+//! Whoever refuses a publish says so at its [`ConnectionPlace`]. A leader admits no later publish of that connection, and a proxy
 //! sends none. Every failed publish ends its connection, so a refusal never has to be forgotten.
 //!
-//! A turn also says whether its publish is [overdue](crate::publishing::shedding).
+//! A place also says whether its publish is [overdue](crate::publishing::shedding).
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,7 +19,7 @@ use super::spare_room::SpareRoom;
 /// A TCP connection that publishes, or one publish over HTTP. Dropping it counts as [`leave`](Self::leave).
 #[derive(Debug)]
 pub struct Publisher {
-    last: Turn,
+    last: ConnectionPlace,
     timeout: Duration,
 }
 
@@ -69,7 +69,7 @@ impl TimeLimit {
 
 /// The place of a publish among those of its connection.
 #[derive(Clone, Debug)]
-pub(crate) struct Turn {
+pub(crate) struct ConnectionPlace {
     /// Unique within the run of a node.
     pub(crate) connection: u64,
     pub(crate) position: u64,
@@ -83,7 +83,7 @@ pub(crate) struct Turn {
 impl Publisher {
     pub(crate) fn new(connection: u64, timeout: Duration) -> Self {
         Self {
-            last: Turn::before_first(connection, None),
+            last: ConnectionPlace::before_first(connection, None),
             timeout,
         }
     }
@@ -91,12 +91,12 @@ impl Publisher {
     /// A TCP connection, whose overdue publishes are spared while `room` lasts.
     pub(crate) fn with_spare_room(connection: u64, timeout: Duration, room: Arc<SpareRoom>) -> Self {
         Self {
-            last: Turn::before_first(connection, Some(room)),
+            last: ConnectionPlace::before_first(connection, Some(room)),
             timeout,
         }
     }
 
-    pub(crate) fn next_turn(&mut self, bytes: usize, now: Monotonic) -> Turn {
+    pub(crate) fn next_place(&mut self, bytes: usize, now: Monotonic) -> ConnectionPlace {
         self.last.position += 1;
         self.last.bytes = bytes;
         self.last.limit = Some(TimeLimit {
@@ -124,7 +124,7 @@ impl Drop for Publisher {
     }
 }
 
-impl Turn {
+impl ConnectionPlace {
     fn before_first(connection: u64, spare_room: Option<Arc<SpareRoom>>) -> Self {
         let state = ConnectionState {
             refused_at: AtomicU64::new(u64::MAX),
@@ -189,30 +189,30 @@ impl Turn {
 /// The connections of another node, as a leader knows them. Their positions are the numbers of that node's session.
 #[derive(Debug, Default)]
 pub(crate) struct RemotePublishers {
-    /// The last turn of each.
-    known: BTreeMap<(NodeIncarnation, u64), Turn>,
+    /// The last place of each.
+    known: BTreeMap<(NodeIncarnation, u64), ConnectionPlace>,
     /// With so many it forgets those whose publishes are all answered: their own node knows of any refusal.
     prune_at: usize,
 }
 
 impl RemotePublishers {
-    pub(crate) fn turn(&mut self, connection: u64, origin: &Origin) -> Turn {
+    pub(crate) fn place(&mut self, connection: u64, origin: &Origin) -> ConnectionPlace {
         if self.known.len() >= self.prune_at {
             self.known
                 .retain(|(of, _), last| *of == origin.incarnation && last.position >= origin.base);
             self.prune_at = 2 * self.known.len() + 16;
         }
-        self.turn_at(origin.incarnation, connection, origin.number)
+        self.place_at(origin.incarnation, connection, origin.number)
     }
 
-    /// The turn of a publish that need not have arrived yet.
-    pub(crate) fn turn_at(&mut self, incarnation: NodeIncarnation, connection: u64, number: u64) -> Turn {
+    /// The place of a publish that need not have arrived yet.
+    pub(crate) fn place_at(&mut self, incarnation: NodeIncarnation, connection: u64, number: u64) -> ConnectionPlace {
         let last = self
             .known
             .entry((incarnation, connection))
-            .or_insert_with(|| Turn::before_first(connection, None));
+            .or_insert_with(|| ConnectionPlace::before_first(connection, None));
         last.position = last.position.max(number);
-        Turn {
+        ConnectionPlace {
             position: number,
             ..last.clone()
         }

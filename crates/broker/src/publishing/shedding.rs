@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use nsquorum_environment::Monotonic;
 
-use super::publisher::{Overdue, Turn};
+use super::publisher::{ConnectionPlace, Overdue};
 
 /// How often an overloaded topic checks its publishes. A check looks at all of them.
 const CHECKS_PER_TIMEOUT: u32 = 50;
@@ -37,8 +37,8 @@ impl Shedding {
     }
 
     /// Schedules a check for the deadline of a new publish.
-    pub(crate) fn watch(&mut self, turn: &Turn) {
-        if let Some(limit) = turn.time_limit() {
+    pub(crate) fn watch(&mut self, place: &ConnectionPlace) {
+        if let Some(limit) = place.time_limit() {
             self.timeout = limit.timeout;
             self.check_by(limit.deadline);
         }
@@ -68,10 +68,10 @@ impl Shedding {
     }
 
     /// Marks the overdue ones among the topic's unanswered publishes.
-    pub(crate) fn check<'a>(&mut self, turns: impl Iterator<Item = &'a Turn> + Clone, now: Monotonic) {
+    pub(crate) fn check<'a>(&mut self, places: impl Iterator<Item = &'a ConnectionPlace> + Clone, now: Monotonic) {
         self.check_at = None;
         self.overloaded_until.take_if(|until| *until <= now);
-        let limits = turns.clone().filter_map(Turn::time_limit);
+        let limits = places.clone().filter_map(ConnectionPlace::time_limit);
         let first_deadline = limits.map(|limit| limit.deadline).min();
         if first_deadline.is_some_and(|deadline| deadline <= now) {
             self.note_failure(now);
@@ -83,30 +83,30 @@ impl Shedding {
         }
         let next_check = now + self.check_interval();
         self.check_by(next_check);
-        for turn in turns {
-            let Some(limit) = turn.time_limit() else { continue };
-            let has_failed = limit.deadline <= next_check || turn.has_producer_failed();
-            if !has_failed && !limit.is_late(now) || self.spare(turn, now) {
+        for place in places {
+            let Some(limit) = place.time_limit() else { continue };
+            let has_failed = limit.deadline <= next_check || place.has_producer_failed();
+            if !has_failed && !limit.is_late(now) || self.spare(place, now) {
                 continue;
             }
             // The mark `Late` would reach back to the spared ones.
-            if has_failed || self.spared_through.contains_key(&turn.connection) {
-                turn.mark(Overdue::Failed);
+            if has_failed || self.spared_through.contains_key(&place.connection) {
+                place.mark(Overdue::Failed);
             } else {
-                turn.mark(Overdue::Late);
+                place.mark(Overdue::Late);
             }
         }
     }
 
     /// Whether an overdue publish is stored all the same.
-    fn spare(&mut self, turn: &Turn, now: Monotonic) -> bool {
-        if self.spared_through.get(&turn.connection) >= Some(&turn.position) {
+    fn spare(&mut self, place: &ConnectionPlace, now: Monotonic) -> bool {
+        if self.spared_through.get(&place.connection) >= Some(&place.position) {
             return true;
         }
-        if turn.overdue().is_some() || !turn.take_spare_room(self.timeout * OVERLOADED_FOR_TIMEOUTS, now) {
+        if place.overdue().is_some() || !place.take_spare_room(self.timeout * OVERLOADED_FOR_TIMEOUTS, now) {
             return false;
         }
-        self.spared_through.insert(turn.connection, turn.position);
+        self.spared_through.insert(place.connection, place.position);
         true
     }
 

@@ -2,6 +2,6 @@
 
 pub(crate) mod figures;
 pub(crate) mod idle_stats;
-pub(crate) mod late_finishes;
 pub(crate) mod latency;
 pub(crate) mod stats;
+pub(crate) mod suspect_finishes;

@@ -50,7 +50,7 @@ pub struct ChannelStats {
     /// Timeouts.
     pub timeout_count: u64,
     /// Messages finished at their sixth delivery or later.
-    pub late_finish_count: u64,
+    pub suspect_finish_count: u64,
     /// Deliveries since its leader leads, of those whose nearness is looked at.
     pub deliveries: DeliveriesByNearness,
     /// Whether it is paused.
@@ -115,7 +115,7 @@ impl TopicStats {
             message_count: 0,
             requeue_count: 0,
             timeout_count: 0,
-            late_finish_count: 0,
+            suspect_finish_count: 0,
             incarnation: 0,
             deliveries: DeliveriesByNearness::default(),
             paused: channel.paused,

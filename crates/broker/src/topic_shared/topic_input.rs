@@ -18,7 +18,7 @@ use crate::consuming::subscription::{SubscribeError, SubscriptionEvent, Subscrip
 use crate::forwarding_state::forward_requests::{Forwarded, Forwarding, OutboxRequest};
 use crate::limits::admission::Admitted;
 use crate::publishing::publish::{MANY_MESSAGES, PublishError, PublishResult};
-use crate::publishing::publisher::{Overdue, Turn};
+use crate::publishing::publisher::{ConnectionPlace, Overdue};
 use crate::statistics::figures::TopicFigures;
 use crate::statistics::stats::TopicStats;
 
@@ -36,7 +36,7 @@ pub(crate) struct Publish {
     pub(crate) forwarding: Option<Forwarding>,
     pub(crate) answer: PublishAnswer,
     /// `None` unless it is a producer's publish. Only those are shed.
-    pub(crate) turn: Option<Turn>,
+    pub(crate) connection_place: Option<ConnectionPlace>,
     /// Its place in this node's session; `None` before it has reached the topic's task, and for publishes of other
     /// nodes.
     pub(crate) place: Option<PublishPlace>,
@@ -67,21 +67,23 @@ impl Publish {
 
     /// Whether its connection has had a publish refused before it.
     pub(crate) fn is_behind_refusal(&self) -> bool {
-        self.turn.as_ref().is_some_and(Turn::is_behind_refusal)
+        self.connection_place
+            .as_ref()
+            .is_some_and(ConnectionPlace::is_behind_refusal)
     }
 
     pub(crate) fn overdue(&self) -> Option<Overdue> {
-        self.turn.as_ref()?.overdue()
+        self.connection_place.as_ref()?.overdue()
     }
 
     /// To be called as soon as its result is known.
     pub(crate) fn note(&self, result: &PublishResult) {
-        if let Some(turn) = &self.turn
+        if let Some(place) = &self.connection_place
             && let Err(error) = result
         {
-            turn.refuse();
+            place.refuse();
             if *error == PublishError::Shed {
-                turn.mark(Overdue::Failed);
+                place.mark(Overdue::Failed);
             }
         }
     }

@@ -63,7 +63,7 @@ fn channel_to_wire(channel: &ChannelStats) -> messages::ChannelStats {
         message_count: channel.message_count,
         requeue_count: channel.requeue_count,
         timeout_count: channel.timeout_count,
-        late_finish_count: channel.late_finish_count,
+        suspect_finish_count: channel.suspect_finish_count,
         zone_deliveries: channel.deliveries.zone,
         region_deliveries: channel.deliveries.region,
         global_deliveries: channel.deliveries.global,
@@ -86,7 +86,7 @@ fn channel_from_wire(channel: messages::ChannelStats) -> Result<ChannelStats, Wi
         requeue_count: channel.requeue_count,
         timeout_count: channel.timeout_count,
         incarnation: 0,
-        late_finish_count: channel.late_finish_count,
+        suspect_finish_count: channel.suspect_finish_count,
         deliveries: DeliveriesByNearness {
             zone: channel.zone_deliveries,
             region: channel.region_deliveries,

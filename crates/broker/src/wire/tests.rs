@@ -329,7 +329,7 @@ fn stats() -> TopicStats {
             message_count: 7,
             requeue_count: 8,
             timeout_count: 9,
-            late_finish_count: 21,
+            suspect_finish_count: 21,
             incarnation: 0,
             deliveries: DeliveriesByNearness {
                 zone: 17,

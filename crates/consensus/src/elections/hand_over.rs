@@ -52,9 +52,9 @@ pub(crate) fn heirs(handle: &GroupHandle, quorum: &QuorumClock, last: &[NodeId])
     heirs.into_iter().map(|(replica, _)| replica).collect()
 }
 
-async fn hand_over(registry: &[Arc<GroupHandle>], quorum: &QuorumClock, troubled: &[NodeId]) {
+async fn hand_over(groups: &[Arc<GroupHandle>], quorum: &QuorumClock, troubled: &[NodeId]) {
     for attempt in 0_usize.. {
-        let left: Vec<_> = registry
+        let left: Vec<_> = groups
             .iter()
             .filter(|handle| handle.replica.leadership().leading)
             .collect();
@@ -74,7 +74,7 @@ async fn hand_over(registry: &[Arc<GroupHandle>], quorum: &QuorumClock, troubled
         }
         for _ in 0..ATTEMPT.as_millis() / LOOK.as_millis() {
             tokio::time::sleep(LOOK).await;
-            if !registry.iter().any(|handle| handle.replica.leadership().leading) {
+            if !groups.iter().any(|handle| handle.replica.leadership().leading) {
                 return;
             }
         }

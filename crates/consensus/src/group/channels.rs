@@ -1,4 +1,4 @@
-//! Which channels the topics have whose replicas this node holds, on which of them messages were finished late, and how
+//! Which channels the topics have whose replicas this node holds, which of them have suspect finishes, and how
 //! many messages have an entry of their own in memory, as applied here.
 //!
 //! The leader knows them a moment earlier. But these can be read without asking another node, and also while nobody
@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use nsquorum_ids::GroupId;
 use nsquorum_protocol::ChannelName;
-use nsquorum_topic::{Channel, ChannelIncarnation, Effect, LateFinishes, TopicState};
+use nsquorum_topic::{Channel, ChannelIncarnation, Effect, SuspectFinishes, TopicState};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -36,26 +36,26 @@ struct Shown {
     /// The names, unless they have changed since they were last asked for.
     names: Option<Arc<[ChannelName]>>,
     /// Only channels that have any.
-    late_finishes: BTreeMap<ChannelIncarnation, LateFinishes>,
+    suspect_finishes: BTreeMap<ChannelIncarnation, SuspectFinishes>,
 }
 
 impl Shown {
     fn add(&mut self, channel: &Channel) {
         self.names = None;
         self.channels.insert(channel.incarnation(), channel.name().clone());
-        self.show_late_finishes(channel);
+        self.show_suspect_finishes(channel);
     }
 
     fn remove(&mut self, channel: ChannelIncarnation) {
         self.names = None;
         self.channels.remove(&channel);
-        self.late_finishes.remove(&channel);
+        self.suspect_finishes.remove(&channel);
     }
 
-    fn show_late_finishes(&mut self, channel: &Channel) {
-        if channel.late_finishes().count > 0 {
-            self.late_finishes
-                .insert(channel.incarnation(), channel.late_finishes());
+    fn show_suspect_finishes(&mut self, channel: &Channel) {
+        if channel.suspect_finishes().count > 0 {
+            self.suspect_finishes
+                .insert(channel.incarnation(), channel.suspect_finishes());
         }
     }
 }
@@ -71,13 +71,14 @@ impl ChannelNames {
     }
 
     /// Those on which messages were finished at their sixth delivery or later.
-    pub fn late_finishes(&self, group: GroupId) -> Vec<(ChannelName, LateFinishes)> {
+    pub fn suspect_finishes(&self, group: GroupId) -> Vec<(ChannelName, SuspectFinishes)> {
         let groups = self.0.groups.lock();
         let Some(shown) = groups.get(&group) else {
             return Vec::new();
         };
-        let late = shown.late_finishes.iter();
-        late.filter_map(|(channel, late)| Some((shown.channels.get(channel)?.clone(), *late)))
+        let suspect = shown.suspect_finishes.iter();
+        suspect
+            .filter_map(|(channel, suspect)| Some((shown.channels.get(channel)?.clone(), *suspect)))
             .collect()
     }
 
@@ -173,10 +174,12 @@ impl ShownChannels {
                     has_changed = true;
                 }
                 Effect::Finished { channel, .. } => {
-                    let finished = state.channel(*channel).filter(|found| found.late_finishes().count > 0);
+                    let finished = state
+                        .channel(*channel)
+                        .filter(|found| found.suspect_finishes().count > 0);
                     if let Some(finished) = finished {
                         self.names
-                            .change(self.group, |shown| shown.show_late_finishes(finished));
+                            .change(self.group, |shown| shown.show_suspect_finishes(finished));
                     }
                 }
                 _ => {}
@@ -245,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn late_finishes_are_shown_and_wake_nobody_who_waits_for_channels() {
+    fn suspect_finishes_are_shown_and_wake_nobody_who_waits_for_channels() {
         let names = ChannelNames::default();
         let mut shown = ShownChannels::new(GROUP, names.clone());
         let mut state = TopicState::new(Seq::new(0));
@@ -259,7 +262,7 @@ mod tests {
             &[create("ledger"), create("archive")],
             &[message],
         );
-        assert_eq!((names.of(GROUP).len(), names.late_finishes(GROUP)), (2, Vec::new()));
+        assert_eq!((names.of(GROUP).len(), names.suspect_finishes(GROUP)), (2, Vec::new()));
 
         let mut changes = names.changes();
         changes.mark_unchanged();
@@ -276,21 +279,24 @@ mod tests {
             ranges: SeqRange::new(Seq::new(1), Seq::new(1)).into_iter().collect(),
         };
         apply(&mut shown, &mut state, &[requeue, finish], &[]);
-        let late = LateFinishes {
+        let suspect = SuspectFinishes {
             count: 1,
             last: LogTime::new(7),
         };
-        assert_eq!(names.late_finishes(GROUP), [("ledger".parse().expect("a name"), late)]);
+        assert_eq!(
+            names.suspect_finishes(GROUP),
+            [("ledger".parse().expect("a name"), suspect)]
+        );
         assert!(!changes.has_changed().expect("its sender is there"));
 
         // As after a restart.
-        let before = (names.of(GROUP), names.late_finishes(GROUP));
+        let before = (names.of(GROUP), names.suspect_finishes(GROUP));
         shown.start_over(&state);
-        assert_eq!((names.of(GROUP), names.late_finishes(GROUP)), before);
+        assert_eq!((names.of(GROUP), names.suspect_finishes(GROUP)), before);
         assert_eq!(names.count(), 2);
 
         apply(&mut shown, &mut state, &[Event::DeleteChannel { channel: LEDGER }], &[]);
-        assert_eq!((names.of(GROUP).len(), names.late_finishes(GROUP)), (1, Vec::new()));
+        assert_eq!((names.of(GROUP).len(), names.suspect_finishes(GROUP)), (1, Vec::new()));
         apply(&mut shown, &mut state, &[Event::DeleteTopic], &[]);
         assert!(names.of(GROUP).is_empty());
         assert_eq!(names.count(), 0);

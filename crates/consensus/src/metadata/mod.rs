@@ -35,7 +35,7 @@ pub use ids::UsedIds;
 pub(crate) use machine::MetadataMachine;
 pub use nodes::{NodeDescription, Nodes};
 pub(crate) use pending::PendingCommand;
-pub use pins::{Guard, NodeGuards, Pins};
+pub use pins::{NodeGuards, PinnedValue, Pins};
 pub use receipt_key::ReceiptKey;
 pub use replay::OfflineMetadata;
 pub(crate) use replicas::Moving;

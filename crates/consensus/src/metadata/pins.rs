@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 /// The value of a setting that can be pinned.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Guard {
+pub struct PinnedValue {
     /// A lower number is weaker.
     pub strength: u64,
     /// As an operator would type it.
@@ -20,7 +20,7 @@ pub struct Guard {
     pub is_exact: bool,
 }
 
-impl Guard {
+impl PinnedValue {
     fn meets(&self, pin: &Self) -> bool {
         self.strength >= pin.strength && (!pin.is_exact || self.value == pin.value)
     }
@@ -30,7 +30,7 @@ impl Guard {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeGuards {
     /// By flag, without its dashes. A setting that is off is missing.
-    pub guards: BTreeMap<String, Guard>,
+    pub guards: BTreeMap<String, PinnedValue>,
     /// `--pin-settings`.
     pub asks_for_pins: bool,
     /// `--unpin`.
@@ -38,7 +38,7 @@ pub struct NodeGuards {
 }
 
 impl NodeGuards {
-    fn is_weaker(&self, name: &str, pin: &Guard) -> bool {
+    fn is_weaker(&self, name: &str, pin: &PinnedValue) -> bool {
         let is_as_strong = self.guards.get(name).is_some_and(|own| own.meets(pin));
         !is_as_strong && !self.unpins.contains(name)
     }
@@ -47,14 +47,14 @@ impl NodeGuards {
 /// The pins, and what they are made of.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pins {
-    pinned: BTreeMap<String, Guard>,
+    pinned: BTreeMap<String, PinnedValue>,
     /// By node. A cluster that has never used pins has none.
     announced: BTreeMap<u64, NodeGuards>,
 }
 
 impl Pins {
     /// By flag, without its dashes.
-    pub const fn pinned(&self) -> &BTreeMap<String, Guard> {
+    pub const fn pinned(&self) -> &BTreeMap<String, PinnedValue> {
         &self.pinned
     }
 
@@ -130,7 +130,7 @@ impl Pins {
     }
 
     /// `None` unless all members have the setting, and ask for pins.
-    fn weakest(&self, name: &str, members: &BTreeSet<u64>) -> Option<Guard> {
+    fn weakest(&self, name: &str, members: &BTreeSet<u64>) -> Option<PinnedValue> {
         let mut guards = Vec::new();
         for member in members {
             let node = self.announced.get(member).filter(|node| node.asks_for_pins)?;
@@ -153,7 +153,7 @@ mod tests {
     const NAME: &str = "max-msg-size";
 
     fn asking(strength: u64) -> NodeGuards {
-        let guard = Guard {
+        let guard = PinnedValue {
             strength,
             value: strength.to_string(),
             is_exact: false,

@@ -12,7 +12,7 @@ use ring::{digest, hmac};
 const SIGNATURE_BYTES: usize = 16;
 /// Set in the number of a sixth or later delivery, whose repeated finish must not undo a redrive. Leaders set this
 /// bit anyway.
-const LATE: u64 = DeliveryToken::LEASED;
+const OFTEN_FAILED: u64 = DeliveryToken::LEASED;
 
 /// Signs with the cluster's key and id.
 pub(super) struct Signing {
@@ -60,14 +60,18 @@ impl Receipts<'_> {
     }
 
     pub(super) fn write(&self, group: GroupId, token: &DeliveryToken) -> String {
-        let late = if token.attempts > CLIENTS_ATTEMPTS_MAX { LATE } else { 0 };
+        let often_failed = if token.attempts > CLIENTS_ATTEMPTS_MAX {
+            OFTEN_FAILED
+        } else {
+            0
+        };
         let mut bytes = Vec::new();
         for number in [
             group.get(),
             token.channel.get(),
             token.seq.get(),
             token.term.get(),
-            token.delivery | late,
+            token.delivery | often_failed,
         ] {
             bytes.put_u64_le(number);
         }
@@ -87,13 +91,13 @@ impl Receipts<'_> {
         let token = DeliveryToken {
             channel: ChannelIncarnation::new(channel),
             seq: Seq::new(seq),
-            attempts: if delivery & LATE == 0 {
+            attempts: if delivery & OFTEN_FAILED == 0 {
                 Attempts::default()
             } else {
                 CLIENTS_ATTEMPTS_MAX.next()
             },
             term: Term::new(term),
-            delivery: delivery & !LATE,
+            delivery: delivery & !OFTEN_FAILED,
         };
         (checksum == self.checksum(content)).then_some((group, token))
     }

@@ -245,7 +245,7 @@ mod tests {
             message_count: 0,
             requeue_count: 0,
             timeout_count: 0,
-            late_finish_count: 0,
+            suspect_finish_count: 0,
             incarnation: 0,
             deliveries: DeliveriesByNearness::default(),
             paused: false,

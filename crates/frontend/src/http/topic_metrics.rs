@@ -132,7 +132,7 @@ const OF_CHANNELS: [Metric<ChannelStats>; 11] = [
     counter(
         "nsquorum_channel_late_finishes_total",
         "Messages finished at their sixth delivery or later.",
-        |channel| channel.late_finish_count,
+        |channel| channel.suspect_finish_count,
     ),
     counter(
         "nsquorum_channel_zone_deliveries_total",
@@ -421,7 +421,7 @@ mod tests {
             message_count: 40,
             requeue_count: 3,
             timeout_count: 4,
-            late_finish_count: 2,
+            suspect_finish_count: 2,
             incarnation: 0,
             deliveries: DeliveriesByNearness::all(Some(Nearness::Zone), 30),
             paused: false,

@@ -179,7 +179,7 @@ mod tests {
             message_count: messages,
             requeue_count: messages / 10,
             timeout_count: messages / 20,
-            late_finish_count: 0,
+            suspect_finish_count: 0,
             incarnation: 0,
             deliveries: DeliveriesByNearness::default(),
             paused: false,

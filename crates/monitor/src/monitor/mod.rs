@@ -276,7 +276,7 @@ impl Monitor {
                 lost_topics: metadata.lost_topics().iter().cloned().collect(),
                 health: shared.broker.health(),
                 table,
-                late: shared.broker.cluster().late_channels(),
+                suspects: shared.broker.cluster().suspect_channels(),
                 hosts: this.known_hosts(),
                 host_warnings: shared.broker.host_warnings(),
                 rival,

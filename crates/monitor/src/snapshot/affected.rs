@@ -68,11 +68,11 @@ impl Snapshot {
                 ));
             }
         }
-        for late in &self.sources.late {
+        for suspect in &self.sources.suspects {
             all.insert(Affected::channel(
                 Code::LateFinishes,
-                late.topic.as_str(),
-                late.channel.as_str(),
+                suspect.topic.as_str(),
+                suspect.channel.as_str(),
             ));
         }
         let timed_out = timeouts_by_topic(status, table, *now).into_keys();

@@ -15,7 +15,7 @@ use nsquorum_access::Account;
 use nsquorum_api::cluster::node_name;
 use nsquorum_api::v1::{Channel, HostState, Node, NodeName, Topic, Totals};
 use nsquorum_api::{Problem, ProblemCode, Severity, State};
-use nsquorum_broker::{ClusterStatus, Health, HostWarnings, LateChannel, Pins};
+use nsquorum_broker::{ClusterStatus, Health, HostWarnings, Pins, SuspectChannel};
 use nsquorum_ids::{GroupId, NodeId};
 use nsquorum_protocol::ChannelName;
 
@@ -24,9 +24,10 @@ pub use self::nodes::why_forwarding_node_must_stay;
 use crate::hosts::KnownHost;
 use crate::problems::{
     access_advice, add_rollout_advice, blocked_topics, deleted_files, drill, given_up, held_level, joined_key_rule,
-    line, lost_topics, near_limits, of_cluster, of_drains, of_erasing, of_health, of_hosts, of_late_finishes,
-    of_refusals, of_replacement, of_rival, of_set_up, of_this_host, of_timeouts, of_topic, placement_advice, problem,
-    refused_accounts, second_cluster, slow_disks, timeouts_by_topic, unpinning_nodes, was_forwarding, weaker_nodes,
+    line, lost_topics, near_limits, of_cluster, of_drains, of_erasing, of_health, of_hosts, of_refusals,
+    of_replacement, of_rival, of_set_up, of_suspect_finishes, of_this_host, of_timeouts, of_topic, placement_advice,
+    problem, refused_accounts, second_cluster, slow_disks, timeouts_by_topic, unpinning_nodes, was_forwarding,
+    weaker_nodes,
 };
 use crate::rows::Known;
 use crate::settings::Settings;
@@ -48,7 +49,7 @@ pub(crate) struct Sources {
     pub(crate) lost_topics: Vec<String>,
     pub(crate) health: Health,
     pub(crate) table: Table,
-    pub(crate) late: Vec<LateChannel>,
+    pub(crate) suspects: Vec<SuspectChannel>,
     pub(crate) hosts: Vec<KnownHost>,
     /// Empty unless this is a forwarding node.
     pub(crate) host_warnings: HostWarnings,
@@ -211,7 +212,7 @@ impl Snapshot {
         Arc::make_mut(&mut sources.status)
             .few_copies
             .retain(|few| team.sees(few.topic.as_str()));
-        sources.late.retain(|late| team.sees(late.topic.as_str()));
+        sources.suspects.retain(|suspect| team.sees(suspect.topic.as_str()));
         for node in sources
             .table
             .nodes
@@ -266,7 +267,7 @@ impl Snapshot {
             status,
             health,
             table,
-            late,
+            suspects,
             own_warnings,
             ..
         } = &self.sources;
@@ -296,7 +297,7 @@ impl Snapshot {
                 .into_iter()
                 .filter(is_seen),
         );
-        problems.extend(of_late_finishes(late));
+        problems.extend(of_suspect_finishes(suspects));
         problems.extend(own_warnings.iter().map(|(text, advice)| {
             let text = format!("{} {text}", name(status.asked.node));
             problem(ProblemCode::NodeSetup, Severity::Warning, text, advice)

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use nsquorum_consensus::Guard;
+use nsquorum_consensus::PinnedValue;
 use nsquorum_frontend::tls::ClientAuth;
 use nsquorum_http::Access;
 
@@ -36,7 +36,7 @@ pub(super) struct SharedSetting {
     /// Whether it is a part of the check `limits` of `doctor`, in the order of the rows.
     pub(super) is_limit: bool,
     /// Of a setting that can be pinned: its strength, or `None` while it is off.
-    pub(super) guard: Option<fn(&ServeArgs) -> Option<Guard>>,
+    pub(super) guard: Option<fn(&ServeArgs) -> Option<PinnedValue>>,
 }
 
 impl SharedSetting {
@@ -60,7 +60,7 @@ impl SharedSetting {
         self
     }
 
-    const fn pinned(mut self, guard: fn(&ServeArgs) -> Option<Guard>) -> Self {
+    const fn pinned(mut self, guard: fn(&ServeArgs) -> Option<PinnedValue>) -> Self {
         self.guard = Some(guard);
         self
     }
@@ -141,11 +141,11 @@ fn sign_on_header(args: &ServeArgs, _: &Access) -> Value {
     }
 }
 
-fn guard(strength: u64, value: impl std::fmt::Display) -> Option<Guard> {
+fn guard(strength: u64, value: impl std::fmt::Display) -> Option<PinnedValue> {
     if strength == 0 {
         return None;
     }
-    Some(Guard {
+    Some(PinnedValue {
         strength,
         value: value.to_string(),
         is_exact: false,
@@ -153,15 +153,15 @@ fn guard(strength: u64, value: impl std::fmt::Display) -> Option<Guard> {
 }
 
 /// A node with another name would let clients write to the cluster's trail.
-fn audit_topic(args: &ServeArgs) -> Option<Guard> {
-    Some(Guard {
+fn audit_topic(args: &ServeArgs) -> Option<PinnedValue> {
+    Some(PinnedValue {
         strength: 1,
         value: args.console.audit_topic.as_ref()?.to_string(),
         is_exact: true,
     })
 }
 
-fn size(bytes: usize) -> Option<Guard> {
+fn size(bytes: usize) -> Option<PinnedValue> {
     guard(bytes as u64, bytes)
 }
 
@@ -176,17 +176,17 @@ fn typed(time: Duration) -> String {
     format!("{ms}ms")
 }
 
-fn time(longest: Duration) -> Option<Guard> {
+fn time(longest: Duration) -> Option<PinnedValue> {
     guard(millis(longest), typed(longest))
 }
 
 /// A shorter time is stronger.
-fn erase_within(args: &ServeArgs) -> Option<Guard> {
+fn erase_within(args: &ServeArgs) -> Option<PinnedValue> {
     let within = args.erase_within?;
     guard(u64::MAX - millis(within), typed(within))
 }
 
-fn tls_required(args: &ServeArgs) -> Option<Guard> {
+fn tls_required(args: &ServeArgs) -> Option<PinnedValue> {
     match args.tls.requirement() {
         TlsRequirement::Nobody => None,
         TlsRequirement::TcpClients => guard(1, "tcp-https"),
@@ -194,7 +194,7 @@ fn tls_required(args: &ServeArgs) -> Option<Guard> {
     }
 }
 
-fn client_certificates(args: &ServeArgs) -> Option<Guard> {
+fn client_certificates(args: &ServeArgs) -> Option<PinnedValue> {
     match args.tls.tls_client_auth_policy {
         ClientAuth::NotAsked => None,
         ClientAuth::Any => guard(1, "require"),

@@ -38,7 +38,7 @@ pub struct GivenUpMessage {
 
 /// A FIN that gives a message up.
 #[derive(Clone, Debug)]
-pub(crate) struct LateFinish {
+pub(crate) struct SuspectFinish {
     pub(crate) seq: Seq,
     pub(crate) attempts: Attempts,
     pub(crate) index: LogIndex,
@@ -159,7 +159,7 @@ impl GivenUp {
     }
 
     /// Beyond the bound the longest list loses its oldest message, so one failing consumer displaces nobody else's.
-    pub(crate) fn add(&mut self, channel: ChannelIncarnation, finish: LateFinish) {
+    pub(crate) fn add(&mut self, channel: ChannelIncarnation, finish: SuspectFinish) {
         let message = GivenUpMessage {
             ordinal: self.total,
             attempts: finish.attempts,

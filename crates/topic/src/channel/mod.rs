@@ -47,7 +47,7 @@ pub const CLIENTS_ATTEMPTS_MAX: Attempts = Attempts::new(5);
 /// Messages that were finished at their sixth delivery or later: they succeeded after all, or a client gave up on them.
 /// NSQ's protocol does not tell.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LateFinishes {
+pub struct SuspectFinishes {
     /// How many there were since the channel was created.
     pub count: u64,
     /// Log clock of the last one; 0 if there was none.
@@ -69,7 +69,7 @@ pub struct Channel {
     /// a message that arrives costs nothing here: how many there were follows from the topic's numbers.
     passed_by: u64,
     counters: Counters,
-    late_finishes: LateFinishes,
+    suspect_finishes: SuspectFinishes,
     pub(crate) settings: ChannelSettings,
     /// Follows from its own settings and the topic's.
     pub(crate) rules: ChannelRules,
@@ -111,7 +111,7 @@ impl Channel {
             exceptions: BTreeMap::new(),
             passed_by: 0,
             counters: Counters::default(),
-            late_finishes: LateFinishes::default(),
+            suspect_finishes: SuspectFinishes::default(),
             settings: ChannelSettings::default(),
             rules: ChannelRules::default(),
             view: None,
@@ -422,8 +422,8 @@ impl Channel {
     }
 
     /// Messages that were finished at their sixth delivery or later.
-    pub const fn late_finishes(&self) -> LateFinishes {
-        self.late_finishes
+    pub const fn suspect_finishes(&self) -> SuspectFinishes {
+        self.suspect_finishes
     }
 
     /// Messages that had not reached the channel were dropped.
@@ -447,13 +447,13 @@ impl Channel {
             .filter(|(_, attempts)| *attempts >= CLIENTS_ATTEMPTS_MAX)
     }
 
-    /// Consumers are done with a range; returns how many of its numbers were unfinished. Late finishes are counted
+    /// Consumers are done with a range; returns how many of its numbers were unfinished. Suspect finishes are counted
     /// only if there is a time for them.
     pub(crate) fn finish(&mut self, range: SeqRange, ending: Ending, time: Option<LogTime>) -> u64 {
-        let late = self.often_failed(range).count() as u64;
-        if let Some(time) = time.filter(|_| late > 0 && self.view.is_none()) {
-            self.late_finishes = LateFinishes {
-                count: self.late_finishes.count.saturating_add(late),
+        let suspect = self.often_failed(range).count() as u64;
+        if let Some(time) = time.filter(|_| suspect > 0 && self.view.is_none()) {
+            self.suspect_finishes = SuspectFinishes {
+                count: self.suspect_finishes.count.saturating_add(suspect),
                 last: time,
             };
         }
@@ -626,7 +626,7 @@ impl Channel {
     /// requeued, timed out, disconnected, finished late; u64 log time of the last late one; number set of finished; u32
     /// exceptions, each u64 number, u16 attempts, u8 1 if "not before" is set, u64 not before (0 if not set), u64
     /// behind`. `end` is [`crate::TopicState::readable_end`].
-    pub(crate) fn encode(&self, end: Seq, has_late_finishes: bool, out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, end: Seq, has_suspect_finishes: bool, out: &mut Vec<u8>) {
         out.put_u64_le(self.incarnation.get());
         out.put_u8(u8::try_from(self.name.as_str().len()).expect("names have at most 64 bytes"));
         out.put_slice(self.name.as_str().as_bytes());
@@ -642,9 +642,9 @@ impl Channel {
         for counter in [self.passed_count(end), finished, requeued, timed_out, disconnected] {
             out.put_u64_le(counter);
         }
-        if has_late_finishes {
-            out.put_u64_le(self.late_finishes.count);
-            out.put_u64_le(self.late_finishes.last.get());
+        if has_suspect_finishes {
+            out.put_u64_le(self.suspect_finishes.count);
+            out.put_u64_le(self.suspect_finishes.last.get());
         }
         self.finished.encode(out);
         out.put_u32_le(
@@ -660,7 +660,7 @@ impl Channel {
         }
     }
 
-    pub(crate) fn decode(end: Seq, has_late_finishes: bool, reader: &mut Reader<'_>) -> Result<Self, FormatError> {
+    pub(crate) fn decode(end: Seq, has_suspect_finishes: bool, reader: &mut Reader<'_>) -> Result<Self, FormatError> {
         let incarnation = ChannelIncarnation::new(reader.u64("channel incarnation")?);
         let name_bytes = usize::from(reader.u8("channel name")?);
         let name = read_name(reader, name_bytes)?;
@@ -674,10 +674,10 @@ impl Channel {
             timed_out: reader.u64("channel counter")?,
             disconnected: reader.u64("channel counter")?,
         };
-        let mut late_finishes = LateFinishes::default();
-        if has_late_finishes {
-            late_finishes.count = reader.u64("late finishes")?;
-            late_finishes.last = LogTime::new(reader.u64("late finishes")?);
+        let mut suspect_finishes = SuspectFinishes::default();
+        if has_suspect_finishes {
+            suspect_finishes.count = reader.u64("suspect finishes")?;
+            suspect_finishes.last = LogTime::new(reader.u64("suspect finishes")?);
         }
         let finished = SeqSet::decode(reader)?;
         let mut exceptions = BTreeMap::new();
@@ -704,7 +704,7 @@ impl Channel {
             exceptions,
             passed_by: end.get().wrapping_sub(begin.get()).wrapping_sub(messages),
             counters,
-            late_finishes,
+            suspect_finishes,
             ..Self::new(name, incarnation, begin)
         })
     }

@@ -269,7 +269,7 @@ impl TopicState {
             next_seq: self.next_seq(),
             time: self.time(),
             wall_time: self.wall_time_at(self.time()),
-            counts_late_finishes: !self.leader.is_some_and(|leader| leader.is_of_first_format()),
+            counts_suspect_finishes: !self.leader.is_some_and(|leader| leader.is_of_first_format()),
             effects,
         }
     }

@@ -42,12 +42,12 @@
 //!
 //! So all nodes of a cluster can read each other's states while it is upgraded. Version 1 is read as well, and never
 //! written. It has the term of the last accepted batch behind the flag "deleted", as a flag and a u64. It lacks the
-//! comparison of the clocks, and the channels' late finishes.
+//! comparison of the clocks, and the channels' suspect finishes.
 //!
 //! The version never falls, and some versions change what apply does:
 //!
 //! - Leaders that wrote version 1 have incarnations below 2^32. Their leader starts set the log clock to the leader's
-//!   wall clock if that is ahead, and their late finishes are not counted.
+//!   wall clock if that is ahead, and their suspect finishes are not counted.
 //! - From version 5 on, kept messages make apply refuse another `order_key` without force.
 //! - When a topic moves to version 6, each earlier message counts as the average body plus its table row. From then on,
 //!   emptying a view withdraws its dead letters.

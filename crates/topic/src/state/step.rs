@@ -12,8 +12,8 @@ pub(crate) struct Step<'a> {
     pub(super) time: LogTime,
     /// What the wall clocks show at that time.
     pub(super) wall_time: LogTime,
-    /// False under a leader of the first format, which counted no late finishes.
-    pub(super) counts_late_finishes: bool,
+    /// False under a leader of the first format, which counted no suspect finishes.
+    pub(super) counts_suspect_finishes: bool,
     pub(super) effects: &'a mut Vec<Effect>,
 }
 

@@ -14,7 +14,7 @@ use super::ClusterHandle;
 use crate::administration::refusals::unavailable;
 use crate::discovery::hosted_topics::HostedTopics;
 use crate::publishing::publish::PublishError;
-use crate::statistics::late_finishes::{LateChannel, late_channels};
+use crate::statistics::suspect_finishes::{SuspectChannel, suspect_channels};
 
 /// How long the call that sets a tombstone waits until another node leads the topic. Tools ask for the topic's state
 /// right after it.
@@ -82,9 +82,9 @@ impl ClusterHandle {
     }
 
     /// Channels on which clients may have given up on messages lately, of the topics whose replicas this node holds.
-    pub fn late_channels(&self) -> Vec<LateChannel> {
+    pub fn suspect_channels(&self) -> Vec<SuspectChannel> {
         let cluster = self.get();
-        cluster.map_or_else(Vec::new, |cluster| late_channels(&**cluster))
+        cluster.map_or_else(Vec::new, |cluster| suspect_channels(&**cluster))
     }
 
     /// The channels of a topic's group as applied here; none if this node has no replica.

@@ -9,7 +9,7 @@ use nsquorum_topic::{Channel, ChannelIncarnation, Event, Failure, Seq};
 use super::Consumers;
 use super::finishing::{FinishVerdict, decide_finish};
 use super::http_requests::{Arrived, CarriedOut, Needs};
-use super::lease_events::{has_room_for_requeue, lease_event, lease_events, promises_order};
+use super::lease_events::{has_room_for_requeue, lease_event, lease_events, logs_all_leases};
 use super::logged_leases::{confirm_grants, leases_to_log};
 use crate::administration::operation::Consumption;
 use crate::administration::refusals::{no_channel, unavailable};
@@ -209,7 +209,7 @@ fn take_step(
                 length: lease,
                 length_max: lease_max,
                 latest_end: shared.topic.clock(now + lease_max),
-                is_logged: poll.is_some() || promises_order(channel),
+                is_logged: poll.is_some() || logs_all_leases(channel),
             };
             let may_begin = is_unfinished && !channel.is_paused();
             Some(Settled::of(may_begin && served.lease(&item.token, terms, now)))
@@ -218,7 +218,7 @@ fn take_step(
             if held.is_none() || !is_unfinished {
                 return None;
             }
-            let deadline = served.polled.renew(seq, now + lease, promises_order(channel))?;
+            let deadline = served.polled.renew(seq, now + lease, logs_all_leases(channel))?;
             Some(Settled::granting(deadline.since(now)))
         }
         LeaseStep::End(LeaseOutcome::Finished) => {

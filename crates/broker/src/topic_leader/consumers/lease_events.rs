@@ -137,7 +137,7 @@ fn finish_in_log(
 }
 
 /// Whether all leases of the channel go into the log, and each keeps its key until it ends.
-pub(super) fn promises_order(channel: &Channel) -> bool {
+pub(super) fn logs_all_leases(channel: &Channel) -> bool {
     let rules = channel.rules();
     rules.is_ordered && rules.http_receive
 }

@@ -27,8 +27,8 @@ impl Publishing {
         let Some(publish) = place_in_session(publish, shared) else {
             return;
         };
-        if let Some(turn) = &publish.turn {
-            self.shedding.watch(turn);
+        if let Some(place) = &publish.connection_place {
+            self.shedding.watch(place);
         }
         let settings = shared.topic.state.settings();
         let has_limits = settings.max_bytes().is_some() || settings.max_defer().is_some();

@@ -24,8 +24,8 @@ impl Publishing {
         };
         let publishers = shared.outputs.publishers_at(proxy.node);
         for publish in publishes {
-            let turn = publishers.turn_at(proxy.incarnation, publish.connection, publish.number);
-            turn.mark(publish.why);
+            let place = publishers.place_at(proxy.incarnation, publish.connection, publish.number);
+            place.mark(publish.why);
         }
         self.shedding.note_remote_marks(timeout, now);
     }
@@ -34,7 +34,7 @@ impl Publishing {
         if !self.shedding.is_check_due(now) {
             return;
         }
-        self.shedding.check(shared.pipeline.turns(), now);
+        self.shedding.check(shared.pipeline.places(), now);
         let shed = shared.pipeline.shed(self.deduplication.publishes_in_lookup());
         if let Some(first) = shed.verdicts_undone_from {
             self.deduplication.forget_from(first);

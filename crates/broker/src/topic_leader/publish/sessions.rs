@@ -69,9 +69,9 @@ pub(in crate::topic_leader) fn publish_of(
         }
     }
     let publishers = outputs.publishers_at(session.node);
-    let turn = connection.map(|connection| publishers.turn(connection, &origin));
+    let connection_place = connection.map(|connection| publishers.place(connection, &origin));
     Publish {
-        turn,
+        connection_place,
         messages,
         only,
         given,

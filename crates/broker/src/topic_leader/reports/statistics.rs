@@ -81,7 +81,7 @@ impl Reports<'_> {
                 message_count: channel.message_count(state.readable_end()),
                 requeue_count: channel.requeue_count(),
                 timeout_count: channel.timeout_count(),
-                late_finish_count: channel.late_finishes().count,
+                suspect_finish_count: channel.suspect_finishes().count,
                 deliveries: served.consumers.deliveries(),
                 paused: channel.is_paused(),
                 consumer_count: (served.consumers.len() + served.polled.holder_count()) as u64,

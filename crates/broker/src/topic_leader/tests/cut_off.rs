@@ -87,7 +87,7 @@ fn verdict_after(happened: impl FnOnce(&mut TopicRoles, Monotonic) -> Monotonic)
         given: nsquorum_protocol::GivenKeys::default(),
         forwarding: None,
         answer: PublishAnswer::Client(answer),
-        turn: None,
+        connection_place: None,
         place: None,
         _room: BodyRoom::Nothing,
     };

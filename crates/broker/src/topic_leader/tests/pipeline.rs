@@ -38,7 +38,7 @@ fn publish(pipeline: &mut Pipeline, bodies: &[&str]) -> PublishAnswer {
         only: None,
         answer: answer.into(),
         place: None,
-        turn: None,
+        connection_place: None,
         _room: BodyRoom::Nothing,
         given: Default::default(),
     });
@@ -53,7 +53,7 @@ fn publish_to(pipeline: &mut Pipeline, name: &str, bodies: &[&str]) -> PublishAn
         only: Some(channel(name)),
         answer: answer.into(),
         place: None,
-        turn: None,
+        connection_place: None,
         _room: BodyRoom::Nothing,
         given: Default::default(),
     });
@@ -426,7 +426,7 @@ fn deferred_messages_count_until_they_are_applied() {
         only: None,
         answer: answer.into(),
         place: None,
-        turn: None,
+        connection_place: None,
         _room: BodyRoom::Nothing,
         given: Default::default(),
     });

@@ -87,7 +87,7 @@ impl Publishers {
             only: None,
             answer: answer.into(),
             place: None,
-            turn: None,
+            connection_place: None,
             _room: BodyRoom::Nothing,
             given: Default::default(),
         }

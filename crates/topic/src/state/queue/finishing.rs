@@ -28,7 +28,7 @@ impl Queue {
         channel: ChannelIncarnation,
         ranges: Vec<SeqRange>,
         ending: Ending,
-        may_be_late: bool,
+        may_be_suspect: bool,
         step: &mut Step<'_>,
     ) {
         if let Some(dead) = self.channels.get(channel).and_then(Channel::as_view) {
@@ -37,8 +37,8 @@ impl Queue {
         // The consumer of the last attempt may have succeeded after its timeout.
         self.channels.take_dead(channel, &ranges);
         let end = self.readable_end();
-        let counts_late_finishes = may_be_late && step.counts_late_finishes;
-        let time = counts_late_finishes.then_some(step.time);
+        let counts_suspect_finishes = may_be_suspect && step.counts_suspect_finishes;
+        let time = counts_suspect_finishes.then_some(step.time);
         let reached = |range: &SeqRange| SeqRange::until(range.first(), range.last().next().min(end));
         let finish = |found: &mut Channel| -> u64 {
             let reached = ranges.iter().filter_map(reached);

@@ -1,7 +1,7 @@
 //! How messages are given up, and come back.
 
 use super::Queue;
-use crate::channel::given_up::LateFinish;
+use crate::channel::given_up::SuspectFinish;
 use crate::state::step::Step;
 use crate::{
     Attempts, CLIENTS_ATTEMPTS_MAX, Channel, ChannelIncarnation, Effect, Ending, Impact, Seq, SeqRange, SeqSet,
@@ -43,7 +43,7 @@ impl Queue {
                 } else {
                     None
                 };
-                let finish = LateFinish {
+                let finish = SuspectFinish {
                     seq,
                     attempts: attempts.next(),
                     index: step.position.index,

@@ -96,7 +96,7 @@ fn an_outdated_grant_changes_nothing() {
 }
 
 #[test]
-fn no_lease_survives_a_restore_and_a_late_finish_counts_then() {
+fn no_lease_survives_a_restore_and_a_suspect_finish_counts_then() {
     let mut topic = leased();
     topic.change(LeaseChange::LateFinish(vec![range(2, 3)]));
     assert_eq!(topic.unfinished("billing"), [1, 2]);

@@ -261,7 +261,7 @@ fn channel(machine: &Channel, model: &NaiveChannel, naive: &Naive) {
         "messages received"
     );
     assert_eq!(machine.finish_count(), model.finished, "messages finished");
-    let late = machine.late_finishes();
+    let late = machine.suspect_finishes();
     assert_eq!((late.count, late.last.get()), model.finished_late, "finished late");
     assert_eq!(
         [

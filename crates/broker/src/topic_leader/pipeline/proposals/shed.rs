@@ -14,7 +14,7 @@ use super::super::batch_content::{Request, bytes_in};
 use super::super::throttle::Throttle;
 use super::{Pipeline, changes_verdicts};
 use crate::publishing::publish::PublishError;
-use crate::publishing::publisher::{Overdue, Turn};
+use crate::publishing::publisher::{ConnectionPlace, Overdue};
 use crate::topic_shared::topic_input::Publish;
 
 #[derive(Debug, Default)]
@@ -45,12 +45,12 @@ impl Pipeline {
         Some(self.throttled_bytes_max())
     }
 
-    /// The turns of the publishes that wait or are under way.
-    pub(in crate::topic_leader) fn turns(&self) -> impl Iterator<Item = &Turn> + Clone {
+    /// The places of the publishes that wait or are under way.
+    pub(in crate::topic_leader) fn places(&self) -> impl Iterator<Item = &ConnectionPlace> + Clone {
         let proposed = self.under_way.iter().flat_map(|proposed| &proposed.content.requests);
         let all = proposed.chain(&self.requests).chain(&self.awaiting_verdict);
         all.filter_map(|request| match request {
-            Request::Publish { publish, .. } => publish.turn.as_ref(),
+            Request::Publish { publish, .. } => publish.connection_place.as_ref(),
             Request::Command { .. } | Request::Confirmation(_) => None,
         })
     }

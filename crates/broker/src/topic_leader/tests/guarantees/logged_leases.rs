@@ -209,7 +209,7 @@ fn a_late_finish_is_lost_while_a_connection_holds_the_message_and_its_key() {
 }
 
 #[test]
-fn a_late_finish_counts_while_the_message_returns_from_a_poll_that_has_gone() {
+fn a_suspect_finish_counts_while_the_message_returns_from_a_poll_that_has_gone() {
     let mut rig = receiving(ORDER);
     let late = rig.receive_as(0);
     rig.pass_ms(LEASE_MS);
@@ -289,7 +289,7 @@ fn a_new_leader_does_not_deliver_a_message_with_a_late_finish_when_it_reads_it()
 }
 
 #[test]
-fn without_order_a_late_finish_counts_while_a_connection_holds_the_message() {
+fn without_order_a_suspect_finish_counts_while_a_connection_holds_the_message() {
     let mut rig = receiving("");
     let late = rig.receive_as(7);
     rig.subscribe("billing", 5);

@@ -345,10 +345,10 @@ impl Rig {
 
     pub(super) fn start_publish(&mut self, words: &str, defer_ms: u32) -> oneshot::Receiver<PublishResult> {
         let (answer, answered) = oneshot::channel();
-        let turn = self
+        let connection_place = self
             .publisher
             .as_mut()
-            .map(|publisher| publisher.next_turn(TURN_BYTES, self.now));
+            .map(|publisher| publisher.next_place(TURN_BYTES, self.now));
         self.request(ClientRequest::Publish(Publish {
             messages: self.messages(words, defer_ms),
             only: None,
@@ -356,7 +356,7 @@ impl Rig {
             forwarding: self.forwarding.clone(),
             answer: answer.into(),
             place: None,
-            turn,
+            connection_place,
             _room: BodyRoom::Nothing,
         }));
         answered

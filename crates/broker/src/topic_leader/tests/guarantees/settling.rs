@@ -159,7 +159,7 @@ fn a_finish_does_not_linger_while_another_message_is_held_or_waits_for_its_retry
 }
 
 #[test]
-fn a_lease_is_extended_without_an_entry_up_to_its_cap_and_a_late_finish_counts() {
+fn a_lease_is_extended_without_an_entry_up_to_its_cap_and_a_suspect_finish_counts() {
     let mut rig = receiving("max_attempts=1");
     let (token, last) = (rig.receive(), rig.last_applied());
     for _ in 0..2 {

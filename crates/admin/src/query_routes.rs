@@ -1,4 +1,4 @@
-//! nsqd's routes and those that came before `/api/v1`, as parsers. Their parameters and answers are frozen.
+//! nsqd's routes, and the others that take their arguments in the query. Their parameters and answers are frozen.
 
 use std::str::FromStr;
 
