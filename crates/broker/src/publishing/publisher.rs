@@ -1,7 +1,8 @@
 //! Nothing that a connection sends behind a refused publish is stored: it would overtake the mended one.
 //!
-//! Whoever refuses a publish says so at its [`ConnectionPlace`]. A leader admits no later publish of that connection, and a proxy
-//! sends none. Every failed publish ends its connection, so a refusal never has to be forgotten.
+//! Whoever refuses a publish says so at its [`ConnectionPlace`]. A leader admits no later publish of that
+//! connection, and a proxy sends none. Every failed publish ends its connection, so a refusal never has to be
+//! forgotten.
 //!
 //! A place also says whether its publish is [overdue](crate::publishing::shedding).
 

@@ -126,15 +126,30 @@ impl<D: Disk> TestCluster<D> {
 
     pub(crate) async fn start_with(count: u64, checkpoint_bytes: u64) -> Self {
         let cluster = Self::start_unannounced(count, checkpoint_bytes).await;
-        for id in cluster.ids() {
-            within(cluster.cluster(id).announce_level(FeatureLevel::CURRENT))
+        cluster.announce_levels().await;
+        cluster
+    }
+
+    /// The topic is created at the first feature level, so it is on all nodes, however many they are.
+    pub(crate) async fn start_with_topic_everywhere(count: u64, checkpoint_bytes: u64, topic: &str) -> Self {
+        let cluster = Self::start_unannounced(count, checkpoint_bytes).await;
+        within(cluster.cluster(node(1)).ready()).await.unwrap();
+        within(cluster.cluster(node(1)).create_topic(name(topic)))
+            .await
+            .unwrap();
+        cluster.announce_levels().await;
+        cluster
+    }
+
+    async fn announce_levels(&self) {
+        for id in self.ids() {
+            within(self.cluster(id).announce_level(FeatureLevel::CURRENT))
                 .await
                 .unwrap();
         }
-        for id in cluster.ids() {
-            within(cluster.cluster(id).wait_for_serving_level()).await.unwrap();
+        for id in self.ids() {
+            within(self.cluster(id).wait_for_serving_level()).await.unwrap();
         }
-        cluster
     }
 
     /// No node has announced a feature level, so the cluster does not serve.

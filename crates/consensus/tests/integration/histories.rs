@@ -158,7 +158,7 @@ impl<D: Disk> History<D> {
 impl History<MemoryDisk> {
     /// So many nodes, and a topic with a channel.
     pub(crate) async fn begin(nodes: u64, seed: u64) -> Self {
-        let cluster = TestCluster::<MemoryDisk>::start_with(nodes, 8 << 10).await;
+        let cluster = TestCluster::<MemoryDisk>::start_with_topic_everywhere(nodes, 8 << 10, "orders").await;
         let group = cluster.create(NodeId::new(1), "orders").await.group;
         let leader = cluster.leader(group).await;
         drop(cluster.submit(leader, group, None, vec![create_channel("work")]).await);

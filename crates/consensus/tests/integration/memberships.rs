@@ -81,7 +81,7 @@ impl TestCluster<MemoryDisk> {
 #[test]
 fn a_group_goes_on_while_it_shrinks_to_one_replica_and_grows_again() {
     in_virtual_time(async {
-        let mut cluster = TestCluster::<MemoryDisk>::start(4).await;
+        let mut cluster = TestCluster::<MemoryDisk>::start_with_topic_everywhere(4, 1 << 20, "orders").await;
         let mut ledger = Ledger::default();
         let group = cluster.create(node(1), "orders").await.group;
         let all = cluster.ids();
@@ -116,7 +116,7 @@ fn a_group_goes_on_while_it_shrinks_to_one_replica_and_grows_again() {
 #[test]
 fn a_change_that_is_left_half_done_needs_a_majority_of_each_half() {
     in_virtual_time(async {
-        let mut cluster = TestCluster::<MemoryDisk>::start(5).await;
+        let mut cluster = TestCluster::<MemoryDisk>::start_with_topic_everywhere(5, 1 << 20, "orders").await;
         let mut ledger = Ledger::default();
         let group = cluster.create(node(1), "orders").await.group;
         let all = cluster.ids();

@@ -26,8 +26,8 @@ pub(in crate::topic_leader) struct FinishKind {
     pub(in crate::topic_leader) channel: ChannelIncarnation,
     /// `None` for a FIN that the log may take for giving up.
     pub(in crate::topic_leader) drop_cause: Option<DropCause>,
-    /// Whether it goes into the log as [`nsquorum_topic::LeaseChange::LateFinish`]. The message may be back in its queue
-    /// meanwhile, and must not be delivered.
+    /// Whether it goes into the log as [`nsquorum_topic::LeaseChange::LateFinish`]. The message may be back in its
+    /// queue meanwhile, and must not be delivered.
     pub(in crate::topic_leader) is_late: bool,
 }
 

@@ -57,7 +57,7 @@ impl Backup {
     fn push_batch(&mut self, fill: impl FnOnce(&mut BatchBuilder)) {
         let mut batch = BatchBuilder::with_header_room(ENTRY_HEADER_BYTES);
         fill(&mut batch);
-        let batch = batch.finish(TERM, self.end.next_seq(), LogTime::new(1), FeatureLevel::new(1));
+        let batch = batch.finish(TERM, self.end.next_seq(), LogTime::new(1), FeatureLevel::PREVIOUS);
         let index = LogIndex::new(self.entries.len() as u64);
         self.push(Entry::seal(batch, EntryKind::TopicBatch, OLD_GROUP, TERM, index));
     }
