@@ -13,13 +13,20 @@ PROMISED_WHOLE = re.compile(
 )
 # These names in a field's path are the survey's channels.
 CHANNELS = {"c", "d", "web"}
-LIBRARY_PAGES = ("clients.md", "testing.md", "libraries.md", "python-frameworks.md", "spring.md")
+LIBRARY_PAGES = (
+    "docs/clients.md",
+    "docs/testing.md",
+    "docs/reference/libraries.md",
+    "docs/reference/python-frameworks.md",
+    "docs/reference/spring.md",
+)
 
 
 def user_pages() -> list[tuple[str, str]]:
-    """The name and the text of each page."""
+    """The path and the text of each page."""
     paths = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]
-    return [(path.name, path.read_text()) for path in paths if not path.is_relative_to(ROOT / "docs/internals")]
+    paths = [path for path in paths if not path.is_relative_to(ROOT / "docs/internals")]
+    return [(str(path.relative_to(ROOT)), path.read_text()) for path in paths]
 
 
 def code_names(markdown: str) -> set[str]:

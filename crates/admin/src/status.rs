@@ -64,9 +64,9 @@ fn report(snapshot: &Snapshot, health: String, lineage: String) -> Report {
         metadata: group(&status.metadata),
         topics: topics.collect(),
         last_restore_point: snapshot.last_restore_point(),
-        time: Some(snapshot.time()),
+        time: snapshot.time(),
         forward_to: snapshot.settings().forward_to.clone(),
-        lineage: Some(lineage),
+        lineage,
         audit_topic: snapshot.settings().audit_topic.clone(),
     }
 }
@@ -105,7 +105,7 @@ fn node(node: &NodeStatus, leads: usize, snapshot: &Snapshot) -> Node {
             .vitals(node.node)
             .and_then(|vitals| vitals.encryption_key.clone()),
         unfit_to_lead: node.unfit.map(|why| why.name().to_owned()),
-        health: Some(node.health.verdict.name().to_owned()),
+        health: node.health.verdict.name().to_owned(),
     }
 }
 

@@ -28,9 +28,8 @@ pub struct TopicSettings {
     pub channels: BTreeMap<String, SettingValues>,
     /// The oldest message that is kept for its age.
     pub oldest_kept_id: Option<Id>,
-    /// The id that its next message gets. Earlier releases do not tell it.
-    #[serde(default)]
-    pub next_id: Option<Id>,
+    /// The id that its next message gets.
+    pub next_id: Id,
 }
 
 /// What holds for a channel, by its own settings and the topic's.

@@ -407,7 +407,7 @@ impl TopicChange {
         )
     }
 
-    /// Whether nsqd has it too. Every release can carry those out.
+    /// Whether nsqd has it too.
     pub const fn is_of_nsqd(&self) -> bool {
         matches!(
             self,

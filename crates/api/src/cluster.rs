@@ -33,11 +33,9 @@ pub struct Report {
     pub state: State,
     /// What is wrong, the worst first. Nodes are named by their ids.
     pub problems: Vec<String>,
-    /// The same problems in parts. Nodes are named by their names. Earlier releases have none.
-    #[serde(default)]
+    /// The same problems in parts. Nodes are named by their names.
     pub details: Vec<Problem>,
-    /// What should be improved, and changes neither the state nor an exit code. Earlier releases have none.
-    #[serde(default)]
+    /// What should be improved, and changes neither the state nor an exit code.
     pub advice: Vec<Problem>,
     /// The node that says this.
     pub asked: Asked,
@@ -55,16 +53,14 @@ pub struct Report {
     /// The newest restore point, as far as the nodes remember.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_restore_point: Option<Timestamp>,
-    /// What the cluster's clock shows. Earlier releases do not say.
-    #[serde(default)]
-    pub time: Option<Timestamp>,
+    /// What the cluster's clock shows.
+    pub time: Timestamp,
     /// Of a forwarding node: the URLs of its cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forward_to: Vec<String>,
-    /// The cluster's first id, which restores preserve. Earlier releases do not say.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lineage: Option<String>,
-    /// The topic of the audit trail. Earlier releases do not say.
+    /// The cluster's first id, which restores preserve.
+    pub lineage: String,
+    /// The topic of the audit trail, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audit_topic: Option<String>,
     /// The pinned settings, by their flags without dashes.
@@ -126,10 +122,8 @@ pub struct Node {
     /// Why it leads only what no other node can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unfit_to_lead: Option<String>,
-    /// `fit`, `slow_disk`, `sick`, `out`, `recovering`, `leaving`, `no_majority` or `silent`. Earlier releases do not
-    /// say.
-    #[serde(default)]
-    pub health: Option<String>,
+    /// `fit`, `slow_disk`, `sick`, `out`, `recovering`, `leaving`, `no_majority` or `silent`.
+    pub health: String,
     /// The fingerprint of the key with which its directory is encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption_key: Option<String>,
@@ -138,7 +132,7 @@ pub struct Node {
 impl Node {
     /// Whether it is sick, and has left its work to the other nodes.
     pub fn is_out(&self) -> bool {
-        self.health.as_deref() == Some("out")
+        self.health == "out"
     }
 
     /// Where it says that clients reach it over HTTP.

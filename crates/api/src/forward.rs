@@ -188,7 +188,7 @@ pub struct ForwardedMessage {
     pub dedup_key: Bytes,
     /// The key that its producer gave, at most 255 bytes; empty for none.
     pub order_key: Bytes,
-    /// Releases that know none refuse the whole request.
+    /// Those that its producer gave.
     pub headers: Headers,
     /// Never empty.
     pub body: Bytes,

@@ -1,6 +1,4 @@
 //! `POST /forward/report`: a forwarding node tells its cluster how it is, in JSON.
-//!
-//! The route needs feature level 14.
 
 use nsquorum_ids::{ClusterId, ClusterIdentity};
 use nsquorum_protocol::{ChannelName, TopicName};

@@ -43,7 +43,7 @@ pub const MESSAGE_ID_HEADER: &str = "x-nsq-message-id";
 /// Header of the answer to `/pub`: the message's id, on any topic. It proves no check of a key.
 pub const ID_HEADER: &str = "x-nsq-id";
 
-/// Header of the answer to `/pub` and `/mpub`: how many headers the node has taken. Earlier releases ignore them.
+/// Header of the answer to `/pub` and `/mpub`: how many headers the node has taken. nsqd ignores them.
 pub const HEADERS_HEADER: &str = "x-nsq-headers";
 
 /// Header of the answer to `/pub`: `true` or `false`. Only this header proves that a dedup key was checked.

@@ -6,9 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use hyper::Method;
-use nsquorum_api::Timestamp;
 use nsquorum_api::cluster::Report;
-use nsquorum_environment::{Clock as _, SystemClock};
 
 /// The cluster's status, and where it came from.
 #[derive(Clone, Debug)]
@@ -17,13 +15,6 @@ pub struct AskedReport {
     pub address: String,
     /// Its answer.
     pub report: Report,
-}
-
-/// The cluster's time in a report that has just arrived. Only for nodes of earlier releases is it this machine's.
-pub(crate) fn time_of(report: &Report) -> Timestamp {
-    report
-        .time
-        .unwrap_or_else(|| Timestamp(SystemClock::new().wall().as_nanos()))
 }
 
 /// How a request has failed.

@@ -11,7 +11,7 @@ use nsquorum_verify::VerifyOptions;
 
 use crate::catalog::{Catalog, Point, name_at, taken_at};
 use crate::checking::{Scratch, check_files};
-use crate::cluster::{AskedReport, Cluster, time_of};
+use crate::cluster::{AskedReport, Cluster};
 use crate::manifest::{MANIFEST_FILE, StoredBackup};
 use crate::observer::{Made, Observer};
 use crate::plan::{Retention, backups_to_delete, earlier_damaged, first_sources};
@@ -167,7 +167,7 @@ impl BackupJob {
         earlier: &[StoredBackup],
         unfinished: &mut Unfinished,
     ) -> anyhow::Result<StoredBackup> {
-        let begun = taken_at(time_of(&asked.report));
+        let begun = taken_at(asked.report.time);
         let name = self.target.begin(&name_at(&begun)).await?;
         unfinished.0 = Some(name.clone());
         let write = async {
@@ -181,7 +181,7 @@ impl BackupJob {
                 name: name.clone(),
                 manifest,
             };
-            backup.manifest.lineage.clone_from(&asked.report.lineage);
+            backup.manifest.lineage = Some(asked.report.lineage.clone());
             backup.manifest.audit_topic.clone_from(&asked.report.audit_topic);
             self.warn_of_other_lineage(&backup).await;
             self.note_gaps(&mut backup, asked).await?;

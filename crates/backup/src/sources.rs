@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use nsquorum_api::Timestamp;
 use nsquorum_api::cluster::{Node, Report};
 
-use crate::cluster::{AskedReport, Cluster, RequestFailure, time_of};
+use crate::cluster::{AskedReport, Cluster, RequestFailure};
 use crate::node_files::NodeFiles;
 use crate::observer::Observer;
 use crate::plan::{Coverage, first_sources};
@@ -124,7 +124,7 @@ impl Sources {
             };
             if next.is_none() {
                 return Ok(Moment {
-                    time: time_of(&latest.report),
+                    time: latest.report.time,
                     cut_held_ms: None,
                     incomplete_topics: coverage.missing(),
                 });

@@ -89,7 +89,7 @@ impl KeyRule {
         })
     }
 
-    /// Whether releases below feature level 11 know it.
+    /// Whether a batch below feature level 11 may hold it.
     pub fn is_of_first_rules(&self) -> bool {
         matches!(self.0.kind, Kind::Given | Kind::Body | Kind::Json | Kind::Xml)
             && !self.0.terms.iter().any(|term| term.starts_with("or:"))

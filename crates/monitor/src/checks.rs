@@ -50,7 +50,6 @@ fn none_of(check: &str, bad: Level, names: &[impl AsRef<str>], limit: &str, fix:
     finding(check, (Some(names.is_empty()), bad), value, limit, fix)
 }
 
-/// Only a failure is shown: a node of an earlier release does not say that it could start.
 fn failing_start(cause: String) -> Finding {
     let limit = "files with which the node can start";
     finding(

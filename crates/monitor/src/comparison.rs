@@ -44,8 +44,7 @@ impl<'a> Comparison<'a> {
     }
 }
 
-/// Compares one of the [flags whose difference is a problem](Vitals::problem_flags). A release without accounts says
-/// none of them.
+/// Compares one of the [flags whose difference is a problem](Vitals::problem_flags).
 pub(crate) fn compare_flag<'a>(flag: &str, nodes: impl Iterator<Item = (NodeId, &'a Vitals)>) -> Comparison<'a> {
     let value = |vitals: &'a Vitals| {
         let tokens = vitals.tokens.as_deref()?;

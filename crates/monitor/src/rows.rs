@@ -62,7 +62,7 @@ fn oldest_waiting(figures: &ChannelFigures) -> Oldest {
 
 /// Whether only a few messages wait for a step of the schedule, with those behind them.
 fn has_few_retries(figures: &ChannelFigures) -> bool {
-    figures.has_schedule && figures.retrying.unwrap_or(0) + figures.behind_failed < MANY_FAILURES
+    figures.has_schedule && figures.retrying + figures.behind_failed < MANY_FAILURES
 }
 
 /// The message by which a channel is judged. A few retries within their schedule age only once they are due.
@@ -166,7 +166,7 @@ impl Known<'_> {
             paused: figures.paused,
             oldest_seconds: self.age(oldest_of(figures)),
             oldest_id: id_of(oldest_of(figures)),
-            retrying: figures.retrying,
+            retrying: Some(figures.retrying),
             withdrawn: Some(figures.withdrawn),
             given_up: Some(figures.given_up.unwrap_or_default()),
             limited: figures.is_limited,

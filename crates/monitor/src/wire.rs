@@ -54,19 +54,19 @@ pub struct Vitals {
     pub encryption_key: Option<String>,
     /// It has a key, and a directory that is not encrypted.
     pub awaits_encryption: bool,
-    /// The fingerprints of all keys in its key file. Earlier releases do not say.
+    /// The fingerprints of all keys in its key file, if it has one.
     pub known_keys: Option<Vec<String>>,
-    /// The fingerprints of the cluster secrets that it runs with; it uses the first. Earlier releases do not say.
+    /// The fingerprints of the cluster secrets that it runs with; it uses the first.
     pub secrets: Option<Vec<u64>>,
     /// Why it could not start again with its files as they are now.
     pub start_failure: Option<String>,
-    /// The shared settings in which a difference is advice, by flag. Earlier releases name fewer, or none.
+    /// The shared settings in which a difference is advice, by flag.
     pub access_flags: BTreeMap<String, String>,
     /// The flags in which a difference is a problem. Their values are in `tokens` and `limits`.
     pub problem_flags: Vec<String>,
     /// The names of its `--admin-hosts` that stand for this node alone.
     pub own_hosts: Vec<String>,
-    /// Where it answers HTTPS, if its flags name a port. Earlier releases do not say.
+    /// Where it answers HTTPS, if its flags name a port.
     pub https_port: Option<u16>,
     /// Its sign-on, if it has one.
     pub sign_on: Option<SignOnFlags>,

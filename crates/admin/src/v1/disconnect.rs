@@ -82,10 +82,7 @@ impl Admin {
                     },
                 ))
             }
-            _ => {
-                Err(ErrorCode::Unavailable
-                    .because("the client has left, or its node is silent or runs an earlier release"))
-            }
+            _ => Err(ErrorCode::Unavailable.because("the client has left, or its node is silent")),
         }
     }
 }

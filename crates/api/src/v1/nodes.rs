@@ -50,15 +50,13 @@ pub struct Node {
     /// Why it leads only what no other node can: `damaged_log`, `full_disk`, `wrong_clock`, `draining`, `slow_disk`,
     /// `sick`, `out`, `leaving` or `weaker`.
     pub unfit_to_lead: Option<String>,
-    /// `fit`, `slow_disk`, `sick`, `out`, `recovering`, `leaving`, `no_majority` or `silent`. Earlier releases do not
-    /// say.
-    #[serde(default)]
-    pub health: Option<String>,
+    /// `fit`, `slow_disk`, `sick`, `out`, `recovering`, `leaving`, `no_majority` or `silent`.
+    pub health: String,
     /// Why it must not be stopped now; `null` if it may be.
     pub must_stay: Option<String>,
     /// Where it says that clients reach it over HTTP.
     pub http_address: Option<String>,
-    /// Its port for HTTPS, if it has one. Earlier releases do not say.
+    /// Its port for HTTPS, if it has one.
     #[serde(default)]
     pub https_port: Option<u16>,
     /// Its zone.
@@ -113,8 +111,8 @@ pub struct NodeChecked {
 }
 
 /// The word for people for a node's `health`, unless the node is fit or silent.
-pub fn health_trouble(health: Option<&str>) -> Option<String> {
-    match health? {
+pub fn health_trouble(health: &str) -> Option<String> {
+    match health {
         "fit" | "silent" => None,
         other => Some(nsquorum_display::visible(other).replace('_', " ")),
     }

@@ -81,7 +81,7 @@ pub(super) mod tests {
         let nodes = (1..=5).map(|node| {
             let state = if node == 5 { "down" } else { "up" };
             let address = format!("queue{node}");
-            json!({"id": node, "alive": node != 5, "state": state, "address": address, "http_port": 4151,
+            json!({"id": node, "alive": node != 5, "health": "fit", "state": state, "address": address, "http_port": 4151,
                 "leads": 0})
         });
         let group = |replicas: &[(u64, bool)]| {
@@ -100,7 +100,8 @@ pub(super) mod tests {
         });
         let report = json!({
             "state": "ok", "problems": [], "replication_factor": 3, "metadata": group(&[]),
-            "asked": {"node": 1, "health": "OK"}, "feature_level": 1,
+            "asked": {"node": 1, "health": "OK"}, "feature_level": 17, "details": [], "advice": [],
+            "time": "2026-01-01T00:00:00Z", "lineage": "",
             "nodes": nodes.collect::<Vec<_>>(), "topics": topics.collect::<Vec<_>>(),
         });
         serde_json::from_value(report).expect("as a node answers")

@@ -43,7 +43,7 @@ mod tests {
         report.nodes[3].encryption_key = Some("key".to_owned());
         assert_eq!(first_sources(&report, &[5, 3], &[]), [3, 4, 1, 2]);
         assert_eq!(first_sources(&report, &[3], &[3, 4]), [1, 2]);
-        report.nodes[2].health = Some("out".to_owned());
+        report.nodes[2].health = "out".to_owned();
         assert_eq!(first_sources(&report, &[3], &[]), [4, 1, 2, 3]);
     }
 }

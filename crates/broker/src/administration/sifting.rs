@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 pub enum SearchPlace {
     /// In the index of dedup keys, at this one. The text is a whole part of the keys that fit.
     Keys(Vec<u8>),
-    /// The same, and the keys end with the text as a whole number. From feature level 13 on.
+    /// The same, and the keys end with the text as a whole number.
     Numbers(Vec<u8>),
-    /// The same, and the text is a whole part but for its spelling. From feature level 13 on.
+    /// The same, and the text is a whole part but for its spelling.
     Similar(Vec<u8>),
     /// In the log, backwards from below this id. The text is anywhere in the bodies or keys that fit.
     Bodies(Id),

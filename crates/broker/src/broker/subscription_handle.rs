@@ -63,7 +63,7 @@ impl SubscriptionHandle {
     }
 
     /// Resolves when the leader has seen all that was sent through this handle, and all that it had delivered until
-    /// then is in the [`DeliveryReceiver`]. Only from feature level 8 on.
+    /// then is in the [`DeliveryReceiver`].
     pub async fn round_trip(self) {
         let (answer, answered) = oneshot::channel();
         self.send(ClientRequest::Operation {

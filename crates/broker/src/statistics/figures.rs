@@ -102,8 +102,8 @@ pub struct ChannelFigures {
     pub parked: u64,
     /// Whether unread messages may be parked too.
     pub may_have_more_parked: bool,
-    /// Unfinished messages that have failed, and are not dead. Earlier releases do not say.
-    pub retrying: Option<u64>,
+    /// Unfinished messages that have failed, and are not dead.
+    pub retrying: u64,
     /// The oldest of them, with the time at which it was first due.
     pub oldest_failed: Oldest,
     /// Messages that wait behind a failed one of their key.

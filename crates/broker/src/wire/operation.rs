@@ -575,7 +575,7 @@ fn settings_to_wire(all: TopicSettings) -> messages::TopicSettings {
         settings: values_to_wire(all.settings),
         channels: all.channels.into_iter().map(row).collect(),
         oldest_kept_id: all.oldest_kept_id.map(|id| id.0),
-        next_id: all.next_id.map(|id| id.0),
+        next_id: all.next_id.0,
     }
 }
 
@@ -586,7 +586,7 @@ fn settings_from_wire(all: messages::TopicSettings) -> TopicSettings {
         settings: values_from_wire(all.settings),
         channels: all.channels.into_iter().map(row).collect(),
         oldest_kept_id: all.oldest_kept_id.map(Id),
-        next_id: all.next_id.map(Id),
+        next_id: Id(all.next_id),
     }
 }
 

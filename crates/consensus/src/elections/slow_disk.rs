@@ -6,7 +6,7 @@
 //! its disk is slow. If all disks are slow, or the others are no majority, handing over would not help.
 //!
 //! This finds a disk that is quick for each write but writes too few bytes a second, which the node's
-//! [verdict](crate::health) does not. It also works beside nodes of releases without verdicts.
+//! [verdict](crate::health) does not.
 //!
 //! Giving way costs a pause of some milliseconds, so it is not done for a single stall ([`FOR`]), and at most once in
 //! [`AGAIN_AFTER`] per group, whoever led in between. Otherwise two nodes with slow disks would pass the leadership

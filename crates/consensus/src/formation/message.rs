@@ -38,7 +38,7 @@ pub(super) enum Message {
     Here {
         /// `host:port`.
         address: String,
-        /// My seeds, only for your log. Earlier releases send none.
+        /// My seeds, only for your log.
         seeds: Vec<String>,
     },
     /// There is a cluster, and you belong to it.

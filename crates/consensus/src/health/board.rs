@@ -226,7 +226,7 @@ impl HealthBoard {
         self.has_majority_within(membership, SILENT_AFTER)
     }
 
-    /// What a node says of itself. A node of an earlier release says nothing, and is fit while it answers.
+    /// What a node says of itself. Until it has said anything, it is fit while it answers.
     pub(crate) fn verdict(&self, node: NodeId) -> Verdict {
         if let Some(known) = self.heard.read().get(&node) {
             return known.aged.report.verdict;

@@ -32,8 +32,6 @@ pub(crate) struct HealthReport {
     pub(crate) stuck_links: Vec<NodeId>,
     /// The sum of each link's echo delays within the last 30 s. Links without a delay are left out.
     pub(crate) link_delays_ms: BTreeMap<NodeId, u64>,
-    /// Release 0.4 does not.
-    pub(crate) measures_link_delays: bool,
 }
 
 /// A report on its way, from its own node or through another one.
@@ -57,7 +55,7 @@ pub(crate) struct EchoReceipt {
     pub(crate) held: Duration,
 }
 
-/// The part of a heartbeat that is about health. Releases before feature level 14 leave it empty.
+/// The part of a heartbeat that is about health.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HealthNews {
     /// The sender's report, and those of the nodes that the receiver may not hear.

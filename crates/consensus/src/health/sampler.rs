@@ -82,7 +82,6 @@ impl HealthSampler {
             }
         }
         report.link_delays_ms = echoes.link_delays_ms(&others);
-        report.measures_link_delays = true;
         let mut in_service = others.clone();
         in_service.retain(|node| !self.board.verdict(*node).is_withdrawn());
         self.rules.set_dead_link(echoes.has_dead_link(&in_service));

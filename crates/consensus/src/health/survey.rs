@@ -86,12 +86,8 @@ impl Survey {
         says_so(one, other) || says_so(other, one)
     }
 
-    /// The recent delays of a link in both directions, in steps of [`DELAY_STEP_MS`]. It is 0 while any node measures
-    /// none, because both ends of a link must blame the same node.
+    /// The recent delays of a link in both directions, in steps of [`DELAY_STEP_MS`].
     fn delay_steps(&self, one: NodeId, other: NodeId) -> u64 {
-        if !self.reports.values().all(|report| report.measures_link_delays) {
-            return 0;
-        }
         let millis = |from, to| self.reports.get(&from)?.link_delays_ms.get(&to).copied();
         millis(one, other)
             .unwrap_or(0)

@@ -154,7 +154,7 @@ pub(crate) struct Remains {
     pub(crate) left_out: BTreeSet<u64>,
     /// New groups get higher numbers: of those up to here there may be data, whatever the state knows.
     pub(crate) groups_used: u64,
-    /// The old cluster's id. Earlier releases do not say.
+    /// The old cluster's id. Entries of old restores lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cluster: Option<ClusterId>,
     /// If hosts should resend: the term of the last leader in each group of `next_seqs`.

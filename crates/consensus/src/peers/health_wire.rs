@@ -57,7 +57,7 @@ pub(super) fn report_to_wire(aged: &AgedReport) -> generated::HealthReport {
         reaches_majority: report.reaches_majority,
         disk: disk as i32,
         doubtful_links: report.doubtful_links.iter().map(|node| node.get()).collect(),
-        measures_link_delays: report.measures_link_delays,
+        measures_link_delays: true,
         link_delays: report
             .link_delays_ms
             .iter()
@@ -102,7 +102,6 @@ pub(super) fn report_from_wire(wire: generated::HealthReport) -> Option<AgedRepo
             reaches_majority: wire.reaches_majority,
             disk,
             doubtful_links: wire.doubtful_links.into_iter().map(NodeId::new).collect(),
-            measures_link_delays: wire.measures_link_delays,
             link_delays_ms: wire
                 .link_delays
                 .iter()

@@ -86,7 +86,7 @@ pub(crate) struct NodeReport {
     pub(crate) led: Vec<GroupReport>,
     /// Its own replicas that are damaged or have stopped.
     pub(crate) faults: Vec<(GroupId, ReplicaFault)>,
-    /// Itself and the nodes that answer it. Earlier releases name none.
+    /// Itself and the nodes that answer it.
     pub(crate) heard: Vec<NodeId>,
     pub(crate) stop: StopStage,
 }

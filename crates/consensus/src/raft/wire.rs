@@ -231,7 +231,7 @@ impl RaftRequest {
                     level: FeatureLevel::new(level),
                 })
             }
-            Content::Snapshot(part) if part.checksum.is_some_and(|checksum| checksum != crc32c::crc32c(&rest)) => {
+            Content::Snapshot(part) if part.checksum != Some(crc32c::crc32c(&rest)) => {
                 return Err(Malformed("a damaged part of a snapshot"));
             }
             Content::Snapshot(part) => Self::Snapshot(SnapshotPart {

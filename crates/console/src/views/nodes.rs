@@ -34,13 +34,13 @@ pub(super) fn last_backup(context: &Context<'_>) -> Line {
 }
 
 fn title(node: &Node) -> Line {
-    let is_well = node.state == NodeState::Up && health_trouble(node.health.as_deref()).is_none();
+    let is_well = node.state == NodeState::Up && health_trouble(&node.health).is_none();
     styled("dot", "").class(if is_well { "ok" } else { "bad" }) + bold(&node.node.name)
 }
 
 /// Nothing for a node that is up and stays.
 fn trouble(context: &Context<'_>, node: &Node) -> Option<Line> {
-    if let Some(mut trouble) = health_trouble(node.health.as_deref()) {
+    if let Some(mut trouble) = health_trouble(&node.health) {
         if let Some(first_letter) = trouble.get_mut(..1) {
             first_letter.make_ascii_uppercase();
         }

@@ -159,7 +159,7 @@ const OF_FIGURES: [Metric<ChannelFigures>; 5] = [
     gauge(
         "nsquorum_channel_retrying",
         "Unfinished messages that have failed, and are not dead.",
-        |channel| channel.retrying.unwrap_or(0),
+        |channel| channel.retrying,
     ),
     gauge(
         "nsquorum_channel_withdrawn",

@@ -242,7 +242,7 @@ pub(crate) fn of_refusals<'a>(all: impl Iterator<Item = &'a RefusedPublishes>) -
 /// The first reason for which a channel's messages grow old.
 fn lateness(known: &Known<'_>, row: &Channel, figures: &ChannelFigures, observed: &Observed) -> Option<Problem> {
     let (topic, channel, oldest) = (known.name, row.channel.as_str(), time_of(judged_by(figures)));
-    let retrying = figures.retrying.unwrap_or(0);
+    let retrying = figures.retrying;
     if figures.waiting + figures.in_flight + retrying == 0 || known.may_be_late(channel) {
         return None;
     }

@@ -53,7 +53,7 @@ fn row(snapshot: &Snapshot, node: &NodeStatus) -> Node {
         draining: node.is_draining,
         leaving: node.is_leaving,
         unfit_to_lead: node.unfit.map(|why| why.name().to_owned()),
-        health: Some(node.health.verdict.name().to_owned()),
+        health: node.health.verdict.name().to_owned(),
         must_stay: if sources.settings.forwards() {
             why_forwarding_node_must_stay(unforwarded_of(snapshot))
         } else if let Some(cause) = vitals.and_then(|vitals| vitals.start_failure.as_ref())

@@ -288,7 +288,7 @@ fn failed(retrying: u64, has_schedule: bool, returns: u64) -> TopicFigures {
         name: "billing".into(),
         consumers: 1,
         deferred: retrying,
-        retrying: Some(retrying),
+        retrying,
         oldest_failed: Oldest::Since(Id(1), Timestamp(0)),
         has_schedule,
         returns,

@@ -1,6 +1,6 @@
 //! One row for each setting that the nodes of a cluster should share.
 //!
-//! Nodes of earlier releases compare the same texts, so the form of a value stays as it is.
+//! Nodes of the previous release compare the same texts, so the form of a value stays as it is.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -141,8 +141,8 @@ async fn list(common: &Common) -> anyhow::Result<()> {
             (true, _) => "leaving",
             (false, true) => "draining",
             // Scripts split these rows at spaces, and take `up` for a node that serves.
-            (false, false) => match node.health.as_deref() {
-                Some(health @ ("sick" | "out" | "recovering" | "leaving" | "no_majority")) => health,
+            (false, false) => match node.health.as_str() {
+                health @ ("sick" | "out" | "recovering" | "leaving" | "no_majority") => health,
                 _ => &node.state,
             },
         };
@@ -282,8 +282,8 @@ mod tests {
     #[test]
     fn a_drain_waits_for_topics_on_their_way_to_the_node_and_fails_when_it_is_taken_back() {
         let nodes = json!([
-            {"id": 1, "alive": true, "state": "up", "leads": 0},
-            {"id": 2, "alive": true, "state": "up", "leads": 0, "draining": true, "topics_left": 8},
+            {"id": 1, "alive": true, "state": "up", "health": "fit", "leads": 0},
+            {"id": 2, "alive": true, "state": "up", "health": "fit", "leads": 0, "draining": true, "topics_left": 8},
         ]);
         let (metadata, asked) = (
             nsquorum_api::cluster::Group::default(),
@@ -291,7 +291,8 @@ mod tests {
         );
         let report = json!({
             "state": "ok", "problems": [], "replication_factor": 3, "nodes": nodes, "metadata": metadata, "topics": [],
-            "asked": asked, "feature_level": 1,
+            "asked": asked, "feature_level": 17, "details": [], "advice": [], "time": "2026-01-01T00:00:00Z",
+            "lineage": "",
         });
         let report = serde_json::from_value(report).expect("as a node answers");
         assert!(topics_left(&report, 1).is_err());

@@ -79,7 +79,7 @@ pub(super) fn clients(clients: &[Client]) -> String {
 }
 
 pub(super) fn node_state(node: &Node) -> String {
-    if let Some(trouble) = nsquorum_api::v1::health_trouble(node.health.as_deref()) {
+    if let Some(trouble) = nsquorum_api::v1::health_trouble(&node.health) {
         return format!("{}, {trouble}", node.state);
     }
     match (node.leaving, node.draining) {

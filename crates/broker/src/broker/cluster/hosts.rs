@@ -43,7 +43,7 @@ impl ClusterHandle {
         self.metadata()?.hosts().followed()
     }
 
-    /// A drill answers only its own hosts, and those that it has adopted. Hosts of earlier releases know no drills.
+    /// A drill answers only its own hosts, and those that it has adopted.
     pub fn refuse_host_in_drill(&self, id: ClusterId, hosts_cluster: Option<ClusterId>) -> Result<(), Error> {
         if !id.is_drill() || hosts_cluster == Some(id) {
             return Ok(());

@@ -50,7 +50,7 @@ pub enum LeaseStep {
 pub struct Settled {
     /// Whether it took effect.
     pub is_done: bool,
-    /// How long an extended lease or a long delay lasts from now. Leaders of earlier releases do not say.
+    /// How long an extended lease or a long delay lasts from now.
     pub granted: Option<Duration>,
 }
 

@@ -80,7 +80,7 @@ impl Leader<'_> {
                 None => all.map(|channel| row(channel.name(), channel)).collect(),
             },
             oldest_kept_id: oldest.map(|oldest| self.id(oldest)),
-            next_id: Some(self.id(state.next_seq())),
+            next_id: self.id(state.next_seq()),
         }
     }
 }

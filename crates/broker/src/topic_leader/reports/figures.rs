@@ -68,7 +68,7 @@ impl Reports<'_> {
                 may_have_more_parked: dead.is_some_and(|dead| !dead.is_empty())
                     && stats.depth > parked
                     && served.queue.has_unread_keys(channel, state),
-                retrying: Some(channel.exceptions().len() as u64),
+                retrying: channel.exceptions().len() as u64,
                 oldest_failed: failed.map_or(Oldest::Nothing, |(seq, _)| self.since(seq, None, served, (clock, wall))),
                 behind_failed: behind_failed.sum(),
                 patience_seconds: (interval + served.polled.longest).as_secs(),

@@ -201,14 +201,11 @@ fn equally_slow_disks_that_are_stuck_in_turn_put_no_node_out() {
 }
 
 #[test]
-fn the_end_whose_other_link_had_more_delay_is_blamed_once_all_nodes_measure_that() {
-    for (measuring, verdicts) in [(3, [Out(Link), Fit, Fit]), (2, [Fit, Fit, Out(Link)])] {
-        let mut nodes = Nodes::new(3);
-        (1..=measuring).for_each(|node| nodes.report(node).measures_link_delays = true);
-        nodes.report(2).link_delays_ms = [(NodeId::new(1), 2000), (NodeId::new(3), 700)].into();
-        nodes.block(3, 1);
-        assert_eq!(nodes.after(1), verdicts);
-    }
+fn the_end_whose_other_link_had_more_delay_is_blamed() {
+    let mut nodes = Nodes::new(3);
+    nodes.report(2).link_delays_ms = [(NodeId::new(1), 2000), (NodeId::new(3), 700)].into();
+    nodes.block(3, 1);
+    assert_eq!(nodes.after(1), [Out(Link), Fit, Fit]);
 }
 
 #[test]

@@ -32,13 +32,6 @@ struct Summary {
     incomplete_because: Vec<String>,
 }
 
-async fn next_id_of(nodes: &Nodes, topic: &TopicName) -> anyhow::Result<Id> {
-    let settings = settings_of(nodes, topic).await?;
-    settings
-        .next_id
-        .context("--outcomes needs all nodes upgraded, and feature level 16")
-}
-
 pub(super) async fn run(common: &Common, wanted: Wanted, form: Form) -> anyhow::Result<()> {
     let nodes = common.nodes()?;
     let summary = match list(&nodes, wanted, form).await {
@@ -60,7 +53,7 @@ fn has_no_reader(error: &std::io::Error) -> bool {
 }
 
 async fn list(nodes: &Nodes, wanted: Wanted, form: Form) -> anyhow::Result<Summary> {
-    let next_id = next_id_of(nodes, &wanted.topic).await?;
+    let next_id = settings_of(nodes, &wanted.topic).await?.next_id;
     let start = Start::of(&wanted);
     let until = wanted.until;
     let mut listing = Listing::new(nodes, wanted);

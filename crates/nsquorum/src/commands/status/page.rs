@@ -155,7 +155,7 @@ fn line_of(node: &Node, names: &Names, leads: usize) -> String {
         "not_reached" => "not reached".to_owned(),
         other => other.to_owned(),
     };
-    let state = health_trouble(node.health.as_deref()).unwrap_or(state);
+    let state = health_trouble(&node.health).unwrap_or(state);
     format!(
         "{:<width$}  {address:<22}  {:<11}  {leads:>5}  {:<7}  {}\n",
         names.of_node(node.id),
@@ -240,6 +240,7 @@ mod tests {
             id,
             alive: ["here", "up"].contains(&state),
             state: state.to_owned(),
+            health: "fit".to_owned(),
             version: Some("10.10.10-rc1".to_owned()),
             hostname: Some("one-name-for-all.example.com".to_owned()),
             address: Some("a-rather-long-host-name.queues.example.com".to_owned()),
@@ -247,9 +248,9 @@ mod tests {
             ..Node::default()
         };
         Report {
-            time: None,
+            time: nsquorum_api::Timestamp(0),
             forward_to: Vec::new(),
-            lineage: None,
+            lineage: String::new(),
             audit_topic: None,
             pins: Default::default(),
             advice: Vec::new(),
